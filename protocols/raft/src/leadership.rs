@@ -21,7 +21,7 @@ pub(super) struct Leadership<S: Service> {
     /// Whether the leader itself is a member.
     counts: bool,
     /// Commands that wait for the write of the log that is under way.
-    pub(super) batch: Vec<Asked<S>>,
+    pub(super) batch: VecDeque<Asked<S>>,
     /// Requests whose entries are not applied yet, by index.
     pub(super) proposals: VecDeque<Proposal<S>>,
     /// The server that is brought up to date to become a member.
@@ -67,7 +67,7 @@ impl<S: Service> Leadership<S> {
             term,
             followers: Vec::new(),
             counts: false,
-            batch: Vec::new(),
+            batch: VecDeque::new(),
             proposals: VecDeque::new(),
             joining: None,
             pending: None,
@@ -118,6 +118,12 @@ impl<S: Service> Leadership<S> {
         let active = followers
             .filter_map(|follower| std::mem::take(&mut follower.active).then_some(follower.counts));
         usize::from(self.counts) + active.filter(|counts| *counts).count()
+    }
+
+    /// Whether a majority has more than `commit`: counting is faster than finding out how much.
+    pub(super) fn agrees_beyond(&self, commit: Index, durable: Index, majority: usize) -> bool {
+        let beyond = self.followers.iter().filter(|it| it.counts & (it.matched > commit));
+        beyond.count() + usize::from(self.counts && durable > commit) >= majority
     }
 
     /// The last entry that a majority has.

@@ -22,6 +22,7 @@ mod sessions;
 mod snapshot;
 mod storage;
 mod store;
+mod table;
 #[cfg(feature = "tikv-raft")]
 pub mod tikv;
 

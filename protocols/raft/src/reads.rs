@@ -131,10 +131,10 @@ impl<S: Service> Replica<S> {
             return;
         }
         let confirmed = lead.agreed_round(majority);
-        let ready = |read: &Waiting<S>| read.round <= confirmed && read.index <= applied;
-        let count = lead.reads.waiting.iter().take_while(|read| ready(read)).count();
-        let ready: Vec<Waiting<S>> = lead.reads.waiting.drain(..count).collect();
-        for read in ready {
+        let ready = |read: &mut Waiting<S>| read.round <= confirmed && read.index <= applied;
+        while let Role::Leader(lead) = &mut self.role
+            && let Some(read) = lead.reads.waiting.pop_front_if(ready)
+        {
             cx.mark("read-index");
             self.answer_read(cx, read.asked);
         }

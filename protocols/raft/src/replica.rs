@@ -197,9 +197,17 @@ impl<S: Service> Replica<S> {
     }
 
     /// Applies what is committed and durable here, and tells the clients who wait for it.
+    #[inline]
     pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S>) {
-        let (before, until) = (self.applied, self.commit.min(self.storage.durable()));
-        if before < until && cx.chance("apply-slowly") {
+        let until = self.commit.min(self.storage.durable());
+        if self.applied < until {
+            self.apply(cx, until);
+        }
+    }
+
+    #[inline(never)]
+    fn apply(&mut self, cx: &mut Cx<'_, S>, until: Index) {
+        if cx.chance("apply-slowly") {
             cx.work(SLOWLY);
         }
         let suppress = !self.has(Bug::NoSessionDedup);
@@ -213,10 +221,8 @@ impl<S: Service> Replica<S> {
             }
             self.answer_proposal(cx, index, applied);
         }
-        if self.applied > before {
-            self.storage.keep(cx, self.applied, &self.machine);
-            self.watch_log(cx);
-        }
+        self.storage.keep(cx, self.applied, &self.machine);
+        self.watch_log(cx);
     }
 
     fn role_name(&self) -> &'static str {

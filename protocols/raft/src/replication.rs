@@ -17,7 +17,7 @@ impl<S: Service> Replica<S> {
     /// Takes a client's command into the log, at once or after the write that is under way.
     pub(super) fn propose(&mut self, cx: &mut Cx<'_, S>, asked: Asked<S>) {
         let Role::Leader(lead) = &mut self.role else { return };
-        lead.batch.push(asked);
+        lead.batch.push_back(asked);
         if !self.storage.is_writing() {
             self.write_batch(cx);
         }
@@ -26,11 +26,12 @@ impl<S: Service> Replica<S> {
     /// Takes the commands that have come into the log and sends them on.
     fn write_batch(&mut self, cx: &mut Cx<'_, S>) {
         let Role::Leader(lead) = &mut self.role else { return };
-        let batch = std::mem::take(&mut lead.batch);
-        if batch.is_empty() {
+        if lead.batch.is_empty() {
             return;
         }
-        for asked in batch {
+        while let Role::Leader(lead) = &mut self.role
+            && let Some(asked) = lead.batch.pop_front()
+        {
             self.append_command(cx, asked);
         }
         self.send_entries(cx);
@@ -183,9 +184,12 @@ impl<S: Service> Replica<S> {
     fn advance_commit(&mut self, cx: &mut Cx<'_, S>) {
         let (majority, durable) = (self.majority(), self.storage.durable());
         let Role::Leader(lead) = &mut self.role else { return };
+        if !lead.agrees_beyond(self.commit, durable, majority) {
+            return;
+        }
         let agreed = lead.agreed_index(durable, majority);
         let own = self.log().term(agreed) == Some(self.term());
-        if agreed > self.commit && (own || self.has(Bug::CommitPriorTerm)) {
+        if own || self.has(Bug::CommitPriorTerm) {
             self.commit = agreed;
             cx.note(format_args!("commits to {:?}", self.log().position(agreed)));
             self.apply_committed(cx);

@@ -3,8 +3,8 @@
 //! The invariant: the numbers of a session only grow, so a command that comes again is known by
 //! its number. Sessions are part of the replicated state; they never expire here.
 
+use super::table::Table;
 use squall::prelude::*;
-use std::collections::BTreeMap;
 
 /// Whether a session has had a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,13 +20,13 @@ pub(super) enum Seen<A> {
 /// The sessions of all clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Sessions<A> {
-    last: BTreeMap<Process, (u64, A)>,
+    last: Table<Process, (u64, A)>,
 }
 
 impl<A: Clone> Sessions<A> {
     /// No sessions yet.
     pub(super) fn none() -> Sessions<A> {
-        Sessions { last: BTreeMap::new() }
+        Sessions { last: Table::default() }
     }
 
     /// Whether the session has had its command of this number.

@@ -304,17 +304,24 @@ impl<S: Service> Storage<S> {
 
     /// Makes everything durable, and blocks until it is; or only begins to, if nothing but the log
     /// has changed and its writes are not waited for.
+    #[inline]
     pub(super) fn flush(&mut self, cx: &mut Context<'_, impl Node>) {
         let waits = self.log_dirty && self.log_writes == LogWrites::Blocking;
         if self.hard_dirty || waits {
             self.sync(cx);
         } else if self.log_dirty && self.writing.is_none() {
-            let (ticket, last) = (cx.disk().begin_sync(), self.log.last().index);
-            self.writing = Some(Writing { ticket, last, since: cx.now() });
-            self.log_dirty = false;
+            self.begin_sync(cx);
         }
     }
 
+    #[inline(never)]
+    fn begin_sync(&mut self, cx: &mut Context<'_, impl Node>) {
+        let (ticket, last) = (cx.disk().begin_sync(), self.log.last().index);
+        self.writing = Some(Writing { ticket, last, since: cx.now() });
+        self.log_dirty = false;
+    }
+
+    #[inline(never)]
     fn sync(&mut self, cx: &mut Context<'_, impl Node>) {
         cx.disk().sync();
         (self.hard_dirty, self.log_dirty) = (false, false);

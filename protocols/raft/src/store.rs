@@ -1,13 +1,13 @@
 //! The service of Raft's own scenarios: numbers under keys.
 
 use super::service::Service;
+use super::table::Table;
 use squall::prelude::*;
-use std::collections::BTreeMap;
 
 /// A key-value store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Store {
-    values: BTreeMap<Key, u64>,
+    values: Table<Key, u64>,
 }
 
 impl Service for Store {

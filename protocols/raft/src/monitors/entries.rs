@@ -3,7 +3,7 @@
 //! What a snapshot holds has been seen at rest in some log before: a server applies an entry in one
 //! step and compacts it in a later one.
 
-use super::{Cluster, Members, PerNode, Server, Servers, Verdict};
+use super::{Cluster, Members, PerIndex, PerNode, Server, Servers, Verdict};
 use crate::log::{Command, Entry, Index, Log, Term};
 use crate::storage::durable_log;
 use squall::prelude::*;
@@ -13,7 +13,9 @@ use std::collections::BTreeMap;
 /// have equal logs before them, by induction.
 #[derive(Default)]
 pub(super) struct Logs {
-    entries: BTreeMap<(Index, Term), Found>,
+    /// At most indices there is only ever an entry of one term.
+    first: PerIndex<(Term, Found)>,
+    others: BTreeMap<(Index, Term), Found>,
     checked: PerNode<Checked>,
 }
 
@@ -63,8 +65,11 @@ impl Logs {
         (index, term): (Index, Term),
         found: Found,
     ) -> Verdict {
-        let known = *self.entries.entry((index, term)).or_insert(found);
-        if (known.before, known.command) == (found.before, found.command) {
+        let known = match self.first.of(index).get_or_insert((term, found)) {
+            (first, known) if *first == term => known,
+            _ => self.others.entry((index, term)).or_insert(found),
+        };
+        if known.before == found.before && known.command == found.command {
             return Ok(());
         }
         let (one, other) = (world.name(known.by), world.name(found.by));
@@ -206,7 +211,7 @@ fn holds<P: Servers>(
 pub(super) struct Disks {
     committed: Vec<Entry>,
     /// By how many entries: the event at which as many were known to be committed.
-    known: BTreeMap<usize, EventId>,
+    known: Vec<(usize, EventId)>,
     members: Members,
 }
 
@@ -220,7 +225,7 @@ impl Disks {
         let new = committed_after(replica, known);
         if !new.is_empty() {
             self.committed.extend_from_slice(new);
-            self.known.insert(self.committed.len(), world.event());
+            self.known.push((self.committed.len(), world.event()));
         }
         self.members.learn(replica);
         Ok(())
@@ -229,10 +234,10 @@ impl Disks {
     fn survey<P: Servers>(&self, world: Cluster<'_, P>, crashed: NodeId) -> Verdict {
         let (now, next) = (&self.members.nodes, &self.members.next);
         let (held, safe) = self.held_by(world, now);
-        let safe = safe.max(self.held_by(world, next).1);
+        let safe = if next == now { safe } else { safe.max(self.held_by(world, next).1) };
         let Some(lost) = self.committed.get(safe) else { return Ok(()) };
         let copies = held.iter().filter(|held| **held > safe).count();
-        let (_, event) = self.known.range(safe + 1..).next().expect("it was seen to be committed");
+        let (_, event) = self.known[self.known.partition_point(|(count, _)| *count <= safe)];
         let sentence = format!(
             "entry {}, {lost:?}, was committed at {event}, \
              but after the crash of {} it is on {copies} of {} disks.",
@@ -240,7 +245,7 @@ impl Disks {
             world.name(crashed),
             held.len(),
         );
-        Err(Breach::new("committed-entry-not-durable", sentence).witnessed([*event]))
+        Err(Breach::new("committed-entry-not-durable", sentence).witnessed([event]))
     }
 
     /// How many committed entries each member's disk has, and how many no election can lose. A

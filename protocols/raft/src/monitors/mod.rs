@@ -136,10 +136,7 @@ struct PerNode<T>(Vec<T>);
 
 impl<T: Default> PerNode<T> {
     fn of(&mut self, id: NodeId) -> &mut T {
-        if self.0.len() <= id.index() {
-            self.0.resize_with(id.index() + 1, T::default);
-        }
-        &mut self.0[id.index()]
+        place(&mut self.0, id.index())
     }
 
     fn get(&self, id: NodeId) -> T
@@ -148,6 +145,34 @@ impl<T: Default> PerNode<T> {
     {
         self.0.get(id.index()).copied().unwrap_or_default()
     }
+}
+
+/// Something remembered for some indices of the log.
+struct PerIndex<T>(Vec<Option<T>>);
+
+impl<T> Default for PerIndex<T> {
+    fn default() -> PerIndex<T> {
+        PerIndex(Vec::new())
+    }
+}
+
+impl<T> PerIndex<T> {
+    fn of(&mut self, index: Index) -> &mut Option<T> {
+        place(&mut self.0, index.count() as usize)
+    }
+}
+
+/// A place of a list that grows as needed.
+#[inline]
+fn place<T: Default>(list: &mut Vec<T>, at: usize) -> &mut T {
+    #[cold]
+    fn grow<T: Default>(list: &mut Vec<T>, at: usize) {
+        list.resize_with(at + 1, T::default);
+    }
+    if list.len() <= at {
+        grow(list, at);
+    }
+    &mut list[at]
 }
 
 /// Who led which term and since when, and whom each server has voted for.
@@ -333,10 +358,12 @@ impl Calm {
         }
         let now = replica.map(Server::applied);
         let before = std::mem::replace(self.applied.of(id), now);
-        self.furthest = self.furthest.max(now.unwrap_or_default());
-        let member = self.members.nodes.contains(&id);
-        let lags = |applied: &Option<Index>| member && applied.is_some_and(|at| at < self.goal);
-        self.behind = self.behind + usize::from(lags(&now)) - usize::from(lags(&before));
+        if now != before {
+            self.furthest = self.furthest.max(now.unwrap_or_default());
+            let member = self.members.nodes.contains(&id);
+            let lags = |applied: &Option<Index>| member && applied.is_some_and(|at| at < self.goal);
+            self.behind = self.behind + usize::from(lags(&now)) - usize::from(lags(&before));
+        }
         if self.behind > 0 {
             return false;
         }

@@ -1,16 +1,15 @@
 //! The promise about state machines: two servers that have applied up to the same index have
 //! applied the same entries and are in the same state, whether by entries or by a snapshot.
 
-use super::{Cluster, PerNode, Server, Servers, Verdict};
+use super::{Cluster, PerIndex, PerNode, Server, Servers, Verdict};
 use crate::log::{Entry, Index};
 use squall::prelude::*;
-use std::collections::BTreeMap;
 
 /// What was applied at each index, the state that it left, and how far each server has got.
 #[derive(Default)]
 pub(super) struct Machines {
     applied: Vec<First<Entry>>,
-    states: BTreeMap<Index, First<u64>>,
+    states: PerIndex<First<u64>>,
     seen: PerNode<Index>,
 }
 
@@ -71,7 +70,7 @@ impl Machines {
     ) -> Verdict {
         let (index, state) = (replica.applied(), replica.fingerprint());
         let now = First { what: state, by: id, event: world.event() };
-        let first = *self.states.entry(index).or_insert(now);
+        let first = *self.states.of(index).get_or_insert(now);
         if first.what == state {
             return Ok(());
         }
