@@ -2,7 +2,7 @@
 //! of random words, and which pending event comes next.
 
 use crate::plan::Plan;
-use crate::stream::{Stream, StreamKind, keyed_words};
+use crate::stream::{Key, Stream, StreamKind, keyed_words};
 
 /// Decides what a run leaves open.
 pub trait Decider {
@@ -35,26 +35,26 @@ pub trait Decider {
 #[derive(Clone, Copy, Debug)]
 pub struct Seeded {
     seed: u64,
-    network: u64,
+    network: Key,
 }
 
 impl Seeded {
     /// Of one seed, whatever the plan.
     pub(crate) fn with(seed: u64) -> Seeded {
-        Seeded { seed, network: seed }
+        Seeded { seed, network: Key::new(seed) }
     }
 
     /// Decides as a plan says.
     #[must_use]
     pub fn of(plan: &Plan) -> Seeded {
-        Seeded { seed: plan.seed, network: plan.network_seed.unwrap_or(plan.seed) }
+        Seeded { seed: plan.seed, network: Key::new(plan.network_seed.unwrap_or(plan.seed)) }
     }
 }
 
 impl Decider for Seeded {
     #[inline]
     fn fate_words(&mut self, sender: u64, count: u64) -> [u32; 4] {
-        keyed_words(self.network, StreamKind::Network, sender, count)
+        self.network.words(StreamKind::Network, sender, count)
     }
 
     fn client_words(&mut self, client: u64, count: u64) -> [u32; 4] {
@@ -62,7 +62,7 @@ impl Decider for Seeded {
     }
 
     fn reseed(&mut self, seed: u64) {
-        *self = Seeded { seed, network: seed };
+        *self = Seeded::with(seed);
     }
 
     fn stream(&mut self, kind: StreamKind, id: u64) -> Stream {

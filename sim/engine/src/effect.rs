@@ -96,6 +96,7 @@ pub enum PlainEffect {
 
 impl PlainEffect {
     /// Whether it ends or begins a sync.
+    #[inline]
     pub(crate) fn is_sync(&self) -> bool {
         self.is_step() && !matches!(self, PlainEffect::Change)
     }
@@ -186,50 +187,116 @@ pub trait Outbox<M, T>: PlainOutbox {
 #[derive(Debug)]
 pub struct Staged<M, T> {
     said: Vec<ManuallyDrop<Timed<M, T>>>,
-    /// Whether one of them is an [`Effect::Plain`].
-    plain: bool,
+    /// How many of them were taken out. What is left in their places owns nothing.
+    taken: usize,
 }
 
 impl<M, T> Staged<M, T> {
     pub(crate) const fn new() -> Staged<M, T> {
-        Staged { said: Vec::new(), plain: false }
-    }
-
-    /// Whether it holds anything but messages and timers.
-    #[inline]
-    pub(crate) fn has_plain(&self) -> bool {
-        self.plain
+        Staged { said: Vec::new(), taken: 0 }
     }
 
     /// What is in it, in order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Timed<M, T>> {
-        self.said.iter().map(|timed| &**timed)
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Timed<M, T>> {
+        self.said[self.taken..].iter().map(|timed| &**timed)
     }
 
-    /// Takes everything out, in order.
-    pub(crate) fn drain(&mut self) -> impl Iterator<Item = Timed<M, T>> {
-        self.plain = false;
-        self.said.drain(..).map(ManuallyDrop::into_inner)
+    /// The first effect.
+    #[inline(always)]
+    pub(crate) fn first(&self) -> Option<&Timed<M, T>> {
+        self.said.get(self.taken).map(|timed| &**timed)
     }
 
+    /// Takes the first effect out; there must be one.
+    #[inline(always)]
+    pub(crate) fn take(&mut self) -> Effect<M, T> {
+        let at = self.taken;
+        let first = std::mem::replace(&mut self.said[at].effect, Effect::Plain(PlainEffect::Done));
+        self.taken = at + 1;
+        first
+    }
+
+    /// Takes the first effect out if it is an [`Effect::Send`].
+    #[inline(always)]
+    pub(crate) fn take_send(&mut self) -> Option<(NodeId, M)> {
+        let Effect::Send { to, .. } = self.first()?.effect else { return None };
+        match self.take() {
+            Effect::Send { message, .. } => Some((to, message)),
+            other => never(other),
+        }
+    }
+
+    /// Takes the first effect out if it is an [`Effect::SetTimer`].
+    #[inline(always)]
+    pub(crate) fn take_timer(&mut self) -> Option<(T, Span)> {
+        let Effect::SetTimer { .. } = self.first()?.effect else { return None };
+        match self.take() {
+            Effect::SetTimer { timer, after } => Some((timer, after)),
+            other => never(other),
+        }
+    }
+
+    /// Takes the first effect out if it is a [`PlainEffect::Change`].
+    #[inline(always)]
+    pub(crate) fn take_change(&mut self) -> bool {
+        let is =
+            matches!(self.first(), Some(Timed { effect: Effect::Plain(PlainEffect::Change), .. }));
+        self.taken += usize::from(is);
+        is
+    }
+
+    /// Puts an effect that is due before all others.
+    #[cold]
+    pub(crate) fn put_back(&mut self, effect: Effect<M, T>) {
+        self.said.insert(self.taken, ManuallyDrop::new(Timed { offset: Span::ZERO, effect }));
+    }
+
+    /// Drops what was not taken out.
     #[inline]
+    pub(crate) fn clear(&mut self) {
+        if self.taken < self.said.len() {
+            self.drop_rest();
+        }
+        self.said.clear();
+        self.taken = 0;
+    }
+
+    #[cold]
+    fn drop_rest(&mut self) {
+        while self.first().is_some() {
+            self.take();
+        }
+    }
+
+    #[inline(always)]
     fn push(&mut self, effect: Timed<M, T>) {
         self.said.push(ManuallyDrop::new(effect));
     }
 }
 
+/// An effect is not of the kind that it was just seen to be. If the panic had to drop it, every
+/// effect would be copied to the stack first.
+#[inline(always)]
+fn never<E>(effect: E) -> ! {
+    std::mem::forget(effect);
+    unreachable!("an effect keeps its kind")
+}
+
 impl<M, T> Drop for Staged<M, T> {
     fn drop(&mut self) {
-        if !self.said.is_empty() {
-            self.drain().for_each(drop);
-        }
+        self.drop_rest();
     }
 }
 
 impl<M, T> PlainOutbox for Staged<M, T> {
     fn push_plain(&mut self, offset: Span, effect: PlainEffect) {
-        self.plain = true;
-        self.push(Timed { offset, effect: Effect::Plain(effect) });
+        let timed = |effect| Timed { offset, effect: Effect::Plain(effect) };
+        // The frequent ones are made anew: a copy of what was just written waits for memory.
+        match effect {
+            PlainEffect::Change => self.push(timed(PlainEffect::Change)),
+            PlainEffect::Synced(fate) => self.push(timed(PlainEffect::Synced(fate))),
+            _ => self.push(timed(effect)),
+        }
     }
 }
 

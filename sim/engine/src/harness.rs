@@ -195,11 +195,11 @@ impl<P: Protocol> Harness<P> {
             }
             Err(panic) => resume_unwind(panic),
         }
-        let mut staged = std::mem::replace(&mut self.staged, Staged::new());
-        for timed in staged.drain() {
-            self.perform(timed.offset, timed.effect);
+        while let Some(offset) = self.staged.first().map(|timed| timed.offset) {
+            let effect = self.staged.take();
+            self.perform(offset, effect);
         }
-        self.staged = staged;
+        self.staged.clear();
         let took = std::mem::replace(&mut self.seat.offset, Span::ZERO);
         self.seat.started = self.seat.started + took;
         if !self.up {

@@ -121,7 +121,7 @@ impl<P: Protocol> Host<P> for Native<P> {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     fn handle(
         &mut self,
         input: Input<MessageOf<P>, TimerOf<P>>,

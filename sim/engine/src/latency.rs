@@ -5,6 +5,7 @@
 
 use crate::scenario::tables::Latency;
 use crate::units::Span;
+use std::sync::LazyLock;
 
 /// Quantiles of the exponential distribution with mean 1, scaled by 2^32.
 const STEPS: usize = 1024;
@@ -18,7 +19,7 @@ pub struct LatencyTable {
 #[derive(Clone, Debug)]
 enum Form {
     Uniform { low: u64, width: u64 },
-    Exponential { mean: u64, quantiles: Box<Quantiles> },
+    Exponential { mean: u64, quantiles: &'static Quantiles },
     LogNormal(Box<LogNormal>),
 }
 
@@ -33,7 +34,8 @@ impl LatencyTable {
                 Form::Uniform { low: range.low.as_nanos(), width: width.saturating_add(1) }
             }
             Latency::Exponential { mean } => {
-                Form::Exponential { mean: mean.as_nanos(), quantiles: Box::new(Quantiles::new()) }
+                static QUANTILES: LazyLock<Quantiles> = LazyLock::new(Quantiles::new);
+                Form::Exponential { mean: mean.as_nanos(), quantiles: &QUANTILES }
             }
             Latency::LogNormal { median, p99 } => {
                 Form::LogNormal(Box::new(LogNormal::new(median, p99)))
@@ -43,14 +45,13 @@ impl LatencyTable {
     }
 
     /// The latency that a word draws, in nanoseconds.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn sample(&self, word: u32) -> u64 {
         match &self.form {
-            Form::Uniform { low, width } => match u32::try_from(*width) {
-                Ok(width) => low + ((u64::from(word) * u64::from(width)) >> 32),
-                Err(_) => low + ((u128::from(word) * u128::from(*width)) >> 32) as u64,
-            },
+            Form::Uniform { low, width } => {
+                low + ((u128::from(word) * u128::from(*width)) >> 32) as u64
+            }
             Form::Exponential { mean, quantiles } => {
                 scaled(*mean, quantiles.at(u64::from(word) << 32))
             }
@@ -119,27 +120,39 @@ struct LogNormal {
 /// down to that of the last word.
 const TAIL: usize = 23;
 
+/// Quantiles of the standard normal distribution, at the same bounds. They take longer to find than
+/// a short run takes, and are the same for all runs.
+struct Normal {
+    body: [f64; STEPS],
+    tail: [f64; TAIL],
+}
+
+impl Normal {
+    fn new() -> Normal {
+        let mut table = Normal { body: [0.0; STEPS], tail: [0.0; TAIL] };
+        let mut normal = 0.0;
+        // The distribution is symmetric: from the middle outwards, each from the one before.
+        for step in 0..STEPS / 2 {
+            normal = upper(0.5 - step as f64 / STEPS as f64, normal);
+            table.body[STEPS / 2 + step] = normal;
+            table.body[STEPS / 2 - step] = -normal;
+        }
+        for (halvings, bound) in table.tail.iter_mut().enumerate() {
+            normal = upper(1.0 / (STEPS as u64 * (1u64 << halvings)) as f64, normal);
+            *bound = normal;
+        }
+        table.body[0] = -normal;
+        table
+    }
+}
+
 impl LogNormal {
     fn new(median: Span, p99: Span) -> LogNormal {
         let middle = libm::log(median.as_nanos().max(1) as f64);
         let deviation = (libm::log(p99.as_nanos().max(1) as f64) - middle) / NORMAL_P99;
         let quantile = |normal: f64| libm::exp(middle + deviation * normal) as u64;
-        let mut table = LogNormal { body: [0; STEPS], tail: [0; TAIL] };
-        let mut normal = 0.0;
-        // The distribution is symmetric: from the middle outwards, each from the one before.
-        for step in 0..STEPS / 2 {
-            let beyond = 0.5 - step as f64 / STEPS as f64;
-            normal = upper(beyond, normal);
-            table.body[STEPS / 2 + step] = quantile(normal);
-            table.body[STEPS / 2 - step] = quantile(-normal);
-        }
-        for (halvings, bound) in table.tail.iter_mut().enumerate() {
-            let beyond = 1.0 / (STEPS as u64 * (1u64 << halvings)) as f64;
-            normal = upper(beyond, normal);
-            *bound = quantile(normal);
-        }
-        table.body[0] = quantile(-normal);
-        table
+        static NORMAL: LazyLock<Normal> = LazyLock::new(Normal::new);
+        LogNormal { body: NORMAL.body.map(quantile), tail: NORMAL.tail.map(quantile) }
     }
 
     /// The quantile at probability `word / 2^32`, interpolated within a slice.

@@ -23,7 +23,7 @@ pub mod plan;
 mod prefetch;
 pub mod protocol;
 pub mod pulse;
-mod queue;
+mod reused;
 pub mod run;
 pub mod scenario;
 mod seat;

@@ -234,7 +234,9 @@ impl<P: Protocol> Properties<P> {
             }
             let now = node.map(&glance);
             let changed = now.is_none() || last[id.index()] != now;
-            last[id.index()] = now;
+            if changed {
+                last[id.index()] = now;
+            }
             changed
         }));
         self

@@ -1,4 +1,4 @@
-//! Values in numbered places that are used again: what is scheduled and what is in flight.
+//! Values in numbered places that are used again: what is in flight.
 //!
 //! The invariant: memory is what was in flight at once, at most; a freed place is the next used.
 
@@ -34,20 +34,25 @@ impl<T> Slab<T> {
         self.used
     }
 
-    /// Puts a value into a place and says which.
-    #[inline]
-    pub(crate) fn insert(&mut self, value: T) -> u32 {
+    /// Puts a value into a place and says which. It is made when the place is found.
+    #[inline(always)]
+    pub(crate) fn insert(&mut self, value: impl FnOnce() -> T) -> u32 {
         self.used += 1;
         if self.free == NONE {
-            self.places.push(ManuallyDrop::new(Place::Used(value)));
-            return self.places.len() as u32 - 1;
+            self.grow();
         }
         let at = self.free;
         let place = &mut self.places[at as usize];
         let Place::Free { next } = **place else { unreachable!("the free list holds free places") };
         self.free = next;
-        *place = ManuallyDrop::new(Place::Used(value));
+        *place = ManuallyDrop::new(Place::Used(value()));
         at
+    }
+
+    #[cold]
+    fn grow(&mut self) {
+        self.free = self.places.len() as u32;
+        self.places.push(ManuallyDrop::new(Place::Free { next: NONE }));
     }
 
     /// The value in a used place.
@@ -59,34 +64,18 @@ impl<T> Slab<T> {
         }
     }
 
-    /// The value in a place, if that is used.
-    #[inline]
-    pub(crate) fn find(&self, at: u32) -> Option<&T> {
-        match self.places.get(at as usize).map(|place| &**place) {
-            Some(Place::Used(value)) => Some(value),
-            Some(Place::Free { .. }) | None => None,
-        }
-    }
-
     /// Asks for the memory of a place, if there is one.
     #[inline]
     pub(crate) fn prefetch(&self, at: u32) {
         if let Some(place) = self.places.get(at as usize) {
             prefetch(place);
-        }
-    }
-
-    /// The value in a used place, to be changed.
-    #[inline]
-    pub(crate) fn get_mut(&mut self, at: u32) -> &mut T {
-        match &mut *self.places[at as usize] {
-            Place::Used(value) => value,
-            Place::Free { .. } => unreachable!("a place is changed before it is freed"),
+            // It may end in the cache line in which the next begins.
+            prefetch(self.places.get(at as usize + 1).unwrap_or(place));
         }
     }
 
     /// Takes the value out of a used place.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn remove(&mut self, at: u32) -> T {
         self.used -= 1;
         let free = ManuallyDrop::new(Place::Free { next: self.free });

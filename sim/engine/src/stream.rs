@@ -210,8 +210,36 @@ fn generator(seed: u64, kind: StreamKind, id: u64) -> ChaCha8Rng {
 #[must_use]
 #[inline]
 pub fn keyed_words(seed: u64, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
-    let id = id ^ (kind as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    halves(philox([count, id], seed))
+    Key::new(seed).words(kind, id, count)
+}
+
+/// A key of Philox, as each round uses it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Key([u64; 10]);
+
+impl Key {
+    #[inline]
+    pub(crate) fn new(key: u64) -> Key {
+        Key(std::array::from_fn(|round| {
+            key.wrapping_add((round as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15))
+        }))
+    }
+
+    /// As [`keyed_words`].
+    #[inline]
+    pub(crate) fn words(&self, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
+        let id = id ^ (kind as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        halves(self.philox([count, id]))
+    }
+
+    #[inline]
+    fn philox(&self, mut counter: [u64; 2]) -> [u64; 2] {
+        for key in &self.0 {
+            let product = u128::from(counter[0]) * 0xD2B7_4407_B1CE_6E93;
+            counter = [(product >> 64) as u64 ^ key ^ counter[1], product as u64];
+        }
+        counter
+    }
 }
 
 /// Four words that follow from four others and a key: Philox as a hash, for what a message needs
@@ -229,13 +257,8 @@ fn halves([first, second]: [u64; 2]) -> [u32; 4] {
 }
 
 #[inline]
-fn philox(mut counter: [u64; 2], mut key: u64) -> [u64; 2] {
-    for _ in 0..10 {
-        let product = u128::from(counter[0]) * 0xD2B7_4407_B1CE_6E93;
-        counter = [(product >> 64) as u64 ^ key ^ counter[1], product as u64];
-        key = key.wrapping_add(0x9E37_79B9_7F4A_7C15);
-    }
-    counter
+fn philox(counter: [u64; 2], key: u64) -> [u64; 2] {
+    Key::new(key).philox(counter)
 }
 
 #[cfg(test)]

@@ -172,7 +172,8 @@ struct Beat(Arc<Shared>);
 impl Pulse for Beat {
     fn begins(&self, node: NodeId, event: EventId) {
         self.0.event.store(event.0, Ordering::Relaxed);
-        self.0.begun.fetch_add(1, Ordering::Relaxed);
+        // Only the thread of the run counts, so this needs no locked instruction.
+        self.0.begun.store(self.0.begun.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         self.0.node.store(node.index() as u64, Ordering::Release);
     }
 

@@ -1,7 +1,7 @@
 //! The disk as a handler uses it. Every change and every sync is an effect of the handler, so that
 //! a crash can come before any of them.
 
-use super::{Change, Disk, DiskError, Log, Name, Slot, SyncFate, Ticket};
+use super::{Bytes, Change, Disk, DiskError, Log, Name, Slot, SyncFate, Ticket};
 use crate::effect::{PlainEffect, PlainOutbox};
 use crate::faults::slowed;
 use crate::seat::{Seat, halt};
@@ -24,6 +24,7 @@ impl std::fmt::Debug for DiskAccess<'_> {
 }
 
 impl<'a> DiskAccess<'a> {
+    #[inline]
     pub(crate) fn new(seat: &'a mut Seat, out: &'a mut dyn PlainOutbox) -> DiskAccess<'a> {
         seat.disk.reach(seat.instant());
         DiskAccess { seat, out }
@@ -60,8 +61,9 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// The drive cannot; the file is as it was.
     pub fn try_write(&mut self, file: &str, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        self.seat.disk.forget_log(file);
-        self.put(self.name(file), at, bytes.to_vec())
+        let file = Name::from(file);
+        self.seat.disk.forget_log(&file);
+        self.put(file, at, bytes.into())
     }
 
     /// Writes bytes at the end of a file. A node that cannot write halts.
@@ -90,8 +92,9 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// As [`DiskAccess::try_write`].
     pub fn try_truncate(&mut self, file: &str, length: u64) -> Result<(), DiskError> {
-        self.seat.disk.forget_log(file);
-        self.cut(self.name(file), length)
+        let file = Name::from(file);
+        self.seat.disk.forget_log(&file);
+        self.cut(file, length)
     }
 
     /// Gives a file another name, replacing what had it. A node that cannot halts.
@@ -105,7 +108,7 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// As [`DiskAccess::try_write`].
     pub fn try_rename(&mut self, file: &str, to: &str) -> Result<(), DiskError> {
-        let (file, to) = (self.name(file), self.name(to));
+        let (file, to) = (Name::from(file), Name::from(to));
         self.seat.disk.forget_log(&file);
         self.seat.disk.forget_log(&to);
         self.change(Change::Rename { file, to })
@@ -122,17 +125,18 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// As [`DiskAccess::try_write`].
     pub fn try_remove(&mut self, file: &str) -> Result<(), DiskError> {
-        let file = self.name(file);
+        let file = Name::from(file);
         self.seat.disk.forget_log(&file);
         self.change(Change::Remove { file })
     }
 
     /// The names of all files, in order.
     pub fn list(&self) -> impl Iterator<Item = &str> {
-        self.seat.disk.live.keys().map(|name| &**name)
+        self.seat.disk.live.names().map(|name| &**name)
     }
 
     /// A log of values in one file.
+    #[inline]
     #[must_use]
     pub fn log<T>(self, file: &'static str) -> Log<'a, T> {
         Log::new(self, file)
@@ -220,14 +224,14 @@ impl<'a> DiskAccess<'a> {
 
     /// Settles what the next sight of a file shows.
     fn look(&mut self, file: &str) -> Result<(), DiskError> {
-        let name = self.name(file);
+        let name = Name::from(file);
         self.seat.disk.mistaken = self.seat.disk.seen(&[name])?;
         Ok(())
     }
 
     fn sight(&self, file: &str) -> Option<&[u8]> {
         let disk = &self.seat.disk;
-        disk.mistaken.as_ref().unwrap_or(&disk.live).get(file).map(Vec::as_slice)
+        disk.mistaken.as_ref().unwrap_or(&disk.live).get(&file.into())
     }
 
     /// How long a sync that is issued now takes, those before it included.
@@ -243,7 +247,8 @@ impl<'a> DiskAccess<'a> {
     }
 
     /// Writes without a thought for what is known of a log in the file.
-    pub(super) fn put(&mut self, file: Name, at: u64, bytes: Vec<u8>) -> Result<(), DiskError> {
+    #[inline]
+    pub(super) fn put(&mut self, file: Name, at: u64, bytes: Bytes) -> Result<(), DiskError> {
         self.change(Change::Write { file, at, bytes })
     }
 
@@ -253,16 +258,11 @@ impl<'a> DiskAccess<'a> {
     }
 
     pub(super) fn contents(&self, file: &str) -> &[u8] {
-        self.seat.disk.live.get(file).map_or(&[], Vec::as_slice)
+        self.seat.disk.live.get(&file.into()).unwrap_or_default()
     }
 
     pub(super) fn disk(&mut self) -> &mut Disk {
         &mut self.seat.disk
-    }
-
-    fn name(&self, file: &str) -> Name {
-        let known = self.seat.disk.live.get_key_value(file);
-        known.map_or_else(|| file.into(), |(name, _)| name.clone())
     }
 
     fn change(&mut self, change: Change) -> Result<(), DiskError> {

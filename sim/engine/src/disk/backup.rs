@@ -38,7 +38,7 @@ impl Past {
     fn files_at(&self, instant: Time) -> Image {
         let disk = self.replacements.iter().rfind(|disk| disk.at <= instant);
         let (mut files, from) =
-            disk.map_or((Image::new(), 0), |disk| (disk.files.clone(), disk.before));
+            disk.map_or((Image::default(), 0), |disk| (disk.files.clone(), disk.before));
         let changes = self.changes[from..].iter().take_while(|(at, _)| *at <= instant);
         changes.for_each(|(_, change)| change.apply(&mut files));
         files

@@ -3,8 +3,9 @@
 //! The invariant: bytes that were not written as one whole record do not read as one, and what is
 //! spoilt does not look torn, but for a chance of 2^-32.
 
-use super::SECTOR;
+use super::{Bytes, SECTOR};
 use crc32fast::Hasher;
+use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
 /// Bytes before the payload: length, number and two checksums, 32 bits each.
@@ -21,14 +22,63 @@ struct Header {
     checksum: Hasher,
 }
 
-/// The record of a value.
+/// Where a value is serialised to.
+struct Payload<'a>(&'a mut Vec<u8>);
+
+impl Payload<'_> {
+    /// Most numbers take a few bytes, which are copied faster than `memcpy` is called.
+    fn extend(&mut self, bytes: &[u8]) {
+        match *bytes {
+            [first, second] => self.0.extend([first, second]),
+            [first, second, third] => self.0.extend([first, second, third]),
+            _ => self.0.extend_from_slice(bytes),
+        }
+    }
+}
+
+impl Flavor for Payload<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match *bytes {
+            [byte] => self.0.push(byte),
+            _ => self.extend(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+/// The record of a value, with room for its header.
 ///
 /// # Panics
 /// If the value cannot be serialised: a bug in its type.
-pub(super) fn record(number: u64, value: &impl Serialize) -> Vec<u8> {
-    let mut room = Vec::with_capacity(ROOM);
-    room.resize(HEADER, 0);
-    let mut bytes = postcard::to_extend(value, room).expect("what is kept on disk serialises");
+pub(super) fn unsealed(value: &impl Serialize) -> Bytes {
+    let mut bytes = blank();
+    postcard::serialize_with_flavor(value, Payload(&mut bytes))
+        .expect("what is kept on disk serialises");
+    bytes
+}
+
+fn blank() -> Bytes {
+    let mut bytes = Bytes::default();
+    bytes.reserve(ROOM);
+    bytes.extend([0; HEADER]);
+    bytes
+}
+
+/// Fills in the header of a record.
+pub(super) fn seal(bytes: &mut [u8], number: u64) {
     let length = u32::try_from(bytes.len() - HEADER).expect("a record is under 4 GiB");
     let number = u32::try_from(number).expect("there are under 4 billion records");
     let mut checksum = checksum(length, number);
@@ -37,7 +87,6 @@ pub(super) fn record(number: u64, value: &impl Serialize) -> Vec<u8> {
     let header = [length, number, head, checksum.finalize()];
     let (places, _) = bytes.as_chunks_mut();
     places.iter_mut().zip(header).for_each(|(place, word)| *place = word.to_le_bytes());
-    bytes
 }
 
 /// The number and payload of the record at the start of `bytes`, if it is whole.
@@ -80,6 +129,7 @@ impl Header {
 }
 
 /// The checksum of a header, which that of the whole record goes on from.
+#[inline]
 fn checksum(length: u32, number: u32) -> Hasher {
     let mut hasher = Hasher::new();
     hasher.update(&(u64::from(length) | u64::from(number) << 32).to_le_bytes());

@@ -3,7 +3,8 @@
 //! The invariant: after a crash a log holds a prefix of what was appended; a torn tail is never
 //! read as a value.
 
-use super::{Disk, DiskAccess, DiskError, Name, frame};
+use super::{Bytes, Disk, DiskAccess, DiskError, Name, frame};
+use crate::reused::Reused;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
@@ -12,7 +13,7 @@ use std::marker::PhantomData;
 #[derive(Debug)]
 pub(super) struct Known {
     file: Name,
-    ends: Vec<u64>,
+    ends: Reused<u64>,
     /// Whether a crash has left something behind the last value.
     torn: bool,
 }
@@ -52,9 +53,8 @@ impl<'a, T> Log<'a, T> {
 
     /// What is known of the log, found by reading the file once after a boot.
     fn known(&mut self) -> Result<&mut Known, DiskError> {
-        let (disk, file) = (self.disk.disk(), self.file);
-        let place = disk.logs.iter().position(|known| &*known.file == file);
-        let place = place.map_or_else(|| disk.survey(file), Ok)?;
+        let disk = self.disk.disk();
+        let place = disk.find_log(&self.file.into())?;
         Ok(&mut disk.logs[place])
     }
 }
@@ -103,17 +103,7 @@ impl<T: Serialize> Log<'_, T> {
     /// # Panics
     /// As [`Log::append`].
     pub fn try_append(&mut self, value: &T) -> Result<(), DiskError> {
-        let known = self.known()?;
-        let (file, number, at) = (known.file.clone(), known.ends.len() as u64, known.end());
-        if known.torn {
-            self.disk.cut(file.clone(), at)?;
-            self.known()?.torn = false;
-        }
-        let bytes = frame::record(number, value);
-        let end = at + bytes.len() as u64;
-        self.disk.put(file, at, bytes)?;
-        self.known()?.ends.push(end);
-        Ok(())
+        self.disk.append_record(self.file.into(), frame::unsealed(value))
     }
 }
 
@@ -144,13 +134,38 @@ impl<T> Log<'_, T> {
     }
 }
 
+impl DiskAccess<'_> {
+    /// Numbers a record and adds it to a log.
+    fn append_record(&mut self, file: Name, mut record: Bytes) -> Result<(), DiskError> {
+        let place = self.disk().find_log(&file)?;
+        let known = &self.disk().logs[place];
+        let (number, at) = (known.ends.len() as u64, known.end());
+        if known.torn {
+            self.cut(file.clone(), at)?;
+            self.disk().logs[place].torn = false;
+        }
+        frame::seal(&mut record, number);
+        let end = at + record.len() as u64;
+        self.put(file, at, record)?;
+        self.disk().logs[place].ends.push(end);
+        Ok(())
+    }
+}
+
 impl Disk {
+    /// The place of a log among those that are known.
+    #[inline]
+    fn find_log(&mut self, file: &Name) -> Result<usize, DiskError> {
+        let place = self.logs.iter().position(|known| known.file == *file);
+        place.map_or_else(|| self.survey(file), Ok)
+    }
+
     /// Finds out what there is to know of a log. Returns its place among those that are known.
     #[cold]
-    fn survey(&mut self, file: &str) -> Result<usize, DiskError> {
-        let contents = self.live.get(file).map_or(&[][..], Vec::as_slice);
+    fn survey(&mut self, file: &Name) -> Result<usize, DiskError> {
+        let contents = self.live.get(file).unwrap_or_default();
         let ends = ends(contents);
-        let mut known = Known { file: file.into(), ends, torn: false };
+        let mut known = Known { file: file.clone(), ends, torn: false };
         let rest = &contents[known.end() as usize..];
         if self.refuses_reads || !frame::is_torn(rest, known.ends.len()) {
             return Err(DiskError::Corrupt);
@@ -161,14 +176,16 @@ impl Disk {
     }
 
     /// Forgets what is known of a log in this file.
-    pub(super) fn forget_log(&mut self, file: &str) {
-        self.logs.retain(|known| &*known.file != file);
+    pub(super) fn forget_log(&mut self, file: &Name) {
+        if let Some(place) = self.logs.iter().position(|known| known.file == *file) {
+            self.logs.swap_remove(place);
+        }
     }
 }
 
 /// Where each value ends, up to the first that is torn.
-fn ends(contents: &[u8]) -> Vec<u64> {
-    let (mut ends, mut at) = (Vec::new(), 0);
+fn ends(contents: &[u8]) -> Reused<u64> {
+    let (mut ends, mut at) = (Reused::default(), 0);
     while let Some((number, payload)) = frame::take(&contents[at..]) {
         if number != ends.len() as u64 {
             break;

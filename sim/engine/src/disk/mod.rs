@@ -7,6 +7,7 @@
 mod access;
 mod backup;
 mod frame;
+mod image;
 mod log;
 mod slot;
 mod trouble;
@@ -22,6 +23,7 @@ use crate::scenario::fault::Unsynced;
 use crate::stream::Stream;
 use crate::units::{Span, SpanRange};
 use backup::Past;
+use image::{Bytes, Image, Name};
 use std::collections::{BTreeMap, VecDeque};
 
 /// Bytes that a disk writes whole: 512, the sector that a drive promises not to tear.
@@ -63,7 +65,7 @@ impl DiskError {
 /// A change of the disk, in the order in which it was staged.
 #[derive(Clone, Debug)]
 enum Change {
-    Write { file: Name, at: u64, bytes: Vec<u8> },
+    Write { file: Name, at: u64, bytes: Bytes },
     Truncate { file: Name, length: u64 },
     Rename { file: Name, to: Name },
     Remove { file: Name },
@@ -87,10 +89,6 @@ pub(crate) struct Synced {
     pub(crate) result: Result<(), DiskError>,
     pub(crate) begun: EventId,
 }
-
-type Name = std::rc::Rc<str>;
-/// The contents of each file.
-type Image = BTreeMap<Name, Vec<u8>>;
 
 /// A node's disk.
 #[derive(Debug)]
@@ -159,26 +157,17 @@ impl Change {
         }
     }
 
-    fn touches(&self, name: &str) -> bool {
-        &**self.file() == name || matches!(self, Change::Rename { to, .. } if &**to == name)
+    fn touches(&self, name: &Name) -> bool {
+        self.file() == name || matches!(self, Change::Rename { to, .. } if to == name)
     }
 
     fn apply(&self, image: &mut Image) {
         match self {
-            Change::Write { file, at, bytes } => {
-                if let Some(contents) = image.get_mut(file) {
-                    return write(contents, *at, bytes);
-                }
-                let mut contents = Vec::with_capacity(SECTOR as usize);
-                write(&mut contents, *at, bytes);
-                image.insert(file.clone(), contents);
-            }
-            Change::Truncate { file, length } => {
-                image.entry(file.clone()).or_default().resize(*length as usize, 0);
-            }
+            Change::Write { file, at, bytes } => write(image.open(file), *at, bytes),
+            Change::Truncate { file, length } => image.open(file).resize(*length as usize, 0),
             Change::Rename { file, to } => {
                 if let Some(contents) = image.remove(file) {
-                    image.insert(to.clone(), contents);
+                    *image.open(to) = contents;
                 }
             }
             Change::Remove { file } => {
@@ -197,7 +186,7 @@ impl Change {
         }
         let boundaries = (end - 1 - first) / SECTOR + 1;
         let keep = (first + pick(boundaries) * SECTOR - at) as usize;
-        Some(Change::Write { file: file.clone(), at: *at, bytes: bytes[..keep].to_vec() })
+        Some(Change::Write { file: file.clone(), at: *at, bytes: bytes[..keep].into() })
     }
 }
 
@@ -216,6 +205,7 @@ fn in_files(changes: Vec<Change>) -> Vec<(Name, Change)> {
     changes.into_iter().map(&mut in_file).collect()
 }
 
+#[inline(always)]
 fn write(contents: &mut Vec<u8>, at: u64, bytes: &[u8]) {
     let (at, end) = (at as usize, at as usize + bytes.len());
     if contents.len() == at {
@@ -228,6 +218,7 @@ fn write(contents: &mut Vec<u8>, at: u64, bytes: &[u8]) {
 }
 
 /// Makes a change durable.
+#[inline(always)]
 fn harden(durable: &mut Image, past: &mut Option<Past>, change: &Change) {
     change.apply(durable);
     if let Some(past) = past {
@@ -241,8 +232,8 @@ impl Disk {
     pub(crate) fn new(stream: Stream, verified: bool) -> Disk {
         Disk {
             stream,
-            live: Image::new(),
-            durable: Image::new(),
+            live: Image::default(),
+            durable: Image::default(),
             changes: VecDeque::new(),
             staged: 0,
             performed: 0,
@@ -297,10 +288,8 @@ impl Disk {
     /// The contents of a file as performed so far, synced or not.
     #[must_use]
     pub fn written(&self, file: &str) -> Option<Vec<u8>> {
-        let mut image = Image::new();
-        if let Some((name, contents)) = self.durable.get_key_value(file) {
-            image.insert(name.clone(), contents.clone());
-        }
+        let file = Name::from(file);
+        let mut image = self.durable.only(std::slice::from_ref(&file));
         if self.changes.iter().any(|(_, change)| matches!(change, Change::Rename { .. })) {
             image = self.durable.clone();
         }
@@ -308,19 +297,20 @@ impl Disk {
         for (_, change) in performed {
             change.apply(&mut image);
         }
-        image.remove(file)
+        image.get(&file).map(<[u8]>::to_vec)
     }
 
     /// Whether a change of a file was performed and is not durable.
     pub(crate) fn has_unsynced(&self, file: &str) -> bool {
         let mut performed = self.changes.iter().take_while(|(number, _)| *number < self.performed);
-        performed.any(|(_, change)| change.touches(file))
+        let file = Name::from(file);
+        performed.any(|(_, change)| change.touches(&file))
     }
 
     /// The contents of a file that survive any crash.
     #[must_use]
     pub fn durable(&self, file: &str) -> Option<&[u8]> {
-        self.durable.get(file).map(Vec::as_slice)
+        self.durable.get(&file.into())
     }
 
     /// The durable entries of a [`Log`], up to the first that is torn.
@@ -337,12 +327,21 @@ impl Disk {
 
     fn stage(&mut self, change: Change) {
         change.apply(&mut self.live);
-        let written = if self.troubles.is_empty() { Some(change) } else { self.written_as(change) };
+        if self.troubles.is_empty() && !self.refuses {
+            self.changes.push_back((self.staged, change));
+        } else {
+            self.stage_troubled(change);
+        }
+        self.staged += 1;
+    }
+
+    #[cold]
+    fn stage_troubled(&mut self, change: Change) {
+        let written = self.written_as(change);
         match self.refuses {
             true => self.failed.push(self.staged),
             false => self.changes.extend(written.map(|change| (self.staged, change))),
         }
-        self.staged += 1;
     }
 
     /// The next staged change is handed to the drive.
@@ -397,14 +396,16 @@ impl Disk {
             self.promised = self.promised.max(covered);
             return;
         }
-        let count = self.changes.partition_point(|(number, _)| *number < covered);
-        for (number, change) in self.changes.drain(..count) {
+        while let Some((number, change)) = self.changes.front()
+            && *number < covered
+        {
             match fate {
-                SyncFate::Failed => self.failed.push(number),
+                SyncFate::Failed => self.failed.push(*number),
                 SyncFate::Durable | SyncFate::Lie => {
-                    harden(&mut self.durable, &mut self.past, &change);
+                    harden(&mut self.durable, &mut self.past, change)
                 }
             }
+            self.changes.pop_front();
         }
     }
 
@@ -482,7 +483,7 @@ impl Disk {
     /// Everything is gone: an empty disk takes its place.
     pub(crate) fn wipe(&mut self) {
         self.replaced = true;
-        self.replace(Image::new());
+        self.replace(Image::default());
     }
 
     /// Another disk takes its place, with these files.

@@ -3,11 +3,10 @@
 //! The invariant: a crash leaves the last synced value or a later one, never less: a write goes to
 //! a copy that holds neither the newest durable value nor one that a sync under way will make so.
 
-use super::{Disk, DiskAccess, DiskError, Image, Name, frame};
+use super::{Bytes, Disk, DiskAccess, DiskError, Image, Name, frame};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
-use std::ops::Bound;
 
 /// What is known of a slot.
 #[derive(Debug)]
@@ -44,7 +43,7 @@ impl Known {
     /// The name of a copy.
     fn name(&mut self, number: usize) -> Name {
         while self.names.len() <= number {
-            self.names.push(format!("{}.{}", self.file, self.names.len()).into());
+            self.names.push(format!("{}.{}", self.file, self.names.len()).as_str().into());
         }
         self.names[number].clone()
     }
@@ -71,13 +70,12 @@ impl<T: DeserializeOwned> Slot<'_, T> {
     /// The drive cannot read, no copy of several is whole, or one is spoilt in its first sector.
     pub fn try_read(&mut self) -> Result<Option<T>, DiskError> {
         let (disk, file) = (self.disk.disk(), self.file);
-        let copies = disk.live.keys().filter(|name| is_copy(name, file)).cloned();
+        let copies = disk.live.names().filter(|name| is_copy(name, file)).cloned();
         let copies: Vec<Name> = copies.collect();
         let mistaken = disk.seen(&copies)?;
         let image = mistaken.as_ref().unwrap_or(&disk.live);
         let value = read(image, file);
-        let spoilt =
-            copies.iter().filter_map(|copy| image.get(copy)).any(|copy| frame::is_spoilt(copy));
+        let spoilt = copies.iter().filter_map(|copy| image.get(copy)).any(frame::is_spoilt);
         match spoilt || value.is_none() && copies.len() > 1 {
             true => Err(DiskError::Corrupt),
             false => Ok(value),
@@ -103,7 +101,14 @@ impl<T: Serialize> Slot<'_, T> {
     /// # Panics
     /// As [`Slot::write`].
     pub fn try_write(&mut self, value: &T) -> Result<(), DiskError> {
-        let (disk, file) = (self.disk.disk(), self.file);
+        self.disk.write_copy(self.file, frame::unsealed(value))
+    }
+}
+
+impl DiskAccess<'_> {
+    /// Numbers a record and makes it the newest copy of a slot.
+    fn write_copy(&mut self, file: &'static str, mut record: Bytes) -> Result<(), DiskError> {
+        let disk = self.disk();
         let place = disk.slots.iter().position(|known| known.is_of(file));
         let place = place.unwrap_or_else(|| disk.survey_slot(file));
         disk.let_go(place);
@@ -115,8 +120,9 @@ impl<T: Serialize> Slot<'_, T> {
         let taken = |number: u64| known.held[..kept].iter().any(|copy| copy.number == number);
         let number = (0..).find(|number| !taken(*number)).expect("copies are few");
         let name = known.name(number as usize);
-        self.disk.put(name, 0, frame::record(version, value))?;
-        let disk = self.disk.disk();
+        frame::seal(&mut record, version);
+        self.put(name, 0, record)?;
+        let disk = self.disk();
         let held = &mut disk.slots[place].held;
         held.truncate(kept);
         held.push(Copy { number, version, change: Some(disk.staged - 1) });
@@ -150,17 +156,18 @@ impl Disk {
 
 /// Whether a file is a copy of this slot.
 pub(super) fn is_copy(name: &str, file: &str) -> bool {
-    let number = name.strip_prefix(file).and_then(|rest| rest.strip_prefix('.'));
-    number.is_some_and(|number| number.parse::<u64>().is_ok())
+    copy_number(name, file).is_some()
+}
+
+/// Which copy of this slot a file is.
+fn copy_number(name: &str, file: &str) -> Option<u64> {
+    name.strip_prefix(file)?.strip_prefix('.')?.parse().ok()
 }
 
 /// Number, version and payload of the newest whole copy.
 fn newest<'a>(image: &'a Image, file: &str) -> Option<(u64, u64, &'a [u8])> {
-    let first = format!("{file}.");
-    let files = image.range::<str, _>((Bound::Included(first.as_str()), Bound::Unbounded));
-    let files = files.take_while(|(name, _)| name.starts_with(&first));
-    let copies = files.filter_map(|(name, contents)| {
-        let number = name[first.len()..].parse().ok()?;
+    let copies = image.files(file).filter_map(|(name, contents)| {
+        let number = copy_number(name, file)?;
         let (version, payload) = frame::take(contents)?;
         Some((number, version, payload))
     });

@@ -104,7 +104,10 @@ impl Disk {
             self.astray = true;
             return None;
         }
-        let names: Vec<Name> = self.live.keys().cloned().collect();
+        if self.troubles.iter().all(|trouble| trouble.kind.miswrite == Ratio::ZERO) {
+            return Some(Change::Write { file, at, bytes });
+        }
+        let names: Vec<Name> = self.live.names().cloned().collect();
         let Some(trouble) = self.meets(|kind| kind.miswrite) else {
             return Some(Change::Write { file, at, bytes });
         };
@@ -154,11 +157,11 @@ impl Disk {
             return Err(DiskError::Failed);
         }
         let sectors = |image: &Image| -> Vec<(Name, u64)> {
-            let count = |contents: &Vec<u8>| (contents.len() as u64).div_ceil(SECTOR);
-            let of = |(name, contents): (&Name, &Vec<u8>)| {
+            let count = |contents: &[u8]| (contents.len() as u64).div_ceil(SECTOR);
+            let of = |(name, contents): (&Name, &[u8])| {
                 (0..count(contents)).map(|sector| (name.clone(), sector)).collect::<Vec<_>>()
             };
-            image.iter().flat_map(of).collect()
+            image.files("").flat_map(of).collect()
         };
         let all = sectors(&self.live);
         let own: Vec<(Name, u64)> =
@@ -172,11 +175,10 @@ impl Disk {
         }
         let (file, sector) = own[trouble.stream.below(own.len() as u64) as usize].clone();
         let (other, from) = all[trouble.stream.below(all.len() as u64) as usize].clone();
-        let held =
-            names.iter().filter_map(|name| Some((name.clone(), self.live.get(name)?.clone())));
-        let mut image: Image = held.collect();
-        let source = &self.live[&other][(from * SECTOR) as usize..];
-        let contents = image.get_mut(&file).expect("the file has a sector");
+        let mut image = self.live.only(names);
+        let source = self.live.get(&other).expect("the file has a sector");
+        let source = &source[(from * SECTOR) as usize..];
+        let contents = image.open(&file);
         let target = &mut contents[(sector * SECTOR) as usize..];
         let count = target.len().min(source.len()).min(SECTOR as usize);
         target[..count].copy_from_slice(&source[..count]);
@@ -186,16 +188,19 @@ impl Disk {
     /// Bits of what is durable flip.
     pub(crate) fn rot(&mut self, bits: u32, stream: &mut Stream) {
         self.rotted |= bits > 0;
-        let total: u64 = self.durable.values().map(|contents| contents.len() as u64).sum();
+        let length = |(name, contents): (&Name, &[u8])| (name.clone(), contents.len() as u64);
+        let files: Vec<(Name, u64)> = self.durable.files("").map(length).collect();
+        let total: u64 = files.iter().map(|(_, length)| length).sum();
         for _ in 0..bits {
             let mut at = stream.below(total.max(1) * 8);
-            for (name, contents) in &mut self.durable {
-                let length = contents.len() as u64 * 8;
+            for (name, length) in &files {
+                let length = length * 8;
                 if at < length {
-                    let (byte, bit) = ((at / 8) as usize, 1 << (at % 8));
-                    contents[byte] ^= bit;
-                    let seen = self.live.get_mut(name).and_then(|live| live.get_mut(byte));
-                    seen.into_iter().for_each(|byte| *byte ^= bit);
+                    for image in [&mut self.durable, &mut self.live] {
+                        if image.get(name).is_some_and(|contents| at / 8 < contents.len() as u64) {
+                            image.open(name)[(at / 8) as usize] ^= 1 << (at % 8);
+                        }
+                    }
                     break;
                 }
                 at -= length;

@@ -59,6 +59,9 @@ pub(crate) fn slowed(
     begin: Time,
     time: Span,
 ) -> Span {
+    if slowness.is_empty() {
+        return time;
+    }
     let (mut now, mut left) = (begin, time);
     loop {
         let in_force = || slowness.iter().filter(|slow| slow.until > now);

@@ -227,7 +227,7 @@ impl Network {
     /// Decides what the links make of a message that leaves `now`, from its four words: loss;
     /// latency; duplication (high half) and being held back (low half); the latency of the copy,
     /// or for how long it is held. `size` is asked only where bandwidth is bounded.
-    #[inline(always)]
+    #[inline]
     #[must_use]
     pub fn course(
         &mut self,
@@ -244,6 +244,35 @@ impl Network {
         }
         let mut size = Some(size);
         self.uneven(passage, now, words, &mut || size.take().map_or(0, |size| size()))
+    }
+
+    /// After how many nanoseconds a message arrives, if that is all of its [`Network::course`]
+    /// and changes nothing of its link. So it is with most.
+    #[inline(always)]
+    pub(crate) fn plain_arrival(&self, passage: Passage, words: [u32; 4]) -> Option<u64> {
+        if passage.from == passage.to {
+            return Some(0);
+        }
+        let profile = if self.plain { &self.base } else { self.plain_profile(passage)? };
+        profile.plain_arrival(words)
+    }
+
+    /// What a link is like, if the words of a message alone decide what becomes of it there.
+    #[inline]
+    fn plain_profile(&self, passage: Passage) -> Option<&Profile> {
+        let (from, to) = (self.place(passage.from), self.place(passage.to));
+        let faults = !self.cuts.is_empty() || !self.worse.is_empty();
+        if self.priorities.is_some() || (faults && self.is_held(from, to)) {
+            return None;
+        }
+        let profile = self.overrides.as_ref().and_then(|overrides| overrides.profile(from, to));
+        Some(profile.unwrap_or(&self.base)).filter(|profile| profile.is_plain())
+    }
+
+    /// Whether a fault holds the link from one place to another.
+    fn is_held(&self, from: usize, to: usize) -> bool {
+        self.cuts.iter().any(|(_, cut)| cut.blocks(from, to))
+            || self.worse.iter().any(|worse| worse.links.covers(from, to))
     }
 
     /// The course of a message where links differ.

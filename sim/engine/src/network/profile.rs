@@ -101,6 +101,14 @@ impl Profile {
         self.corruption == Ratio::ZERO && self.bandwidth.is_none()
     }
 
+    /// The latency of a message, unless it is lost, held back or copied.
+    #[inline(always)]
+    pub(super) fn plain_arrival(&self, words: [u32; 4]) -> Option<u64> {
+        let link = self.link();
+        let plain = !link.loses(words) && !link.holds_back(words) && !link.copies(words);
+        if plain { Some(self.latency.sample(words[1])) } else { None }
+    }
+
     #[inline(always)]
     pub(super) fn link(&self) -> Link<'_> {
         Link {
@@ -126,20 +134,34 @@ pub(super) struct Link<'a> {
 }
 
 impl Link<'_> {
+    #[inline]
+    fn loses(&self, words: [u32; 4]) -> bool {
+        self.loss.takes(words[0])
+    }
+
+    #[inline]
+    fn holds_back(&self, words: [u32; 4]) -> bool {
+        let share = self.reordering.share;
+        share != Ratio::ZERO && share.takes(words[2] << 16 | words[3] & 0xffff)
+    }
+
+    #[inline]
+    fn copies(&self, words: [u32; 4]) -> bool {
+        self.duplication != Ratio::ZERO && self.duplication.takes(words[2])
+    }
+
     /// Loss, latency, duplication and reordering of a message with these words.
-    #[inline(always)]
     pub(super) fn course(&self, words: [u32; 4]) -> Course {
-        if self.loss.takes(words[0]) {
+        if self.loses(words) {
             return Course { arrival: Err(Loss::Dropped), copy: None, corrupted: false };
         }
         let latency = self.latency.sample(words[1]);
         let mut course = Course { arrival: Ok(latency), copy: None, corrupted: false };
-        let low = words[2] << 16 | words[3] & 0xffff;
-        let Reordering { share, by } = self.reordering;
-        if share != Ratio::ZERO && share.takes(low) {
+        if self.holds_back(words) {
+            let by = self.reordering.by;
             course.arrival = Ok(latency.saturating_add(by.at(words[3]).as_nanos()));
         }
-        if self.duplication != Ratio::ZERO && self.duplication.takes(words[2]) {
+        if self.copies(words) {
             course.copy = Some(self.latency.sample(words[3]));
         }
         course

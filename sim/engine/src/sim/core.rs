@@ -5,6 +5,7 @@ use super::clients::Clients;
 use super::nodes::{NodeState, Nodes};
 use super::oversights::Oversights;
 use super::progress::ProgressWatch;
+use super::queue::Queue;
 use super::roles::RoleWatch;
 use super::sends::Sends;
 use super::service::ServiceWatch;
@@ -46,10 +47,7 @@ pub(super) struct Core {
     /// The instant of the step before the present one.
     pub(super) stepped_from: Time,
     pub(super) sequence: u64,
-    /// What was scheduled since the queue was last looked at.
-    pub(super) scheduled: Vec<Due>,
-    /// How many messages are in places of the queue.
-    pub(super) in_flight: u32,
+    pub(super) queue: Queue,
     pub(super) last: EventId,
     /// The number of the last event that the limit allows.
     events_max: u64,
@@ -70,14 +68,6 @@ pub(super) struct Core {
     pub(super) stats: Stats,
     pub(super) ledger: Ledger,
     pub(super) oversights: Oversights,
-}
-
-/// Something that is scheduled and not yet in the queue.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Due {
-    pub(super) at: Time,
-    pub(super) sequence: u64,
-    pub(super) what: What,
 }
 
 impl Core {
@@ -101,8 +91,7 @@ impl Core {
             now: Time::ZERO,
             stepped_from: Time::ZERO,
             sequence: 0,
-            scheduled: Vec::new(),
-            in_flight: 0,
+            queue: Queue::new(),
             last: EventId::BEGINNING,
             events_max: plan.limits.events,
             digest: FixedHasher::new(),
@@ -129,12 +118,14 @@ impl Core {
     }
 
     /// When the storm ends and the calm begins; the end of the run if there is no calm.
+    #[inline]
     pub(super) fn storm_end(&self) -> Time {
         let heading = &self.plan.scenario;
         Time::ZERO + heading.duration.saturating_sub(heading.calm)
     }
 
     /// Whether the run is in its calm.
+    #[inline]
     pub(super) fn is_calm(&self) -> bool {
         self.plan.scenario.calm > Span::ZERO && self.now >= self.storm_end()
     }
@@ -191,7 +182,7 @@ impl Core {
 
     /// Schedules something under a number that it has already.
     pub(super) fn schedule_as(&mut self, at: Time, sequence: u64, what: What) {
-        self.scheduled.push(Due { at: at.max(self.now), sequence, what });
+        self.queue.push(self.now, at.max(self.now), sequence, what);
     }
 
     #[inline]
@@ -216,6 +207,20 @@ impl Core {
         self.last
     }
 
+    /// As [`Core::emit`], where events are not handed out.
+    #[inline(always)]
+    pub(super) fn emit_unseen(
+        &mut self,
+        place: NodeId,
+        kind: EventKind,
+        payload: impl Hash,
+    ) -> EventId {
+        self.number_event(Some(place), kind);
+        payload.hash(&mut self.digest);
+        self.check_limit();
+        self.last
+    }
+
     #[inline]
     fn number_event(&mut self, place: Option<NodeId>, kind: EventKind) {
         self.last = EventId(self.last.0 + 1);
@@ -236,6 +241,11 @@ impl Core {
         if self.handed_out {
             self.keep_event(place, kind, cause, text);
         }
+        self.check_limit();
+    }
+
+    #[inline]
+    fn check_limit(&mut self) {
         if self.last.0 >= self.events_max && self.overflow.is_none() {
             self.overflow = Some(Overflow::Events);
         }

@@ -1,23 +1,17 @@
-//! Handlers: what arrives at a node, the handler that takes it in hand, and its effects.
-//!
-//! The invariant: a handler is a blocking thread. Effects without offset are performed when it
-//! returns; later ones one by one, each by an event of its own; until the last is performed the
-//! node takes nothing else in hand, and a crash drops those not yet performed.
+//! Handlers: what arrives at a node, and the handler that takes it in hand.
 
 use super::core::Core;
-use super::nodes::{Later, Waiting};
-use super::steps::Left;
+use super::nodes::Waiting;
 use super::storm::handler_input;
-use super::{Sim, Travelling, What};
+use super::{Sim, Travelling};
 use crate::decider::Decider;
 use crate::disk::Synced;
-use crate::effect::{Effect, PlainEffect, Staged, Timed};
 use crate::event::EventKind;
 use crate::host::{Host, Input, MessageOf, TimerOf};
 use crate::ids::{EventId, NodeId};
-use crate::monitor::{Breach, Moment};
+use crate::monitor::Breach;
 use crate::network::Loss;
-use crate::node::{Node, Peers};
+use crate::node::Node;
 use crate::protocol::{Boot, Protocol};
 use crate::pulse::Outside;
 use crate::seat::Halted;
@@ -120,34 +114,6 @@ impl Core {
         }
     }
 
-    /// Performs an effect of a node that has to do with neither messages nor timers, but for those
-    /// that monitors see and that end its process.
-    fn perform(&mut self, node: usize, effect: PlainEffect, event: EventId) {
-        let id = NodeId::node(node as u32);
-        let state = &mut self.nodes[node];
-        let disk = &mut state.seat.disk;
-        disk.note_time(self.now);
-        match effect {
-            PlainEffect::Change => disk.perform(),
-            PlainEffect::Synced(fate) => disk.synced(fate),
-            PlainEffect::FileSynced(file, fate) => disk.file_synced(&file, fate),
-            PlainEffect::SyncBegun { ticket, after, fate } => {
-                disk.begin(ticket, fate, (event, self.now));
-                let what = What::Synced { node: node as u32, boot: state.boots };
-                self.schedule(self.now + after, what);
-            }
-            PlainEffect::Count { measure, by } => self.count(Some(id), measure, by),
-            PlainEffect::Sample { measure, value } => self.sample(Some(id), measure, value),
-            PlainEffect::Broken(name) => {
-                let sentence = format!("{} says that it does not hold", self.roster.name(id));
-                self.violated(name, Breach::new("claim", sentence), event);
-            }
-            PlainEffect::Note(text) => self.annotate(event, &text),
-            PlainEffect::Unhandled(timer) => self.timer_unhandled(id, &timer, event),
-            PlainEffect::Halt(_) | PlainEffect::Mark(_) | PlainEffect::Done => {}
-        }
-    }
-
     /// A host could not run a handler.
     fn host_failed(&mut self, node: usize, event: EventId, error: &str) {
         let sentence = format!("{}: {error}", self.roster.name(NodeId::node(node as u32)));
@@ -164,16 +130,16 @@ enum InHand {
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// A message has reached its addressee.
-    #[inline]
+    #[inline(always)]
     pub(super) fn arrive(&mut self, envelope: u32, to: NodeId) {
         if to.is_client() {
             return self.deliver_outside(envelope, to);
         }
         let node = to.index();
-        if self.core.nodes[node].is_at_leisure() {
-            return self.deliver(node, envelope);
+        if !self.core.nodes[node].is_at_leisure() {
+            return self.arrive_at_busy(node, envelope);
         }
-        self.arrive_at_busy(node, envelope);
+        self.deliver(node, envelope);
     }
 
     /// A message has reached a node that may not take it in hand at once.
@@ -189,6 +155,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
+    #[inline(never)]
     pub(super) fn lose(
         &mut self,
         place: NodeId,
@@ -208,8 +175,22 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.text(|| debugged(message))
     }
 
-    #[inline(always)]
+    #[inline(never)]
     fn deliver(&mut self, node: usize, envelope: u32) {
+        if self.core.handed_out || self.core.progress.records() || self.storm.waits_for_handlers() {
+            return self.deliver_observed(node, envelope);
+        }
+        let Travelling { from, to, sent_at, ref message, .. } = *self.messages.get(envelope);
+        self.core.stats.delivered += 1;
+        let kind = EventKind::Deliver { from, sent: sent_at };
+        let event = self.core.emit_unseen(to, kind, (from.raw(), message));
+        let message = self.take_message(envelope).message;
+        self.run_handler(node, Input::Message { from, message }, event);
+    }
+
+    /// Delivers a message that a reader, the watch over progress or a fault looks at.
+    #[inline(never)]
+    fn deliver_observed(&mut self, node: usize, envelope: u32) {
         let message = self.take_message(envelope);
         if self.core.progress.records() {
             let what = format!("gets {}", P::Node::kind(&message.message));
@@ -221,7 +202,6 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// A message is taken in hand.
-    #[inline(always)]
     pub(super) fn deliver_event(&mut self, message: &Travelling<MessageOf<P>>) -> EventId {
         let Travelling { from, to, sent_by, sent_at, message } = message;
         self.core.stats.delivered += 1;
@@ -255,6 +235,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.mark_ready(node);
     }
 
+    #[inline(never)]
     fn boot(&mut self, node: usize) {
         let (boot, event) = self.core.begin_boot(node);
         self.core.running = Some(boot.id);
@@ -288,7 +269,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// Runs a handler and performs what it said.
-    #[inline]
+    #[inline(never)]
     pub(super) fn handle(
         &mut self,
         node: usize,
@@ -298,6 +279,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if self.storm.waits_for_handlers() {
             self.told = Some(handler_input::<P>(&input));
         }
+        self.run_handler(node, input, event);
+    }
+
+    /// Runs a handler; faults that look at its input have been told.
+    #[inline(always)]
+    fn run_handler(&mut self, node: usize, input: Input<MessageOf<P>, TimerOf<P>>, event: EventId) {
         let state = &mut self.core.nodes[node];
         state.seat.started = self.core.now;
         state.seat.effects_left = self.core.plan.limits.effects;
@@ -307,8 +294,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if let Some(pulse) = &self.core.pulse {
             pulse.begins(state.seat.id, event);
         }
-        let staged = self.staged.get_or_insert_with(|| Box::new(Staged::new()));
-        let handled = self.host.handle(input, &mut state.seat, &mut **staged);
+        let handled = self.host.handle(input, &mut state.seat, &mut self.staged);
         self.handled(node, event);
         if let Err(error) = handled {
             self.core.host_failed(node, event, &error.0);
@@ -316,7 +302,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// A handler has returned, or its process has ended: what it said until then takes place.
-    #[inline]
+    #[inline(always)]
     fn handled(&mut self, node: usize, event: EventId) {
         self.core.running = None;
         self.core.leaves();
@@ -324,41 +310,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if self.told.is_some() {
             self.handler_returned(node, event);
         }
-        let quiet = total == Span::ZERO
-            && !self.staged.as_ref().is_some_and(|staged| staged.has_plain())
-            && !self.storm.waits_for_steps()
-            && self.core.nodes[node].is_at_leisure();
-        match quiet {
-            true => self.perform_at_once(node, event),
-            false => self.perform_staged(node, event, total),
-        }
-    }
-
-    /// Performs what a handler said if that is messages and timers alone, without offset, and no
-    /// fault waits for any of it: as [`Sim::perform_staged`], without looking between two effects
-    /// whether the node still runs.
-    #[inline]
-    fn perform_at_once(&mut self, node: usize, event: EventId) {
-        let id = NodeId::node(node as u32);
-        let mut staged = self.staged.take().unwrap_or_else(|| Box::new(Staged::new()));
-        for Timed { effect, .. } in staged.drain() {
-            match effect {
-                Effect::Send { to, message } => {
-                    self.core.nodes[node].steps += 1;
-                    self.post(id, to, message, event);
-                }
-                Effect::SetTimer { timer, after } => self.arm_timer(node, timer, after, event),
-                effect => {
-                    self.core.nodes[node].steps += u64::from(effect.is_step());
-                    self.perform(node, effect, event);
-                }
-            }
-            if self.core.overflow.is_some() {
-                break;
-            }
-        }
-        self.staged = Some(staged);
-        self.rest(node, event);
+        self.perform_staged(node, event, total);
     }
 
     /// Does `work`. `None` if a handler in it left because its process has ended; what the handler
@@ -377,132 +329,6 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Err(panic) => resume_unwind(panic),
         }
     }
-
-    /// Performs what a handler said without offset, and keeps the rest for later.
-    #[inline(never)]
-    fn perform_staged(&mut self, node: usize, event: EventId, total: Span) {
-        let mut staged = self.staged.take().unwrap_or_else(|| Box::new(Staged::new()));
-        let mut reached = Span::ZERO;
-        let state = &mut self.core.nodes[node];
-        let mut later = state.paused_at.is_some();
-        if !state.up {
-            staged.drain().for_each(drop);
-        }
-        for Timed { offset, effect } in staged.drain() {
-            reached = offset;
-            later = later || offset > Span::ZERO;
-            if later {
-                self.keep(node, offset, effect);
-                continue;
-            }
-            match self.begin_step(node, &effect) {
-                Left::Running => match self.take_step(node, effect, event) {
-                    Left::Running => {}
-                    Left::Paused => later = true,
-                    Left::Down => break,
-                },
-                Left::Paused => {
-                    later = true;
-                    self.keep(node, offset, effect);
-                }
-                Left::Down => break,
-            }
-            if self.core.overflow.is_some() {
-                break;
-            }
-        }
-        self.staged = Some(staged);
-        if !self.core.nodes[node].up {
-            return;
-        }
-        if total > reached {
-            self.keep(node, total, Effect::Plain(PlainEffect::Done));
-        }
-        if self.core.nodes[node].later.is_empty() {
-            self.rest(node, event);
-        } else {
-            self.core.schedule_later(node);
-        }
-    }
-
-    fn keep(&mut self, node: usize, offset: Span, effect: Effect<MessageOf<P>, TimerOf<P>>) {
-        let syncs = matches!(&effect, Effect::Plain(plain) if plain.is_sync());
-        let (at, sequence) = (self.core.now + offset, self.core.next_sequence());
-        let state = &mut self.core.nodes[node];
-        state.later.push_back(Later { at, sequence, syncs });
-        state.look_at_leisure();
-        self.later[node].push_back(effect);
-    }
-
-    /// The first of the effects that wait has come to its instant.
-    pub(super) fn perform_later(&mut self, node: usize, entry: u64) {
-        let state = &mut self.core.nodes[node];
-        if state.later_entry != entry || state.paused_at.is_some() {
-            return;
-        }
-        let (Some(later), Some(effect)) = (state.later.pop_front(), self.later[node].pop_front())
-        else {
-            return;
-        };
-        state.look_at_leisure();
-        let (id, cause) = (state.seat.id, state.handling);
-        match self.begin_step(node, &effect) {
-            Left::Running => {}
-            Left::Paused => {
-                self.later[node].push_front(effect);
-                let state = &mut self.core.nodes[node];
-                state.later.push_front(later);
-                return state.look_at_leisure();
-            }
-            Left::Down => return,
-        }
-        let done = matches!(effect, Effect::Plain(PlainEffect::Done));
-        let kind = if done { EventKind::Idle } else { EventKind::Effect };
-        let text = self.core.text(|| described::<P>(&effect)).flatten();
-        let event = self.core.emit(Some(id), kind, cause, (), text);
-        if let Left::Down = self.take_step(node, effect, event) {
-            return;
-        }
-        if self.core.nodes[node].later.is_empty() {
-            self.rest(node, event);
-            self.core.mark_ready(node);
-        } else {
-            self.core.schedule_later(node);
-        }
-    }
-
-    #[inline]
-    pub(super) fn perform(
-        &mut self,
-        node: usize,
-        effect: Effect<MessageOf<P>, TimerOf<P>>,
-        event: EventId,
-    ) {
-        let id = NodeId::node(node as u32);
-        match effect {
-            Effect::Send { to, message } => self.post(id, to, message, event),
-            Effect::Broadcast { message } => {
-                for to in Peers::new(self.core.membership.nodes(), id) {
-                    self.post(id, to, message.clone(), event);
-                }
-            }
-            Effect::SetTimer { timer, after } => self.arm_timer(node, timer, after, event),
-            Effect::CancelTimer { timer } => self.cancel_timer(node, &timer),
-            Effect::Plain(PlainEffect::Halt(reason)) => self.halt_node(id, reason, event),
-            Effect::Plain(PlainEffect::Mark(name)) => {
-                self.core.annotate(event, name);
-                self.look(Moment::Mark(id, name), event);
-            }
-            Effect::Plain(plain) => self.core.perform(node, plain, event),
-        }
-    }
-
-    /// The node has come to rest.
-    #[inline]
-    fn rest(&mut self, node: usize, event: EventId) {
-        self.core.nodes[node].busy = false;
-        self.look(Moment::Rest(NodeId::node(node as u32)), event);
-    }
 }
 
 /// A value as its author debugs it.
@@ -511,16 +337,4 @@ fn debugged(value: &dyn Debug) -> Box<str> {
     let mut text = String::with_capacity(96); // else it is moved again and again
     write!(text, "{value:?}").expect("writing to a string succeeds");
     text.as_str().into() // to cut off what is spare would leave memory in pieces
-}
-
-/// An effect that was kept for later, in a few words; `None` if it says nothing to a reader.
-fn described<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Box<str>> {
-    let text = match effect {
-        Effect::Send { to, message } => format!("sends {} to {to}", P::Node::kind(message)),
-        Effect::Broadcast { message } => format!("sends {} to all", P::Node::kind(message)),
-        Effect::SetTimer { timer, .. } => format!("sets timer {timer:?}"),
-        Effect::CancelTimer { timer } => format!("cancels timer {timer:?}"),
-        Effect::Plain(plain) => plain.described()?,
-    };
-    Some(text.into_boxed_str())
 }

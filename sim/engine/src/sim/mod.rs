@@ -7,6 +7,7 @@
 mod bounds;
 mod clients;
 mod core;
+mod effects;
 mod handlers;
 mod history;
 mod look;
@@ -17,6 +18,7 @@ mod pending;
 mod post;
 mod process;
 mod progress;
+mod queue;
 mod redraw;
 mod roles;
 mod sends;
@@ -36,19 +38,20 @@ pub use sends::Sent;
 pub use stats::{Brief, InPhase, Made, OverTime, PhaseStats, Reported, Stats, Sums, Tally, Track};
 pub use watch::{Progress, Standing, Violation};
 
-use self::core::{Core, Due};
+use self::core::Core;
+use self::queue::Entry;
 use crate::decider::{Decider, Seeded};
-use crate::effect::{Effect, Staged};
+use crate::effect::Staged;
 use crate::event::Event;
 use crate::host::{Host, MessageOf, Native, TimerOf};
 use crate::ids::{EventId, NodeId, Time};
 use crate::network::NetworkModel;
 use crate::plan::Plan;
+use crate::prefetch::prefetch;
 use crate::protocol::{Declared, Protocol};
 use crate::pulse::Pulse;
-use crate::queue::{Entry, Queue};
+use crate::slab::Slab;
 use crate::storm::{Alarm, HandlerInput, Storm};
-use std::collections::VecDeque;
 use std::rc::Rc;
 
 /// A message on its way.
@@ -61,16 +64,10 @@ struct Travelling<M> {
     message: M,
 }
 
-/// What the queue holds.
-#[derive(Debug)]
-enum Scheduled<M> {
-    Message(Travelling<M>),
-    Due(What),
-}
-
-/// What may be due, other than a message.
+/// What may be due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum What {
+    Message { envelope: u32, to: NodeId },
     Flight { flight: u32 },
     Resend { end: u32 },
     Timer { node: u32, slot: u32 },
@@ -88,6 +85,16 @@ enum What {
     Calm,
 }
 
+/// How many steps are taken in one go.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Steps {
+    One,
+    All,
+}
+
+/// What deliveries touch stays in the nearest caches with up to this many messages on their way.
+const CACHED: u32 = 256;
+
 /// A run of a protocol.
 pub struct Sim<P: Protocol, D: Decider = Seeded, H: Host<P> = Native<P>> {
     /// All that knows no type of the protocol.
@@ -98,18 +105,19 @@ pub struct Sim<P: Protocol, D: Decider = Seeded, H: Host<P> = Native<P>> {
     configs: Vec<(serde_json::Value, P::Config)>,
     decider: D,
     host: H,
-    queue: Queue<Scheduled<MessageOf<P>>>,
+    /// The messages that are on their way or in an inbox, by the number of their envelope.
+    messages: Slab<Travelling<MessageOf<P>>>,
     sessions: sessions::Sessions<MessageOf<P>>,
     /// By node: its timers, and the effects that wait for their instants.
     timers: Vec<timers::Timers<TimerOf<P>>>,
-    later: Vec<VecDeque<Effect<MessageOf<P>, TimerOf<P>>>>,
+    later: Vec<Staged<MessageOf<P>, TimerOf<P>>>,
     operations: clients::Operations<P>,
     model: Option<Box<dyn NetworkModel<MessageOf<P>>>>,
     /// Whether more is to be said of a message than what the links make of it.
     alters: bool,
     monitors: watch::Monitors<P>,
     /// What the handler that runs has said so far.
-    staged: Option<Box<Staged<MessageOf<P>, TimerOf<P>>>>,
+    staged: Staged<MessageOf<P>, TimerOf<P>>,
     /// What the handler that runs was told, if a fault looks at that.
     told: Option<HandlerInput>,
     /// The event after which everything is drawn anew.
@@ -149,10 +157,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             monitors: watch::Monitors::new(P::properties(&config), &mut core),
             operations: clients::Operations::new(&core.plan),
             sessions: sessions::Sessions::new(core.plan.network.stream),
-            queue: Queue::new(),
+            messages: Slab::new(),
             timers: std::iter::repeat_with(timers::Timers::default).take(nodes).collect(),
-            later: std::iter::repeat_with(VecDeque::new).take(nodes).collect(),
-            staged: None,
+            later: std::iter::repeat_with(Staged::new).take(nodes).collect(),
+            staged: Staged::new(),
             told: None,
             redrawn_after: core.plan.reseed.as_ref().map_or(u64::MAX, |reseed| reseed.event),
             storm,
@@ -173,7 +181,6 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.with_storm(|storm, sim| storm.schedule(sim));
         self.core.found();
         self.core.schedule_clients();
-        self.enqueue();
     }
 
     /// Lets events carry text for whoever reads them. Changes nothing else.
@@ -207,14 +214,23 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Takes what is next if it is due at or before `until`; whether anything happened.
     pub(crate) fn advance(&mut self, until: Time) -> bool {
-        let happened = self.through_halt(|sim| sim.take_next(until)).unwrap_or(true);
-        self.enqueue();
-        happened
+        self.through_halt(|sim| sim.take_steps(until, Steps::One)).unwrap_or(true)
     }
 
-    #[inline]
-    fn take_next(&mut self, until: Time) -> bool {
+    /// Takes steps that are due at or before `until`; false if there are no more.
+    #[inline(never)]
+    fn take_steps(&mut self, until: Time, steps: Steps) -> bool {
         self.core.happened.clear();
+        while self.take_next(until) {
+            if steps == Steps::One || !self.core.may_go_on() {
+                return true;
+            }
+        }
+        false
+    }
+
+    #[inline(always)]
+    fn take_next(&mut self, until: Time) -> bool {
         if self.core.last.0 >= self.redrawn_after {
             self.draw_anew();
         }
@@ -223,13 +239,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
         let before = self.core.last;
         while self.core.last == before {
-            let Some(entry) = self.next_entry(until) else { return false };
+            let Some(at) = self.choose_first(until) else { return false };
             self.core.stepped_from = self.core.now;
-            self.core.now = self.core.now.max(entry.at);
+            self.core.now = self.core.now.max(at);
             if self.core.ledger.is_due(self.core.now) {
                 self.core.ledger.write_down(self.core.now, &self.core.stats);
             }
-            self.execute(entry);
+            self.execute_first();
         }
         true
     }
@@ -240,10 +256,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// As [`Sim::step`].
     pub fn run_until(&mut self, until: Time) {
         self.core.handed_out = false;
-        let all = |sim: &mut Self| while sim.core.may_go_on() && sim.take_next(until) {};
+        let all = |sim: &mut Self| sim.core.may_go_on() && sim.take_steps(until, Steps::All);
         while self.through_halt(all).is_none() {}
         self.core.handed_out = true;
-        self.enqueue();
     }
 
     /// Whether no property is broken and no limit reached.
@@ -254,47 +269,54 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// When what is scheduled next is due; nothing may come of it.
     pub fn next_at(&mut self) -> Option<Time> {
-        self.queue.next_at()
+        self.core.queue.next_at()
     }
 
-    #[inline]
-    fn next_entry(&mut self, until: Time) -> Option<Entry> {
-        if !self.core.scheduled.is_empty() {
-            self.enqueue();
-        }
+    /// Makes what happens next the first of the queue. Returns its instant.
+    #[inline(always)]
+    fn choose_first(&mut self, until: Time) -> Option<Time> {
         match self.decider.next() {
-            None => self.queue.pop(until),
-            Some(sequence) => self.queue.pop_out_of_turn(self.core.now, sequence),
+            None => self.core.queue.next_at().filter(|at| *at <= until),
+            Some(sequence) => self.core.queue.bring_forward(sequence),
         }
     }
 
-    #[inline]
-    fn execute(&mut self, entry: Entry) {
-        let due = match self.queue.at(entry.place()) {
-            Scheduled::Message(Travelling { to, .. }) => {
-                let to = *to;
-                self.prepare_next();
-                return self.arrive(entry.place(), to);
+    #[inline(always)]
+    fn execute_first(&mut self) {
+        match *self.core.queue.first() {
+            Entry { what: What::Message { envelope, to }, .. } => {
+                self.core.queue.pop();
+                if self.messages.len() > CACHED {
+                    self.prefetch();
+                }
+                self.arrive(envelope, to);
             }
-            Scheduled::Due(what) => *what,
-        };
-        self.queue.take(entry.place());
-        self.execute_due(due, entry);
-    }
-
-    /// Asks for the memory of the node that is likely to be next.
-    #[inline]
-    fn prepare_next(&self) {
-        if let Some(Scheduled::Message(Travelling { to, .. })) = self.queue.guess()
-            && !to.is_client()
-            && let Some(state) = self.core.nodes.get(to.index())
-        {
-            state.prefetch();
+            Entry { what: What::Later { node }, sequence, .. } => {
+                self.core.queue.pop();
+                self.perform_later(node as usize, sequence);
+            }
+            _ => self.execute_rare(),
         }
     }
 
-    fn execute_due(&mut self, what: What, entry: Entry) {
+    /// Asks for the memory of a message that arrives soon, and of its node.
+    #[inline]
+    fn prefetch(&self) {
+        if let Some(What::Message { envelope, to }) = self.core.queue.soon() {
+            self.messages.prefetch(envelope);
+            if let Some(state) = self.core.nodes.get(to.index()) {
+                state.prefetch();
+                prefetch(&self.timers[to.index()]);
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn execute_rare(&mut self) {
+        let Entry { what, sequence, .. } = *self.core.queue.first();
+        self.core.queue.pop();
         match what {
+            What::Message { .. } | What::Later { .. } => unreachable!("these are not rare"),
             What::Flight { flight } => {
                 if Self::HAS_SESSIONS {
                     self.land(flight);
@@ -302,14 +324,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
             What::Resend { end } => {
                 if Self::HAS_SESSIONS {
-                    self.resend(end, entry.sequence);
+                    self.resend(end, sequence);
                 }
             }
-            What::Timer { node, slot } => self.expire(node as usize, slot, entry.sequence),
-            What::Later { node } => self.perform_later(node as usize, entry.sequence),
+            What::Timer { node, slot } => self.expire(node as usize, slot, sequence),
             What::Ready { node } => self.take_in_hand(node as usize),
             What::Synced { node, boot } => self.sync_complete(node as usize, boot),
-            What::Lane { client, lane } => self.wake_lane(client, lane, entry.sequence),
+            What::Lane { client, lane } => self.wake_lane(client, lane, sequence),
             What::Arrival { client } => self.arrival(client),
             What::Phase { client } => self.core.begin_phase(client),
             What::Progress => self.core.look_at_progress(),
@@ -317,16 +338,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             What::Role { rule } => self.core.look_at_role(rule),
             What::Revive { node, boot } => self.core.revive(node as usize, boot),
             What::Storm(alarm) => {
-                self.with_storm(|storm, sim| storm.wake(sim, alarm, entry.sequence));
+                self.with_storm(|storm, sim| storm.wake(sim, alarm, sequence));
             }
             What::Calm => self.calm(),
-        }
-    }
-
-    /// Puts what was scheduled into the queue.
-    fn enqueue(&mut self) {
-        for Due { at, sequence, what } in self.core.scheduled.drain(..) {
-            self.queue.push(self.core.now, at, sequence, Scheduled::Due(what));
         }
     }
 }

@@ -138,6 +138,7 @@ impl NodeState {
     }
 
     /// Whether its memory can be seen: up, booted, and no effect outstanding.
+    #[inline]
     pub(super) fn at_rest(&self) -> bool {
         self.up && !self.booting && !self.busy
     }
@@ -145,7 +146,7 @@ impl NodeState {
     /// Whether what its handlers say takes place.
     #[inline]
     pub(super) fn runs(&self) -> bool {
-        self.up && self.paused_at.is_none()
+        self.is_at_leisure() || (self.up && self.paused_at.is_none())
     }
 
     /// Whether what arrives now must wait.
@@ -161,8 +162,17 @@ impl NodeState {
         self.leisure
     }
 
+    #[inline]
     fn looks_at_leisure(&self) -> bool {
-        self.runs() && !self.must_wait() && self.strikes.is_empty()
+        self.up && !self.must_wait() && self.strikes.is_empty()
+    }
+
+    /// Takes the first of the effects that wait.
+    #[inline]
+    pub(super) fn pop_later(&mut self) -> Option<Later> {
+        let later = self.later.pop_front();
+        self.look_at_leisure();
+        later
     }
 
     /// Lets a fault begin before the node's step with this number.
@@ -173,6 +183,7 @@ impl NodeState {
     }
 
     /// Must be called when anything has changed that [`NodeState::is_at_leisure`] speaks of.
+    #[inline]
     pub(super) fn look_at_leisure(&mut self) {
         self.leisure = self.looks_at_leisure();
     }
@@ -269,7 +280,12 @@ impl Core {
         if let Some(first) = state.later.front() {
             let (at, sequence) = (first.at, first.sequence);
             state.later_entry = sequence;
-            self.schedule_as(at, sequence, What::Later { node: node as u32 });
+            self.queue.push(
+                self.now,
+                at.max(self.now),
+                sequence,
+                What::Later { node: node as u32 },
+            );
         }
     }
 

@@ -3,7 +3,7 @@
 //! The invariant: the fate of a message is asked for here alone, once, and uses up its four words.
 
 use super::core::Core;
-use super::{Overflow, Scheduled, Sim, Travelling};
+use super::{Overflow, Sim, Travelling, What};
 use crate::decider::Decider;
 use crate::host::{Host, MessageOf};
 use crate::ids::{EventId, NodeId, Time};
@@ -23,24 +23,11 @@ impl Core {
             false => id.index() < self.nodes.len(),
         }
     }
-
-    /// Takes room among the messages in flight for one that arrives after so many nanoseconds.
-    /// Returns its instant and its number in the queue; `None` if there is no room.
-    #[inline]
-    fn depart(&mut self, after: u64) -> Option<(Time, u64)> {
-        if self.in_flight >= self.plan.limits.in_flight {
-            self.overflow = self.overflow.or(Some(Overflow::InFlight));
-            return None;
-        }
-        self.in_flight += 1;
-        let at = Time::from_nanos(self.now.as_nanos().saturating_add(after));
-        Some((at, self.next_sequence()))
-    }
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Sends a message: the one place where its fate is asked for.
-    #[inline]
+    #[inline(never)]
     pub(super) fn post(&mut self, from: NodeId, to: NodeId, message: MessageOf<P>, event: EventId) {
         let (stream_id, count) = self.next_message(from);
         self.core.stats.sent += 1;
@@ -53,17 +40,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if Self::HAS_SESSIONS && from != to && !P::Node::is_datagram(&message) {
             return self.post_in_session((from, to), message, words(), event);
         }
-        let size = || <P::Node as Node>::size(&message);
-        let course = self.core.network.course(Passage { from, to }, self.core.now, words(), size);
-        if course.corrupted || self.alters {
-            return self.post_altered((from, to), message, event, course, words());
-        }
-        if let Some(after) = course.copy {
-            self.carry(from, to, message.clone(), event, after);
-        }
-        match course.arrival {
-            Ok(after) => self.carry(from, to, message, event, after),
-            Err(loss) => self.lose(from, (from, to), loss, event, &message),
+        match self.core.network.plain_arrival(Passage { from, to }, words()) {
+            Some(after) if !self.alters => self.carry(from, to, message, event, after),
+            Some(_) | None => self.post_altered((from, to), message, event, words()),
         }
     }
 
@@ -78,27 +57,27 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.lose(from, (from, to), Loss::Nobody, event, message);
     }
 
-    /// Sends a message of which more is to be said than what the links make of it.
+    /// Sends a message of which more is to be said than its latency.
     #[cold]
+    #[inline(never)]
     fn post_altered(
         &mut self,
         (from, to): (NodeId, NodeId),
         message: MessageOf<P>,
         event: EventId,
-        course: Course,
         words: [u32; 4],
     ) {
         let envelope = Envelope { from, to, at: self.core.now, message: &message };
-        let mut fate = self.altered(envelope, course, words);
+        let mut fate = self.fate(envelope, words);
         self.settle((from, to), &message, event, &mut fate);
         self.core.oversights.replaced |= fate.replace.is_some();
         if let Some(after) = fate.copy {
-            self.carry(from, to, message.clone(), event, after);
+            self.carry_rare((from, to), message.clone(), event, after);
         }
         match fate.arrival {
             Ok(after) => {
                 let message = fate.replace.unwrap_or(message);
-                self.carry(from, to, message, event, after);
+                self.carry_rare((from, to), message, event, after);
             }
             Err(loss) => self.lose(from, (from, to), loss, event, &message),
         }
@@ -114,16 +93,6 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Envelope { from, to, at, message } = envelope;
         let size = || <P::Node as Node>::size(message);
         let course = self.core.network.course(Passage { from, to }, at, words, size);
-        self.altered(envelope, course, words)
-    }
-
-    /// What corruption leaves of a message, and what the protocol's own network has to say.
-    fn altered(
-        &mut self,
-        envelope: Envelope<'_, MessageOf<P>>,
-        course: Course,
-        words: [u32; 4],
-    ) -> Fate<MessageOf<P>> {
         let mut fate = Fate { arrival: course.arrival, copy: course.copy, replace: None };
         if course.corrupted && fate.arrival.is_ok() {
             let words = hashed(words, REPLACEMENT);
@@ -165,28 +134,33 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         sent_by: EventId,
         after: u64,
     ) {
-        let Some((at, sequence)) = self.core.depart(after) else { return };
-        let sent_at = self.core.now;
-        let message = Scheduled::Message(Travelling { from, to, sent_by, sent_at, message });
-        self.queue.push(sent_at, at, sequence, message);
+        let core = &mut self.core;
+        if self.messages.len() >= core.plan.limits.in_flight {
+            core.overflow = core.overflow.or(Some(Overflow::InFlight));
+            return;
+        }
+        let (sent_at, sequence) = (core.now, core.next_sequence());
+        let at = Time::from_nanos(sent_at.as_nanos().saturating_add(after));
+        let envelope = self.messages.insert(|| Travelling { from, to, sent_by, sent_at, message });
+        core.queue.push(sent_at, at, sequence, What::Message { envelope, to });
     }
 
-    /// Takes a message that has arrived out of its place in the queue.
-    #[inline]
+    /// As [`Sim::carry`], for the few messages that are copied or altered.
+    #[inline(never)]
+    fn carry_rare(
+        &mut self,
+        (from, to): (NodeId, NodeId),
+        message: MessageOf<P>,
+        sent_by: EventId,
+        after: u64,
+    ) {
+        self.carry(from, to, message, sent_by, after);
+    }
+
+    /// Takes a message that has arrived out of its envelope.
+    #[inline(always)]
     pub(super) fn take_message(&mut self, envelope: u32) -> Travelling<MessageOf<P>> {
-        self.core.in_flight -= 1;
-        match self.queue.take(envelope) {
-            Scheduled::Message(message) => message,
-            Scheduled::Due(_) => unreachable!("the place of a message holds one"),
-        }
-    }
-
-    /// Sender and addressee of the message in a place of the queue, if it holds one.
-    pub(super) fn ends_of_message(&self, place: u32) -> Option<(NodeId, NodeId)> {
-        match self.queue.at(place) {
-            Scheduled::Message(Travelling { from, to, .. }) => Some((*from, *to)),
-            Scheduled::Due(_) => None,
-        }
+        self.messages.remove(envelope)
     }
 
     /// The id of a sender's streams and the number of its next message.

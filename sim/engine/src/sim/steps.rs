@@ -10,60 +10,29 @@ use crate::host::{Host, MessageOf, TimerOf};
 use crate::ids::EventId;
 use crate::protocol::Protocol;
 
-/// What faults made of a node at one of its steps.
-pub(super) enum Left {
-    /// It runs: the step is taken.
-    Running,
-    /// It is paused: the step is taken when it goes on.
-    Paused,
-    /// It is down: the step is never taken.
-    Down,
-}
-
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Counts an effect if it is a step, unless a fault that waits for it strikes first.
-    #[inline]
-    pub(super) fn begin_step(
-        &mut self,
-        node: usize,
-        effect: &Effect<MessageOf<P>, TimerOf<P>>,
-    ) -> Left {
-        if !effect.is_step() {
-            return Left::Running;
-        }
-        if !self.waits_for_steps(node) {
-            self.core.nodes[node].steps += 1;
-            return Left::Running;
-        }
-        self.begin_watched_step(node, effect)
-    }
-
     /// Whether a fault waits for a step of this node.
-    #[inline]
+    #[inline(always)]
     pub(super) fn waits_for_steps(&self, node: usize) -> bool {
-        !self.core.nodes[node].strikes.is_empty() || self.storm.waits_for_steps()
+        let state = &self.core.nodes[node];
+        self.storm.waits_for_steps() || !(state.is_at_leisure() || state.strikes.is_empty())
     }
 
+    /// Lets the faults strike that wait for a node's next step. Returns whether it still runs.
     #[cold]
-    fn begin_watched_step(
+    pub(super) fn before_step(
         &mut self,
         node: usize,
         effect: &Effect<MessageOf<P>, TimerOf<P>>,
-    ) -> Left {
-        let step = self.core.nodes[node].steps + 1;
-        self.begin_faults_at(node, 2 * step);
+    ) -> bool {
+        self.begin_faults_at(node, 2 * (self.core.nodes[node].steps + 1));
         if let Some(passed) = self.passed(effect) {
             self.pass(node, &passed, false);
         }
-        let left = self.left(node);
-        if matches!(left, Left::Running) {
-            self.core.nodes[node].steps = step;
-        }
-        left
+        self.core.nodes[node].runs()
     }
 
     /// Lets the faults begin that wait for this place among a node's steps.
-    #[inline]
     fn begin_faults_at(&mut self, node: usize, place: u64) {
         while let Some((_, fault)) = self.core.nodes[node].strikes.pop_if(|(at, _)| *at <= place) {
             self.core.nodes[node].look_at_leisure();
@@ -71,44 +40,21 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    #[inline]
-    fn left(&self, node: usize) -> Left {
-        let state = &self.core.nodes[node];
-        match (state.up, state.paused_at) {
-            (false, _) => Left::Down,
-            (true, Some(_)) => Left::Paused,
-            (true, None) => Left::Running,
-        }
-    }
-
-    /// Performs an effect; after a step faults may strike that wait for it.
-    #[inline]
-    pub(super) fn take_step(
+    /// Performs an effect; after a step the faults strike that wait for it.
+    #[inline(never)]
+    pub(super) fn take_watched_step(
         &mut self,
         node: usize,
         effect: Effect<MessageOf<P>, TimerOf<P>>,
         event: EventId,
-    ) -> Left {
-        if !self.waits_for_steps(node) || !effect.is_step() {
-            self.perform(node, effect, event);
-            return self.left(node);
-        }
-        self.take_watched_step(node, effect, event)
-    }
-
-    #[cold]
-    fn take_watched_step(
-        &mut self,
-        node: usize,
-        effect: Effect<MessageOf<P>, TimerOf<P>>,
-        event: EventId,
-    ) -> Left {
-        let passed = self.passed(&effect);
+    ) {
+        let (is_step, passed) = (effect.is_step(), self.passed(&effect));
         self.perform(node, effect, event);
-        self.begin_faults_at(node, 2 * self.core.nodes[node].steps + 1);
+        if is_step {
+            self.begin_faults_at(node, 2 * self.core.nodes[node].steps + 1);
+        }
         if let Some(passed) = passed {
             self.pass(node, &passed, true);
         }
-        self.left(node)
     }
 }

@@ -35,6 +35,7 @@ pub(super) fn held_disk(fault: &str, node: &str) -> String {
 }
 
 /// What triggers see of a handler's input.
+#[cold]
 pub(super) fn handler_input<P: Protocol>(input: &Input<MessageOf<P>, TimerOf<P>>) -> HandlerInput {
     let event = match input {
         Input::Start => "start",
@@ -90,11 +91,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub(super) fn handler_returned(&mut self, node: usize, event: EventId) {
         let Some(input) = self.told.take() else { return };
         let mut marks = Vec::new();
-        if let Some(staged) = &self.staged {
-            for timed in staged.iter() {
-                if let Effect::Plain(PlainEffect::Mark(name)) = timed.effect {
-                    marks.push(name);
-                }
+        for timed in self.staged.iter() {
+            if let Effect::Plain(PlainEffect::Mark(name)) = timed.effect {
+                marks.push(name);
             }
         }
         let node = NodeId::node(node as u32);
@@ -132,6 +131,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// The id of an outsider's streams and the number of its next message.
+    #[inline(never)]
     pub(super) fn next_message_outside(&mut self, from: NodeId) -> (u64, u64) {
         if from == self.core.roster.operator() {
             return self.core.next_message_of_operator();
@@ -140,6 +140,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// A message has reached a client or the operator.
+    #[inline(never)]
     pub(super) fn deliver_outside(&mut self, envelope: u32, to: NodeId) {
         if to != self.core.roster.operator() {
             return self.deliver_to_client(envelope);

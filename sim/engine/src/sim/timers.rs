@@ -6,7 +6,7 @@
 
 use super::nodes::Waiting;
 use super::progress::hash;
-use super::{Scheduled, Sim, What};
+use super::{Sim, What};
 use crate::decider::Decider;
 use crate::event::EventKind;
 use crate::host::{Host, Input, TimerOf};
@@ -286,6 +286,7 @@ struct Armed {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    #[inline(never)]
     pub(super) fn arm_timer(&mut self, node: usize, timer: TimerOf<P>, after: Span, by: EventId) {
         let (now, sequence) = (self.core.now, self.core.next_sequence());
         let clock = &self.core.nodes[node].seat.clock;
@@ -298,15 +299,15 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
+    #[inline(never)]
     pub(super) fn cancel_timer(&mut self, node: usize, timer: &TimerOf<P>) {
         self.timers[node].cancel(timer);
     }
 
-    /// Puts a timer into the queue itself: there are many.
     #[inline]
     fn schedule_timer(&mut self, node: usize, slot: u32, due: Time, sequence: u64) {
         let what = What::Timer { node: node as u32, slot };
-        self.queue.push(self.core.now, due, sequence, Scheduled::Due(what));
+        self.core.schedule_as(due, sequence, what);
     }
 
     /// The rate of a node's clock has changed: its timers are due at other instants.

@@ -75,6 +75,8 @@ pub enum Progress {
 #[derive(Debug)]
 pub(super) struct Watched {
     properties: Vec<Known>,
+    /// How many moments monitors have had to look at.
+    moments: u64,
     /// The marks that the protocol declares, with the events that reached them first.
     marks: Vec<(&'static str, Option<EventId>)>,
 }
@@ -83,14 +85,16 @@ pub(super) struct Watched {
 struct Known {
     name: &'static str,
     form: Form,
-    looks: u64,
+    /// How often it was judged at the end; `None` if it is watched at every moment.
+    looks: Option<u64>,
     reached: Option<EventId>,
     failed: bool,
 }
 
 impl Watched {
     pub(super) fn new(marks: &[&'static str]) -> Watched {
-        Watched { properties: Vec::new(), marks: marks.iter().map(|name| (*name, None)).collect() }
+        let marks = marks.iter().map(|name| (*name, None)).collect();
+        Watched { properties: Vec::new(), moments: 0, marks }
     }
 
     fn reach_mark(&mut self, name: &str, event: EventId) {
@@ -106,7 +110,7 @@ impl Watched {
         let properties = self.properties.iter().map(|known| {
             let progress = match (known.form, known.reached) {
                 _ if known.failed => Progress::Failed,
-                (Form::Always, _) => Progress::Held(known.looks),
+                (Form::Always, _) => Progress::Held(known.looks.unwrap_or(self.moments)),
                 (Form::Sometimes | Form::Eventually, Some(event)) => Progress::Reached(event),
                 (Form::Eventually, None) if !calm => Progress::NotDue,
                 (Form::Sometimes | Form::Eventually, None) => Progress::NotReached,
@@ -124,7 +128,7 @@ impl Watched {
 
 impl Core {
     /// Whether the plan's checks ask for a property; if so, what is known of it is kept.
-    fn watches(&mut self, PropertyFact { name, form, .. }: PropertyFact) -> bool {
+    fn watches(&mut self, &PropertyFact { name, form, .. }: &PropertyFact, at_end: bool) -> bool {
         let checks = &self.plan.checks;
         let asked = |list: &Option<Vec<String>>| {
             list.as_ref().is_none_or(|list| list.iter().any(|other| other == name))
@@ -135,7 +139,8 @@ impl Core {
             Form::Eventually => asked(&checks.eventually),
         };
         if watches {
-            let known = Known { name, form, looks: 0, reached: None, failed: false };
+            let known =
+                Known { name, form, looks: at_end.then_some(0), reached: None, failed: false };
             self.watch.properties.push(known);
         }
         watches
@@ -179,10 +184,14 @@ impl Core {
 
 /// The monitors of a run.
 pub(super) struct Monitors<P: Protocol> {
+    /// Whether anything looks at nodes that come to rest.
+    pub(super) any: bool,
     /// Whether those for `always` and `sometimes` are asked about a node at rest.
     news: Option<Box<News<P>>>,
     /// In the order of [`Watched::properties`].
     properties: Vec<Property<P>>,
+    /// Without news, none before this one is asked.
+    first_eventually: usize,
     measuring: Vec<Box<Measuring<P>>>,
     at_end: Vec<Box<AtEnd<P>>>,
     /// What those that measure say, in room that is used again.
@@ -193,8 +202,15 @@ impl<P: Protocol> Monitors<P> {
     /// The properties that the plan's checks ask for.
     pub(super) fn new(properties: Properties<P>, core: &mut Core) -> Monitors<P> {
         let Properties { news, list: mut properties, measuring, at_end } = properties;
-        properties.retain(|property| core.watches(property.fact.clone()));
-        Monitors { news, properties, measuring, at_end, gauge: Gauge::default() }
+        properties.retain(|property| {
+            let at_end = matches!(property.watcher, Watcher::AtEnd(_) | Watcher::Judged(_));
+            core.watches(&property.fact, at_end)
+        });
+        let eventually = |property: &Property<P>| property.fact.form == Form::Eventually;
+        let first_eventually = properties.iter().position(eventually).unwrap_or(properties.len());
+        let any = !properties.is_empty() || !measuring.is_empty() || core.roles.is_asked();
+        let gauge = Gauge::default();
+        Monitors { any, news, properties, first_eventually, measuring, at_end, gauge }
     }
 }
 
@@ -286,14 +302,30 @@ impl<P: Protocol, H: Host<P>> World<P> for Seen<'_, P, H> {
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Lets every monitor look.
-    #[inline]
+    #[inline(never)]
     pub(super) fn look(&mut self, moment: Moment, event: EventId) {
         if let Moment::Mark(_, name) = moment {
             self.core.watch.reach_mark(name, event);
         }
-        if !self.monitors.properties.is_empty() {
-            self.look_closely(moment, event);
+        if let (Moment::Down(id), Some(news)) = (moment, &mut self.monitors.news) {
+            news(id, None);
         }
+        self.look_closely(moment, event, true);
+        self.look_beside(moment, event);
+    }
+
+    /// Lets every monitor look at a node that has come to rest, as far as there is news for it.
+    #[inline(never)]
+    pub(super) fn look_at_rest(&mut self, id: NodeId, event: EventId) {
+        let node = || at_rest(&self.core.nodes, &self.host, id);
+        let news = self.monitors.news.as_mut().is_none_or(|news| news(id, node()));
+        self.look_closely(Moment::Rest(id), event, news);
+        self.look_beside(Moment::Rest(id), event);
+    }
+
+    /// Lets those look that watch no property of the protocol.
+    #[inline(always)]
+    fn look_beside(&mut self, moment: Moment, event: EventId) {
         if !self.monitors.measuring.is_empty() {
             self.look_and_measure(moment, event);
         }
@@ -335,7 +367,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         for (property, known) in watched {
             let Watcher::Judged(judge) = &mut property.watcher else { continue };
             let Some(judge) = judge.take() else { continue };
-            known.looks += 1;
+            known.looks = Some(1);
             match judge(&past, &mut gauge) {
                 Opinion::Holds => {}
                 Opinion::Undecided(why) => undecided = undecided.or(Some(why)),
@@ -354,40 +386,31 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         undecided
     }
 
-    #[inline(never)]
-    fn look_closely(&mut self, moment: Moment, event: EventId) {
+    #[inline(always)]
+    fn look_closely(&mut self, moment: Moment, event: EventId, news: bool) {
         let calm = self.core.is_calm();
         let world = seen!(self, event).at(moment);
-        let news = match (&mut self.monitors.news, moment) {
-            (Some(news), Moment::Rest(id)) => news(id, world.rested.map(|(_, node)| node)),
-            (Some(news), Moment::Down(id)) => news(id, None),
-            (Some(_), Moment::Mark(..)) | (None, _) => true,
-        };
+        self.core.watch.moments += 1;
+        let first = if news { 0 } else { self.monitors.first_eventually };
         let mut broken = None;
-        let watched = self.monitors.properties.iter_mut().zip(&mut self.core.watch.properties);
-        for (property, known) in watched {
-            match &mut property.watcher {
-                Watcher::Always(monitor) => {
-                    known.looks += 1;
-                    if news && let Err(breach) = monitor(&world, moment) {
-                        known.failed = true;
-                        broken = broken.or(Some((known.name, breach)));
-                    }
+        let known = &mut self.core.watch.properties[first..];
+        for (property, known) in self.monitors.properties[first..].iter_mut().zip(known) {
+            if let Watcher::Always(monitor) = &mut property.watcher {
+                if news && let Err(breach) = monitor(&world, moment) {
+                    known.failed = true;
+                    broken.get_or_insert_with(|| Box::new((known.name, breach)));
                 }
-                Watcher::Sometimes(monitor) if news && known.reached.is_none() => {
-                    known.reached = monitor(&world, moment).then_some(event);
-                }
-                Watcher::Eventually(monitor) if known.reached.is_none() => {
-                    known.reached = (monitor(&world, moment) && calm).then_some(event);
-                }
-                Watcher::AtEnd(_)
-                | Watcher::Judged(_)
-                | Watcher::Sometimes(_)
-                | Watcher::Eventually(_) => {}
+            } else if known.reached.is_none() {
+                let reached = match &mut property.watcher {
+                    Watcher::Sometimes(monitor) => news && monitor(&world, moment),
+                    Watcher::Eventually(monitor) => monitor(&world, moment) && calm,
+                    Watcher::Always(_) | Watcher::AtEnd(_) | Watcher::Judged(_) => false,
+                };
+                known.reached = reached.then_some(event);
             }
         }
-        if let Some((name, breach)) = broken {
-            self.core.violated(name, breach, event);
+        if let Some(broken) = broken {
+            self.core.violated(broken.0, broken.1, event);
         }
     }
 
@@ -429,7 +452,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let watched = self.monitors.properties.iter().zip(&mut self.core.watch.properties);
         for (property, known) in watched {
             let Watcher::AtEnd(judge) = &property.watcher else { continue };
-            known.looks += 1;
+            known.looks = Some(1);
             if let Err(breach) = judge(&world, &self.operations.history) {
                 known.failed = true;
                 let name = known.name;

@@ -19,6 +19,7 @@ use crate::decider::Decider;
 use crate::event::EventKind;
 use crate::ids::{EventId, NodeId, Time, WallTime};
 use crate::plan::Plan;
+use crate::reused::{Reused, reusable};
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Arrivals, Retry, Workload};
 use crate::stream::{Stream, StreamKind};
@@ -32,7 +33,7 @@ use std::collections::VecDeque;
 pub(in crate::sim) struct Clients {
     clients: Vec<Client>,
     /// The operations that were called, in order.
-    calls: Vec<Call>,
+    calls: Reused<Call>,
 }
 
 struct Client {
@@ -116,6 +117,8 @@ pub(in crate::sim) struct Call {
     arrived: bool,
 }
 
+reusable!(Call);
+
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
@@ -193,7 +196,7 @@ impl Clients {
                 given_up: None,
             }
         });
-        Clients { clients: clients.collect(), calls: Vec::new() }
+        Clients { clients: clients.collect(), calls: Reused::default() }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -560,8 +563,9 @@ mod tests {
         let mut run = core(&format!("[cluster]\nnodes = 2\nclients = 1\n[workload]\n{workload}"));
         let mut decider = Seeded::with(1);
         run.schedule_clients();
-        while let Some(next) = run.scheduled.iter().enumerate().min_by_key(|(_, due)| due.at) {
-            let due = run.scheduled.remove(next.0);
+        while run.queue.next_at().is_some() {
+            let due = *run.queue.first();
+            run.queue.pop();
             run.now = due.at;
             let What::Lane { client, lane } = due.what else { continue };
             let mut asked = match run.wake_lane(client, lane, due.sequence, &mut decider) {

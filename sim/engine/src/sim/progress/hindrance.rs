@@ -10,7 +10,8 @@ use crate::protocol::Protocol;
 use crate::scenario::facts::PROGRESS;
 use crate::sim::core::Core;
 use crate::sim::nodes::NodeState;
-use crate::sim::{Scheduled, Sim, What};
+use crate::sim::queue::Entry;
+use crate::sim::{Sim, What};
 use crate::units::Span;
 
 /// A timer that fired this often and moved nothing moves nothing.
@@ -23,29 +24,25 @@ struct Typed<'a> {
     /// The hash and name of each timer of a node that is pending.
     timers: &'a dyn Fn(usize) -> Vec<(u64, String)>,
     /// Whether a message of a node is on its way, or will be sent again.
-    on_its_way: &'a dyn Fn() -> bool,
+    on_its_way: &'a dyn Fn(&Entry) -> bool,
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Judges, at the end of a run, whether every operation of the calm was answered in time.
     pub(crate) fn judge_progress(&mut self) {
         let operations = &self.operations.history.operations;
-        let (timers, queue, sessions) = (&self.timers, &self.queue, &self.sessions);
+        let (timers, messages, sessions) = (&self.timers, &self.messages, &self.sessions);
         self.core.judge_progress(&Typed {
             operation: &|place| operations[place].operation.to_string(),
             timers: &|node| {
                 let timers = timers[node].pending();
                 timers.map(|timer| (hash(timer), format!("{timer:?}"))).collect()
             },
-            on_its_way: &|| {
-                queue.entries().iter().any(|entry| match queue.at(entry.place()) {
-                    Scheduled::Message(message) => !message.from.is_client(),
-                    Scheduled::Due(What::Flight { flight }) => {
-                        !sessions.passage(*flight).0.is_client()
-                    }
-                    Scheduled::Due(What::Resend { end }) => sessions.resends(*end, entry.sequence),
-                    Scheduled::Due(_) => false,
-                })
+            on_its_way: &|entry| match entry.what {
+                What::Message { envelope, .. } => !messages.get(envelope).from.is_client(),
+                What::Flight { flight } => !sessions.passage(flight).0.is_client(),
+                What::Resend { end } => sessions.resends(end, entry.sequence),
+                _ => false,
             },
         });
     }
@@ -197,7 +194,7 @@ impl Core {
 
     /// Whether anything moved among the nodes, or may yet.
     fn movement(&self, record: &Record, typed: &Typed<'_>) -> Movement {
-        if (typed.on_its_way)() || self.sent_by_nodes() > record.sent {
+        if self.queue.entries().iter().any(typed.on_its_way) || self.sent_by_nodes() > record.sent {
             return Movement::Some;
         }
         let mut fired = Vec::new();

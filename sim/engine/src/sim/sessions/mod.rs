@@ -9,7 +9,7 @@ mod ends;
 pub(super) use ends::Sessions;
 
 use super::nodes::Waiting;
-use super::{Overflow, Scheduled, Sim, Travelling, What};
+use super::{Overflow, Sim, Travelling, What};
 use crate::decider::Decider;
 use crate::event::EventKind;
 use crate::host::{Host, Input, MessageOf};
@@ -115,7 +115,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.overflow = self.core.overflow.or(Some(Overflow::InFlight));
             return;
         }
-        let flight = self.sessions.flights.insert(flight);
+        let flight = self.sessions.flights.insert(|| flight);
         let at = Time::from_nanos(self.core.now.as_nanos().saturating_add(after));
         self.core.schedule(at, What::Flight { flight });
     }
@@ -216,8 +216,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.sessions.ends[end as usize].expected += 1;
         let message = replaced.unwrap_or(message);
         let envelope = Travelling { from, to, sent_by, sent_at, message };
-        self.core.in_flight += 1;
-        let envelope = self.queue.hold(Scheduled::Message(envelope));
+        let envelope = self.messages.insert(|| envelope);
         self.arrive(envelope, to);
         true
     }
@@ -320,9 +319,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     fn forgets_session(&mut self, own: NodeId, peer: NodeId) -> bool {
         let inbox = &self.core.nodes[own.index()].inbox;
         let last = inbox.iter().rposition(|waiting| match waiting {
-            Waiting::Message { envelope } => {
-                self.ends_of_message(*envelope).is_some_and(|(from, _)| from == peer)
-            }
+            Waiting::Message { envelope } => self.messages.get(*envelope).from == peer,
             Waiting::Session { peer: other, .. } => *other == peer,
             Waiting::Timer { .. } | Waiting::Synced(_) => false,
         });

@@ -1,0 +1,136 @@
+//! Lists whose memory is used again when they are dropped: by the same run, or by the next one on
+//! its thread, as in a sweep.
+//!
+//! The invariant: only empty lists are kept, so nothing of one run reaches another.
+
+use std::cell::RefCell;
+use std::ops::{Deref, DerefMut};
+use std::thread::LocalKey;
+
+/// A thread keeps at most this many bytes for each type of element.
+const KEPT_MAX: usize = 4 << 20;
+
+/// The lists of one type of element that nobody uses.
+pub(crate) struct Spare<T> {
+    lists: Vec<Vec<T>>,
+    /// The sum of their capacities.
+    capacity: usize,
+}
+
+impl<T> Spare<T> {
+    pub(crate) const NONE: Spare<T> = Spare { lists: Vec::new(), capacity: 0 };
+
+    #[inline]
+    fn take(&mut self) -> Vec<T> {
+        let list = self.lists.pop().unwrap_or_default();
+        self.capacity -= list.capacity();
+        list
+    }
+
+    #[inline]
+    fn keep(&mut self, list: &mut Vec<T>) {
+        if list.capacity() > 0 && self.capacity + list.capacity() <= KEPT_MAX / size_of::<T>() {
+            list.clear();
+            self.capacity += list.capacity();
+            self.lists.push(std::mem::take(list));
+        }
+    }
+}
+
+/// An element of a [`Reused`] list; `reusable!` makes a type one.
+pub(crate) trait Reusable: Sized + 'static {
+    fn spare() -> &'static LocalKey<RefCell<Spare<Self>>>;
+}
+
+macro_rules! reusable {
+    ($($element:ty),+) => {$(
+        const _: () = {
+            use std::cell::RefCell;
+            use $crate::reused::{Reusable, Spare};
+
+            thread_local!(static SPARE: RefCell<Spare<$element>> = const {
+                RefCell::new(Spare::NONE)
+            });
+
+            impl Reusable for $element {
+                #[inline]
+                fn spare() -> &'static std::thread::LocalKey<RefCell<Spare<Self>>> {
+                    &SPARE
+                }
+            }
+        };
+    )+};
+}
+pub(crate) use reusable;
+
+reusable!(u8, u64);
+
+/// A list in the memory of one that was dropped, if there is any.
+#[derive(Debug)]
+pub(crate) struct Reused<T: Reusable>(Vec<T>);
+
+impl<T: Reusable> Default for Reused<T> {
+    #[inline]
+    fn default() -> Reused<T> {
+        Reused(T::spare().try_with(|spare| spare.borrow_mut().take()).unwrap_or_default())
+    }
+}
+
+impl<T: Reusable> Drop for Reused<T> {
+    fn drop(&mut self) {
+        // A thread that is ending keeps nothing.
+        let _ = T::spare().try_with(|spare| spare.borrow_mut().keep(&mut self.0));
+    }
+}
+
+impl<T: Reusable + Clone> From<&[T]> for Reused<T> {
+    fn from(elements: &[T]) -> Reused<T> {
+        let mut list = Reused::default();
+        list.extend_from_slice(elements);
+        list
+    }
+}
+
+impl<T: Reusable + Clone> Clone for Reused<T> {
+    fn clone(&self) -> Reused<T> {
+        self.as_slice().into()
+    }
+}
+
+impl<T: Reusable> Deref for Reused<T> {
+    type Target = Vec<T>;
+
+    #[inline]
+    fn deref(&self) -> &Vec<T> {
+        &self.0
+    }
+}
+
+impl<T: Reusable> DerefMut for Reused<T> {
+    #[inline]
+    fn deref_mut(&mut self) -> &mut Vec<T> {
+        &mut self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    reusable!(i8, i16);
+
+    #[test]
+    fn the_next_list_has_the_memory_of_the_last_and_none_of_its_elements() {
+        drop(Reused::from(&[7i8; 1000][..]));
+        let next = Reused::<i8>::default();
+        assert_eq!((next.len(), next.capacity()), (0, 1000));
+    }
+
+    #[test]
+    fn what_is_kept_has_a_bound() {
+        let half = vec![0i16; KEPT_MAX / 4];
+        drop([(); 3].map(|()| Reused::from(&half[..])));
+        let next = [(); 3].map(|()| Reused::<i16>::default());
+        assert_eq!(next.map(|list| list.capacity()), [half.len(), half.len(), 0]);
+    }
+}
