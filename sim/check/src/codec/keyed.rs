@@ -13,7 +13,7 @@ impl Codec for TextKv {
     const HAS_KEYS: bool = true;
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
-        let key: Arc<str> = call.key.as_ref().and_then(Datum::held).unwrap_or_default().into();
+        let key = call.key.as_ref().and_then(held).unwrap_or_default();
         let written = |_: &Datum| Ok(TextKvAnswer::Written);
         let value = &call.value;
         Ok(Some(match call.function.as_str() {

@@ -4,9 +4,10 @@ use super::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown, w
 use crate::format::{Call, Datum};
 use crate::models::{
     Bank, BankAnswer, BankOp, Container, ContainerAnswer, ContainerOp, Counter, CounterAnswer,
-    CounterOp, Discipline, GrowingSet, GrowingSetAnswer, GrowingSetOp, Id, Key, Lease, LeaseAnswer,
-    LeaseOp, Lock, LockAnswer, LockOp, Log, LogAnswer, LogOp, MultiRegister, MultiRegisterAnswer,
-    MultiRegisterOp, NextId, Semaphore, Set, SetAnswer, SetOp, UniqueIds,
+    CounterOp, Discipline, GrowingList, GrowingListAnswer, GrowingListOp, GrowingSet,
+    GrowingSetAnswer, GrowingSetOp, Id, Key, Lease, LeaseAnswer, LeaseOp, Lock, LockAnswer, LockOp,
+    Log, LogAnswer, LogOp, MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, Semaphore,
+    Set, SetAnswer, SetOp, UniqueIds,
 };
 
 fn number(datum: &Datum) -> Result<u64, CodecError> {
@@ -211,6 +212,36 @@ impl Codec for Log {
         match operation {
             LogOp::Append(entry) => written("append", plain(*entry), answer),
             LogOp::Read(offset) => written("read", plain(*offset), answer),
+        }
+    }
+}
+
+impl Codec for GrowingList {
+    const NAME: &'static str = "list";
+    const ABOUT: &'static str = "append, read (answered by all entries, in order)";
+
+    fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
+        let read = |value: &Datum| match value {
+            Datum::Nil => Ok(GrowingListAnswer::Entries(Vec::new())),
+            _ => numbers(value).map(GrowingListAnswer::Entries),
+        };
+        Ok(Some(match call.function.as_str() {
+            "append" => (
+                GrowingListOp::Append(number(&call.value)?),
+                complete(call, fail, None, |_| Ok(GrowingListAnswer::Appended))?,
+            ),
+            "read" | "get" | "r" => (GrowingListOp::Read, complete(call, fail, None, read)?),
+            _ => return unknown(call, "append, read"),
+        }))
+    }
+
+    fn encode(operation: &GrowingListOp, answer: Option<&GrowingListAnswer>) -> Written {
+        match (operation, answer) {
+            (GrowingListOp::Append(entry), _) => written("append", plain(*entry), None),
+            (GrowingListOp::Read, Some(GrowingListAnswer::Entries(entries))) => {
+                written("read", Datum::Nil, Some(list(entries.iter().copied())))
+            }
+            (GrowingListOp::Read, _) => written("read", Datum::Nil, None),
         }
     }
 }

@@ -1,10 +1,29 @@
-//! Jepsen's `drain`, which takes out of a queue whatever is left: as many takes, and one that finds
-//! nothing.
+//! Takes as Jepsen's tests write them: `drain`, which is as many takes as there was left and one
+//! that finds nothing, and words for an empty queue.
 
 use crate::format::{Call, Datum, FormatError, Outcome, Transcript};
 
 /// How far apart positions are moved, so that there is room for the takes of a drain.
 const ROOM: u64 = 1 << 24;
+
+fn is_put(call: &Call) -> bool {
+    matches!(call.function.as_str(), "enqueue" | "put" | "push" | "add")
+}
+
+/// Replaces the answers `:empty` and `:exhausted` by nil, unless such a word was put in.
+pub(super) fn read_empty(calls: &mut [Call]) {
+    let is_word = |value: &Datum| matches!(value.text(), Some("empty" | "exhausted"));
+    if calls.iter().any(|call| is_put(call) && is_word(&call.value)) {
+        return;
+    }
+    for call in calls {
+        if let Outcome::Ok { value, .. } = &mut call.outcome
+            && is_word(value)
+        {
+            *value = Datum::Nil;
+        }
+    }
+}
 
 /// Replaces every `drain` by the takes that it was.
 pub(super) fn expand(transcript: &mut Transcript) -> Result<(), FormatError> {
@@ -12,9 +31,7 @@ pub(super) fn expand(transcript: &mut Transcript) -> Result<(), FormatError> {
     if !transcript.recording.calls.iter().any(is_drain) {
         return Ok(());
     }
-    let is_put =
-        |call: &&Call| matches!(call.function.as_str(), "enqueue" | "put" | "push" | "add");
-    let puts = transcript.recording.calls.iter().filter(is_put).count();
+    let puts = transcript.recording.calls.iter().filter(|call| is_put(call)).count();
     let mut wrong = None;
     transcript.flat_map(|mut call| {
         call.invoked *= ROOM;

@@ -368,12 +368,14 @@ fn judge_operations(
         options,
     };
     let is_guessed = options.model.is_none() && prepared.names.is_empty();
-    let Some(other) = model.namesake().filter(|_| is_guessed) else {
-        return judge_by_model(&case, telling);
-    };
     let brief = CheckOptions { brief: true, verify: false, html: false, ..options.clone() };
-    let other = Case { model: other, options: &brief, ..case };
-    judge_by_model(&Case { other: Some(&other), ..case }, telling)
+    let namesake = if is_guessed { model.namesake() } else { None };
+    let other = namesake.map(|model| Case { model, options: &brief, ..case });
+    let mut judged = judge_by_model(&Case { other: other.as_ref(), ..case }, telling);
+    if let Err(CheckError::Format(FormatError::Line { problem, .. })) = &mut judged {
+        *problem = case.spell(problem);
+    }
+    judged
 }
 
 /// Judges all of a history at once, or key by key if the model knows no keys.

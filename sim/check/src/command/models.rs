@@ -13,8 +13,8 @@ use crate::codec::{Codec, forget_unknown_reads, keys};
 use crate::format::{Call, Datum, FormatError, Outcome, Recording, Transcript};
 use crate::kafka::Kafka;
 use crate::models::{
-    Bank, Container, Counter, Fifo, Greatest, GrowingSet, Lease, Lifo, Lock, Log, MultiRegister,
-    Semaphore, Set, TextKv, UniqueIds, Whole,
+    Bank, Container, Counter, Fifo, Greatest, GrowingList, GrowingSet, Lease, Lifo, Lock, Log,
+    MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole,
 };
 
 /// A model that files can be judged by.
@@ -73,7 +73,7 @@ const KAFKA: &[&str] =
     &["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"];
 
 /// All of them. Of those that fit, the first is taken where it says no more than the others.
-const FILE_MODELS: [FileModel; 24] = [
+const FILE_MODELS: [FileModel; 25] = [
     model("kv", TextKv::ABOUT, Kind::Registers, REGISTER, swift::<TextKv, TextKv>),
     model("register", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, TextKv>),
     model("cas-register", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, TextKv>),
@@ -146,6 +146,13 @@ const FILE_MODELS: [FileModel; 24] = [
         plain::<Semaphore<3>>,
     ),
     model("log", Log::ABOUT, Kind::Elements("append"), &["append", "read"], swift::<Log, Log>),
+    model(
+        "list",
+        GrowingList::ABOUT,
+        Kind::Elements("append"),
+        &["append", "read", "get", "r"],
+        swift::<GrowingList, GrowingList>,
+    ),
     model("kafka", Kafka::ABOUT, Kind::Logs, KAFKA, partitioned_logs),
     model("lease", Lease::ABOUT, Kind::Other, &["acquire", "use"], plain::<Lease>),
     model(
@@ -184,17 +191,24 @@ pub(super) fn guess(recording: &Recording) -> Result<&'static FileModel, CheckEr
     functions.dedup();
     let has_all = |model: &&FileModel| functions.iter().all(|name| model.functions.contains(name));
     let fitting: Vec<&'static FileModel> = FILE_MODELS.iter().filter(has_all).collect();
+    // Keys that stand before the values say nothing of the model.
+    let is_paired = fitting.len() > 1 && keys::are_before_values(recording);
+    let value = |datum| match Datum::list(datum) {
+        Some([_, value]) if is_paired => value,
+        _ => datum,
+    };
     // Whether some read, from an offset if it has to have one, was answered with such a value.
     let is_read = |has_offset: bool, is_told: fn(&Datum) -> bool| {
         recording.calls.iter().any(|call| {
-            let is_told = matches!(&call.outcome, Outcome::Ok { value, .. } if is_told(value));
-            let has_offset = !has_offset || call.value.number().is_some();
-            call.function == "read" && has_offset && is_told
+            let Outcome::Ok { value: told, .. } = &call.outcome else { return false };
+            let has_offset = !has_offset || value(&call.value).number().is_some();
+            matches!(&*call.function, "read" | "get" | "r") && has_offset && is_told(value(told))
         })
     };
+    let is_list = |told: &Datum| told.list().is_some();
+    let first = recording.calls.first().map_or(0, |call| call.line);
     match fitting[..] {
         [] => {
-            let first = recording.calls.first().map_or(0, |call| call.line);
             let problem = format!(
                 "no model is known by the operations {}; name one with --model",
                 functions.join(", ")
@@ -207,9 +221,15 @@ pub(super) fn guess(recording: &Recording) -> Result<&'static FileModel, CheckEr
         {
             Ok(bank)
         }
-        // Texts are appended to as well as logs, but only a log is read from an offset.
-        [kv, log] if log.name == "log" => {
-            Ok(if is_read(true, |told| matches!(told, Datum::List(_))) { log } else { kv })
+        // Texts, lists and logs are appended to, but only a log is read from an offset.
+        [_, log, _] if log.name == "log" && is_read(true, is_list) => Ok(log),
+        [kv, .., list] if list.name == "list" && functions.contains(&"append") => {
+            Ok(if is_read(false, is_list) { list } else { kv })
+        }
+        [_] if functions.contains(&"append") && is_read(false, is_list) => {
+            let problem = "no model has lists that are both written and appended to; give the \
+                           first entries with --initial, or say --model kv if values are texts";
+            Err(FormatError::field(first, "f", problem).into())
         }
         // Who only adds and reads counts, or collects: what is read tells.
         [counter, set, ..] if counter.name == "counter" => {
@@ -300,12 +320,14 @@ impl FileModel {
                 Named::Nothing
             }
             Kind::Container(_) | Kind::Deliveries => {
+                drain::read_empty(&mut transcript.recording.calls);
                 drain::expand(&mut transcript)?;
                 Named::Parts
             }
             Kind::Elements(_) | Kind::Survivors => Named::Parts,
             Kind::Ids => Named::Whole,
             Kind::Numbers(_) => {
+                drain::read_empty(&mut transcript.recording.calls);
                 drain::expand(&mut transcript)?;
                 Named::Nothing
             }

@@ -312,7 +312,7 @@ impl Case<'_> {
     }
 
     /// Words about the history with the names that the file has, on one line.
-    fn spell(&self, words: &str) -> String {
+    pub(super) fn spell(&self, words: &str) -> String {
         printable(&self.names.spell(words)).into_owned()
     }
 

@@ -110,6 +110,7 @@ impl Datum {
         match self {
             Datum::Nil => None,
             Datum::Text(text) | Datum::Word(text) => Some(text.clone()),
+            Datum::Number(number) => Some(number.to_string()),
             other => Some(other.to_string()),
         }
     }

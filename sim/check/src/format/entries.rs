@@ -1,6 +1,6 @@
 //! The entries of a file, one after another. No more of it is held than the entry at hand.
 
-use super::event::{Askers, Event};
+use super::event::{Askers, Event, Fields};
 use super::{Entry, Format, FormatError, awdit, detect, forms, log};
 use flate2::bufread::MultiGzDecoder;
 use std::collections::VecDeque;
@@ -155,12 +155,13 @@ impl Entries<'_> {
                     self.ended = true;
                 }
             },
-            Layout::Forms(forms) => match forms.next()? {
-                Some((line, fields)) => {
-                    ready.extend(fields.events(line, &mut self.askers)?.into_iter().flatten());
+            Layout::Forms(forms) => {
+                let mut fields = Fields::default();
+                match forms.next(&mut fields)? {
+                    Some(line) => fields.events(line, &mut self.askers, ready)?,
+                    None => self.ended = true,
                 }
-                None => self.ended = true,
-            },
+            }
         }
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use super::{Datum, Entry, EntryKind, FormatError, NEMESIS};
 use crate::history::Process;
+use std::collections::VecDeque;
 use std::fmt;
 
 /// An entry with its number and its instant, if the file gives it such.
@@ -147,21 +148,23 @@ impl Fields {
         self.0[field as usize].take()
     }
 
-    /// What the entry says: nothing if it is about a process that is no client, an invocation and a
-    /// completion if it is a whole operation.
+    /// Adds what the entry says to `ready`: nothing if it is about a process that is no client, an
+    /// invocation and a completion if it is a whole operation.
     pub(super) fn events(
-        mut self,
+        &mut self,
         line: u64,
         askers: &mut Askers,
-    ) -> Result<[Option<Event>; 2], FormatError> {
+        ready: &mut VecDeque<Event>,
+    ) -> Result<(), FormatError> {
         if self.0[Field::Input as usize].is_some() && self.0[Field::Call as usize].is_some() {
-            return self.operation(line);
+            return self.operation(line).map(|both| ready.extend(both.into_iter().flatten()));
         }
         if self.0[Field::Kind as usize].is_some() && self.0[Field::Id as usize].is_some() {
-            return Ok([self.half(line, askers)?, None]);
+            return self.half(line, askers).map(|half| ready.extend(half));
         }
         let kind = match self.take(Field::Type) {
-            Some(word) => kind(word.text().unwrap_or(&word.to_string()), line)?,
+            Some(Datum::Text(word) | Datum::Word(word)) => kind(&word, line)?,
+            Some(other) => kind(&other.to_string(), line)?,
             None => {
                 let problem = "is missing; write invoke, ok, fail or info";
                 return Err(FormatError::field(line, "type", problem));
@@ -192,7 +195,7 @@ impl Fields {
             }
             Some(process) => client(&process, "process", line)?,
         };
-        let Some(process) = process else { return Ok([None, None]) };
+        let Some(process) = process else { return Ok(()) };
         let key = self.take(Field::Key);
         let index = match self.take(Field::Index) {
             Some(Datum::Number(index)) => Some(index),
@@ -205,11 +208,12 @@ impl Fields {
         };
         let is_final = self.take(Field::Final) == Some(Datum::Bool(true));
         let entry = Entry { line, process, kind, function, key, value };
-        Ok([Some(Event { entry, index, instant, is_final }), None])
+        ready.push_back(Event { entry, index, instant, is_final });
+        Ok(())
     }
 
     /// An operation as Porcupine has it: with its input and output, its call and its return.
-    fn operation(mut self, line: u64) -> Result<[Option<Event>; 2], FormatError> {
+    fn operation(&mut self, line: u64) -> Result<[Option<Event>; 2], FormatError> {
         let mut field = |field| self.take(field).unwrap_or(Datum::Nil);
         let process = match field(Field::Client) {
             Datum::Nil => Some(Process::of_client(0)),
@@ -237,7 +241,7 @@ impl Fields {
 
     /// One of Porcupine's events: `Kind` is false for a call and true for its return, which have
     /// the same `Id`.
-    fn half(mut self, line: u64, askers: &mut Askers) -> Result<Option<Event>, FormatError> {
+    fn half(&mut self, line: u64, askers: &mut Askers) -> Result<Option<Event>, FormatError> {
         let mut field = |field| self.take(field).unwrap_or(Datum::Nil);
         let Datum::Number(id) = field(Field::Id) else {
             return Err(FormatError::field(line, "Id", "expected the operation's number"));

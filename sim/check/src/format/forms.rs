@@ -38,8 +38,9 @@ impl<R: Read> Forms<R> {
         Forms { source, is_json, line: 1, began: 1, word: Vec::new(), list: None }
     }
 
-    /// The next entry with the line on which it begins, or `None` at the end.
-    pub(super) fn next(&mut self) -> Result<Option<(u64, Fields)>, FormatError> {
+    /// Reads the next entry into `fields`. Returns the line on which it begins, or `None` at the
+    /// end.
+    pub(super) fn next(&mut self, fields: &mut Fields) -> Result<Option<u64>, FormatError> {
         loop {
             if self.skip()? {
                 return match self.list {
@@ -58,7 +59,8 @@ impl<R: Read> Forms<R> {
                 }
                 Some(b'{') => {
                     self.bump();
-                    return Ok(Some((self.began, self.fields()?)));
+                    self.fields(fields)?;
+                    return Ok(Some(self.began));
                 }
                 Some(open @ (b'[' | b'(')) if self.list.is_none() => {
                     self.bump();
@@ -95,7 +97,16 @@ impl<R: Read> Forms<R> {
         self.error(format!("the file ends in the middle of what begins on line {}", self.began))
     }
 
+    #[inline(always)]
     fn peek(&mut self) -> Result<Option<u8>, FormatError> {
+        match self.source.buffer().first() {
+            Some(byte) => Ok(Some(*byte)),
+            None => self.refill(),
+        }
+    }
+
+    #[cold]
+    fn refill(&mut self) -> Result<Option<u8>, FormatError> {
         Ok(self.source.fill_buf().map_err(FormatError::Unreadable)?.first().copied())
     }
 
@@ -112,7 +123,22 @@ impl<R: Read> Forms<R> {
     }
 
     /// Skips white space, commas and comments. True at the end.
+    #[inline(always)]
     fn skip(&mut self) -> Result<bool, FormatError> {
+        let begins = |byte: &u8| {
+            *byte > b' ' && !matches!(byte, b',' | b';') && !(*byte == b':' && self.is_json)
+        };
+        let gap = match self.source.buffer() {
+            [byte, ..] if begins(byte) => 0,
+            [b' ' | b',', byte, ..] if begins(byte) => 1,
+            [b',', b' ', byte, ..] if begins(byte) => 2,
+            _ => return self.skip_more(),
+        };
+        self.source.consume(gap);
+        Ok(false)
+    }
+
+    fn skip_more(&mut self) -> Result<bool, FormatError> {
         while let Some(byte) = self.peek()? {
             match byte {
                 b'\n' => {
@@ -129,8 +155,7 @@ impl<R: Read> Forms<R> {
     }
 
     /// The fields of an entry whose brace has been read.
-    fn fields(&mut self) -> Result<Fields, FormatError> {
-        let mut fields = Fields::default();
+    fn fields(&mut self, fields: &mut Fields) -> Result<(), FormatError> {
         loop {
             if self.skip()? {
                 return self.unfinished();
@@ -138,7 +163,7 @@ impl<R: Read> Forms<R> {
             match self.peek()?.unwrap_or_default() {
                 b'}' => {
                     self.bump();
-                    return Ok(fields);
+                    return Ok(());
                 }
                 b':' => {
                     self.bump();
@@ -168,6 +193,7 @@ impl<R: Read> Forms<R> {
     }
 
     /// The next form that is not discarded.
+    #[inline(always)]
     fn value(&mut self, depth: u32) -> Result<Datum, FormatError> {
         loop {
             if let Some(form) = self.form(depth)? {
@@ -185,7 +211,7 @@ impl<R: Read> Forms<R> {
             return self.unfinished();
         }
         let byte = self.peek()?.unwrap_or_default();
-        if !b"[({\"#:\\])}".contains(&byte) {
+        if !matches!(byte, b'[' | b'(' | b'{' | b'"' | b'#' | b':' | b'\\' | b']' | b')' | b'}') {
             self.read_word()?;
             return Ok(Some(Datum::of_word(self.spelled()?)));
         }
@@ -268,6 +294,8 @@ impl<R: Read> Forms<R> {
         while let (Some(key), Some(value)) = (items.next(), items.next()) {
             pairs.push((key, value));
         }
+        // Two maps with the same pairs are the same value.
+        pairs.sort_by(|one, other| one.0.cmp(&other.0));
         Ok(Datum::Map(pairs))
     }
 
@@ -361,6 +389,12 @@ impl<R: Read> Forms<R> {
 }
 
 fn ends_word(byte: u8) -> bool {
-    byte.is_ascii_whitespace()
-        || matches!(byte, b',' | b';' | b'"' | b'(' | b')' | b'[' | b']' | b'{' | b'}')
+    const ENDS: [bool; 256] = {
+        let (mut ends, mut rest) = ([false; 256], b" \t\n\x0c\r,;\"()[]{}".as_slice());
+        while let [byte, others @ ..] = rest {
+            (ends[*byte as usize], rest) = (true, others);
+        }
+        ends
+    };
+    ENDS[usize::from(byte)]
 }

@@ -4,6 +4,7 @@ mod audited_bank;
 mod bank;
 mod cas_register;
 mod containers;
+mod growing_list;
 mod kv;
 mod locks;
 mod multi_register;
@@ -22,6 +23,7 @@ pub use containers::{
     Container, ContainerAnswer, ContainerOp, Discipline, Fifo, Greatest, Lifo, PriorityQueue,
     Queue, Stack,
 };
+pub use growing_list::{GrowingList, GrowingListAnswer, GrowingListOp};
 pub use kv::{Key, Kv, KvAnswer, KvOp};
 pub use locks::{Epoch, Held, Lease, LeaseAnswer, LeaseOp, Lock, LockAnswer, LockOp, Semaphore};
 pub use multi_register::{MultiRegister, MultiRegisterAnswer, MultiRegisterOp};

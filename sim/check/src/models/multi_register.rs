@@ -79,6 +79,10 @@ impl Model for MultiRegister {
         step_by_serving::<Self>(state, operation, answer)
     }
 
+    fn weight(state: &BTreeMap<Key, u64>) -> u64 {
+        state.len() as u64 / 8
+    }
+
     fn read_only(operation: &MultiRegisterOp, _: &MultiRegisterAnswer) -> bool {
         matches!(operation, MultiRegisterOp::Read(_))
     }

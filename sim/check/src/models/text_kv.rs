@@ -142,6 +142,12 @@ impl Model for TextKv {
         step_by_serving::<Self>(state, operation, answer)
     }
 
+    /// States share their texts, but for the one that was appended to.
+    fn weight(state: &Pairs) -> u64 {
+        let longest = state.iter().map(|(_, text)| text.len()).max().unwrap_or(0);
+        (state.len() / 16 + longest / 100) as u64
+    }
+
     fn partition(operation: &TextKvOp) -> u64 {
         hash_of(&**operation.key())
     }

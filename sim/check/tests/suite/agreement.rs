@@ -2,10 +2,11 @@
 
 use crate::brute;
 use squall_check::{
-    AuditedBank, Bank, Budget, CasRegister, Completion, Counter, Flaw, GrowingSet, History, Kafka,
-    Kv, Lease, Lock, Log, MultiRegister, PriorityQueue, Queue, Recipe, Register, RegisterTxn,
-    Semaphore, Serve, Set, Stack, TextKv, UniqueIds, Values, Verdict, Whole, Words, explain,
-    is_linearizable, linearizable, linearizable_in_turns, verify_order, verify_window,
+    AuditedBank, Bank, Budget, CasRegister, Completion, Counter, Flaw, GrowingList,
+    GrowingListAnswer, GrowingSet, History, Kafka, Kv, Lease, Lock, Log, MultiRegister,
+    PriorityQueue, Queue, Recipe, Register, RegisterTxn, Semaphore, Serve, Set, Stack, TextKv,
+    UniqueIds, Values, Verdict, Whole, Words, explain, is_linearizable, linearizable,
+    linearizable_in_turns, verify_order, verify_window,
 };
 
 /// A small history's recipe; three in four are flawed.
@@ -128,6 +129,30 @@ fn prove<M: Serve>(history: &History<M::Operation, M::Answer>) {
     }
 }
 
+/// Who appended what is found without a search, also where entries repeat and reads are shuffled.
+#[test]
+fn lists_with_entries_out_of_place_agree() {
+    for seed in 0..crate::at_least(2500) {
+        let mut history = Recipe { clients: 3, ..small(seed) }.make::<GrowingList>();
+        let mut words = Words::new(!seed);
+        let (one, other) = (words.below(3) as usize, words.below(4) as usize);
+        for operation in &mut history.operations {
+            if let Completion::Ok { answer: GrowingListAnswer::Entries(entries), .. } =
+                &mut operation.completion
+                && entries.len() > one.max(other)
+            {
+                entries.swap(one, other);
+            }
+        }
+        let truth = brute::linearizable::<GrowingList>(&history);
+        let verdict = linearizable_in_turns::<GrowingList>(&history, Budget::default(), 1);
+        assert_eq!(verdict.evidence().is_none(), truth, "seed {seed}: {history:#?}");
+        if let Some(order) = verdict.order() {
+            verify_order::<GrowingList>(&history, order).expect("the order is a proof");
+        }
+    }
+}
+
 /// A test for each model.
 macro_rules! models_agree {
     ($($name:ident: $model:ty),* $(,)?) => {
@@ -158,6 +183,7 @@ models_agree! {
     locks_agree: Lock,
     semaphores_agree: Semaphore<2>,
     logs_agree: Log,
+    lists_agree: GrowingList,
     leases_agree: Lease,
     unique_ids_agree: UniqueIds,
     partitioned_logs_agree: Kafka,

@@ -864,6 +864,7 @@ fn what_is_written_is_read_back() {
     round_trip::<c::Lock>();
     round_trip::<c::Semaphore<2>>();
     round_trip::<c::Log>();
+    round_trip::<c::GrowingList>();
     round_trip::<c::Lease>();
     round_trip::<c::UniqueIds>();
     round_trip::<c::Bank<3, 5>>();
@@ -982,4 +983,54 @@ fn what_cannot_be_drawn_is_said_on_the_page() {
         let page = String::from_utf8(page).expect("a page is text");
         assert!(page.contains(words) && page.ends_with("</html>\n"), "{page}");
     }
+}
+
+#[test]
+fn what_is_read_tells_lists_from_texts_and_logs() {
+    let read =
+        |told: &str| history(&["0 append 1 1", "1 append 2 2", &format!("2 read nil {told}")]);
+    let by_key = |add: &str, told: &str| {
+        let add = format!("0 {add} [:k_1] [:k_1]");
+        history(&[&add, &add, &format!("2 read [:k_nil] [:k_{told}]")])
+    };
+    judge(
+        &CheckOptions::default(),
+        &[
+            (&read("[1_2]"), "0", "linearizable as list"),
+            (&read("12"), "0", "linearizable as kv"),
+            (&read("[1]"), "1", "not linearizable as list: missed-value: c1 had added 2 by line 4"),
+            (&read("[2_1]"), "1", "not linearizable as list: out-of-turn: c0 had appended 1 by"),
+            (&read("[1_1]"), "1", "not linearizable as list: doubled-value: c2 (lines 5–6) saw 1"),
+            (&history(&["0 append :a nil", "1 get nil [:a]"]), "0", "linearizable as list"),
+            (&history(&["0 append 7 0", "1 read 0 [7]"]), "0", "linearizable as log"),
+            (&by_key("append", "[1_1]"), "0", "linearizable as list"),
+            (&by_key("append", "11"), "0", "linearizable as kv"),
+            (&by_key("add", "2"), "0", "linearizable as counter"),
+        ],
+    );
+}
+
+#[test]
+fn the_same_value_in_another_spelling_raises_no_alarm() {
+    judge(
+        &CheckOptions::default(),
+        &[
+            (&history(&["0 write {:a_1_:b_2} nil", "0 read nil {:b_2_:a_1}"]), "0", "linearizable"),
+            (&history(&["0 write {:a_1_:b_2} nil", "0 read nil {:b_1_:a_2}"]), "1", "not linear"),
+            (&history(&["0 add {:a_1_:b_2} nil", "0 read nil [{:b_2_:a_1}]"]), "0", "linearizable"),
+            (&history(&["0 dequeue nil :empty", "0 enqueue 1 1"]), "0", "linearizable"),
+            (&history(&["0 enqueue 1 1", "0 dequeue nil :empty"]), "1", "not linear"),
+            (&history(&["0 enqueue :empty nil", "0 dequeue nil :empty"]), "0", "linearizable"),
+        ],
+    );
+}
+
+#[test]
+fn what_no_model_understands_is_refused_in_the_words_of_the_file() {
+    let refused = |operations: &[&str], words: &str| {
+        let told = told(history(operations).as_bytes(), &CheckOptions::default());
+        assert!(told.contains(words), "{told}");
+    };
+    refused(&["0 add :a :a", "0 read nil :a"], "expected a list, found a");
+    refused(&["0 write [1] nil", "0 append 2 2", "0 read nil [1_2]"], "both written and appended");
 }

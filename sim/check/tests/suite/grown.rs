@@ -3,10 +3,11 @@
 use expect_test::{Expect, expect};
 use squall_check::format::Datum;
 use squall_check::{
-    Bank, BankAnswer, BankOp, Budget, Counter, CounterAnswer, CounterOp, GrowingSet,
-    GrowingSetAnswer, GrowingSetOp, History, Id, Kafka, KafkaAnomaly, KafkaAnswer, KafkaOp,
-    KafkaStep, KafkaTold, Linearizability, Log, LogAnswer, LogOp, Model, NextId, Outcome,
-    UniqueIds, Verdict, converged, explain, kafka, linearizable, same_total, survival,
+    Bank, BankAnswer, BankOp, Budget, Counter, CounterAnswer, CounterOp, GrowingList,
+    GrowingListAnswer, GrowingListOp, GrowingSet, GrowingSetAnswer, GrowingSetOp, History, Id,
+    Kafka, KafkaAnomaly, KafkaAnswer, KafkaOp, KafkaStep, KafkaTold, Linearizability, Log,
+    LogAnswer, LogOp, Model, NextId, Outcome, TextKv, TextKvAnswer, TextKvOp, UniqueIds, Verdict,
+    converged, explain, kafka, linearizable, same_total, survival,
 };
 
 type SetHistory = History<GrowingSetOp, GrowingSetAnswer>;
@@ -78,6 +79,42 @@ fn logs_say_where_they_differ() {
             "shorter-log: c2, which began at #3, was told of a shorter log than c1 had been by #2."
         ],
     );
+}
+
+#[test]
+fn long_lists_are_judged_though_their_entries_repeat() {
+    const LONG: u64 = 50_000;
+    let judged = |entries: Vec<u64>| {
+        let mut list = History::default();
+        for at in 0..LONG {
+            let (client, append) = ((at % 3) as u32, GrowingListOp::Append(at % 7));
+            list.complete(client, append, GrowingListAnswer::Appended, 2 * at, 2 * at + 3);
+        }
+        list.complete(
+            4,
+            GrowingListOp::Read,
+            GrowingListAnswer::Entries(entries),
+            3 * LONG,
+            4 * LONG,
+        );
+        said(&linearizable::<GrowingList>(&list, Budget::default()))
+    };
+    let mut entries: Vec<u64> = (0..LONG).map(|at| (at ^ 1) % 7).collect();
+    assert_eq!(judged(entries.clone()), "ok");
+    entries.swap(40_000, 40_004);
+    assert!(judged(entries).starts_with("no-order: what c4 saw"));
+}
+
+#[test]
+fn texts_that_grow_count_against_the_budget() {
+    let mut history = History::default();
+    for at in 0..1000 {
+        let append = TextKvOp::Append { key: "".into(), text: "0123456789".into() };
+        history.complete(1, append, TextKvAnswer::Written, 2 * at, 2 * at + 1);
+    }
+    // All states together take 5 MB.
+    assert_eq!(said(&linearizable::<TextKv>(&history, Budget(10_000))), "undecided");
+    assert_eq!(said(&linearizable::<TextKv>(&history, Budget(100_000))), "ok");
 }
 
 /// Many operations of each, in order and with the last one wrong.

@@ -4,6 +4,8 @@
 //! by that and then by when they were invoked; there is an order exactly if none of them had ended
 //! before one earlier in the row was invoked.
 
+mod untold;
+
 use super::part::{NEVER, Part};
 use super::source::Record;
 use crate::fixed::{FixedMap, sort_by_number};
@@ -37,6 +39,13 @@ enum Fault {
     Shorter,
     /// The log cannot have been as long as the first step was told.
     Beyond,
+    /// The first step saw this more often than it was appended.
+    Doubled(u64),
+    /// The first step had appended the first of these when the second began to append the second;
+    /// the third step saw that one without the first before it.
+    Overtaken(u64, u64),
+    /// What the first step saw fits no order of the appends, some of which have the same entry.
+    Misfit,
 }
 
 type Clash<T> = Result<T, GrowthClash>;
@@ -328,6 +337,10 @@ fn log<'p>(
             _ => return None,
         }
     }
+    if waiting.values().flatten().any(|id| part.steps[*id as usize].returned != NEVER) {
+        let [] = misses[..] else { return None };
+        return untold::settle(part, &ledger.places, waiting, stages);
+    }
     // What nobody was told to have appended came from those who never heard back.
     for (offset, place) in (0..).zip(&mut ledger.places).filter(|(_, place)| place.by == NEVER) {
         let (entry, reader) = place.entry?;
@@ -375,7 +388,8 @@ fn log_in_stages(
 
 /// The evidence that a clash is.
 pub(super) fn diagnose(part: &Part<'_>, clash: &GrowthClash) -> Evidence {
-    let record = |place: usize| part.source.record(part.steps[clash.steps[place] as usize].index);
+    let step = |place: usize| clash.steps[place.min(clash.steps.len() - 1)];
+    let record = |place: usize| part.source.record(part.steps[step(place) as usize].index);
     let mut window = clash.steps.clone();
     window.sort_unstable();
     window.dedup();
@@ -400,66 +414,67 @@ pub(super) fn diagnose(part: &Part<'_>, clash: &GrowthClash) -> Evidence {
 
 /// The code and the sentence.
 fn tell(fault: &Fault, record: &dyn Fn(usize) -> Record) -> (&'static str, String) {
-    let one = record(0);
+    let (one, two) = (record(0), record(1));
     let (who, from, to) = (one.process, one.began(), one.ended());
+    let (other, began, ended) = (two.process, two.began(), two.ended());
     match *fault {
-        Fault::Unwritten(value) => {
-            let sentence = format!("{who} had seen {value} by {to}, before anything added it.");
-            ("unwritten-value", sentence)
-        }
-        Fault::Twice(value) => {
-            let two = record(1);
-            let (other, began, ended) = (two.process, two.began(), two.ended());
-            let sentence = format!(
-                "{who} ({from}–{to}) and {other} ({began}–{ended}) were both told {value}."
-            );
-            ("told-twice", sentence)
-        }
-        Fault::Missed(value) => {
-            let two = record(1);
-            let sentence = format!(
-                "{who} had added {value} by {to}, but {} did not see it ({}–{}).",
-                two.process,
-                two.began(),
-                two.ended()
-            );
-            ("missed-value", sentence)
-        }
-        Fault::Gone(value) => {
-            let two = record(1);
-            let (other, began) = (two.process, two.began());
-            let sentence = format!(
+        Fault::Unwritten(value) => (
+            "unwritten-value",
+            format!("{who} had seen {value} by {to}, before anything added it."),
+        ),
+        Fault::Twice(value) => (
+            "told-twice",
+            format!("{who} ({from}–{to}) and {other} ({began}–{ended}) were both told {value}."),
+        ),
+        Fault::Missed(value) => (
+            "missed-value",
+            format!(
+                "{who} had added {value} by {to}, but {other} did not see it ({began}–{ended})."
+            ),
+        ),
+        Fault::Gone(value) => (
+            "missed-value",
+            format!(
                 "{who} had seen {value} by {to}, but {other}, which began at {began}, did not."
-            );
-            ("missed-value", sentence)
-        }
-        Fault::Fork(first, second) => {
-            let other = record(1).process;
-            let sentence = format!(
+            ),
+        ),
+        Fault::Fork(first, second) => (
+            "fork",
+            format!(
                 "{who} ({from}–{to}) saw {first} and not {second}; {other} saw {second} and not \
                  {first}."
-            );
-            ("fork", sentence)
-        }
-        Fault::Differs(offset) => {
-            let other = record(1).process;
-            let sentence =
-                format!("{who} ({from}–{to}) and {other} were told different entries at {offset}.");
-            ("two-entries", sentence)
-        }
-        Fault::Shorter => {
-            let two = record(1);
-            let (other, began) = (two.process, two.began());
-            let sentence = format!(
+            ),
+        ),
+        Fault::Differs(offset) => (
+            "two-entries",
+            format!("{who} ({from}–{to}) and {other} were told different entries at {offset}."),
+        ),
+        Fault::Shorter => (
+            "shorter-log",
+            format!(
                 "{other}, which began at {began}, was told of a shorter log than {who} had been by \
                  {to}."
-            );
-            ("shorter-log", sentence)
-        }
-        Fault::Beyond => {
-            let sentence =
-                format!("{who} was told of more entries than were ever appended ({to}).");
-            ("unwritten-value", sentence)
+            ),
+        ),
+        Fault::Beyond => (
+            "unwritten-value",
+            format!("{who} was told of more entries than were ever appended ({to})."),
+        ),
+        Fault::Doubled(value) => (
+            "doubled-value",
+            format!("{who} ({from}–{to}) saw {value} more often than it was appended."),
+        ),
+        Fault::Overtaken(first, later) => (
+            "out-of-turn",
+            format!(
+                "{who} had appended {first} by {to}, before {other} began to append {later} at \
+                 {began}, but {} saw {later} without {first} before it ({}).",
+                record(2).process,
+                record(2).ended()
+            ),
+        ),
+        Fault::Misfit => {
+            ("no-order", format!("what {who} saw ({from}–{to}) fits no order of the appends."))
         }
     }
 }
