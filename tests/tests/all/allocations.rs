@@ -1,4 +1,4 @@
-//! The kernel allocates nothing per delivery.
+//! The kernel allocates nothing per delivery, and a run uses the memory of the one before.
 //!
 //! Allocations are counted on the thread of the test alone.
 
@@ -115,4 +115,16 @@ fn a_delivery_allocates_nothing() {
     let (deliveries, allocations) = (sim.stats().delivered - delivered, ALLOCATIONS.get() - before);
     assert!(deliveries > 100_000, "{deliveries} deliveries");
     assert_eq!(allocations, 0, "in {deliveries} deliveries");
+}
+
+#[test]
+fn a_run_uses_the_memory_of_the_one_before() {
+    let allocations = || {
+        let mut sim = Sim::<Flood>::new(plan(100), ());
+        let before = ALLOCATIONS.get();
+        sim.run_until(Time::ZERO + Span::millis(100));
+        ALLOCATIONS.get() - before
+    };
+    let (first, second) = (allocations(), allocations());
+    assert!(second < first, "{first} allocations, and then {second}");
 }

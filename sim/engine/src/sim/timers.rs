@@ -337,7 +337,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if self.core.progress.records() {
             self.note_firing(node, &timer);
         }
-        let text = self.core.watched.then(|| format!("{timer:?}").into_boxed_str());
+        let text = self.core.text(|| format!("{timer:?}").into_boxed_str());
         let place = Some(NodeId::node(node as u32));
         let event = self.core.emit(place, EventKind::Timer, armed_by, &timer, text);
         self.handle(node, Input::Timer(timer), event);
