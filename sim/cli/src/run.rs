@@ -292,7 +292,7 @@ fn strayed<'a>(
     let Some(repro) = case.written else { return Ok(None) };
     let clock = console.clock;
     let mut begin = |plan: &Plan| {
-        let line = "this run has changed since it was recorded, so the original one decides:";
+        let line = "the repro runs differently with this code, so the original run decides:";
         announce(line, options, console)?;
         announce(&heading(&repro.origin.scenario, plan), options, console)
     };

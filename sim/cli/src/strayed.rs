@@ -53,7 +53,7 @@ impl<'a> Strayed<'a> {
                      bug is gone."
                 .to_string(),
             Some(ran) if matches!(ran.report.outcome.ending, Ending::Passed) => {
-                format!("Both pass: this run, and the one in {called}, which has changed.")
+                format!("The violation no longer occurs: not in the original run, nor in {called}.")
             }
             Some(_) => {
                 let (told, _) = verdict(own.judgement);

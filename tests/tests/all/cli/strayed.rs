@@ -90,7 +90,7 @@ fn a_pass_says_what_it_is_worth() {
         said.out.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let both = words(strayed(&folder, without_bug));
-    assert!(both.contains("Both pass: this run, and the one in "), "{both}");
+    assert!(both.contains("The violation no longer occurs: not in the original run"), "{both}");
     let alone = words(strayed(&folder, |origin| origin["text"] = "".into()));
     assert!(alone.contains("this does not show that the bug is gone."), "{alone}");
 }
