@@ -315,7 +315,8 @@ enum Sending {
 /// Checks a history of partitioned logs as Jepsen's and Maelstrom's `kafka` workloads do.
 #[must_use]
 pub fn kafka(history: &History<KafkaOp, KafkaAnswer>) -> KafkaReport {
-    let mut check = Check { history, known: Known::default(), findings: Vec::new() };
+    let mut check =
+        Check { history, known: Known::default(), findings: Vec::new(), spoken: BTreeMap::new() };
     check.collect();
     check.compare_offsets();
     check.look_for_strangers();
@@ -330,13 +331,18 @@ struct Check<'h> {
     history: &'h History<KafkaOp, KafkaAnswer>,
     known: Known<'h>,
     findings: Vec<KafkaFinding>,
+    /// Operations in words: one long poll may show hundreds of findings.
+    spoken: BTreeMap<OperationIndex, String>,
 }
 
 impl<'h> Check<'h> {
     fn report(&mut self, kind: KafkaAnomaly, operations: &[OperationIndex], problem: &str) {
         let mut shown: Vec<OperationIndex> = operations.to_vec();
         shown.dedup();
-        let who: Vec<String> = shown.iter().map(|&it| spoken::<Kafka>(self.history, it)).collect();
+        for &index in &shown {
+            self.spoken.entry(index).or_insert_with(|| spoken::<Kafka>(self.history, index));
+        }
+        let who: Vec<&str> = shown.iter().map(|index| self.spoken[index].as_str()).collect();
         let marked = format!("{problem}: {}.", who.join(", "));
         let sentence = Sentence::new(marked.clone()).spoken().to_owned();
         self.findings.push(KafkaFinding { kind, operations: shown, sentence, marked });
@@ -434,14 +440,14 @@ impl<'h> Check<'h> {
     fn look_for_strangers(&mut self) {
         let polled: Vec<_> = self.known.polled.iter().map(|(it, by)| (*it, *by)).collect();
         for ((key, value), reader) in polled {
-            let what = format!("{} of {} was polled", foreign(value), foreign(key));
+            let what = || format!("{} of {} was polled", foreign(value), foreign(key));
             match self.known.sent.get(&(key, value)).copied() {
                 None => {
-                    let problem = format!("{what}, and nobody sent it");
+                    let problem = format!("{}, and nobody sent it", what());
                     self.report(KafkaAnomaly::UnwrittenRead, &[reader], &problem);
                 }
                 Some((sender, Sending::Failed)) => {
-                    let problem = format!("{what}, though its sending had failed");
+                    let problem = format!("{}, though its sending had failed", what());
                     self.report(KafkaAnomaly::G1a, &[sender, reader], &problem);
                 }
                 Some(_) => {}
@@ -516,6 +522,9 @@ impl<'h> Check<'h> {
                 if shared && !inside {
                     continue;
                 }
+                if place == before + 1 {
+                    continue;
+                }
                 let value = foreign(message.1);
                 if place <= before {
                     let kind = match inside {
@@ -524,7 +533,7 @@ impl<'h> Check<'h> {
                     };
                     let problem = format!("{value} was polled after what follows it, or again");
                     self.report(kind, &[other, index], &problem);
-                } else if place > before + 1 {
+                } else {
                     let kind =
                         if inside { KafkaAnomaly::IntPollSkip } else { KafkaAnomaly::PollSkip };
                     let skipped = place - before - 1;
