@@ -5,7 +5,9 @@
 
 use crate::scenario::tables::Latency;
 use crate::units::Span;
-use std::sync::LazyLock;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
 /// Quantiles of the exponential distribution with mean 1, scaled by 2^32.
 const STEPS: usize = 1024;
@@ -20,7 +22,7 @@ pub struct LatencyTable {
 enum Form {
     Uniform { low: u64, width: u64 },
     Exponential { mean: u64, quantiles: &'static Quantiles },
-    LogNormal(Box<LogNormal>),
+    LogNormal(Arc<LogNormal>),
 }
 
 impl LatencyTable {
@@ -37,9 +39,7 @@ impl LatencyTable {
                 static QUANTILES: LazyLock<Quantiles> = LazyLock::new(Quantiles::new);
                 Form::Exponential { mean: mean.as_nanos(), quantiles: &QUANTILES }
             }
-            Latency::LogNormal { median, p99 } => {
-                Form::LogNormal(Box::new(LogNormal::new(median, p99)))
-            }
+            Latency::LogNormal { median, p99 } => Form::LogNormal(LogNormal::shared(median, p99)),
         };
         LatencyTable { form }
     }
@@ -146,7 +146,26 @@ impl Normal {
     }
 }
 
+/// How many log-normal tables a thread keeps for later runs.
+const KEPT_MAX: usize = 64;
+
+thread_local! {
+    /// The tables that this thread has made, by median and 99th percentile.
+    static KEPT: RefCell<BTreeMap<(Span, Span), Arc<LogNormal>>> = RefCell::default();
+}
+
 impl LogNormal {
+    /// Making a table takes half as long as a short run, and most runs of a sweep need the same.
+    fn shared(median: Span, p99: Span) -> Arc<LogNormal> {
+        KEPT.with_borrow_mut(|kept| {
+            if kept.len() == KEPT_MAX {
+                kept.clear();
+            }
+            let table = kept.entry((median, p99));
+            table.or_insert_with(|| Arc::new(LogNormal::new(median, p99))).clone()
+        })
+    }
+
     fn new(median: Span, p99: Span) -> LogNormal {
         let middle = libm::log(median.as_nanos().max(1) as f64);
         let deviation = (libm::log(p99.as_nanos().max(1) as f64) - middle) / NORMAL_P99;
@@ -196,4 +215,20 @@ fn upper(beyond: f64, from: f64) -> f64 {
         }
     }
     normal
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_normal_table_is_made_once_and_never_taken_for_another() {
+        let table = |median, p99| LogNormal::shared(Span::millis(median), Span::millis(p99));
+        assert!(Arc::ptr_eq(&table(1, 20), &table(1, 20)));
+        for (median, p99) in (1..10).flat_map(|median| (20..30).map(move |p99| (median, p99))) {
+            let own = LogNormal::new(Span::millis(median), Span::millis(p99));
+            assert_eq!(table(median, p99).body, own.body);
+        }
+        assert!(KEPT.with_borrow(BTreeMap::len) <= KEPT_MAX);
+    }
 }

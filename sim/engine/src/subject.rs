@@ -286,7 +286,7 @@ fn copied(plan: &Plan) -> Plan {
 }
 
 fn config_of<P: Protocol>(plan: &Plan) -> Result<P::Config, PlanError> {
-    let config = serde_json::from_value(plan.config.clone());
+    let config = P::Config::deserialize(&plan.config);
     config.map_err(|error| PlanError(format!("plan.config: {error}")))
 }
 
@@ -378,7 +378,7 @@ fn consistencies(declared: &Declared) -> Vec<Consistency> {
 
 /// Whether a value is an operation of a protocol's clients.
 fn is_operation<P: Protocol>(value: &Value) -> Result<(), serde_json::Error> {
-    serde_json::from_value::<<P::Model as Model>::Operation>(value.clone()).map(drop)
+    <P::Model as Model>::Operation::deserialize(value).map(drop)
 }
 
 fn check_operations(

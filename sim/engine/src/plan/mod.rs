@@ -83,7 +83,7 @@ pub struct Plan {
 }
 
 /// One operation of a client.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedOperation {
     /// When it is issued, whatever the ones before it do; absent: when the one before is complete.

@@ -115,7 +115,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         event: EventId,
         fate: &mut Fate<MessageOf<P>>,
     ) {
-        if self.core.sends.is_none() {
+        if !self.core.sends.as_ref().is_some_and(|sends| sends.follows((from, to))) {
             return;
         }
         let kind = P::Node::kind(message);

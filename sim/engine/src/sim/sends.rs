@@ -41,7 +41,7 @@ type Count = (String, u64);
 /// The messages of a run by name.
 #[derive(Debug, Default)]
 pub(super) struct Sends {
-    /// How many messages of each kind every link has taken.
+    /// How many messages of each kind every link that is followed has taken.
     counts: BTreeMap<Link, Vec<Count>>,
     /// Those that the plan names: for each link kind, number and place in the plan's list.
     named: BTreeMap<Link, Vec<(String, u64, usize)>>,
@@ -79,6 +79,12 @@ impl Sends {
     /// Forgets what the plan says of messages that have yet to be sent.
     pub(super) fn forget_named(&mut self) {
         self.named.clear();
+    }
+
+    /// Whether anybody asks for the names of the messages on a link. Finding the kind of a message
+    /// may mean printing it.
+    pub(super) fn follows(&self, link: Link) -> bool {
+        self.recorded.is_some() || self.named.contains_key(&link)
     }
 
     /// Counts a message and returns which of its kind on its link it is.

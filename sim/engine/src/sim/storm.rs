@@ -325,7 +325,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         }
         let known = self.core.nodes[node.index()].config.map(|at| &self.configs[at as usize].0);
         let config = overlaid(known.unwrap_or(&self.core.plan.config), keys);
-        let typed = serde_json::from_value(config.clone());
+        let typed = serde::Deserialize::deserialize(&config);
         let typed = typed.expect("the configurations of restarts were checked with the scenario");
         self.core.nodes[node.index()].config = Some(self.configs.len() as u32);
         self.configs.push((config, typed));

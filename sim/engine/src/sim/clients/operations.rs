@@ -32,7 +32,7 @@ pub(in crate::sim) struct Operations<P: Protocol> {
 impl<P: Protocol> Operations<P> {
     pub(in crate::sim) fn new(plan: &Plan) -> Operations<P> {
         let read = |planned: &PlannedOperation| -> OperationOf<P> {
-            let operation = serde_json::from_value(planned.operation.clone());
+            let operation = serde::Deserialize::deserialize(&planned.operation);
             operation.expect("a plan's operations were checked when it was read")
         };
         let lists = plan.operations.as_deref().unwrap_or_default();
