@@ -51,8 +51,9 @@ pub(crate) fn explain(
     }
     let (plan, shrunk) = match options.no_shrink {
         true => (plan, None),
-        false => limits
-            .halved(console, |console, limits| shrunk_first(subject, plan, console, limits))?,
+        false => limits.halved(console, |console, limits| {
+            shrunk_first(subject, plan, &origin, console, limits)
+        })?,
     };
     if let Some(shrunk) = shrunk.filter(|_| !options.json) {
         console.line(&shrunk)?;

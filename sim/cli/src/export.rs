@@ -68,9 +68,9 @@ pub(crate) fn report(
         commands.insert(0, format!("{program} run {words}"));
     }
     let wanted = !options.quick && !options.no_shrink && recording.violation().is_some();
-    if let Some((subject, _)) = code.as_ref().filter(|_| wanted) {
+    if let Some((subject, origin)) = code.as_ref().filter(|_| wanted) {
         let plan = recording.header.plan.clone();
-        let (plan, shrunk) = shrunk_first(*subject, plan, console, &mut Limits::usual())?;
+        let (plan, shrunk) = shrunk_first(*subject, plan, origin, console, &mut Limits::usual())?;
         if let Some(shrunk) = shrunk {
             recording = record(*subject, plan, console.clock)?;
             commands.insert(1, format!("{program} shrink {words}"));

@@ -69,6 +69,11 @@ pub(crate) fn planner<'a>(subject: &'a dyn Subject, origin: &Origin) -> Option<P
     planner.or_else(|| in_test().and_then(ready))
 }
 
+/// The plan that the scenario and seed of an origin give.
+pub(crate) fn drawn(subject: &dyn Subject, origin: &Origin) -> Option<Plan> {
+    planner(subject, origin)?.plan(origin.seed.parse().ok()?).ok()
+}
+
 /// Whether the run of a repro says nothing about its bug: it passes, but it is not the run that
 /// failed. A change of the code has led it elsewhere.
 pub(crate) fn has_strayed(repro: &Repro, outcome: &Outcome) -> bool {
@@ -78,8 +83,7 @@ pub(crate) fn has_strayed(repro: &Repro, outcome: &Outcome) -> bool {
 
 /// The plan of the run that a repro was made from, if that can still be drawn.
 pub(crate) fn original(subject: &dyn Subject, repro: &Repro) -> Option<Plan> {
-    let seed = repro.origin.seed.parse().ok()?;
-    let plan = planner(subject, &repro.origin)?.plan(seed).ok()?;
+    let plan = drawn(subject, &repro.origin)?;
     // A sweep may have added faults, which the scenario alone does not draw.
     let mut faults = repro.plan.faults.iter();
     let is_drawn = |name: &str| plan.faults.iter().any(|fault| fault.name == name);

@@ -15,7 +15,9 @@ use serde_json::json;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_explore::repro::Origin;
-use squall_explore::shrink::{Effort, Ended, ShrinkError, Shrunk, Size, shrink as make_smaller};
+use squall_explore::shrink::{
+    Effort, Ended, Run, ShrinkError, Shrunk, Size, shrink as make_smaller,
+};
 use squall_explore::watch::{PATIENCE, Watchdog};
 use squall_explore::{Crew, execute};
 use std::path::Path;
@@ -162,7 +164,7 @@ pub(crate) fn shrink(
         console.title(&heading(&called, &plan))?;
     }
     let begun = (console.clock)();
-    let shrunk = smaller(subject, &plan, Effort::FULL, console, &mut limits);
+    let shrunk = smaller(subject, &plan, &origin, Effort::FULL, console, &mut limits);
     let shrunk = shrunk.map_err(|error| match error {
         ShrinkError::Plan(error) => error.into(),
         ShrinkError::Nothing(ending) => {
@@ -225,6 +227,7 @@ fn diverged(first: &str, second: Option<&str>) -> String {
 pub(crate) fn shrunk_first(
     subject: &dyn Subject,
     plan: Plan,
+    origin: &Origin,
     console: &mut Console<'_>,
     limits: &mut Limits,
 ) -> Result<(Plan, Option<String>), Stop> {
@@ -232,7 +235,7 @@ pub(crate) fn shrunk_first(
     if plan.operations.is_some() {
         return Ok((plan, None));
     }
-    match smaller(subject, &plan, Effort::SHORT, console, limits) {
+    match smaller(subject, &plan, origin, Effort::SHORT, console, limits) {
         Ok(Shrunk { plan, before, after, .. }) => {
             let (before, after) = (number(before.events), count(after.events, "event"));
             Ok((plan, Some(format!("shrunk from {before} to {after}"))))
@@ -246,6 +249,7 @@ pub(crate) fn shrunk_first(
 fn smaller(
     subject: &dyn Subject,
     plan: &Plan,
+    origin: &Origin,
     effort: Effort<'_>,
     console: &mut Console<'_>,
     Limits { watchdog, deadline }: &mut Limits,
@@ -274,9 +278,27 @@ fn smaller(
             ));
         }
     };
+    let unpinned = unpinned(subject, plan, origin, &mut run);
+    let plan = unpinned.as_ref().unwrap_or(plan);
     let shrunk = make_smaller(subject, plan, effort, &mut run, &mut progress);
     console.progress("");
     shrunk
+}
+
+/// The plan that `--pin` made this one from, unless it was edited or the code has changed. It has
+/// the same run, and shrinks far better: a fault that aims at the leader still hits it when the
+/// election has gone another way.
+fn unpinned(
+    subject: &dyn Subject,
+    plan: &Plan,
+    origin: &Origin,
+    run: &mut Run<'_>,
+) -> Option<Plan> {
+    let drawn = repro_file::drawn(subject, origin)?;
+    if drawn == *plan || drawn.pinned(plan.faults.clone()) != *plan {
+        return None;
+    }
+    (run(&drawn, None).ok()?.report.faults == plan.faults).then_some(drawn)
 }
 
 /// The file of a repro that nobody named: `raft-partition-42.json`, or `found-small.json`.
@@ -315,7 +337,7 @@ fn table(shrunk: &Shrunk, wall_ns: u64, paint: Paint) -> Vec<String> {
     };
     let rest = match shrunk.ended {
         Ended::Complete => "",
-        Ended::Spent => "; stopped at the limit of runs, may not be minimal",
+        Ended::Spent => "; stopped at the limit of effort, may not be minimal",
         Ended::Stopped => "; stopped, may not be minimal",
     };
     lines.push(String::new());

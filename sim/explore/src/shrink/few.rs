@@ -2,135 +2,83 @@
 //!
 //! Leaving operations out one by one gets stuck: each that goes shifts what its senders draw
 //! later, and most candidates fail by chance. A run with a handful of operations is so short that
-//! hundreds can be tried.
-//!
-//! The invariant: an operation that is kept begins when it did, and what is tried depends on the
-//! plan alone.
+//! hundreds can be tried. How many operations a bug needs is not known, so every number gets a few
+//! runs before any gets many.
 
-use super::Shrinking;
-use super::network::{calm, is_constant, usual};
-use super::operations::{listed, relist};
-use squall_engine::ids::Time;
-use squall_engine::plan::PlannedOperation;
-use squall_engine::scenario::tables::Network;
-use squall_engine::stream::{Stream, StreamKind};
-use squall_engine::units::{Ratio, Span};
-use std::collections::BTreeSet;
+use super::candidate::Candidate;
+use super::pool::Pool;
+use super::{FEW, List, PIECES, Shrinking};
 
 /// How many operations are tried, from below.
-const LADDER: [usize; 14] = [0, 1, 2, 3, 4, 5, 8, 13, 20, 32, 50, 80, 130, 200];
-/// How many runs each of these numbers gets at most.
-const TRIALS: u64 = 360;
-/// And which part of all events.
-const PART: u64 = 40;
-/// How much more often messages are lost, doubled and held back where the network is rough.
-const ROUGHER: u32 = 10;
-/// How often that is at most.
-const ROUGH_MAX: Ratio = Ratio::ppm(200_000);
-/// How much longer than the run that was given a run may take, in parts of it.
-const LONGER: u64 = 4;
+const LADDER: [usize; 13] = [0, 1, 2, 3, 4, 5, 8, 16, 32, 64, 128, 256, 512];
+/// How many runs each of these numbers gets in the first round. Each round triples that.
+const TRIALS: u64 = 9;
+/// Which part of all events each of those runs may take, on average.
+const PART: u64 = 20_000;
+/// After how many rounds without success the search ends.
+pub(super) const ROUNDS: u32 = 4;
+/// The same where there is little left to find.
+pub(super) const ROUNDS_SHORT: u32 = 2;
+/// How many operations are a handful.
+const HANDFUL: usize = 16;
 
 impl Shrinking<'_, '_> {
-    /// Looks for a run with few operations. Whether one was found.
-    pub(super) fn few_operations(&mut self) -> bool {
-        self.what = "few operations";
-        let Some(shown) = self.violation().map(|one| one.at.since(Time::ZERO)) else {
-            return false;
-        };
-        let mut all = listed(&self.best);
-        all.retain(|(_, one)| begins(one) <= shown);
-        all.sort_by_key(|(_, one)| begins(one));
-        let told = self.told(&all);
-        let mut bare = self.best.clone();
-        bare.operations = Some(Vec::new());
-        if bare.scenario.calm == Span::ZERO {
-            bare.scenario.duration += shown / LONGER;
-        }
-        let most = self.effort.events / PART;
-        for count in LADDER.into_iter().filter(|count| *count * 10 < all.len() * 9) {
-            let name = format!("shrink to {count}");
-            let mut stream = Stream::named(self.best.seed, StreamKind::Chaos, &name);
-            let few = (0..TRIALS).map(|trial| {
-                let kept = choice(count, trial / 3, &all, &told, &mut stream);
-                let mut candidate = bare.clone();
-                let some: Vec<_> = kept.into_iter().map(|place| all[place].clone()).collect();
-                relist(&mut candidate, &some);
-                match trial % 3 {
-                    0 => {}
-                    _ if is_constant(&candidate) => {}
-                    1 => {
-                        let latency = usual(candidate.network.latency);
-                        candidate.network = calm(&candidate.network, latency);
-                    }
-                    _ => rough(&mut candidate.network),
-                }
-                if trial > 2 {
-                    candidate.seed = candidate.seed.wrapping_add(trial / 3);
-                    candidate.network_seed = None;
-                }
-                candidate
-            });
-            if self.take_first(self.events + most, few) {
-                return true;
+    /// Looks for runs with fewer operations, until so many rounds in a row have found none.
+    pub(super) fn few_operations(&mut self, rounds: u32) {
+        let first = self.pool();
+        let (mut round, mut first_round) = (0, 0);
+        while !self.is_spent() {
+            let patience = match List::Operations.len(&self.best) {
+                ..=FEW => ROUNDS_SHORT,
+                // With so many, every later step would be slow.
+                many if many > PIECES => rounds + 1,
+                _ => rounds,
+            };
+            if round >= patience {
+                return;
+            }
+            // A lucky run may have lost the operations with which the bug shows most easily, so
+            // the first pool gets each of the cheaper rounds too, once.
+            let is_due = round == first_round && round <= ROUNDS_SHORT;
+            first_round += u32::from(is_due);
+            let pool = self.pool();
+            let found = self.climb(&pool, round)
+                || (is_due && pool.len() < first.len() && self.climb(&first, round))
+                || (round > 0 && self.descend(round));
+            if found {
+                self.shorten();
+                round = 0;
+            } else {
+                round += 1;
             }
         }
-        false
     }
 
-    /// The places in a list of those operations that the violation speaks of.
-    fn told(&self, all: &[(usize, PlannedOperation)]) -> Vec<usize> {
-        let evidence = self.evidence();
-        let place = |(client, at): (usize, Span)| {
-            all.iter().position(|(other, one)| *other == client && begins(one) == at)
-        };
-        evidence.into_iter().filter_map(place).collect()
-    }
-}
-
-/// Makes what happens to messages now and then happen often: those that matter are named later.
-fn rough(network: &mut Network) {
-    let shares = [
-        &mut network.loss,
-        &mut network.duplication,
-        &mut network.corruption,
-        &mut network.reordering.share,
-    ];
-    for share in shares.into_iter().filter(|share| **share < ROUGH_MAX) {
-        let often = share.as_ppm().saturating_mul(ROUGHER);
-        *share = Ratio::ppm(often).min(ROUGH_MAX);
-    }
-}
-
-/// So many places, in order: those that the violation speaks of, the last, or any of the last.
-fn choice(
-    count: usize,
-    trial: u64,
-    all: &[(usize, PlannedOperation)],
-    told: &[usize],
-    stream: &mut Stream,
-) -> BTreeSet<usize> {
-    let mut kept = BTreeSet::new();
-    if trial % 3 != 2 {
-        kept.extend(told.iter().rev().take(count));
-    }
-    // A window that ends with the violation: each size is as likely as its double.
-    let wide = stream.below(u64::from(all.len().max(2).ilog2()) + 2);
-    let window = (1_usize << wide).clamp(count.max(1), all.len().max(1));
-    if trial.is_multiple_of(3) {
-        let mut last = all.len();
-        while kept.len() < count && last > 0 {
-            last -= 1;
-            kept.insert(last);
+    /// Leaves out large pieces, which finds what needs its own seed. Whether that left a handful.
+    /// If not, all are put back: what only just fails is a poor pool to choose from.
+    fn descend(&mut self, round: u32) -> bool {
+        let (before, report) = (self.best.clone(), self.report.clone());
+        self.fewer_operations(2 << round.min(3));
+        let left = List::Operations.len(&self.best);
+        if left > HANDFUL && !self.is_spent() {
+            (self.best, self.report, self.sent_at) = (before, report, None);
+            return false;
         }
+        left < List::Operations.len(&before)
     }
-    while kept.len() < count {
-        kept.insert(
-            all.len() - 1 - stream.below(window.max(count * 2).min(all.len()) as u64) as usize,
-        );
-    }
-    kept
-}
 
-fn begins(one: &PlannedOperation) -> Span {
-    one.at.or(one.not_before).unwrap_or_default()
+    /// Goes up the ladder once. Whether a run was found.
+    fn climb(&mut self, pool: &Pool, round: u32) -> bool {
+        self.what = "few operations";
+        let trials = TRIALS * 3_u64.pow(round);
+        let events = trials * (self.effort.events / PART);
+        // The costly rounds believe a violation that speaks of several operations.
+        let least = if round < ROUNDS_SHORT { 0 } else { pool.told().min(3) };
+        let now = pool.len().min(List::Operations.len(&self.best));
+        let mut counts = LADDER.into_iter().filter(|count| *count >= least && count * 5 < now * 4);
+        counts.any(|count| {
+            let plans = pool.plans(count, round).take(trials as usize);
+            self.take_first(events, plans.map(Candidate::new))
+        })
+    }
 }

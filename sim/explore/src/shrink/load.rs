@@ -3,7 +3,7 @@
 //! Of a run whose bound speaks of the load, such as goodput, the storm alone becomes smaller; where
 //! a count is much too high, it stays at least half as high.
 
-use super::Shrinking;
+use super::{List, Shrinking};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::bound::{Bound, Number};
 use squall_engine::scenario::tables::Bounds;
@@ -51,7 +51,7 @@ impl Shrinking<'_, '_> {
         self.settle_times();
         self.fewer_faults();
         self.fewer_targets();
-        self.minimise_single(|plan| plan.faults.clone(), |plan, all| plan.faults = all);
+        self.minimise_single(List::Faults);
     }
 }
 

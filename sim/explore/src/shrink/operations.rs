@@ -12,13 +12,6 @@ use std::collections::BTreeSet;
 const BEFORE: [usize; 4] = [0, 2, 8, 32];
 
 impl Shrinking<'_, '_> {
-    pub(super) fn fewer_operations(&mut self) {
-        self.what = "operations";
-        if self.best.operations.is_some() {
-            self.minimise(listed, |plan, all| relist(plan, &all));
-        }
-    }
-
     /// Keeps those operations that the violation speaks of, with a few that end before them.
     pub(super) fn only_evidence(&mut self) {
         self.what = "evidence";
@@ -40,7 +33,9 @@ impl Shrinking<'_, '_> {
                 .flat_map(|place| place.saturating_sub(before)..=*place)
                 .map(|place| places[place])
                 .collect();
-            if self.take(keeping(&self.best, &kept)) {
+            let mut candidate = self.best.clone();
+            retain(&mut candidate, |client, place| kept.contains(&(client, place)));
+            if self.take(candidate) {
                 return;
             }
         }
@@ -95,19 +90,14 @@ fn numbers(text: &str) -> BTreeSet<&str> {
     words.filter(long).collect()
 }
 
-/// The plan with these operations alone.
-fn keeping(plan: &Plan, kept: &BTreeSet<(usize, usize)>) -> Plan {
-    let mut candidate = plan.clone();
-    for (client, list) in candidate.operations.iter_mut().flatten().enumerate() {
-        let mut place = 0;
-        list.retain(|_| {
-            place += 1;
-            kept.contains(&(client, place - 1))
-        });
+/// Keeps some operations of a plan; `keep` gets the index of the client and the place in its list.
+pub(super) fn retain(plan: &mut Plan, mut keep: impl FnMut(usize, usize) -> bool) {
+    let Some(lists) = &mut plan.operations else { return };
+    for (client, list) in lists.iter_mut().enumerate() {
+        let mut places = 0..;
+        list.retain(|_| places.next().is_some_and(|place| keep(client, place)));
     }
-    let all = listed(&candidate);
-    relist(&mut candidate, &all);
-    candidate
+    while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
 /// The operations of a plan, each with the index of its client.
@@ -116,9 +106,11 @@ pub(super) fn listed(plan: &Plan) -> Vec<(usize, PlannedOperation)> {
     lists.flat_map(|(client, list)| list.iter().map(move |one| (client, one.clone()))).collect()
 }
 
-pub(super) fn relist(plan: &mut Plan, all: &[(usize, PlannedOperation)]) {
-    let clients = all.iter().map(|(client, _)| client + 1).max().unwrap_or(0);
-    let mut lists = vec![Vec::new(); clients];
-    all.iter().for_each(|(client, one)| lists[*client].push(one.clone()));
-    plan.operations = Some(lists);
+/// Gives a plan these operations, each with the index of its client.
+pub(super) fn relist(plan: &mut Plan, all: impl Iterator<Item = (usize, PlannedOperation)>) {
+    let lists = plan.operations.insert(Vec::new());
+    for (client, one) in all {
+        lists.resize(lists.len().max(client + 1), Vec::new());
+        lists[client].push(one);
+    }
 }

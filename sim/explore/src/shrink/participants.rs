@@ -63,8 +63,7 @@ impl Shrinking<'_, '_> {
         let packed: Names =
             busy.iter().map(|client| (name(*client), name(place(*client)))).collect();
         if let Some(mut candidate) = renamed(&self.best, 'c', &packed) {
-            let all: Vec<_> = all.into_iter().map(|(client, one)| (place(client), one)).collect();
-            relist(&mut candidate, &all);
+            relist(&mut candidate, all.into_iter().map(|(client, one)| (place(client), one)));
             candidate.cluster.clients = busy.len() as u32;
             self.take(candidate);
         }

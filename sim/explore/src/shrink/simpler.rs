@@ -53,6 +53,7 @@ impl Shrinking<'_, '_> {
         ended.scenario.duration = whole;
         ended.scenario.calm = Span::ZERO;
         end_phases(&mut ended);
+        end_faults(&mut ended);
         ended.checks.progress_within = None;
         if whole < self.best.scenario.duration && self.take_as_is(ended) {
             return;
@@ -97,23 +98,33 @@ impl Shrinking<'_, '_> {
             self.take(candidate);
         }
         let defaults = self.subject.default_config();
-        let keys: Option<Vec<String>> =
-            self.best.config.as_object().map(|config| config.keys().cloned().collect());
         let is_expected = self.best.scenario.expect.is_some();
-        for key in keys.unwrap_or_default() {
+        for key in self.config_keys() {
             // A violation that is expected of a planted bug is to be shown by that bug.
             if is_expected && key == "bug" {
                 continue;
             }
             let default = defaults.get(&key).cloned().unwrap_or(Value::Null);
-            if !self.take(with_key(&self.best, &key, default)) {
+            if self.best.config[&key] != default && !self.take(with_key(&self.best, &key, default))
+            {
                 self.smaller_number(&key);
             }
         }
     }
 
-    /// A number of the configuration that cannot be its default becomes as small as it can: what
-    /// happens every so many operations then needs fewer of them.
+    /// Makes all numbers of the configuration small, also those that have their default. Those that
+    /// did not help get it back later.
+    pub(super) fn smaller_numbers(&mut self) {
+        self.what = "configuration";
+        self.config_keys().iter().for_each(|key| self.smaller_number(key));
+    }
+
+    fn config_keys(&self) -> Vec<String> {
+        self.best.config.as_object().iter().flat_map(|config| config.keys().cloned()).collect()
+    }
+
+    /// Makes a number of the configuration as small as it can be: what happens every so many
+    /// operations then needs fewer of them.
     fn smaller_number(&mut self, key: &str) {
         while let Some(number) = self.best.config.get(key).and_then(Value::as_u64) {
             let smaller = [1, number / 4, number / 2, number.saturating_sub(1)];
@@ -149,5 +160,17 @@ fn end_phases(plan: &mut Plan) {
     plan.workload.phases.retain(|phase| phase.at < duration);
     for phase in &mut plan.workload.phases {
         phase.lasts = phase.lasts.min(duration.saturating_sub(phase.at));
+    }
+}
+
+/// Leaves out the faults that would begin after the run, and those that wait for them.
+fn end_faults(plan: &mut Plan) {
+    let duration = plan.scenario.duration;
+    let mut gone: Vec<String> = Vec::new();
+    while let Some(index) = plan.faults.iter().position(|fault| {
+        fault.at.is_some_and(|at| at.high >= duration)
+            || fault.after.as_ref().is_some_and(|name| gone.contains(name))
+    }) {
+        gone.push(plan.faults.remove(index).name);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The invariant: the order of faults and operations stays as it is.
 
-use super::Shrinking;
+use super::{List, Shrinking};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::units::{Span, SpanRange};
@@ -15,14 +15,16 @@ impl Shrinking<'_, '_> {
     /// Lets everything begin earlier: the whole run first, then each gap.
     pub(super) fn compress(&mut self) {
         self.what = "times";
+        let gaps = beginnings(&self.best).len();
         let mut at = 0;
         while let Some(from) = beginnings(&self.best).get(at).copied() {
             let before =
                 at.checked_sub(1).and_then(|index| beginnings(&self.best).get(index).copied());
             let gap = from.saturating_sub(before.unwrap_or_default());
             let parts = [gap * 7 / 8, gap * 3 / 4, gap / 2, gap / 4];
+            let count = gaps * parts.len();
             let worth = parts.into_iter().filter(|by| *by >= Span::millis(20));
-            worth.into_iter().any(|by| self.take(earlier(&self.best, from, by)));
+            worth.into_iter().any(|by| self.take_one_of(count, earlier(&self.best, from, by)));
             at += 1;
             if at > 40 || self.is_spent() {
                 break;
@@ -50,10 +52,7 @@ impl Shrinking<'_, '_> {
         self.what = "round numbers";
         for index in 0..self.best.faults.len() {
             self.round_one(
-                |plan| {
-                    let fault = &mut plan.faults[index];
-                    fault.at.filter(|at| at.low == at.high).map(|at| at.low)
-                },
+                |plan| exact(&plan.faults[index]),
                 |plan, span| plan.faults[index].at = Some(SpanRange::exactly(span)),
             );
             self.round_one(
@@ -85,7 +84,8 @@ impl Shrinking<'_, '_> {
         for index in 0..self.best.overrides.len().min(40) {
             use squall_engine::plan::NamedFate;
             self.round_one(
-                |plan| match plan.overrides[index].fate {
+                // A plan that is taken may name fewer messages.
+                |plan| match plan.overrides.get(index)?.fate {
                     NamedFate::After(span) => Some(span),
                     NamedFate::Drop => None,
                 },
@@ -95,8 +95,9 @@ impl Shrinking<'_, '_> {
     }
 
     /// Rounds one span as coarsely as it can be.
-    fn round_one(&mut self, of: impl Fn(&mut Plan) -> Option<Span>, put: impl Fn(&mut Plan, Span)) {
-        let Some(exact) = of(&mut self.best.clone()) else { return };
+    fn round_one(&mut self, of: impl Fn(&Plan) -> Option<Span>, put: impl Fn(&mut Plan, Span)) {
+        let Some(exact) = of(&self.best) else { return };
+        let spans = List::ALL.iter().map(|list| list.len(&self.best)).sum();
         for step in STEPS {
             let nanos = step.as_nanos();
             let down = exact.as_nanos() / nanos * nanos;
@@ -106,7 +107,7 @@ impl Shrinking<'_, '_> {
                 }
                 let mut candidate = self.best.clone();
                 put(&mut candidate, Span::nanos(rounded));
-                if rounded > 0 && self.take(candidate) {
+                if rounded > 0 && self.take_one_of(spans, candidate) {
                     return;
                 }
             }

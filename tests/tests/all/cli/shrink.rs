@@ -1,6 +1,6 @@
 //! Shrinking from end to end: what is left is small, fails in the same way, and needs all it has.
 
-use super::desk::{Folder, squall};
+use super::desk::{Folder, say, squall};
 use super::office::catalogue;
 use serde_json::Value;
 use squall_engine::plan::Plan;
@@ -127,4 +127,39 @@ fn a_count_that_was_far_too_high_stays_so() {
     assert!(after * 2 > before && after <= before, "{sentence}; before, it was {before}");
     assert!(sentence.ends_with("; it must be at most 3"), "{sentence}");
     assert_eq!(repro["plan"]["measures"]["writes"]["max"], 3);
+}
+
+/// What `shrink --json` says of a run of a protocol that squall ships.
+fn shipped(folder: &Folder, run: &str) -> Value {
+    let path = folder.path().join("small.json");
+    let command = format!("shrink {run} --json --out {}", path.display());
+    serde_json::from_str(&say(&squall_scenarios::catalogue(), &command).out).expect("JSON")
+}
+
+/// It needs a read just before the first fault, two seconds before the violation, and much luck.
+#[test]
+fn a_rare_bug_among_thousands_of_operations_is_left_with_a_few() {
+    let told = shipped(&Folder::new("shrink-rare"), "raft/bugs/count-stale-acks --seed 4");
+    let operations = |when: &str| told[when]["operations"].as_u64().expect("a number");
+    assert!(operations("before") > 3_000 && operations("after") <= 5, "{told}");
+    assert_eq!(told["complete"], true);
+}
+
+#[test]
+fn a_pinned_run_shrinks_as_its_seed_does_unless_it_was_edited() {
+    let folder = Folder::new("shrink-pinned");
+    let run = "raft/bugs/no-fsync-before-ack --seed 3";
+    let path = folder.path().join("pinned.json").display().to_string();
+    say(&squall_scenarios::catalogue(), &format!("run {run} --pin {path}"));
+    let of_seed = shipped(&folder, run);
+    assert_eq!(shipped(&folder, &path), of_seed);
+
+    let text = std::fs::read_to_string(&path).expect("it was pinned");
+    let mut edited: Value = serde_json::from_str(&text).expect("it is JSON");
+    for fault in edited["plan"]["faults"].as_array_mut().expect("a list") {
+        fault["name"] = format!("mine-{}", fault["name"].as_str().expect("a name")).into();
+    }
+    shipped(&folder, &folder.with("edited.json", edited.to_string()));
+    let small = std::fs::read_to_string(folder.path().join("small.json")).expect("it was written");
+    assert!(small.contains("\"mine-"), "{small}");
 }

@@ -1,0 +1,155 @@
+//! The operations of a failing run, from which plans with a few of them are drawn.
+//!
+//! The invariant: an operation that is kept begins when it did, and what is drawn depends on the
+//! plan alone.
+
+use super::Shrinking;
+use super::network::{calm, is_constant, usual};
+use super::operations::{listed, relist};
+use squall_engine::ids::Time;
+use squall_engine::plan::{Plan, PlannedOperation};
+use squall_engine::scenario::tables::Network;
+use squall_engine::stream::{Stream, StreamKind};
+use squall_engine::units::{Ratio, Span};
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// How many seeds the runs choose from.
+const SEEDS: u64 = 1_000;
+/// How many times more often messages are lost, doubled and held back where the network is rough.
+const ROUGHER: [u32; 3] = [3, 6, 10];
+/// How often that is at most.
+const ROUGH_MAX: Ratio = Ratio::ppm(200_000);
+/// How much longer than the run that was given a run may take, in parts of it.
+const LONGER: u64 = 4;
+
+/// The operations that began before a violation.
+pub(super) struct Pool {
+    /// The plan without them.
+    bare: Plan,
+    /// In the order of time, each with the index of its client.
+    all: Vec<(usize, PlannedOperation)>,
+    /// The places of those that the violation speaks of.
+    told: Vec<usize>,
+    /// For each fault that struck, how many had begun.
+    strikes: Vec<usize>,
+}
+
+impl Shrinking<'_, '_> {
+    /// The operations of the best plan.
+    pub(super) fn pool(&self) -> Pool {
+        let shown = self.violation().map_or(Span::ZERO, |one| one.at.since(Time::ZERO));
+        let mut all = listed(&self.best);
+        all.retain(|(_, one)| begins(one) <= shown);
+        all.sort_by_key(|(_, one)| begins(one));
+        let place = |(client, at): (usize, Span)| {
+            all.iter().position(|(other, one)| *other == client && begins(one) == at)
+        };
+        let told = self.evidence().into_iter().filter_map(place).collect();
+        let struck = self.report.outcome.strikes.iter().filter(|strike| strike.skipped.is_none());
+        let begun = |at: Time| all.partition_point(|(_, one)| Time::ZERO + begins(one) < at);
+        let strikes = struck.map(|strike| begun(strike.at)).collect();
+        let mut bare = Plan { operations: None, ..self.best.clone() };
+        if bare.scenario.calm == Span::ZERO {
+            bare.scenario.duration += shown / LONGER;
+        }
+        Pool { bare, all, told, strikes }
+    }
+}
+
+impl Pool {
+    pub(super) fn len(&self) -> usize {
+        self.all.len()
+    }
+
+    /// How many of them the violation speaks of.
+    pub(super) fn told(&self) -> usize {
+        self.told.len()
+    }
+
+    /// Plans without end that have `count` of the operations. Each round has other ones.
+    pub(super) fn plans(&self, count: usize, round: u32) -> impl Iterator<Item = Plan> {
+        assert!(count <= self.len(), "{count} of {} operations", self.len());
+        let name = format!("shrink to {count} in round {round}");
+        let mut stream = Stream::named(self.bare.seed, StreamKind::Chaos, &name);
+        (0..).map(move |trial| {
+            let kept = self.choose(count, trial / 3, &mut stream);
+            let mut plan = varied(&self.bare, trial, &mut stream);
+            relist(&mut plan, kept.into_iter().map(|place| self.all[place].clone()));
+            plan
+        })
+    }
+
+    /// So many places. Most trials keep those that the violation speaks of, and add the last ones,
+    /// or some from around a fault, or any.
+    fn choose(&self, count: usize, trial: u64, stream: &mut Stream) -> BTreeSet<usize> {
+        let mut kept = BTreeSet::new();
+        if trial % 3 != 2 {
+            kept.extend(self.told.iter().rev().take(count));
+        }
+        if trial.is_multiple_of(9) {
+            let last = (0..self.len()).rev().filter(|place| !kept.contains(place));
+            let last: Vec<usize> = last.take(count - kept.len()).collect();
+            kept.extend(last);
+        }
+        let other = match self.strikes.len() {
+            0 => 0..self.len(),
+            _ if stream.below(4) == 0 => 0..self.len(),
+            strikes => self.around(self.strikes[below(strikes, stream)], count, stream),
+        };
+        let end = self.around(self.len(), count, stream);
+        // How many of four are from the end.
+        let late = stream.below(5);
+        while kept.len() < count {
+            let window = if stream.below(4) < late { &end } else { &other };
+            kept.insert(window.start + below(window.len(), stream));
+        }
+        kept
+    }
+
+    /// Places around one, enough to choose `count` from: twice as many, or 4, 8 or 16 times.
+    fn around(&self, place: usize, count: usize, stream: &mut Stream) -> Range<usize> {
+        let width = (count << (1 + stream.below(4))).min(self.len());
+        let start = place.saturating_sub(width * 3 / 4).min(self.len() - width);
+        start..start + width
+    }
+}
+
+/// A plan with its own network, a calm one and a rough one in turn: first under its own seed, then
+/// under others.
+fn varied(plan: &Plan, trial: u64, stream: &mut Stream) -> Plan {
+    let mut plan = plan.clone();
+    match trial % 3 {
+        0 => {}
+        _ if is_constant(&plan) => {}
+        1 => plan.network = calm(&plan.network, usual(plan.network.latency)),
+        _ => rough(&mut plan.network, ROUGHER[below(ROUGHER.len(), stream)]),
+    }
+    if trial >= 3 {
+        plan.seed = plan.seed.wrapping_add(stream.below(SEEDS));
+        plan.network_seed = None;
+    }
+    plan
+}
+
+/// Makes what happens to messages now and then happen often: those that matter are named later.
+fn rough(network: &mut Network, times: u32) {
+    let shares = [
+        &mut network.loss,
+        &mut network.duplication,
+        &mut network.corruption,
+        &mut network.reordering.share,
+    ];
+    for share in shares.into_iter().filter(|share| **share < ROUGH_MAX) {
+        let often = share.as_ppm().saturating_mul(times);
+        *share = Ratio::ppm(often).min(ROUGH_MAX);
+    }
+}
+
+fn below(bound: usize, stream: &mut Stream) -> usize {
+    stream.below(bound as u64) as usize
+}
+
+fn begins(one: &PlannedOperation) -> Span {
+    one.at.or(one.not_before).unwrap_or_default()
+}
