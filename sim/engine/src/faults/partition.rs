@@ -858,7 +858,16 @@ fn drawn_sides(
         Shape::Bridge => {
             let rest = roster.nodes().take(roster.founder_count() as usize);
             let rest: Vec<NodeId> = rest.filter(|node| !cut.contains(node)).collect();
-            let bridge = roster.name(rest[pick(word, rest.len())]);
+            let bridge = if rest.is_empty() {
+                // The budget covers every node: one is the bridge, and half of the others are cut.
+                let bridge = cut.remove(pick(word, cut.len()));
+                stream.shuffle(&mut cut);
+                cut.truncate(cut.len() / 2);
+                bridge
+            } else {
+                rest[pick(word, rest.len())]
+            };
+            let bridge = roster.name(bridge);
             sides.iter_mut().for_each(|side| side.push(bridge.clone()));
         }
         Shape::RandomSplit | Shape::Minority if !cut.is_empty() => {
