@@ -17,7 +17,7 @@ use squall_explore::sweep::{
     Finding, Findings, Kind, Lane, Outside, Shard, Space, Sweep, Task, sweep,
 };
 use squall_explore::watch::Watchdog;
-use squall_explore::{Judgement, Ran, Tally, execute};
+use squall_explore::{Executor, Judgement, Ran, Tally};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -116,9 +116,9 @@ pub(crate) fn many_repros(
     let width = paths.iter().map(|path| path.chars().count()).max().unwrap_or(0);
     let mut exit = Exit::Fine;
     for (path, (subject, repro)) in paths.iter().zip(&repros) {
-        let own = execute(*subject, repro.plan.clone(), None, console.clock, watchdog)?;
-        let limits = (console.clock, &mut *watchdog);
-        let strayed = Strayed::of(*subject, repro, &own, &mut |_| Ok(()), limits)?;
+        let mut executor = Executor::new(*subject, console.clock, &mut *watchdog);
+        let own = executor.search(repro.plan.clone(), None)?;
+        let strayed = Strayed::of(&mut executor, repro, &own, &mut |_| Ok(()))?;
         let ran = strayed.as_ref().map_or(&own, |strayed| strayed.decides(&own));
         exit = exit.worse(ran.judgement.into());
         let line = if options.json {

@@ -10,10 +10,11 @@ use crate::inputs::{self, Chosen, ELSEWHERE};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
-use squall_engine::subject::{Planner, Subject};
+use squall_engine::subject::{PlanError, Planner, Report, Subject};
+use squall_engine::trace::Reader;
 use squall_explore::repro::{Origin, Parting, Repro, TrailReader};
 use squall_explore::watch::Watchdog;
-use squall_explore::{Ran, execute, files};
+use squall_explore::{Executor, Ran, files};
 use std::path::Path;
 
 /// How a repro's file ends.
@@ -112,11 +113,7 @@ pub(crate) fn record(
     console: &Console<'_>,
     watchdog: &mut Watchdog,
 ) -> Result<Repro, Stop> {
-    let recorded = Repro::record(plan, origin, &mut |plan, reader| {
-        let ran = execute(subject, plan.clone(), Some(reader), console.clock, watchdog)?;
-        Ok(ran.report)
-    });
-    Ok(recorded?)
+    Ok(Executor::new(subject, console.clock, watchdog).record_repro(plan, origin)?)
 }
 
 /// Writes a repro, whole or not at all.
@@ -125,20 +122,18 @@ pub(crate) fn write(path: &str, repro: &Repro) -> Result<(), Stop> {
 }
 
 /// How a run of a repro differs from the one that was written, one line each; nothing if it is the
-/// same.
+/// same. `reread` shows the run to a reader.
 pub(crate) fn changes(
-    subject: &dyn Subject,
     repro: &Repro,
     ran: &Ran,
-    console: &Console<'_>,
-    watchdog: &mut Watchdog,
+    reread: impl FnOnce(&mut dyn Reader) -> Result<Report, PlanError>,
 ) -> Result<Vec<String>, Stop> {
     let now = ran.report.outcome.digest.to_string();
     let Some(digest) = repro.digest.as_ref().filter(|digest| **digest != now) else {
         return Ok(Vec::new());
     };
     let mut reader = TrailReader::default();
-    execute(subject, repro.plan.clone(), Some(&mut reader), console.clock, watchdog)?;
+    reread(&mut reader)?;
     let trail = repro.trail.clone().unwrap_or_default();
     let place = match reader.parting(&trail) {
         Some(Parting::At(event)) => format!("the first difference is at #{event}"),

@@ -14,16 +14,18 @@ use crate::verdict::heading;
 use crate::verdict::{Page, verdict};
 use crate::words::quoted;
 use crate::{determinism, inputs, json, many, repro_file};
-use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
-use squall_engine::subject::Subject;
-use squall_engine::trace::{Reader, Scene};
+use squall_engine::scenario::Roster;
+use squall_engine::subject::{PlanError, Report, Subject};
+use squall_engine::trace::Reader;
+use squall_explore::capture::Capture;
+use squall_explore::determinism::Observer;
 use squall_explore::repro::{Origin, Repro};
 use squall_explore::story::{Story, Teller};
 use squall_explore::trace_file::TraceFile;
 use squall_explore::watch::Watchdog;
-use squall_explore::{Ran, execute};
+use squall_explore::{Executor, Ran, Readers};
 use std::ops::RangeInclusive;
 
 /// Runs what the arguments say.
@@ -203,32 +205,44 @@ fn one_plan(
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
 ) -> Result<Exit, Stop> {
+    let executor = &mut Executor::new(case.subject, console.clock, watchdog);
     let kinds = case.subject.facts().kinds;
     let mut trace =
         options.trace.as_ref().map(|path| TraceFile::begin(path, &plan, &kinds)).transpose()?;
     announce(&heading(case.called, &plan), options, console)?;
-    let ran = match (trace.as_mut(), options.events) {
-        (None, false) => execute(case.subject, plan, None, console.clock, watchdog)?,
-        readers => ran_and_read(case.subject, plan, readers, console, watchdog)?,
+
+    let mut capture = case.subject.starts_programs().then(Capture::new);
+    let mut observer = options.check_determinism.then(Observer::default);
+    let paint = console.paint;
+    let mut log = options.events.then_some(Log { out: &mut *console.out, paint, failed: None });
+    let mut readers = Readers::default()
+        .and(log.as_mut().map(|log| log as _))
+        .and(trace.as_mut().map(|trace| trace as _))
+        .and(capture.as_mut().map(|capture| capture as _))
+        .and(observer.as_mut().map(|observer| observer as _));
+    // Only a trace and a comparison need the history of a run that passes.
+    let ran = if options.trace.is_some() || options.check_determinism {
+        executor.run(plan, readers.as_reader())?
+    } else {
+        executor.search(plan, readers.as_reader())?
     };
-    let strayed = strayed(case, &ran, options, console, watchdog)?;
-    let mut exit = show(case, &ran, strayed.as_ref(), options, console, watchdog)?;
-    if options.check_determinism {
-        console.line("")?;
-        let patience = options.patience()?;
-        let checked = determinism::check(case.subject, &ran, patience, console, watchdog)?;
-        exit = exit.worse(checked);
+    unless_closed(log.and_then(|log| log.failed).map_or(Ok(()), Err))?;
+    let finished = Finished { ran: &ran, capture: capture.as_ref() };
+
+    let strayed = strayed(case, &ran, options, console, executor)?;
+    let mut exit = show(case, finished, strayed.as_ref(), options, console, executor)?;
+    if let Some(observer) = observer {
+        let (observed, timeout) = (observer.finish(&ran), options.patience()?);
+        let comparison = determinism::compare(executor, &ran, &observed, timeout)?;
+        exit = exit.worse(comparison.print(options.json, console)?);
     }
     if let Some(repro) = case.written {
-        let changes = repro_file::changes(case.subject, repro, &ran, console, watchdog)?;
+        let changes = repro_file::changes(repro, &ran, |reader| finished.reread(executor, reader))?;
         console.flush()?;
         changes.iter().for_each(|line| console.remark(&format!("squall: {}: {line}", case.called)));
     }
     if let Some(path) = &options.pin {
-        let plan = ran.plan.pinned(ran.report.faults.clone());
-        let origin = case.origin.clone();
-        let repro = repro_file::record(case.subject, plan, origin, console, watchdog)?;
-        repro_file::write(path, &repro)?;
+        repro_file::write(path, &finished.pin(executor, case.origin.clone())?)?;
         console.flush()?;
         console.remark(&format!("repro written to {path}"));
     }
@@ -238,6 +252,49 @@ fn one_plan(
         console.remark(&format!("trace written to {path}"));
     }
     Ok(exit)
+}
+
+/// A run that has ended. Real programs are captured while they run, so that nothing has to start
+/// them a second time. For Rust nodes, a second run is cheaper than a capture.
+#[derive(Clone, Copy)]
+struct Finished<'a> {
+    ran: &'a Ran,
+    capture: Option<&'a Capture>,
+}
+
+impl Finished<'_> {
+    /// Shows the run to a reader.
+    fn reread(
+        self,
+        executor: &mut Executor<'_>,
+        reader: &mut dyn Reader,
+    ) -> Result<Report, PlanError> {
+        let plan = &self.ran.plan;
+        let Some(capture) = self.capture else {
+            return Ok(executor.search(plan.clone(), Some(reader))?.report);
+        };
+        capture.replay(Roster::new(&plan.cluster, &executor.subject().facts().kinds), reader);
+        Ok(self.ran.report.clone())
+    }
+
+    /// A repro of the run, with its faults as they were injected.
+    fn pin(self, executor: &mut Executor<'_>, origin: Origin) -> Result<Repro, PlanError> {
+        let plan = self.ran.plan.pinned(self.ran.report.faults.clone());
+        if self.capture.is_none() {
+            return executor.record_repro(plan, origin);
+        }
+        // Pinning does not change a run, so the capture is that of the pinned plan too.
+        Repro::record(plan, origin, &mut |_, reader| self.reread(executor, reader))
+    }
+
+    /// The events around the violation, if there is one.
+    fn story(self, executor: &mut Executor<'_>) -> Result<Option<Story>, PlanError> {
+        let report = &self.ran.report;
+        let Ending::Violated(violation) = &report.outcome.ending else { return Ok(None) };
+        let mut teller = Teller::new(violation);
+        let second = self.reread(executor, &mut teller)?;
+        Ok(Some(teller.story(report, &second)))
+    }
 }
 
 /// Prints the line before the first run: data for people, words beside JSON.
@@ -253,67 +310,41 @@ pub(crate) fn announce(
     Ok(())
 }
 
-/// Runs while the log and the trace read on.
-fn ran_and_read(
-    subject: &dyn Subject,
-    plan: Plan,
-    (trace, events): (Option<&mut TraceFile>, bool),
-    console: &mut Console<'_>,
-    watchdog: &mut Watchdog,
-) -> Result<Ran, Stop> {
-    let (paint, clock) = (console.paint, console.clock);
-    let mut log = events.then_some(Log { out: &mut *console.out, paint, failed: None });
-    let trace = trace.map(|trace| trace as &mut dyn Reader);
-    let mut both = Both(log.as_mut().map(|log| log as &mut dyn Reader), trace);
-    let ran = execute(subject, plan, Some(&mut both), clock, watchdog)?;
-    unless_closed(log.and_then(|log| log.failed).map_or(Ok(()), Err))?;
-    Ok(ran)
-}
-
-/// Two readers, each of which may be missing.
-struct Both<'a>(Option<&'a mut dyn Reader>, Option<&'a mut dyn Reader>);
-
-impl Reader for Both<'_> {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        for reader in [&mut self.0, &mut self.1].into_iter().flatten() {
-            reader.event(event, scene);
-        }
-    }
-}
-
 /// If a repro's run has strayed, runs the one that the repro was made from.
 fn strayed<'a>(
     case: &Case<'a>,
     ran: &Ran,
     options: &RunArgs,
     console: &mut Console<'_>,
-    watchdog: &mut Watchdog,
+    executor: &mut Executor<'_>,
 ) -> Result<Option<Strayed<'a>>, Stop> {
     let Some(repro) = case.written else { return Ok(None) };
-    let clock = console.clock;
     let mut begin = |plan: &Plan| {
         let line = "the repro runs differently with this code, so the original run decides:";
         announce(line, options, console)?;
         announce(&heading(&repro.origin.scenario, plan), options, console)
     };
-    Strayed::of(case.subject, repro, ran, &mut begin, (clock, watchdog))
+    Strayed::of(executor, repro, ran, &mut begin)
 }
 
 /// Prints what came of a run, or of the one that decides in its place.
 fn show(
     case: &Case<'_>,
-    own: &Ran,
+    finished: Finished<'_>,
     strayed: Option<&Strayed<'_>>,
     options: &RunArgs,
     console: &mut Console<'_>,
-    watchdog: &mut Watchdog,
+    executor: &mut Executor<'_>,
 ) -> Result<Exit, Stop> {
     let Case { called, subject, again, watch, more, smaller, why, .. } = case;
-    let ran = strayed.map_or(own, |strayed| strayed.decides(own));
-    // What cannot be told does not keep the verdict from being told.
-    let (story, trouble) = match story(*subject, ran, console, watchdog) {
-        Err(Stop::Words(words)) => (None, Some(words)),
-        told => (told?, None),
+    let own = finished.ran;
+    let original = strayed.and_then(Strayed::original);
+    let decisive = original.map_or(finished, |ran| Finished { ran, capture: None });
+    let ran = decisive.ran;
+    // The verdict is printed even if its story cannot be.
+    let (story, trouble) = match decisive.story(executor) {
+        Ok(story) => (story, None),
+        Err(error) => (None, Some(error.to_string())),
     };
     if options.json {
         let mut object = json::alone(called, own, again);
@@ -329,7 +360,7 @@ fn show(
             console.line(&line)?;
         }
     }
-    let slow = slow_property(*subject, ran, console, watchdog)?;
+    let slow = slow_property(executor, ran)?;
     if let Some(words) = trouble.or(slow) {
         console.flush()?;
         console.remark(&format!("squall: {words}"));
@@ -342,19 +373,6 @@ fn show(
         }
         Some(_) | None => Ok(ran.judgement.into()),
     }
-}
-
-/// What happened around a violation: the run is run again and read.
-fn story(
-    subject: &dyn Subject,
-    ran: &Ran,
-    console: &Console<'_>,
-    watchdog: &mut Watchdog,
-) -> Result<Option<Story>, Stop> {
-    let Ending::Violated(violation) = &ran.report.outcome.ending else { return Ok(None) };
-    let mut teller = Teller::new(violation);
-    let second = execute(subject, ran.plan.clone(), Some(&mut teller), console.clock, watchdog)?;
-    Ok(Some(teller.story(&ran.report, &second.report)))
 }
 
 /// The complete command that repeats a run.

@@ -2,14 +2,11 @@
 //!
 //! Nobody waits for the answer longer than for the run itself.
 
-use crate::console::Console;
 use crate::exit::Stop;
 use crate::words::number;
 use squall_engine::monitor::Form;
 use squall_engine::plan::Plan;
-use squall_engine::subject::Subject;
-use squall_explore::watch::Watchdog;
-use squall_explore::{Ran, execute};
+use squall_explore::{Executor, Ran};
 
 /// A run that takes less than this is fast.
 const FAST_NS: u64 = 2_000_000_000;
@@ -23,15 +20,14 @@ const EVENTS_MIN: u64 = 200;
 
 /// The property that takes more than half of the time of a slow run, in words.
 pub(crate) fn slow_property(
-    subject: &dyn Subject,
+    executor: &mut Executor<'_>,
     ran: &Ran,
-    console: &Console<'_>,
-    watchdog: &mut Watchdog,
 ) -> Result<Option<String>, Stop> {
+    let subject = executor.subject();
     let events = ran.report.outcome.events;
-    // Where each event takes long, no property is to blame.
     let rate = u128::from(subject.cost(events)) * 1_000_000_000 / u128::from(ran.wall_ns.max(1));
-    if ran.wall_ns < FAST_NS || rate > u128::from(FAST_RATE) {
+    // The time of real programs is their own, not that of a property.
+    if subject.starts_programs() || ran.wall_ns < FAST_NS || rate > u128::from(FAST_RATE) {
         return Ok(None);
     }
     let mut time = |always: Vec<String>| {
@@ -39,7 +35,7 @@ pub(crate) fn slow_property(
         plan.checks.always = Some(always);
         plan.checks.eventually = Some(Vec::new());
         plan.limits.events = (events / PART).max(EVENTS_MIN);
-        execute(subject, plan, None, console.clock, watchdog).map(|ran| ran.wall_ns)
+        executor.search(plan, None).map(|ran| ran.wall_ns)
     };
     let without = time(Vec::new())?;
     let mut slowest = None;

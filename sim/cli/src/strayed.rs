@@ -7,11 +7,8 @@ use crate::{json, repro_file};
 use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
-use squall_engine::subject::Subject;
 use squall_explore::repro::Repro;
-use squall_explore::watch::Watchdog;
-use squall_explore::{Ran, execute};
-use std::time::Duration;
+use squall_explore::{Executor, Ran};
 
 /// A repro whose run has strayed.
 pub(crate) struct Strayed<'a> {
@@ -24,21 +21,25 @@ impl<'a> Strayed<'a> {
     /// Looks at what came of a repro. If its run has strayed, runs the original one; `begin` is
     /// told of it before.
     pub(crate) fn of(
-        subject: &dyn Subject,
+        executor: &mut Executor<'_>,
         repro: &'a Repro,
         ran: &Ran,
         begin: &mut dyn FnMut(&Plan) -> Result<(), Stop>,
-        (clock, watchdog): (&(dyn Fn() -> Duration + Sync), &mut Watchdog),
     ) -> Result<Option<Strayed<'a>>, Stop> {
         if !repro_file::has_strayed(repro, &ran.report.outcome) {
             return Ok(None);
         }
-        let Some(plan) = repro_file::original(subject, repro) else {
+        let Some(plan) = repro_file::original(executor.subject(), repro) else {
             return Ok(Some(Strayed { repro, original: None }));
         };
         begin(&plan)?;
-        let original = Some(execute(subject, plan, None, clock, watchdog)?);
+        let original = Some(executor.run(plan, None)?);
         Ok(Some(Strayed { repro, original }))
+    }
+
+    /// The run that the repro was made from, if that can still be drawn.
+    pub(crate) fn original(&self) -> Option<&Ran> {
+        self.original.as_ref()
     }
 
     /// The run that decides: the original one, or else the repro's own.

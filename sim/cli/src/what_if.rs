@@ -16,10 +16,10 @@ use squall_engine::subject::{Planner, Subject};
 use squall_engine::trace::Reader;
 use squall_engine::units::Span;
 use squall_explore::explain::{Explanation, Ingredient, Moment, Scope, Without, explain};
-use squall_explore::repro::{Origin, Repro};
+use squall_explore::repro::Origin;
 use squall_explore::shrink::ShrinkError;
 use squall_explore::what_if::{self, Changed};
-use squall_explore::{Ran, execute};
+use squall_explore::{Executor, Ran};
 use squall_replay::{
     Change, Findings, Jump, Need, Part, Recording, Runner, Saved, Share, Told, Tried,
 };
@@ -43,9 +43,13 @@ pub(crate) struct Workbench<'a> {
     pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
 }
 
-impl Workbench<'_> {
+impl<'a> Workbench<'a> {
+    fn executor(&self) -> Executor<'a> {
+        Executor::new(self.subject, self.clock, watchdog())
+    }
+
     fn run(&self, plan: &Plan, reader: Option<&mut dyn Reader>) -> Result<Ran, String> {
-        let ran = execute(self.subject, plan.clone(), reader, self.clock, &mut watchdog());
+        let ran = self.executor().search(plan.clone(), reader);
         ran.map_err(|error| error.to_string())
     }
 
@@ -111,11 +115,8 @@ impl Runner for Workbench<'_> {
             return Err("a long run: this is what led to it, whether needed or not".to_string());
         }
         let plan = &recording.header.plan;
-        let (clock, subject) = (self.clock, self.subject);
-        let mut watchdog = watchdog();
-        let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
-            execute(subject, plan.clone(), reader, clock, &mut watchdog)
-        };
+        let (subject, mut executor) = (self.subject, self.executor());
+        let mut run = executor.runner();
         let scope = Scope::Story;
         let found = explain(subject, plan, self.planner, scope, &mut run, &mut |_, _, _| {});
         found.map(|found| findings(&found)).map_err(|error| match error {
@@ -127,11 +128,7 @@ impl Runner for Workbench<'_> {
     fn save(&mut self, recording: &Recording, at: EventId) -> Result<Saved, String> {
         let path = unused(at);
         let plan = recording.header.plan.clone();
-        let repro = Repro::record(plan, self.origin.clone(), &mut |plan, reader| {
-            let ran =
-                execute(self.subject, plan.clone(), Some(reader), self.clock, &mut watchdog());
-            ran.map(|ran| ran.report)
-        });
+        let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
         repro_file::write(&path, &repro).map_err(words)?;
         let command = format!("{} replay {}", self.program, quoted(&path));

@@ -49,6 +49,111 @@ pub struct Decisions {
     pub sends: Vec<Sent>,
 }
 
+/// What to observe and record in a run. No option changes the run or its outcome.
+#[non_exhaustive]
+pub struct RunOptions<'a> {
+    /// Sees every event.
+    pub reader: Option<&'a mut dyn Reader>,
+    /// Is notified of every handler, so that a watchdog can name one that never returns.
+    pub pulse: Option<Rc<dyn Pulse>>,
+    /// Whether the report of a run that passes has the history. That of any other run always does.
+    pub history: bool,
+    /// Whether to record the run's [`Decisions`].
+    pub decisions: bool,
+}
+
+impl Default for RunOptions<'_> {
+    /// The history, and nothing else.
+    fn default() -> Self {
+        RunOptions { reader: None, pulse: None, history: true, decisions: false }
+    }
+}
+
+impl RunOptions<'_> {
+    /// Sets the reader.
+    #[must_use]
+    pub fn with_reader<'a>(self, reader: Option<&'a mut (dyn Reader + '_)>) -> RunOptions<'a> {
+        let reader = reader.map(|reader| reader as &mut dyn Reader);
+        RunOptions { reader, pulse: self.pulse, history: self.history, decisions: self.decisions }
+    }
+
+    /// Sets the pulse.
+    #[must_use]
+    pub fn with_pulse(self, pulse: Option<Rc<dyn Pulse>>) -> Self {
+        RunOptions { pulse, ..self }
+    }
+
+    /// Leaves out the history of a run that passes.
+    #[must_use]
+    pub fn without_history(self) -> Self {
+        RunOptions { history: false, ..self }
+    }
+
+    /// Records the run's [`Decisions`].
+    #[must_use]
+    pub fn with_decisions(self) -> Self {
+        RunOptions { decisions: true, ..self }
+    }
+}
+
+/// The result of [`Subject::run_with`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RunOutput {
+    /// The outcome and the history.
+    pub report: Report,
+    /// Present if [`RunOptions::decisions`] was set.
+    pub decisions: Option<Decisions>,
+}
+
+impl RunOutput {
+    /// A report, with the decisions if they were recorded.
+    #[must_use]
+    pub fn new(report: Report, decisions: Option<Decisions>) -> RunOutput {
+        RunOutput { report, decisions }
+    }
+}
+
+/// Implements the hidden, required methods of [`Subject`] by calling [`Subject::run_with`], which
+/// the implementation must then override.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! forward_to_run_with {
+    () => {
+        fn run_told(
+            &self,
+            plan: &$crate::plan::Plan,
+            reader: Option<&mut dyn $crate::trace::Reader>,
+            pulse: Option<::std::rc::Rc<dyn $crate::pulse::Pulse>>,
+        ) -> Result<$crate::subject::Report, $crate::subject::PlanError> {
+            let options = $crate::subject::RunOptions::default().with_reader(reader);
+            Ok(self.run_with(plan, options.with_pulse(pulse))?.report)
+        }
+
+        fn judge(
+            &self,
+            plan: &$crate::plan::Plan,
+            pulse: Option<::std::rc::Rc<dyn $crate::pulse::Pulse>>,
+        ) -> Result<$crate::subject::Report, $crate::subject::PlanError> {
+            let options = $crate::subject::RunOptions::default().without_history();
+            Ok(self.run_with(plan, options.with_pulse(pulse))?.report)
+        }
+
+        fn record(
+            &self,
+            plan: &$crate::plan::Plan,
+            reader: Option<&mut dyn $crate::trace::Reader>,
+        ) -> Result<
+            ($crate::subject::Report, $crate::subject::Decisions),
+            $crate::subject::PlanError,
+        > {
+            let options = $crate::subject::RunOptions::default().with_reader(reader);
+            let output = self.run_with(plan, options.with_decisions())?;
+            Ok((output.report, output.decisions.unwrap_or_default()))
+        }
+    };
+}
+
 /// A protocol, whatever its type.
 pub trait Subject: Send + Sync {
     /// What it is about, in one sentence.
@@ -77,14 +182,29 @@ pub trait Subject: Send + Sync {
     ///
     /// # Errors
     /// The plan's configuration or operations are not of this protocol. Nothing was run.
+    fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+        // For implementations that have only the hidden methods.
+        let RunOptions { reader, pulse, history, decisions } = options;
+        if decisions {
+            let (report, decisions) = self.record(plan, reader)?;
+            return Ok(RunOutput::new(report, Some(decisions)));
+        }
+        let report = if history || reader.is_some() {
+            self.run_told(plan, reader, pulse)?
+        } else {
+            self.judge(plan, pulse)?
+        };
+        Ok(RunOutput::new(report, None))
+    }
+
+    /// [`Subject::run_with`] with a reader.
+    #[doc(hidden)]
     fn run(&self, plan: &Plan, reader: Option<&mut dyn Reader>) -> Result<Report, PlanError> {
         self.run_told(plan, reader, None)
     }
 
-    /// As [`Subject::run`]; somebody outside is told of every handler.
-    ///
-    /// # Errors
-    /// As [`Subject::run`].
+    /// [`Subject::run_with`] with a reader and a pulse.
+    #[doc(hidden)]
     fn run_told(
         &self,
         plan: &Plan,
@@ -92,24 +212,25 @@ pub trait Subject: Send + Sync {
         pulse: Option<Rc<dyn Pulse>>,
     ) -> Result<Report, PlanError>;
 
-    /// As [`Subject::run_told`], read by nobody; the history may be left out if every promise
-    /// held, which saves the time to make text of it.
-    ///
-    /// # Errors
-    /// As [`Subject::run`].
+    /// [`Subject::run_with`] with a pulse and without the history.
+    #[doc(hidden)]
     fn judge(&self, plan: &Plan, pulse: Option<Rc<dyn Pulse>>) -> Result<Report, PlanError> {
         self.run_told(plan, None, pulse)
     }
 
-    /// Runs a plan and writes down what it decided on the way.
-    ///
-    /// # Errors
-    /// As [`Subject::run`].
+    /// [`Subject::run_with`] with a reader and the decisions.
+    #[doc(hidden)]
     fn record(
         &self,
         plan: &Plan,
         reader: Option<&mut dyn Reader>,
     ) -> Result<(Report, Decisions), PlanError>;
+
+    /// Whether a run starts real programs. Such a run takes seconds and may write files, so squall
+    /// repeats it only when the user asks for that.
+    fn starts_programs(&self) -> bool {
+        false
+    }
 
     /// The configuration of a scenario that says nothing of it.
     fn default_config(&self) -> Value;
@@ -225,40 +346,29 @@ impl<P: Protocol> Subject for Of<P> {
         })
     }
 
-    fn run_told(
-        &self,
-        plan: &Plan,
-        reader: Option<&mut dyn Reader>,
-        pulse: Option<Rc<dyn Pulse>>,
-    ) -> Result<Report, PlanError> {
+    fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
         let mut sim = begun::<P>(plan)?;
-        pulse.into_iter().for_each(|pulse| sim.tell(pulse));
-        let outcome = finished(&mut sim, reader);
-        Ok(reported(sim, outcome))
-    }
-
-    fn judge(&self, plan: &Plan, pulse: Option<Rc<dyn Pulse>>) -> Result<Report, PlanError> {
-        let mut sim = begun::<P>(plan)?;
-        pulse.into_iter().for_each(|pulse| sim.tell(pulse));
-        let outcome = finished(&mut sim, None);
-        if outcome.ending != Ending::Passed {
-            return Ok(reported(sim, outcome));
+        if let Some(pulse) = options.pulse {
+            sim.tell(pulse);
         }
+        if options.decisions {
+            sim.record_sends();
+        }
+        let outcome = finished(&mut sim, options.reader);
+        let decisions = options
+            .decisions
+            .then(|| Decisions { operations: sim.issued_operations(), sends: sim.take_sends() });
         let (faults, unapplied) = (listed(sim.pinned_faults()), sim.unapplied());
-        Ok(Report { outcome, history: Vec::new(), faults, unapplied })
+        let mut history = Vec::new();
+        if options.history || outcome.ending != Ending::Passed {
+            // Frees the rest of the run first, which lowers the peak memory.
+            let operations = sim.into_history().operations;
+            history = operations.iter().map(recorded::<P>).collect();
+        }
+        Ok(RunOutput { report: Report { outcome, history, faults, unapplied }, decisions })
     }
 
-    fn record(
-        &self,
-        plan: &Plan,
-        reader: Option<&mut dyn Reader>,
-    ) -> Result<(Report, Decisions), PlanError> {
-        let mut sim = begun::<P>(plan)?;
-        sim.record_sends();
-        let outcome = finished(&mut sim, reader);
-        let decisions = Decisions { operations: sim.issued_operations(), sends: sim.take_sends() };
-        Ok((reported(sim, outcome), decisions))
-    }
+    forward_to_run_with!();
 
     fn default_config(&self) -> Value {
         serde_json::to_value(P::Config::default()).expect("a configuration is plain data")
@@ -300,15 +410,6 @@ fn finished<P: Protocol>(sim: &mut Sim<P>, reader: Option<&mut dyn Reader>) -> O
         None => run(sim, &mut Unwatched),
         Some(reader) => run(sim, &mut Reading(reader)),
     }
-}
-
-/// What is reported of a run that has ended. All but its history goes before that is made text,
-/// which takes its room.
-fn reported<P: Protocol>(sim: Sim<P>, outcome: Outcome) -> Report {
-    let (faults, unapplied) = (listed(sim.pinned_faults()), sim.unapplied());
-    let history = sim.into_history();
-    let history = history.operations.iter().map(recorded::<P>).collect();
-    Report { outcome, history, faults, unapplied }
 }
 
 /// The names that a scenario may use.

@@ -2,7 +2,7 @@
 
 use crate::threads::{in_order, lock};
 use crate::watch::Watchdog;
-use crate::{Ran, execute};
+use crate::{Executor, Ran};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Subject};
 use std::sync::Mutex;
@@ -34,7 +34,7 @@ impl<'a> Crew<'a> {
             let watchdog = lock(&self.watchdogs).pop();
             let mut watchdog = watchdog.expect("there is one for each thread");
             let plan = plans[index].clone();
-            let ran = execute(self.subject, plan, None, self.clock, &mut watchdog);
+            let ran = Executor::new(self.subject, self.clock, &mut watchdog).search(plan, None);
             lock(&self.watchdogs).push(watchdog);
             ran
         })

@@ -4,26 +4,20 @@
 //! The invariant: whoever runs such a protocol learns what it would learn in this process, and
 //! nothing of one run is left when the next begins.
 
+use crate::capture::Capture;
 use crate::panics;
 use crate::watch::Watchdog;
 use crate::worker::{Lost, ask};
-use crate::{Ran, execute};
+use crate::{Executor, Ran};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use squall_engine::digest::Digest;
-use squall_engine::event::Event;
-use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;
-use squall_engine::pulse::Pulse;
 use squall_engine::run::Ending;
 use squall_engine::scenario::schema::TableDoc;
 use squall_engine::scenario::{Document, Facts, Roster, Scenario, ScenarioError};
-use squall_engine::subject::{Decisions, Finding, PlanError, Report, Subject};
-use squall_engine::trace::{Reader, Scene};
-use squall_engine::view::View;
-use std::collections::BTreeMap;
+use squall_engine::subject::{Finding, PlanError, RunOptions, RunOutput, Subject};
+use squall_engine::trace::Reader;
 use std::process::Command;
-use std::rc::Rc;
 use std::time::Duration;
 
 /// What a process costs that runs a plan, in events.
@@ -46,22 +40,21 @@ pub struct Asked {
     pub plan: Plan,
     /// How long a handler may take.
     pub patience: Duration,
-    /// Whether somebody reads along, and if so, whether events are to carry text.
-    read: Option<bool>,
-    /// Whether it says what the run decided as it went.
-    record: bool,
+    /// Whether to capture the events for a reader.
+    capture: bool,
+    history: bool,
+    decisions: bool,
 }
 
 /// What it answers.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Answer(Result<Told, String>);
+pub struct Answer(Result<Response, String>);
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Told {
-    report: Report,
+struct Response {
+    output: RunOutput,
     panicked_at: Option<String>,
-    seen: Vec<Seen>,
-    decisions: Option<Decisions>,
+    capture: Option<Capture>,
 }
 
 impl Isolated {
@@ -75,65 +68,23 @@ impl Isolated {
     ) -> Isolated {
         Isolated { subject, start: Box::new(start), patience }
     }
-
-    /// Has a plan run. A process that ends in the middle is a violation, and a handler that does
-    /// not return leaves the run undecided.
-    fn run_there(
-        &self,
-        plan: &Plan,
-        reader: Option<&mut dyn Reader>,
-        record: bool,
-    ) -> Result<(Report, Decisions), PlanError> {
-        let read = reader.as_ref().map(|reader| reader.wants_text());
-        let asked = Asked { plan: plan.clone(), patience: self.patience, read, record };
-        let answered = (self.start)().and_then(|mut command| ask(&asked, &mut command));
-        let lost = |ran: Ran| Ok((ran.report, Decisions::default()));
-        match answered {
-            Ok(Answer(Ok(told))) => {
-                if let Some(place) = told.panicked_at {
-                    panics::note(place);
-                }
-                if let Some(reader) = reader {
-                    let roster = Roster::new(&plan.cluster, &self.subject.facts().kinds);
-                    retell(roster, told.seen, reader);
-                }
-                Ok((told.report, told.decisions.unwrap_or_default()))
-            }
-            Ok(Answer(Err(words))) => Err(PlanError(words)),
-            Err(Lost::Stuck(words)) => lost(Ran::lost(asked.plan, Ending::Undecided(words))),
-            Err(Lost::Ended(words)) => lost(Ran::broken_off(asked.plan, "process", "ended", words)),
-        }
-    }
 }
 
 /// Runs what a process was asked to run.
 #[must_use]
 pub fn answered(subject: &dyn Subject, asked: Asked, watchdog: &mut Watchdog) -> Answer {
-    let Asked { plan, read, record, .. } = asked;
-    let mut witness = read.map(|text| Witness { text, shown: BTreeMap::new(), seen: Vec::new() });
-    let reader = witness.as_mut().map(|witness| witness as &mut dyn Reader);
-    let ran = match record {
-        true => recorded(subject, &plan, reader),
-        false => execute(subject, plan, reader, &|| Duration::ZERO, watchdog)
-            .map(|ran| (ran.report, ran.panicked_at, None)),
-    };
-    let seen = witness.map(|witness| witness.seen).unwrap_or_default();
-    let told = |(report, panicked_at, decisions)| Told { report, panicked_at, seen, decisions };
-    Answer(ran.map(told).map_err(|error| error.0))
-}
-
-type Recorded = (Report, Option<String>, Option<Decisions>);
-
-fn recorded(
-    subject: &dyn Subject,
-    plan: &Plan,
-    reader: Option<&mut dyn Reader>,
-) -> Result<Recorded, PlanError> {
-    let (recorded, panicked) = panics::quietly(|| subject.record(plan, reader));
-    let panicked_at = panicked.map(|panicked| panicked.place);
-    let died = || PlanError("the protocol panicked outside its handlers".to_string());
-    let (report, decisions) = recorded.ok_or_else(died)??;
-    Ok((report, panicked_at, Some(decisions)))
+    let mut capture = asked.capture.then(Capture::new);
+    let mut options = RunOptions::default();
+    options.reader = capture.as_mut().map(|capture| capture as &mut dyn Reader);
+    options.history = asked.history;
+    options.decisions = asked.decisions;
+    Answer(match Executor::untimed(subject, watchdog).run_with(asked.plan, options) {
+        Ok((ran, decisions)) => {
+            let output = RunOutput::new(ran.report, decisions);
+            Ok(Response { output, panicked_at: ran.panicked_at, capture })
+        }
+        Err(error) => Err(error.0),
+    })
 }
 
 impl Subject for Isolated {
@@ -157,24 +108,41 @@ impl Subject for Isolated {
         self.subject.check(name, plan)
     }
 
-    fn run_told(
-        &self,
-        plan: &Plan,
-        reader: Option<&mut dyn Reader>,
-        pulse: Option<Rc<dyn Pulse>>,
-    ) -> Result<Report, PlanError> {
-        if let Some(pulse) = pulse {
+    /// A process that ends in the middle is a violation, and a handler that does not return leaves
+    /// the run undecided.
+    fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+        if let Some(pulse) = &options.pulse {
             pulse.leaves();
         }
-        self.run_there(plan, reader, false).map(|(report, _)| report)
+        let asked = Asked {
+            plan: plan.clone(),
+            patience: self.patience,
+            capture: options.reader.is_some(),
+            history: options.history,
+            decisions: options.decisions,
+        };
+        let lost =
+            |ran: Ran| Ok(RunOutput::new(ran.report, asked.decisions.then(Default::default)));
+        let response = match (self.start)().and_then(|mut command| ask(&asked, &mut command)) {
+            Ok(Answer(response)) => response.map_err(PlanError)?,
+            Err(Lost::Stuck(why)) => return lost(Ran::lost(plan.clone(), Ending::Undecided(why))),
+            Err(Lost::Ended(why)) => {
+                return lost(Ran::broken_off(plan.clone(), "process", "ended", why));
+            }
+        };
+        if let Some(location) = response.panicked_at {
+            panics::note(location);
+        }
+        if let (Some(reader), Some(capture)) = (options.reader, response.capture) {
+            capture.replay(Roster::new(&plan.cluster, &self.subject.facts().kinds), reader);
+        }
+        Ok(response.output)
     }
 
-    fn record(
-        &self,
-        plan: &Plan,
-        reader: Option<&mut dyn Reader>,
-    ) -> Result<(Report, Decisions), PlanError> {
-        self.run_there(plan, reader, true)
+    squall_engine::forward_to_run_with!();
+
+    fn starts_programs(&self) -> bool {
+        self.subject.starts_programs()
     }
 
     fn default_config(&self) -> Value {
@@ -195,101 +163,5 @@ impl Subject for Isolated {
 
     fn findings(&self) -> Vec<Finding> {
         self.subject.findings()
-    }
-}
-
-/// An event, and what has changed with it of what a reader may ask for.
-#[derive(Debug, Serialize, Deserialize)]
-struct Seen {
-    event: Event,
-    digest: u64,
-    views: Vec<(NodeId, Option<View>)>,
-    sides: Vec<(NodeId, String)>,
-}
-
-/// Writes down all that a reader may ask for.
-struct Witness {
-    text: bool,
-    shown: BTreeMap<NodeId, Shown>,
-    seen: Vec<Seen>,
-}
-
-/// What somebody shows, and on which sides of the cuts they are.
-#[derive(Default)]
-struct Shown {
-    view: Option<View>,
-    sides: String,
-}
-
-impl Reader for Witness {
-    fn wants_text(&self) -> bool {
-        self.text
-    }
-
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        let (mut views, mut sides) = (Vec::new(), Vec::new());
-        for id in scene.everybody() {
-            let shown = self.shown.entry(id).or_default();
-            let now = Shown {
-                view: if id.is_client() { None } else { scene.view(id) },
-                sides: scene.sides(id),
-            };
-            if shown.view != now.view {
-                views.push((id, now.view.clone()));
-            }
-            if shown.sides != now.sides {
-                sides.push((id, now.sides.clone()));
-            }
-            *shown = now;
-        }
-        self.seen.push(Seen { event: event.clone(), digest: scene.digest().0, views, sides });
-    }
-}
-
-/// A scene that was seen elsewhere.
-struct Retold {
-    roster: Roster,
-    shown: BTreeMap<NodeId, Shown>,
-    digest: Digest,
-}
-
-impl Scene for Retold {
-    fn name(&self, id: NodeId) -> String {
-        self.roster.name(id)
-    }
-
-    fn show(&self, node: NodeId, view: &mut View) -> bool {
-        let shown = self.shown.get(&node).and_then(|shown| shown.view.as_ref());
-        shown.is_some_and(|shown| {
-            view.clone_from(shown);
-            true
-        })
-    }
-
-    fn sides(&self, id: NodeId) -> String {
-        self.shown.get(&id).map(|shown| shown.sides.clone()).unwrap_or_default()
-    }
-
-    fn everybody(&self) -> Vec<NodeId> {
-        self.roster.everybody().collect()
-    }
-
-    fn digest(&self) -> Digest {
-        self.digest
-    }
-}
-
-/// Tells a reader what was seen elsewhere.
-fn retell(roster: Roster, all: Vec<Seen>, reader: &mut dyn Reader) {
-    let mut scene = Retold { roster, shown: BTreeMap::new(), digest: Digest::default() };
-    for Seen { event, digest, views, sides } in all {
-        scene.digest = Digest(digest);
-        for (id, view) in views {
-            scene.shown.entry(id).or_default().view = view;
-        }
-        for (id, sides) in sides {
-            scene.shown.entry(id).or_default().sides = sides;
-        }
-        reader.event(&event, &scene);
     }
 }

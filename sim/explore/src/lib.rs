@@ -2,9 +2,12 @@
 //! failing one. Nothing here knows a terminal.
 
 pub mod campaign;
+pub mod capture;
 pub mod coverage;
 mod crew;
 mod decimal;
+pub mod determinism;
+mod executor;
 pub mod explain;
 pub mod files;
 pub mod fingerprint;
@@ -30,8 +33,9 @@ pub mod worker;
 
 pub use coverage::{Coverage, Missing};
 pub use crew::Crew;
+pub use executor::{Executor, Readers, Run, execute};
 pub use json::pretty;
 pub use judgement::Judgement;
-pub use ran::{Ran, execute};
+pub use ran::Ran;
 pub use symptom::Symptom;
 pub use tally::{Failures, Tally};

@@ -1,19 +1,12 @@
 //! One plan, run and judged.
 
 use crate::judgement::Judgement;
-use crate::panics::{self, Panicked};
 use crate::symptom::Symptom;
-use crate::watch::Watchdog;
-use squall_engine::event::Event;
 use squall_engine::ids::{EventId, Time};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
-use squall_engine::scenario::Roster;
 use squall_engine::sim::{Stats, Violation};
-use squall_engine::subject::{PlanError, Report, Subject};
-use squall_engine::trace::{Reader, Scene};
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Duration;
+use squall_engine::subject::Report;
 
 /// A run that has ended.
 #[derive(Clone, Debug)]
@@ -80,63 +73,5 @@ impl Ran {
     #[must_use]
     pub fn signature(&self) -> Option<String> {
         self.symptom().map(|symptom| symptom.signature)
-    }
-}
-
-/// Runs a plan while `reader` reads along and the watchdog watches. `clock` says how long it
-/// takes, and nothing of that reaches the run.
-///
-/// # Errors
-/// The plan is not one of this protocol, and nothing was run; or the protocol panicked when
-/// `reader` was shown a node or a message, which says nothing of the run.
-pub fn execute(
-    subject: &dyn Subject,
-    plan: Plan,
-    reader: Option<&mut dyn Reader>,
-    clock: &dyn Fn() -> Duration,
-    watchdog: &mut Watchdog,
-) -> Result<Ran, PlanError> {
-    let names = Roster::new(&plan.cluster, &subject.facts().kinds).node_names();
-    let name = format!("{}, seed {}", plan.name, plan.seed);
-    let pulse = watchdog.begin(&name, names);
-    let begun = clock();
-    let mut careful = reader.map(|reader| Careful { reader, panicked: None });
-    let reader = careful.as_mut().map(|careful| careful as &mut dyn Reader);
-    let (report, panicked) = panics::quietly(|| match reader {
-        Some(reader) => subject.run_told(&plan, Some(reader), Some(pulse)),
-        None => subject.judge(&plan, Some(pulse)),
-    });
-    watchdog.end();
-    let wall = clock().saturating_sub(begun);
-    if let Some(Panicked { place, words }) = careful.and_then(|careful| careful.panicked) {
-        let message = format!("{name}: `view` or `Debug` panicked at {place}: {words}");
-        return Err(PlanError(message));
-    }
-    let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
-    let Some(report) = report else {
-        let words = panicked.as_ref().map_or("no message", |panicked| &panicked.words);
-        let sentence = format!("the protocol panicked outside its handlers: {words}");
-        let broken_off = Ran::broken_off(plan, "panic", "panicked", sentence);
-        let panicked_at = panicked.map(|panicked| panicked.place);
-        return Ok(Ran { wall_ns, panicked_at, ..broken_off });
-    };
-    let report = report?;
-    let judgement = Judgement::of(&report.outcome, &plan);
-    let panicked_at = panicked.map(|panicked| panicked.place);
-    Ok(Ran { plan, report, wall_ns, judgement, panicked_at })
-}
-
-/// Keeps a panic of whoever reads along from the run.
-struct Careful<'a> {
-    reader: &'a mut dyn Reader,
-    panicked: Option<Panicked>,
-}
-
-impl Reader for Careful<'_> {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        if self.panicked.is_none() {
-            let read = catch_unwind(AssertUnwindSafe(|| self.reader.event(event, scene)));
-            self.panicked = read.err().and_then(|_| panics::last());
-        }
     }
 }

@@ -6,15 +6,12 @@ use crate::machine::Run;
 use crate::maelstrom::Stage;
 use serde_json::Value;
 use squall::engine::plan::Plan;
-use squall::engine::pulse::Pulse;
 use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::{Document, Facts, Scenario, ScenarioError};
 use squall::engine::sim::Oversight;
-use squall::engine::subject::{Decisions, Finding, Of, PlanError, Report, Subject};
-use squall::engine::trace::Reader;
+use squall::engine::subject::{Finding, Of, PlanError, RunOptions, RunOutput, Subject};
 use squall::prelude::*;
 use std::path::Path;
-use std::rc::Rc;
 
 /// A protocol whose nodes are programs.
 pub(crate) trait Holds: Protocol {
@@ -45,34 +42,6 @@ pub(crate) trait Holds: Protocol {
 
 /// Runs programs within a machine of their own.
 pub(crate) struct Machine<P>(pub(crate) Of<P>);
-
-impl<P: Holds> Machine<P> {
-    /// Runs what `run` runs while this machine holds the programs of a plan.
-    fn hold<T>(
-        &self,
-        plan: &Plan,
-        run: impl FnOnce() -> Result<T, PlanError>,
-        report: impl FnOnce(&mut T) -> &mut Report,
-    ) -> Result<T, PlanError> {
-        let config = serde_json::from_value(plan.config.clone());
-        let config: P::Config =
-            config.map_err(|error| PlanError(format!("plan.config: {error}")))?;
-        let _begun = Run::begin(plan, &P::programs(&config), P::stage(plan, &config))?;
-        let held = Run::current();
-        let mut done = run()?;
-        let report = report(&mut done);
-        report.outcome.reproducible = held.doubts().is_empty();
-        let doubt = |sentence: String| Oversight {
-            reason: "not-repeatable".to_string(),
-            sentence,
-            event: EventId::BEGINNING,
-            at: Time::ZERO,
-            times: 1,
-        };
-        report.outcome.oversights.extend(held.doubts().into_iter().map(doubt));
-        Ok(done)
-    }
-}
 
 impl<P: Holds> Subject for Machine<P> {
     fn about(&self) -> &'static str {
@@ -119,21 +88,30 @@ impl<P: Holds> Subject for Machine<P> {
         self.0.check(name, plan)
     }
 
-    fn run_told(
-        &self,
-        plan: &Plan,
-        reader: Option<&mut dyn Reader>,
-        pulse: Option<Rc<dyn Pulse>>,
-    ) -> Result<Report, PlanError> {
-        self.hold(plan, || self.0.run_told(plan, reader, pulse), |report| report)
+    fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+        let config = serde_json::from_value(plan.config.clone());
+        let config: P::Config =
+            config.map_err(|error| PlanError(format!("plan.config: {error}")))?;
+        let _begun = Run::begin(plan, &P::programs(&config), P::stage(plan, &config))?;
+        let held = Run::current();
+        let mut output = self.0.run_with(plan, options)?;
+        let outcome = &mut output.report.outcome;
+        outcome.reproducible = held.doubts().is_empty();
+        let doubt = |sentence: String| Oversight {
+            reason: "not-repeatable".to_string(),
+            sentence,
+            event: EventId::BEGINNING,
+            at: Time::ZERO,
+            times: 1,
+        };
+        outcome.oversights.extend(held.doubts().into_iter().map(doubt));
+        Ok(output)
     }
 
-    fn record(
-        &self,
-        plan: &Plan,
-        reader: Option<&mut dyn Reader>,
-    ) -> Result<(Report, Decisions), PlanError> {
-        self.hold(plan, || self.0.record(plan, reader), |(report, _)| report)
+    squall::engine::forward_to_run_with!();
+
+    fn starts_programs(&self) -> bool {
+        true
     }
 
     fn default_config(&self) -> Value {

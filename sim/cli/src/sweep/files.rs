@@ -12,8 +12,7 @@ use squall_explore::sweep::{
     Finding, Folder, Lane, LaneSummary, Outside, Progress, SUMMARY_VERSION, Shard, State, Summary,
     Swept,
 };
-use squall_explore::trace_file::TraceFile;
-use squall_explore::{Missing, execute};
+use squall_explore::{Executor, Missing};
 
 /// What is the same all through a sweep.
 pub(super) struct Page<'a> {
@@ -97,10 +96,8 @@ fn write_trace(
     let plan = folder.read_repro(&group.stem)?.plan;
     let Some(subject) = catalogue.subject(&plan.scenario.protocol) else { return Ok(false) };
     let path = folder.place(&format!("{}.trace", group.stem));
-    let mut trace = TraceFile::begin(&path.display().to_string(), &plan, &subject.facts().kinds)?;
-    let mut watchdog = machine.watchdog(0);
-    let ran = execute(subject, plan, Some(&mut trace), machine.clock, &mut watchdog)?;
-    trace.finish(&ran.report)?;
+    let mut executor = Executor::new(subject, machine.clock, machine.watchdog(0));
+    let ran = executor.write_trace(plan, &path, None)?;
     Ok(ran.signature().as_ref() == Some(&group.signature)
         && ran.report.outcome.events == group.events)
 }

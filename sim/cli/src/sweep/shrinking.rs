@@ -4,8 +4,8 @@ use super::outside::Machine;
 use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::Stop;
-use squall_explore::execute;
-use squall_explore::repro::{Origin, Repro};
+use squall_explore::Executor;
+use squall_explore::repro::Origin;
 use squall_explore::sweep::{Divided, Finding, Findings, Kept, Outside, Shrinker, divide};
 use std::time::Duration;
 
@@ -87,13 +87,10 @@ impl Finishing<'_> {
         let subject = self.catalogue.subject(&repro.plan.scenario.protocol);
         let repro = match (smaller, subject) {
             (Some(plan), Some(subject)) => {
-                let mut watchdog = self.machine.watchdog(0);
                 let origin = Origin { seed: finding.seed.to_string(), ..repro.origin.clone() };
-                &Repro::record(plan.clone(), origin, &mut |plan, reader| {
-                    let clock = self.machine.clock;
-                    let ran = execute(subject, plan.clone(), Some(reader), clock, &mut watchdog)?;
-                    Ok(ran.report)
-                })?
+                let watchdog = self.machine.watchdog(0);
+                &Executor::new(subject, self.machine.clock, watchdog)
+                    .record_repro(plan.clone(), origin)?
             }
             _ => &**repro,
         };

@@ -7,7 +7,7 @@ use super::{Finding, Findings, Lane, Lesson, Space, States, Strategy, Task};
 use crate::repro::Repro;
 use crate::threads::{lock, on_each};
 use crate::watch::Watchdog;
-use crate::{Ran, Tally, execute};
+use crate::{Executor, Ran, Tally};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::{PlanError, Subject};
@@ -55,7 +55,7 @@ pub trait Outside: Sync {
         reader: Option<&mut dyn Reader>,
         watchdog: &mut Watchdog,
     ) -> Result<Ran, PlanError> {
-        execute(subject, plan, reader, &|| self.clock(), watchdog)
+        Executor::new(subject, &|| self.clock(), watchdog).search(plan, reader)
     }
 
     /// A run has ended. Its thread waits until this returns.

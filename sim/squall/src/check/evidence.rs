@@ -3,21 +3,17 @@
 
 use super::failure::{NOT_DETERMINISTIC, Row};
 use super::{environment, regressions, runs};
-use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::sim::Violation;
-use squall_engine::subject::{PlanError, Report, Subject};
-use squall_engine::trace::{Reader, Scene};
-use squall_explore::repro::{Origin, Repro};
+use squall_engine::subject::{Report, Subject};
+use squall_engine::trace::Reader;
+use squall_explore::repro::Origin;
 use squall_explore::shrink::{Effort, Size, shrink};
 use squall_explore::story::{Beginning, Teller, WIDTH};
-use squall_explore::trace_file::TraceFile;
-use squall_explore::watch::Watchdog;
-use squall_explore::{Ran, execute};
+use squall_explore::{Executor, Ran, files};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// What there is to see of a run.
 #[derive(Debug, Default)]
@@ -31,7 +27,7 @@ pub(super) struct Evidence {
 /// The first events of a run, one a line.
 pub(super) fn beginning(subject: &dyn Subject, ran: &Ran) -> Vec<String> {
     let mut beginning = Beginning::default();
-    match report(subject, &ran.plan, Some(&mut beginning), &mut runs::watchdog()) {
+    match runs::executor(subject).search(ran.plan.clone(), Some(&mut beginning)) {
         Ok(_) => beginning.lines(),
         Err(error) => vec![error.to_string()],
     }
@@ -40,7 +36,7 @@ pub(super) fn beginning(subject: &dyn Subject, ran: &Ran) -> Vec<String> {
 /// Shrinks a run if it broke a property, tells its story, and writes it to files.
 pub(super) fn gather(subject: &dyn Subject, ran: &Ran, origin: Origin) -> Evidence {
     let mut gatherer =
-        Gatherer { subject, watchdog: runs::watchdog(), evidence: Evidence::default() };
+        Gatherer { executor: runs::executor(subject), evidence: Evidence::default() };
     let shrunk = match violation(&ran.report) {
         Some(_) => gatherer.shrink(&ran.plan),
         None => None,
@@ -60,8 +56,7 @@ pub(super) fn gather(subject: &dyn Subject, ran: &Ran, origin: Origin) -> Eviden
 }
 
 struct Gatherer<'a> {
-    subject: &'a dyn Subject,
-    watchdog: Watchdog,
+    executor: Executor<'a>,
     evidence: Evidence,
 }
 
@@ -72,9 +67,8 @@ impl Gatherer<'_> {
 
     /// The smallest plan that fails in the same way, and what came of it.
     fn shrink(&mut self, plan: &Plan) -> Option<(Plan, Report)> {
-        let (subject, watchdog) = (self.subject, &mut self.watchdog);
-        let mut run =
-            |plan: &Plan, reader: Option<&mut dyn Reader>| again(subject, plan, reader, watchdog);
+        let subject = self.executor.subject();
+        let mut run = self.executor.runner();
         let shrunk = shrink(subject, plan, Effort::SHORT, &mut run, &mut |_, _, _| {}).ok()?;
         let report = run(&shrunk.plan, None).ok()?.report;
         let sentence = violation(&report)?.sentence.clone();
@@ -94,55 +88,45 @@ impl Gatherer<'_> {
         let mut why = None;
         if violation(first).is_some() {
             let path = stem.with_added_extension("json");
-            let written = self.write_repro(plan, origin, &path);
-            if written.is_ok() {
-                why = Some(format!("{} explain {}", environment::program(), path.display()));
-            }
-            self.row("repro", place(&path, written));
-        }
-        let path = stem.with_added_extension("trace");
-        let kinds = self.subject.facts().kinds;
-        match TraceFile::begin(&path.display().to_string(), plan, &kinds) {
-            Ok(trace) => self.tell(plan, first, Some((trace, path))),
-            Err(error) => {
-                self.row("trace", format!("not written: {error}"));
-                self.tell(plan, first, None);
+            match self.write_repro(plan, origin, &path) {
+                Ok(()) => {
+                    why = Some(format!("{} explain {}", environment::program(), path.display()));
+                    self.row("repro", path.display().to_string());
+                }
+                Err(error) => self.row("repro", format!("not written: {error}")),
             }
         }
+        self.tell(plan, first, Some(&stem.with_added_extension("trace")));
         if let Some(why) = why {
             self.row("why", why);
         }
     }
 
     fn write_repro(&mut self, plan: &Plan, origin: Origin, path: &Path) -> Result<(), String> {
-        let (subject, watchdog) = (self.subject, &mut self.watchdog);
-        let repro = Repro::record(plan.clone(), origin, &mut |plan, reader| {
-            report(subject, plan, Some(reader), watchdog)
-        });
-        let text = repro.map_err(|error| error.to_string())?.text();
-        // A reader of the file never sees half of it.
-        let part = path.with_added_extension(format!("{}.part", std::process::id()));
-        let written = fs::write(&part, text).and_then(|()| fs::rename(&part, path));
-        written.map_err(|error| error.to_string())
+        let repro = self.executor.record_repro(plan.clone(), origin);
+        files::write(path, repro.map_err(|error| error.to_string())?.text())
     }
 
     /// Runs the plan once more, to write the trace and to tell the story.
-    fn tell(&mut self, plan: &Plan, first: &Report, trace: Option<(TraceFile, PathBuf)>) {
-        let (mut trace, path) = trace.unzip();
+    fn tell(&mut self, plan: &Plan, first: &Report, trace: Option<&Path>) {
         let mut teller = violation(first).map(Teller::new);
-        let mut both = Both { trace: trace.as_mut(), teller: teller.as_mut() };
-        let second = match report(self.subject, plan, Some(&mut both), &mut self.watchdog) {
-            Ok(second) => second,
-            Err(error) => return self.row("trace", error.to_string()),
+        let reader = teller.as_mut().map(|teller| teller as &mut dyn Reader);
+        let second = match trace {
+            Some(path) => self.executor.write_trace(plan.clone(), path, reader).map_err(|it| it.0),
+            None => self.executor.search(plan.clone(), reader).map_err(|error| error.0),
         };
-        if let (Some(trace), Some(path)) = (trace, path) {
-            let written = trace.finish(&second).map_err(|error| error.to_string());
-            let is_written = written.is_ok();
-            self.row("trace", place(&path, written));
-            if is_written {
-                self.row("watch", format!("squall replay {}", path.display()));
+        let second = match second {
+            Ok(second) => second.report,
+            Err(error) if trace.is_some() => {
+                self.row("trace", format!("not written: {error}"));
+                return self.tell(plan, first, None);
             }
-            if is_written && teller.is_some() {
+            Err(_) => return,
+        };
+        if let Some(path) = trace {
+            self.row("trace", path.display().to_string());
+            self.row("watch", format!("squall replay {}", path.display()));
+            if teller.is_some() {
                 let page = path.with_extension("html");
                 let command = format!("squall report {} --html {}", path.display(), page.display());
                 self.row("report", command);
@@ -157,25 +141,6 @@ impl Gatherer<'_> {
             self.evidence.story.extend(story.lines(WIDTH, str::to_string));
         }
     }
-}
-
-/// What comes of a plan.
-fn report(
-    subject: &dyn Subject,
-    plan: &Plan,
-    reader: Option<&mut dyn Reader>,
-    watchdog: &mut Watchdog,
-) -> Result<Report, PlanError> {
-    again(subject, plan, reader, watchdog).map(|ran| ran.report)
-}
-
-fn again(
-    subject: &dyn Subject,
-    plan: &Plan,
-    reader: Option<&mut dyn Reader>,
-    watchdog: &mut Watchdog,
-) -> Result<Ran, PlanError> {
-    execute(subject, plan.clone(), reader, &|| Duration::ZERO, watchdog)
 }
 
 fn violation(report: &Report) -> Option<&Violation> {
@@ -193,14 +158,6 @@ fn size(size: &Size) -> String {
     format!("{events}, {faults} and {}", count(size.operations, "operation"))
 }
 
-/// Where a file is, or why it was not written.
-fn place(path: &Path, written: Result<(), String>) -> String {
-    match written {
-        Ok(()) => path.display().to_string(),
-        Err(error) => format!("not written: {}: {error}", path.display()),
-    }
-}
-
 /// The path of a run's files, without their endings: `target/squall/PACKAGE/TEST-SEED`.
 fn stem(plan: &Plan) -> Result<PathBuf, String> {
     let mut folder = environment::target().join("squall");
@@ -208,21 +165,4 @@ fn stem(plan: &Plan) -> Result<PathBuf, String> {
     fs::create_dir_all(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     let name = environment::test().unwrap_or_else(|| plan.name.clone());
     Ok(folder.join(format!("{}-{}", regressions::file_name(&name), plan.seed)))
-}
-
-/// Two readers, each of which may be missing.
-struct Both<'a> {
-    trace: Option<&'a mut TraceFile>,
-    teller: Option<&'a mut Teller>,
-}
-
-impl Reader for Both<'_> {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        if let Some(trace) = &mut self.trace {
-            trace.event(event, scene);
-        }
-        if let Some(teller) = &mut self.teller {
-            teller.event(event, scene);
-        }
-    }
 }

@@ -5,6 +5,7 @@ use super::evidence::Evidence;
 use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::sim::Oversight;
+use squall_explore::determinism::Difference;
 use squall_explore::{Missing, Ran};
 use std::fmt;
 
@@ -120,13 +121,18 @@ impl Failure {
         failure
     }
 
-    /// A second run of the same plan differed; `first` is the first event that did, if that could
-    /// be found out by two more runs.
-    pub(super) fn not_deterministic(ran: &Ran, first: Option<&str>) -> Failure {
+    /// A second run of the same plan differed.
+    pub(super) fn not_deterministic(ran: &Ran, difference: &Difference) -> Failure {
         let (name, seed) = (&ran.plan.name, ran.plan.seed);
         let mut failure = Failure::of(ran, format!("{name}: seed {seed} is not deterministic"));
         failure.lines = vec![NOT_DETERMINISTIC.to_string()];
-        failure.lines.extend(first.map(|first| format!("first difference at {first}")));
+        let mut runs = difference.summaries.clone();
+        if let Some((event, descriptions)) = &difference.event {
+            failure.lines.push(format!("first difference at {event}"));
+            runs = descriptions.clone().map(|line| line.unwrap_or("the run has ended".to_string()));
+        }
+        let [one, another] = runs;
+        failure.lines.extend([format!("  one run  {one}"), format!("  another  {another}")]);
         failure
     }
 

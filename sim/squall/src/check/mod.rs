@@ -1,6 +1,5 @@
 //! The test harness: a protocol in a scenario, run under many seeds.
 
-mod determinism;
 mod environment;
 mod evidence;
 mod failure;
@@ -211,9 +210,9 @@ impl Check {
             Ok(ready) => ready,
             Err(failure) => panic!("{failure}"),
         };
-        let mut watchdog = runs::watchdog();
         let Ready { planner, seeds, .. } = ready;
-        seeds.into_iter().map(move |seed| match runs::one(&planner, seed, &mut watchdog) {
+        let mut executor = runs::executor(planner.subject());
+        seeds.into_iter().map(move |seed| match runs::one(&planner, seed, &mut executor) {
             Ok(ran) => (seed, ran.report.outcome),
             Err(failure) => panic!("{failure}"),
         })
@@ -239,7 +238,8 @@ impl Check {
             }
             return Ok(());
         }
-        let first = runs::one(&ready.planner, seeds[0], &mut runs::watchdog())?;
+        let first =
+            runs::one(&ready.planner, seeds[0], &mut runs::executor(ready.planner.subject()))?;
         let beginning = evidence::beginning(ready.planner.subject(), &first);
         let failure = Failure::vacuous(&first, beginning, seeds.len(), &missing);
         Err(ready.with_evidence(&first, failure))
@@ -423,7 +423,7 @@ impl Ready {
     /// Runs a plan again if it is the turn of run number `index`.
     fn check_determinism(&self, ran: &Ran, index: u32) -> Result<(), Failure> {
         if self.rerun_every > 0 && index.is_multiple_of(self.rerun_every) {
-            determinism::check(self.planner.subject(), ran)?;
+            runs::check_determinism(self.planner.subject(), ran)?;
         }
         Ok(())
     }

@@ -3,10 +3,10 @@
 //! The invariant: results come in the order of the seeds, however many jobs there are.
 
 use super::failure::Failure;
-use squall_engine::subject::Planner;
+use squall_engine::plan::Plan;
+use squall_engine::subject::{PlanError, Planner, Subject};
 use squall_explore::watch::{PATIENCE, Watchdog};
-use squall_explore::{Ran, execute};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use squall_explore::{Crew, Executor, Ran};
 use std::time::Duration;
 
 /// How many seeds each job runs before the results are looked at: a test stops soon after a
@@ -20,16 +20,13 @@ pub(super) fn each(
     jobs: usize,
     mut take: impl FnMut(Ran) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    if jobs == 1 {
-        let mut watchdog = watchdog();
-        for seed in seeds {
-            take(one(planner, *seed, &mut watchdog)?)?;
-        }
-        return Ok(());
-    }
-    for batch in seeds.chunks(jobs * BATCH) {
-        for ran in at_once(planner, batch, jobs) {
-            take(ran?)?;
+    let watchdogs = std::iter::repeat_with(watchdog).take(jobs).collect();
+    let crew = Crew::new(planner.subject(), &|| Duration::ZERO, watchdogs);
+    for batch in seeds.chunks(if jobs == 1 { 1 } else { jobs * BATCH }) {
+        let plans = batch.iter().map(|seed| planner.plan(*seed).map_err(Failure::scenario));
+        let plans = plans.collect::<Result<Vec<Plan>, Failure>>()?;
+        for (seed, ran) in batch.iter().zip(crew.run(&plans)) {
+            take(ran.map_err(|error| not_run(*seed, &error))?)?;
         }
     }
     Ok(())
@@ -39,57 +36,33 @@ pub(super) fn each(
 pub(super) fn one(
     planner: &Planner<'_>,
     seed: u64,
-    watchdog: &mut Watchdog,
+    executor: &mut Executor<'_>,
 ) -> Result<Ran, Failure> {
     let plan = planner.plan(seed).map_err(Failure::scenario)?;
-    let ran = execute(planner.subject(), plan, None, &|| Duration::ZERO, watchdog);
-    ran.map_err(|error| Failure::misused(format!("seed {seed}: {error}")))
+    executor.search(plan, None).map_err(|error| not_run(seed, &error))
 }
 
-/// Runs one plan.
-#[cfg(feature = "proptest")]
-pub(super) fn plan(
-    subject: &dyn squall_engine::subject::Subject,
-    plan: squall_engine::plan::Plan,
-) -> Result<Ran, Failure> {
-    let ran = execute(subject, plan, None, &|| Duration::ZERO, &mut watchdog());
-    ran.map_err(|error| Failure::misused(error.to_string()))
+/// Fails if a second run of the same plan differs.
+pub(super) fn check_determinism(subject: &dyn Subject, ran: &Ran) -> Result<(), Failure> {
+    match executor(subject).first_difference(ran) {
+        Ok(None) => Ok(()),
+        Ok(Some(difference)) => Err(Failure::not_deterministic(ran, &difference)),
+        Err(error) => Err(not_run(ran.plan.seed, &error)),
+    }
+}
+
+fn not_run(seed: u64, error: &PlanError) -> Failure {
+    Failure::misused(format!("seed {seed}: {error}"))
+}
+
+pub(super) fn executor(subject: &dyn Subject) -> Executor<'_> {
+    Executor::untimed(subject, watchdog())
 }
 
 /// A watchdog that ends the process: a handler that never returns cannot be stopped.
-pub(super) fn watchdog() -> Watchdog {
+fn watchdog() -> Watchdog {
     Watchdog::new(PATIENCE, |stuck| {
         eprintln!("squall: {stuck}");
         std::process::abort();
     })
-}
-
-/// Runs a few seeds on several threads; the results are in the order of the seeds.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "each run lives on one thread, and there are several"
-)]
-fn at_once(planner: &Planner<'_>, seeds: &[u64], jobs: usize) -> Vec<Result<Ran, Failure>> {
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let mut watchdog = watchdog();
-        let mut done = Vec::new();
-        loop {
-            let index = next.fetch_add(1, Ordering::Relaxed);
-            let Some(seed) = seeds.get(index) else { return done };
-            done.push((index, one(planner, *seed, &mut watchdog)));
-        }
-    };
-    let mut done = Vec::new();
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        for thread in threads {
-            match thread.join() {
-                Ok(some) => done.extend(some),
-                Err(panic) => std::panic::resume_unwind(panic),
-            }
-        }
-    });
-    done.sort_by_key(|(index, _)| *index);
-    done.into_iter().map(|(_, ran)| ran).collect()
 }

@@ -134,8 +134,8 @@ impl Case {
         let rejected = |words: String| TestCaseError::reject(words);
         let checked = self.subject.check(&self.plan.name, &self.plan);
         checked.map_err(|error| rejected(error.to_string()))?;
-        let ran = runs::plan(self.subject, self.plan.clone());
-        ran.map(|ran| ran.report.outcome).map_err(|failure| rejected(failure.to_string()))
+        let ran = runs::executor(self.subject).search(self.plan.clone(), None);
+        ran.map(|ran| ran.report.outcome).map_err(|error| rejected(error.to_string()))
     }
 
     /// Runs the plan, and fails the test case unless every promise held.
@@ -204,9 +204,9 @@ impl Strategy for Plans {
         let mut case = case(&self.planner, seed)?;
         if self.parts.operations {
             // What the clients go on to ask is known when they have asked it.
-            let recorded = case.subject.record(&case.plan, None);
-            let (_, decisions) = recorded.map_err(|error| error.to_string())?;
-            case.plan.operations = Some(decisions.operations);
+            let decisions = runs::executor(case.subject).decisions(&case.plan);
+            let decisions = decisions.map_err(|error| error.to_string())?;
+            case.plan.operations = decisions.map(|decisions| decisions.operations);
         }
         Ok(Tree::of(case, self.parts))
     }

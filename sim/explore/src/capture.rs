@@ -1,0 +1,115 @@
+//! Captures everything that a reader can observe of a run, so that readers can see it later, or in
+//! another process, without a second run.
+
+use serde::{Deserialize, Serialize};
+use squall_engine::digest::Digest;
+use squall_engine::event::Event;
+use squall_engine::ids::NodeId;
+use squall_engine::scenario::Roster;
+use squall_engine::trace::{Reader, Scene};
+use squall_engine::view::View;
+use std::collections::BTreeMap;
+
+/// A reader that keeps every event, and the views and partition sides that changed with it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Capture {
+    frames: Vec<Frame>,
+    #[serde(skip)]
+    latest: BTreeMap<NodeId, NodeState>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Frame {
+    event: Event,
+    digest: u64,
+    views: Vec<(NodeId, Option<View>)>,
+    sides: Vec<(NodeId, String)>,
+}
+
+#[derive(Debug, Default)]
+struct NodeState {
+    view: Option<View>,
+    sides: String,
+}
+
+impl Capture {
+    /// An empty capture.
+    #[must_use]
+    pub fn new() -> Capture {
+        Capture { frames: Vec::new(), latest: BTreeMap::new() }
+    }
+
+    /// Shows `reader` the captured run, whose nodes are those of `roster`.
+    pub fn replay(&self, roster: Roster, reader: &mut dyn Reader) {
+        let mut scene = CapturedScene { roster, nodes: BTreeMap::new(), digest: Digest::default() };
+        for Frame { event, digest, views, sides } in &self.frames {
+            scene.digest = Digest(*digest);
+            for (id, view) in views {
+                scene.nodes.entry(*id).or_default().view.clone_from(view);
+            }
+            for (id, sides) in sides {
+                scene.nodes.entry(*id).or_default().sides.clone_from(sides);
+            }
+            reader.event(event, &scene);
+        }
+    }
+}
+
+impl Default for Capture {
+    fn default() -> Capture {
+        Capture::new()
+    }
+}
+
+impl Reader for Capture {
+    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+        let (mut views, mut sides) = (Vec::new(), Vec::new());
+        for id in scene.everybody() {
+            let latest = self.latest.entry(id).or_default();
+            let now = NodeState {
+                view: if id.is_client() { None } else { scene.view(id) },
+                sides: scene.sides(id),
+            };
+            if latest.view != now.view {
+                views.push((id, now.view.clone()));
+            }
+            if latest.sides != now.sides {
+                sides.push((id, now.sides.clone()));
+            }
+            *latest = now;
+        }
+        self.frames.push(Frame { event: event.clone(), digest: scene.digest().0, views, sides });
+    }
+}
+
+struct CapturedScene {
+    roster: Roster,
+    nodes: BTreeMap<NodeId, NodeState>,
+    digest: Digest,
+}
+
+impl Scene for CapturedScene {
+    fn name(&self, id: NodeId) -> String {
+        self.roster.name(id)
+    }
+
+    fn show(&self, node: NodeId, view: &mut View) -> bool {
+        let Some(captured) = self.nodes.get(&node).and_then(|state| state.view.as_ref()) else {
+            return false;
+        };
+        view.clone_from(captured);
+        true
+    }
+
+    fn sides(&self, id: NodeId) -> String {
+        self.nodes.get(&id).map(|state| state.sides.clone()).unwrap_or_default()
+    }
+
+    fn everybody(&self) -> Vec<NodeId> {
+        self.roster.everybody().collect()
+    }
+
+    fn digest(&self) -> Digest {
+        self.digest
+    }
+}

@@ -1,0 +1,161 @@
+//! Compares two runs of one plan. The command line and the test harness both use this, so they
+//! agree on what a difference is.
+
+use crate::story::place;
+use crate::text::one_line;
+use crate::{Executor, Ran};
+use serde::{Deserialize, Serialize};
+use squall_engine::digest::FixedHasher;
+use squall_engine::event::Event;
+use squall_engine::ids::EventId;
+use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
+use squall_engine::subject::PlanError;
+use squall_engine::trace::{Reader, Scene};
+use std::hash::Hasher;
+
+/// Reads a run for an [`Observation`].
+#[derive(Debug, Default)]
+pub struct Observer {
+    events: Vec<u64>,
+    describe: Option<EventId>,
+    description: Option<String>,
+}
+
+impl Observer {
+    /// Completes the observation with the result of the run, which must include the history.
+    #[must_use]
+    pub fn finish(self, ran: &Ran) -> Observation {
+        let result = (&ran.report.outcome, &ran.report.history);
+        let result = hash(&serde_json::to_vec(&result).expect("an outcome is plain data"));
+        let Observer { events, description, .. } = self;
+        Observation { summary: summary(ran), description, result, events }
+    }
+}
+
+impl Reader for Observer {
+    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+        let node = event.place.filter(|place| !place.is_client());
+        let view = node.and_then(|node| scene.view(node));
+        self.events.push(hash(format!("{event:?} {view:?}").as_bytes()));
+        if self.describe != Some(event.id) {
+            return;
+        }
+        let (id, at, place) = (event.id, event.at, place(event, scene));
+        let mut description = format!("{id} {at}  {place}  {}", event.describe());
+        if let Some(view) = view {
+            let fields = view.fields().map(|(name, value)| format!(" {name} = {value}"));
+            let state = format!("{}{}", view.shown_role(), fields.collect::<String>());
+            if !state.is_empty() {
+                description += &format!("  [{}]", one_line(&state));
+            }
+        }
+        self.description = Some(description);
+    }
+}
+
+/// What is compared of a run: each event with the view of its node, the outcome and the history.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Observation {
+    /// The verdict, the number of events and the digest, on one line.
+    pub summary: String,
+    /// The event that was to be described, on one line. `None` if the run ended before it.
+    pub description: Option<String>,
+    result: u64,
+    events: Vec<u64>,
+}
+
+impl Observation {
+    /// The number of events.
+    #[must_use]
+    pub fn events(&self) -> u64 {
+        self.events.len() as u64
+    }
+
+    /// The first event that differs, or that only one of the two runs has.
+    #[must_use]
+    pub fn first_different_event(&self, other: &Observation) -> Option<EventId> {
+        let pairs = self.events.iter().zip(&other.events);
+        let equal = pairs.take_while(|(ours, theirs)| ours == theirs).count();
+        (self.events != other.events).then_some(EventId(equal as u64 + 1))
+    }
+
+    /// Whether the outcomes and the histories are equal.
+    #[must_use]
+    pub fn has_same_result(&self, other: &Observation) -> bool {
+        self.result == other.result
+    }
+}
+
+/// How a second run of a plan in the same process differs from the first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Difference {
+    /// The [summary](Observation::summary) of each of the two runs.
+    pub summaries: [String; 2],
+    /// The first event that differs between further runs, as two of them have it. `None` if the
+    /// further runs have the same events.
+    pub event: Option<(EventId, [Option<String>; 2])>,
+}
+
+impl Executor<'_> {
+    /// Runs a plan and observes it, with a description of the event `describe`.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn observe(
+        &mut self,
+        plan: &Plan,
+        describe: Option<EventId>,
+    ) -> Result<Observation, PlanError> {
+        let mut observer = Observer { describe, ..Observer::default() };
+        let ran = self.run(plan.clone(), Some(&mut observer))?;
+        Ok(observer.finish(&ran))
+    }
+
+    /// Reruns the plan of `first` and compares the results. Only if they differ does it run the
+    /// plan again to find the first event that differs.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn first_difference(&mut self, first: &Ran) -> Result<Option<Difference>, PlanError> {
+        let plan = &first.plan;
+        // The first run may have left out its history, and then the second has to as well.
+        let second = if first.report.history.is_empty() {
+            self.search(plan.clone(), None)?
+        } else {
+            self.run(plan.clone(), None)?
+        };
+        let (one, two) = (&first.report, &second.report);
+        if one.outcome == two.outcome && one.history == two.history {
+            return Ok(None);
+        }
+        let mut difference =
+            Difference { summaries: [summary(first), summary(&second)], event: None };
+        let third = self.observe(plan, None)?;
+        if let Some(id) = third.first_different_event(&self.observe(plan, None)?) {
+            let mut describe = || self.observe(plan, Some(id)).map(|run| run.description);
+            difference.event = Some((id, [describe()?, describe()?]));
+        }
+        Ok(Some(difference))
+    }
+}
+
+fn summary(ran: &Ran) -> String {
+    let outcome = &ran.report.outcome;
+    let verdict = match &outcome.ending {
+        Ending::Passed => "passed".to_string(),
+        Ending::Violated(violation) => {
+            format!("{}: {}", violation.signature(), one_line(&violation.sentence))
+        }
+        Ending::Undecided(why) | Ending::OutOfSteps(why) => one_line(why),
+    };
+    format!("{verdict}; {} events, digest {}", outcome.events, outcome.digest)
+}
+
+fn hash(bytes: &[u8]) -> u64 {
+    let mut hasher = FixedHasher::new();
+    hasher.write(bytes);
+    hasher.finish()
+}

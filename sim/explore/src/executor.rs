@@ -1,0 +1,226 @@
+//! Runs plans of one protocol. Every command and the test harness run plans through an
+//! [`Executor`], so all of them get the same watchdog, panic handling and judgement.
+
+use crate::judgement::Judgement;
+use crate::panics::{self, Panicked};
+use crate::ran::Ran;
+use crate::repro::{Origin, Repro};
+use crate::trace_file::{TraceError, TraceFile};
+use crate::watch::Watchdog;
+use squall_engine::event::Event;
+use squall_engine::plan::Plan;
+use squall_engine::scenario::Roster;
+use squall_engine::subject::{Decisions, PlanError, RunOptions, Subject};
+use squall_engine::trace::{Reader, Scene};
+use std::borrow::BorrowMut;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::time::Duration;
+
+/// A function that runs a plan, with an optional reader. See [`Executor::runner`].
+pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, PlanError> + 'a;
+
+/// Runs plans of one protocol on the calling thread.
+///
+/// Every method that runs a plan returns an error if the plan does not fit the protocol, or if the
+/// protocol panics while a reader formats a node or a message. Neither says anything about the run.
+pub struct Executor<'a> {
+    subject: &'a dyn Subject,
+    clock: &'a dyn Fn() -> Duration,
+    watchdog: Box<dyn BorrowMut<Watchdog> + 'a>,
+}
+
+impl<'a> Executor<'a> {
+    /// Creates an executor that owns or borrows its watchdog. `clock` measures how long a run
+    /// takes; the run never sees it.
+    pub fn new(
+        subject: &'a dyn Subject,
+        clock: &'a dyn Fn() -> Duration,
+        watchdog: impl BorrowMut<Watchdog> + 'a,
+    ) -> Executor<'a> {
+        Executor { subject, clock, watchdog: Box::new(watchdog) }
+    }
+
+    /// Creates an executor that reports a wall time of zero for every run.
+    pub fn untimed(
+        subject: &'a dyn Subject,
+        watchdog: impl BorrowMut<Watchdog> + 'a,
+    ) -> Executor<'a> {
+        Executor::new(subject, &|| Duration::ZERO, watchdog)
+    }
+
+    /// The protocol.
+    #[must_use]
+    pub fn subject(&self) -> &'a dyn Subject {
+        self.subject
+    }
+
+    /// Runs a plan. The report includes the history.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn run(&mut self, plan: Plan, reader: Option<&mut dyn Reader>) -> Result<Ran, PlanError> {
+        Ok(self.run_with(plan, RunOptions::default().with_reader(reader))?.0)
+    }
+
+    /// Runs a plan as one of many: the report of a run that passes has no history, which would
+    /// take about as long to format as the run itself.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn search(
+        &mut self,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<Ran, PlanError> {
+        let options = RunOptions::default().with_reader(reader).without_history();
+        Ok(self.run_with(plan, options)?.0)
+    }
+
+    /// [`Executor::search`] as the function that shrinking and explaining take.
+    pub fn runner(
+        &mut self,
+    ) -> impl FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, PlanError> + use<'_, 'a> {
+        |plan, reader| self.search(plan.clone(), reader)
+    }
+
+    /// Runs a plan and returns the operations that its clients issued and the fate of each message.
+    /// There are none if the protocol panicked outside its handlers.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn decisions(&mut self, plan: &Plan) -> Result<Option<Decisions>, PlanError> {
+        let options = RunOptions::default().with_decisions().without_history();
+        Ok(self.run_with(plan.clone(), options)?.1)
+    }
+
+    /// Runs a plan and makes a repro of it.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn record_repro(&mut self, plan: Plan, origin: Origin) -> Result<Repro, PlanError> {
+        Repro::record(plan, origin, &mut |plan, reader| {
+            Ok(self.search(plan.clone(), Some(reader))?.report)
+        })
+    }
+
+    /// Runs a plan and writes its trace to `path`. `reader` sees the same run.
+    ///
+    /// # Errors
+    /// The file cannot be written, or the plan cannot be run. No file is left.
+    pub fn write_trace(
+        &mut self,
+        plan: Plan,
+        path: &Path,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<Ran, TraceError> {
+        let kinds = self.subject.facts().kinds;
+        let mut trace = TraceFile::begin(&path.to_string_lossy(), &plan, &kinds)?;
+        let mut readers = Readers::default().and(Some(&mut trace)).and(reader);
+        let ran = self.run(plan, readers.as_reader()).map_err(|error| TraceError(error.0))?;
+        trace.finish(&ran.report)?;
+        Ok(ran)
+    }
+
+    /// Runs a plan with these options. The executor supplies the pulse.
+    pub(crate) fn run_with(
+        &mut self,
+        plan: Plan,
+        mut options: RunOptions<'_>,
+    ) -> Result<(Ran, Option<Decisions>), PlanError> {
+        let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
+        let name = format!("{}, seed {}", plan.name, plan.seed);
+        let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
+        options.pulse = Some(watchdog.begin(&name, nodes));
+        let mut guard = options.reader.take().map(|reader| PanicGuard { reader, panicked: None });
+        let options = options.with_reader(guard.as_mut().map(|guard| guard as &mut dyn Reader));
+
+        let started = (self.clock)();
+        let (output, panicked) = panics::quietly(|| self.subject.run_with(&plan, options));
+        watchdog.end();
+        let wall = (self.clock)().saturating_sub(started);
+        let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
+
+        if let Some(Panicked { place, words }) = guard.and_then(|guard| guard.panicked) {
+            let message = format!("{name}: `view` or `Debug` panicked at {place}: {words}");
+            return Err(PlanError(message));
+        }
+        let Some(output) = output else {
+            let message = panicked.as_ref().map_or("no message", |panicked| &panicked.words);
+            let sentence = format!("the protocol panicked outside its handlers: {message}");
+            let ran = Ran::broken_off(plan, "panic", "panicked", sentence);
+            let panicked_at = panicked.map(|panicked| panicked.place);
+            return Ok((Ran { wall_ns, panicked_at, ..ran }, None));
+        };
+        let output = output?;
+        let judgement = Judgement::of(&output.report.outcome, &plan);
+        let panicked_at = panicked.map(|panicked| panicked.place);
+        let ran = Ran { plan, report: output.report, wall_ns, judgement, panicked_at };
+        Ok((ran, output.decisions))
+    }
+}
+
+impl fmt::Debug for Executor<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let protocol = self.subject.facts().protocol;
+        f.debug_struct("Executor").field("protocol", &protocol).finish_non_exhaustive()
+    }
+}
+
+/// Several readers of one run.
+#[derive(Default)]
+pub struct Readers<'a>(Vec<&'a mut dyn Reader>);
+
+impl<'a> Readers<'a> {
+    /// Adds a reader, if there is one.
+    #[must_use]
+    pub fn and<'r: 'a>(mut self, reader: Option<&'a mut (dyn Reader + 'r)>) -> Readers<'a> {
+        if let Some(reader) = reader {
+            self.0.push(reader);
+        }
+        self
+    }
+
+    /// All of them as one reader. `None` if there are none, because a run without one is faster.
+    pub fn as_reader(&mut self) -> Option<&mut dyn Reader> {
+        if self.0.is_empty() { None } else { Some(self) }
+    }
+}
+
+impl Reader for Readers<'_> {
+    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+        for reader in &mut self.0 {
+            reader.event(event, scene);
+        }
+    }
+}
+
+/// Keeps a panic in a reader from ending the run.
+struct PanicGuard<'a> {
+    reader: &'a mut dyn Reader,
+    panicked: Option<Panicked>,
+}
+
+impl Reader for PanicGuard<'_> {
+    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+        if self.panicked.is_none() {
+            let read = catch_unwind(AssertUnwindSafe(|| self.reader.event(event, scene)));
+            self.panicked = read.err().and_then(|_| panics::last());
+        }
+    }
+}
+
+/// The former way to run a plan: see [`Executor`]. The report has the history of a run that passes
+/// only if there is a reader.
+#[doc(hidden)]
+pub fn execute(
+    subject: &dyn Subject,
+    plan: Plan,
+    reader: Option<&mut dyn Reader>,
+    clock: &dyn Fn() -> Duration,
+    watchdog: &mut Watchdog,
+) -> Result<Ran, PlanError> {
+    let mut executor = Executor::new(subject, clock, watchdog);
+    if reader.is_some() { executor.run(plan, reader) } else { executor.search(plan, None) }
+}
