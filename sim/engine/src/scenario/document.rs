@@ -73,6 +73,8 @@ impl Document {
     /// The text is not TOML.
     pub fn parse(name: &str, text: &str) -> Result<Document, ScenarioError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text); // some editors begin with it
+        // Multi-line strings, such as scripts, must not depend on the editor's line ends.
+        let text = &text.replace("\r\n", "\n");
         let root = tree::parse(text, 0).map_err(|(message, offset)| ScenarioError {
             name: name.to_string(),
             position: Some(Position::of(text, offset)),
