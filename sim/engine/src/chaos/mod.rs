@@ -62,7 +62,9 @@ impl Stage<'_> {
     pub(crate) fn spared(&self, claim: Claim) -> impl Iterator<Item = usize> {
         let by_default = self.budget.limit(claim).is_none();
         let none = move |(number, kind): &(usize, &str)| {
-            by_default && self.budget.most(claim, *number, kind, true, self.roster) == Some(0)
+            by_default
+                && !self.roster.is_client_kind(*number)
+                && self.budget.most(claim, *number, kind, true, self.roster) == Some(0)
         };
         self.roster.kinds().enumerate().filter(none).map(|(number, _)| number)
     }
@@ -113,8 +115,7 @@ impl Stage<'_> {
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
             let lasts = arrivals.length(lasts);
-            let node = arrivals.stream.below(u64::from(self.roster.founder_count()));
-            let node = NodeId::node(node as u32);
+            let node = self.roster.draw_server(&mut arrivals.stream);
             faults.push(Fault {
                 name: named(kind, faults.len()).name,
                 at: Some(SpanRange::exactly(at)),

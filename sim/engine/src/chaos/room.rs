@@ -28,7 +28,10 @@ pub(crate) struct Room<'a> {
 impl<'a> Room<'a> {
     /// Room for faults that make these claims; a minority of each kind for those that make none.
     pub(super) fn new(roster: &'a Roster, budget: &Budget, claims: &[Claim]) -> Room<'a> {
-        let minority = |kind| (roster.members(kind).len().saturating_sub(1) / 2) as u32;
+        let minority = |kind| {
+            let servers = roster.members(kind).filter(|node| !roster.is_client_program(*node));
+            (servers.count().saturating_sub(1) / 2) as u32
+        };
         let most = |(number, kind): (usize, &str)| {
             let claimed =
                 claims.iter().filter_map(|claim| budget.most(*claim, number, kind, true, roster));
@@ -120,7 +123,10 @@ impl<'a> Room<'a> {
     /// Holds these nodes, if there is room for all.
     pub(crate) fn take_all(&mut self, nodes: &[NodeId], at: Span, until: Span) -> bool {
         self.release(at);
-        let node = |id: &NodeId| !id.is_client() && !self.roster.is_spare(*id);
+        let roster = self.roster;
+        let node = |id: &NodeId| {
+            !id.is_client() && !roster.is_spare(*id) && !roster.is_client_program(*id)
+        };
         let nodes: Vec<NodeId> = nodes.iter().copied().filter(node).collect();
         let mut needed = vec![0; self.room.len()];
         for kind in nodes.iter().filter_map(|node| self.roster.kind_of(*node)) {

@@ -136,8 +136,7 @@ impl Drawn for ChaosCrash {
     fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("crash", self.every);
         let mut budget = stage.room(&[Claim::Down]);
-        let victim = arrivals.stream.below(u64::from(stage.roster.founder_count()));
-        let victim = NodeId::node(victim as u32);
+        let victim = stage.roster.draw_server(&mut arrivals.stream);
         // A node whose place is kept goes down with no others: those storms crash single nodes.
         let single = self.whom.is_empty() || self.whom.contains(&Extent::Node);
         let steps = arrivals.stream.below(2) == 1 && single && budget.reserve(victim);

@@ -8,6 +8,7 @@ use crate::scenario::ScenarioError;
 use crate::scenario::budget::Claim;
 use crate::scenario::fault::{Fault, Target};
 use crate::scenario::forms::{exactly_one, one_of_keys};
+use crate::scenario::roster::Roster;
 use crate::scenario::target::Word;
 use crate::scenario::tree::{Step, steps};
 use crate::scenario::validate::TableCheck;
@@ -304,7 +305,7 @@ impl Kind for Partition {
         if let Some(shape) = self.shape {
             let pool = match &self.among {
                 Some(target) => search.nodes(target.words())?,
-                None => search.system.roster().nodes().collect(),
+                None => search.system.roster().servers().collect(),
             };
             if pool.iter().all(|node| !search.system.is_member(*node)) {
                 return None;
@@ -416,7 +417,7 @@ impl Partition {
     fn shaped_cut(&self, shape: Shape, mut pool: Vec<NodeId>, search: &mut Search<'_>) -> Aim {
         let (system, clients) = (search.system, self.clients);
         let nodes = system.roster().node_count();
-        let minority = (u64::from(nodes) - 1) / 2;
+        let minority = (system.roster().servers().count() as u64 - 1) / 2;
         let draws = &mut *search.draws;
         draws.shuffle(&mut pool);
         pool.retain(|node| system.is_member(*node));
@@ -538,20 +539,32 @@ fn places(system: &dyn System, clients: ClientSide) -> Vec<u32> {
     let stand = |client: NodeId| match clients {
         ClientSide::Both => EVERYWHERE,
         ClientSide::Stay | ClientSide::Follow => {
-            system.last_asked(client).map_or(0, |node| node.index() as u32)
+            system.last_asked(client).or_else(|| roster.servers().next()).map_or(0, NodeId::raw)
         }
     };
-    (0..roster.node_count()).chain(roster.clients().map(stand)).collect()
+    let place = |id: NodeId| {
+        if id.is_client() {
+            stand(roster.program_of(id).unwrap_or(id))
+        } else if roster.is_client_program(id) {
+            stand(id)
+        } else {
+            id.raw()
+        }
+    };
+    roster.everybody().map(place).collect()
 }
 
 /// These participants on the first side, all other nodes on the second.
 fn sides_of(system: &dyn System, alone: &[NodeId], clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
-    let mut sides = vec![2; roster.node_count() as usize];
-    sides.resize(roster.everybody().count(), 0);
+    let mut sides = vec![0; roster.everybody().count()];
+    for server in roster.servers() {
+        sides[server.index()] = 2;
+    }
     for id in alone {
         sides[roster.place(*id)] = 1;
     }
+    fill_empty_side(roster, &mut sides, 2);
     place_clients(system, sides, clients)
 }
 
@@ -563,7 +576,6 @@ fn sides_of_groups(
 ) -> Option<(Vec<u32>, Vec<NodeId>)> {
     let system = search.system;
     let roster = system.roster();
-    let nodes = roster.node_count() as usize;
     let mut sides = vec![0; roster.everybody().count()];
     let mut others = 0;
     for (group, words) in groups.iter().enumerate() {
@@ -579,26 +591,48 @@ fn sides_of_groups(
             sides[roster.place(member)] |= 1 << group;
         }
     }
-    for side in &mut sides[..nodes] {
+    for server in roster.servers() {
+        let side = &mut sides[server.index()];
         if *side == 0 {
             *side = if others == 0 { ALL_SIDES } else { others };
         }
     }
+    fill_empty_side(roster, &mut sides, others);
     let chosen = roster.nodes().filter(|node| sides[node.index()] == 1).collect();
     Some((sides, chosen))
 }
 
-/// Puts clients that no group names on their side.
+/// If no server is left for the side of the others, the unnamed client programs are on it: the cut
+/// could otherwise separate nobody.
+fn fill_empty_side(roster: &Roster, sides: &mut [u32], side: u32) {
+    if roster.servers().any(|server| sides[server.index()] & side != 0) {
+        return;
+    }
+    for program in roster.nodes().filter(|node| roster.is_client_program(*node)) {
+        let mut own = roster.clients().filter(|client| roster.program_of(*client) == Some(program));
+        if sides[program.index()] == 0 && own.all(|client| sides[roster.place(client)] == 0) {
+            sides[program.index()] = side;
+        }
+    }
+}
+
+/// Puts clients and client programs that no group names on their side.
 fn place_clients(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
-    let nodes = roster.node_count() as usize;
     let on = |bit: u32| {
-        let fixed = sides[..nodes].iter().filter(|side| **side != ALL_SIDES);
-        fixed.filter(|side| **side & bit != 0).count()
+        let servers = roster.servers().map(|server| sides[server.index()]);
+        servers.filter(|side| *side != ALL_SIDES && side & bit != 0).count()
     };
     let used = (0..32).map(|bit| 1 << bit).filter(|bit| on(*bit) > 0);
     let largest = used.max_by_key(|bit| (on(*bit), Reverse(*bit))).unwrap_or(ALL_SIDES);
-    for client in roster.clients() {
+    // No cut separates a client from its program: naming either places both.
+    let pairs = || roster.clients().filter_map(|client| Some((client, roster.program_of(client)?)));
+    for (client, program) in pairs() {
+        if sides[program.index()] == 0 {
+            sides[program.index()] = sides[roster.place(client)];
+        }
+    }
+    for client in roster.everybody().filter(|id| id.is_client() || roster.is_client_program(*id)) {
         let place = roster.place(client);
         if sides[place] != 0 {
             continue;
@@ -610,6 +644,9 @@ fn place_clients(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) 
                 system.last_asked(client).map_or(largest, |node| sides[node.index()])
             }
         };
+    }
+    for (client, program) in pairs() {
+        sides[roster.place(client)] = sides[program.index()];
     }
     sides
 }
@@ -856,7 +893,7 @@ fn drawn_sides(
     let mut sides = [Vec::new(), vec!["others".to_string()]];
     match shape {
         Shape::Bridge => {
-            let rest = roster.nodes().take(roster.founder_count() as usize);
+            let rest = roster.servers().filter(|node| !roster.is_spare(*node));
             let rest: Vec<NodeId> = rest.filter(|node| !cut.contains(node)).collect();
             let bridge = if rest.is_empty() {
                 // The budget covers every node: one is the bridge, and half of the others are cut.

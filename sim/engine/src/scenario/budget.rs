@@ -103,13 +103,16 @@ impl Budget {
         drawn: bool,
         roster: &Roster,
     ) -> Option<Excess> {
-        let count = nodes.len() as u32;
+        let count = nodes.iter().filter(|node| !roster.is_client_program(**node)).count() as u32;
         if let Some(Nodes::Count(most)) = self.limit(claim) {
             let excess = Excess { claim, kind: None, count, most: *most };
             return (count > *most).then_some(excess);
         }
         let kinds: Vec<String> = roster.kinds().map(str::to_string).collect();
         for (number, kind) in kinds.into_iter().enumerate() {
+            if self.exempts(claim, number, &kind, roster) {
+                continue;
+            }
             let count = nodes.iter().filter(|node| roster.kind_of(**node) == Some(number)).count();
             let Some(most) = self.most(claim, number, &kind, drawn, roster) else { continue };
             if count as u32 > most {
@@ -117,6 +120,12 @@ impl Budget {
             }
         }
         None
+    }
+
+    /// Client programs are outside the budget, unless it names their kind.
+    fn exempts(&self, claim: Claim, number: usize, kind: &str, roster: &Roster) -> bool {
+        roster.is_client_kind(number)
+            && !matches!(self.limit(claim), Some(Nodes::Kinds(kinds)) if kinds.contains_key(kind))
     }
 
     /// How many nodes of one kind there may be; `None` if that is not limited.
@@ -129,6 +138,9 @@ impl Budget {
         drawn: bool,
         roster: &Roster,
     ) -> Option<u32> {
+        if self.exempts(claim, number, kind, roster) {
+            return drawn.then_some(0);
+        }
         match self.limit(claim) {
             Some(Nodes::Count(most)) => Some(*most),
             // A kind that the table does not name is left alone.

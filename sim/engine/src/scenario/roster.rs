@@ -6,7 +6,7 @@
 use super::tables::{Cluster, Nodes, Zones};
 use super::validate::PARTICIPANTS_MAX;
 use crate::ids::NodeId;
-use crate::stream::name_id;
+use crate::stream::{Stream, name_id};
 use std::ops::Range;
 
 /// The participants of a cluster.
@@ -20,6 +20,8 @@ pub struct Roster {
     nodes: u32,
     spares: u32,
     clients: u32,
+    /// The nodes that are client programs; empty in most clusters.
+    client_programs: Range<u32>,
     zones: Vec<String>,
     /// The zone of each participant (nodes, then clients), where there are zones.
     zone_of: Vec<u32>,
@@ -59,7 +61,14 @@ impl Roster {
         let clients = cluster.clients;
         let (nodes, spares) = (next.saturating_add(cluster.spares), cluster.spares);
         let (kinds, first) = (members, u32::from(cluster.first));
-        let mut roster = Roster { kinds, named, first, nodes, spares, clients, zones, zone_of };
+        // A cluster always has a server.
+        let client_programs = kinds
+            .iter()
+            .find(|members| cluster.client_kind.as_ref() == Some(&members.kind))
+            .filter(|members| members.nodes != (0..next))
+            .map_or(0..0, |members| members.nodes.clone());
+        let mut roster =
+            Roster { kinds, named, first, nodes, spares, clients, client_programs, zones, zone_of };
         roster.settle(&cluster.zones);
         roster
     }
@@ -157,6 +166,37 @@ impl Roster {
     /// All nodes, spares included, in the order of their numbers.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         (0..self.nodes).map(NodeId::node)
+    }
+
+    /// Whether a node is of `cluster.client_kind`, so that faults treat it as a client.
+    #[inline]
+    #[must_use]
+    pub fn is_client_program(&self, id: NodeId) -> bool {
+        !id.is_client() && self.client_programs.contains(&id.raw())
+    }
+
+    /// Whether the kind with this number in [`Roster::kinds`] is that of client programs.
+    pub(crate) fn is_client_kind(&self, kind: usize) -> bool {
+        self.members(kind).next().is_some_and(|node| self.is_client_program(node))
+    }
+
+    /// The client program that a client uses, if there are any.
+    pub(crate) fn program_of(&self, client: NodeId) -> Option<NodeId> {
+        let offset = client.index().checked_rem(self.client_programs.len())?;
+        Some(NodeId::node(self.client_programs.start + offset as u32))
+    }
+
+    /// All nodes except client programs, in the order of their numbers.
+    pub fn servers(&self) -> impl Iterator<Item = NodeId> + use<> {
+        let Range { start, end } = self.client_programs;
+        (0..start).chain(end..self.nodes).map(NodeId::node)
+    }
+
+    /// A random server, never a spare.
+    pub(crate) fn draw_server(&self, stream: &mut Stream) -> NodeId {
+        let skipped = self.client_programs.len() as u32;
+        let index = stream.below(u64::from(self.founder_count() - skipped)) as u32;
+        NodeId::node(if index < self.client_programs.start { index } else { index + skipped })
     }
 
     /// All clients, in the order of their numbers.

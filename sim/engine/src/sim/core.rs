@@ -26,6 +26,7 @@ use crate::scenario::fault::Wipe;
 use crate::scenario::roster::Roster;
 use crate::seat::Membership;
 use crate::units::Span;
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
@@ -68,6 +69,8 @@ pub(super) struct Core {
     pub(super) stats: Stats,
     pub(super) ledger: Ledger,
     pub(super) oversights: Oversights,
+    /// The server to which each client program last sent something.
+    pub(super) last_server: BTreeMap<NodeId, NodeId>,
 }
 
 impl Core {
@@ -109,6 +112,7 @@ impl Core {
             ledger: Ledger::new(&plan, &roster, &stats, &declared),
             stats,
             oversights: Oversights::default(),
+            last_server: BTreeMap::new(),
             declared,
             membership,
             points,

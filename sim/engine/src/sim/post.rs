@@ -16,6 +16,14 @@ use crate::stream::hashed;
 const REPLACEMENT: u64 = 0x636f_7272_7570_7432;
 
 impl Core {
+    /// Remembers which server a client program uses, for partitions with `clients = "follow"`.
+    #[cold]
+    fn note_server(&mut self, program: NodeId, to: NodeId) {
+        if !to.is_client() && !self.roster.is_client_program(to) {
+            self.last_server.insert(program, to);
+        }
+    }
+
     #[inline]
     fn exists(&self, id: NodeId) -> bool {
         match id.is_client() {
@@ -36,6 +44,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let words = || [first, second, third, fourth];
         if !self.core.exists(to) {
             return self.post_to_nobody((from, to), &message, event);
+        }
+        if Self::HAS_SESSIONS && self.core.roster.is_client_program(from) {
+            self.core.note_server(from, to);
         }
         if Self::HAS_SESSIONS && from != to && !P::Node::is_datagram(&message) {
             return self.post_in_session((from, to), message, words(), event);

@@ -237,7 +237,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn last_asked(&self, client: NodeId) -> Option<NodeId> {
-        self.core.clients.last_asked(client.index())
+        if client.is_client() {
+            self.core.clients.last_asked(client.index())
+        } else {
+            self.core.last_server.get(&client).copied()
+        }
     }
 
     fn is_member(&self, node: NodeId) -> bool {

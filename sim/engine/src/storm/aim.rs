@@ -71,10 +71,11 @@ impl Search<'_> {
     ) -> Option<Vec<NodeId>> {
         let system = self.system;
         let spare = system.roster().nodes().find(|node| !system.is_member(*node));
-        self.among(words, &|node| system.is_member(node), spare)
+        let pool = |node| system.is_member(node) && !system.roster().is_client_program(node);
+        self.among(words, &pool, spare)
     }
 
-    /// As [`Search::nodes`], with the clients of the zones that are named.
+    /// As [`Search::nodes`], with the clients and client programs of the zones that are named.
     pub(crate) fn participants<'w>(
         &mut self,
         words: impl IntoIterator<Item = &'w String>,
@@ -84,7 +85,8 @@ impl Search<'_> {
         let roster = self.system.roster();
         for word in words {
             if let Some(zone) = roster.zones().iter().position(|zone| zone == word) {
-                found.extend(roster.in_zone(zone).into_iter().filter(|id| id.is_client()));
+                let is_client = |id: &NodeId| id.is_client() || roster.is_client_program(*id);
+                found.extend(roster.in_zone(zone).into_iter().filter(is_client));
             }
         }
         found.sort();

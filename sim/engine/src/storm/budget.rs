@@ -59,5 +59,10 @@ fn cut_off(system: &dyn System, members: &[NodeId], cut: Option<&Cut>) -> Vec<No
         let apart = others.filter(|other| blocked(one, *other) || blocked(*other, one));
         apart.collect::<Vec<NodeId>>()
     };
-    members.iter().map(|one| apart(*one)).min_by_key(Vec::len).unwrap_or_default()
+    // A client program may be on all sides of a cut, so it is no reference.
+    let roster = system.roster();
+    let count =
+        |apart: &Vec<NodeId>| apart.iter().filter(|id| !roster.is_client_program(**id)).count();
+    let servers = members.iter().filter(|one| !roster.is_client_program(**one));
+    servers.map(|one| apart(*one)).min_by_key(count).unwrap_or_default()
 }

@@ -123,13 +123,17 @@ pub struct Cluster {
     /// zone.
     #[serde(default, skip_serializing_if = "Zones::is_empty")]
     pub zones: Zones,
+    /// For real programs: the kind of nodes that are client programs, which faults and budgets
+    /// treat as clients; `""` for none. Default: with `client = "lines"`, the kind that is asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_kind: Option<String>,
 }
 
 impl Cluster {
     /// A cluster without spares and zones.
     #[must_use]
     pub fn new(nodes: Nodes, clients: u32) -> Cluster {
-        Cluster { nodes, first: 1, clients, spares: 0, zones: Zones::default() }
+        Cluster { nodes, first: 1, clients, spares: 0, zones: Zones::default(), client_kind: None }
     }
 }
 
@@ -218,6 +222,14 @@ pub struct Workload {
     pub mix: BTreeMap<String, u32>,
     /// When operations start.
     pub arrivals: Arrivals,
+    /// With `even` or `poisson` arrivals: an operation waits until its client's previous one has
+    /// ended.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub one_at_a_time: bool,
+    /// With `closed` arrivals: the least time between the starts of two operations of a client.
+    /// Default: none; 1 ms to 10 ms for client programs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pace: Option<SpanRange>,
     /// How many keys the operations use, for models that have keys.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
@@ -239,6 +251,8 @@ impl Default for Workload {
             operations: None,
             mix: BTreeMap::new(),
             arrivals: Arrivals::Closed,
+            one_at_a_time: false,
+            pace: None,
             keys: 3,
             timeout: Span::secs(1),
             retry: Retry::default(),

@@ -61,7 +61,7 @@ impl Check<'_> {
         let mut nodes = Vec::new();
         for word in target.map_or(&[][..], Target::words) {
             match Word::parse(word, &self.roster, &self.facts.roles) {
-                Some(Word::All) => nodes.extend(self.roster.nodes()),
+                Some(Word::All) => nodes.extend(self.roster.servers()),
                 Some(Word::Name(id)) => nodes.push(id),
                 Some(Word::Kind(kind)) => {
                     nodes.extend(self.roster.members_of(kind).into_iter().flatten())

@@ -187,7 +187,21 @@ impl Check<'_> {
                 format!("{} has no operations for clients to ask for", self.facts.protocol);
             return self.wrong(&steps!["cluster", "clients"], message);
         }
+        self.client_kind()?;
         self.zones()
+    }
+
+    fn client_kind(&self) -> Result<(), ScenarioError> {
+        let Some(kind) = &self.scenario.cluster.client_kind else { return Ok(()) };
+        let at = steps!["cluster", "client_kind"];
+        if !self.facts.kinds_free {
+            return self.wrong_key(&at, format!("{} has no client programs", self.facts.protocol));
+        }
+        let known: Vec<&str> = self.roster.kinds().collect();
+        if kind.is_empty() || known.contains(&kind.as_str()) {
+            return Ok(());
+        }
+        self.unknown(&at, format!("no kind of nodes is called `{kind}`"), kind, &known)
     }
 
     /// How many nodes of all kinds there are.

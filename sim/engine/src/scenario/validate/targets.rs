@@ -59,8 +59,8 @@ impl Check<'_> {
         };
         match meaning {
             Word::Random(0) => self.wrong(at, "the number after `random` must be at least 1")?,
-            Word::Random(count) if count > self.roster.node_count() => {
-                let nodes = self.roster.node_count();
+            Word::Random(count) if count as usize > self.roster.servers().count() => {
+                let nodes = self.roster.servers().count();
                 self.wrong(at, format!("`random {count}` is more than the {nodes} nodes"))?;
             }
             Word::Bound(name) => {

@@ -88,6 +88,7 @@ impl Core {
     /// A phase begins or ends, or the run begins. Gaps have no memory: the wait for the next
     /// arrival begins anew at the new rate; even arrivals begin at once, one client after another.
     pub(in crate::sim) fn begin_phase(&mut self, client: u32) {
+        self.clients.clients[client as usize].deferred = false;
         match self.arrivals() {
             Arrivals::Closed => {
                 let lane = self.clients.lane(client, 0);
@@ -122,13 +123,19 @@ impl Core {
     }
 
     /// An operation of an open-loop client, or one that is listed for this instant, arrives.
-    /// Returns the lane on which it is called; `None` if it is kept for the calm.
+    /// Returns the lane on which it is called; `None` if it is kept for the calm or deferred.
     pub(in crate::sim) fn arrival(&mut self, client: u32) -> Option<u32> {
         if self.keeps_operation(client) {
             self.arrive_at(client, self.storm_end());
             return None;
         }
-        let lanes = &self.clients.clients[client as usize].lanes;
+        let state = &mut self.clients.clients[client as usize];
+        if self.plan.workload.one_at_a_time && state.lanes.iter().any(|lane| lane.ongoing.is_some())
+        {
+            state.deferred = true;
+            return None;
+        }
+        let lanes = &state.lanes;
         let free = lanes.iter().position(|lane| lane.ongoing.is_none() && lane.begins == 0);
         Some(free.unwrap_or(lanes.len()) as u32)
     }

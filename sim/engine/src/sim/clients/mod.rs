@@ -45,6 +45,8 @@ struct Client {
     /// When the operations that a plan lists begin.
     listed: Option<VecDeque<Start>>,
     lanes: Vec<Lane>,
+    /// With `workload.one_at_a_time`: an arrival waits for the operation under way to end.
+    deferred: bool,
     /// The lane of the last operation.
     lane: u32,
     /// How many messages it sent.
@@ -187,6 +189,7 @@ impl Clients {
                 drawn: 0,
                 listed: listed::starts(plan, id.index()),
                 lanes: Vec::new(),
+                deferred: false,
                 lane: 0,
                 sent: 0,
                 clock: Clock::drawn(decider.stream(StreamKind::Clock, stream_id), &plan.clocks),
@@ -508,12 +511,15 @@ impl Core {
             Ended::Failed => self.stats.failed += 1,
             Ended::Unknown | Ended::GivenUp => self.stats.unknown += 1,
         }
-        self.begin_next(client, lane);
+        self.begin_next(client, lane, ongoing.invoked_at);
         ongoing.place
     }
 
     /// Schedules the next operation of a lane whose last one has ended, if it waited for that.
-    fn begin_next(&mut self, client: u32, lane: u32) {
+    fn begin_next(&mut self, client: u32, lane: u32, invoked_at: Time) {
+        if std::mem::take(&mut self.clients.clients[client as usize].deferred) {
+            return self.arrive_at(client, self.now);
+        }
         let last = self.clients.clients[client as usize].lane;
         let next = self.clients.next_listed(client);
         let begins = match next {
@@ -522,7 +528,13 @@ impl Core {
             NextListed::At(_) | NextListed::End => false,
         };
         if begins || self.owes_operation(client) {
-            self.begin_at(client, lane, next.earliest().max(self.now));
+            let earliest = match (&next, self.plan.workload.pace) {
+                (NextListed::None, Some(pace)) => {
+                    invoked_at + self.clients.clients[client as usize].stream.span(pace)
+                }
+                _ => next.earliest(),
+            };
+            self.begin_at(client, lane, earliest.max(self.now));
         }
     }
 }
