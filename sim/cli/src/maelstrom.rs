@@ -39,7 +39,7 @@ pub(crate) struct MaelstromArgs {
     /// The names of the nodes, such as n1,n2,n3; --node-count overrides them.
     #[arg(short, long, alias = "node", value_name = "NAMES", value_delimiter = ',')]
     nodes: Vec<String>,
-    /// How many clients: a number, or 4n for four times as many as there are nodes.
+    /// How many clients, each with one request in flight: a number, or 4n for four per node.
     #[arg(long, value_name = "N|Nn", default_value = "1n")]
     concurrency: String,
     /// How long clients send operations and faults occur, in simulated seconds.
@@ -156,12 +156,14 @@ enum Nemesis {
 }
 
 /// These faults as lines of `[chaos]`, each kind so often.
-fn drawn(faults: &[Nemesis], seconds: u32) -> String {
-    let (half, every) = (seconds * 500, format!("every = \"{seconds}s\""));
+fn drawn(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
+    let (half, every) = (u64::from(seconds) * 500, format!("every = \"{seconds}s\""));
     let lasts = format!("\"{half}ms..{seconds}s\"");
     let mut shapes = Vec::new();
     if faults.contains(&Nemesis::Partition) {
-        shapes.extend(["halves", "isolate-one", "minority", "majorities-ring"]);
+        shapes.extend(["halves", "isolate-one", "minority"]);
+        // A ring of two nodes cuts no link.
+        shapes.extend((nodes > 2).then_some("majorities-ring"));
     }
     if faults.contains(&Nemesis::OneWay) {
         shapes.push("one-way");
@@ -177,6 +179,27 @@ fn drawn(faults: &[Nemesis], seconds: u32) -> String {
     ] {
         if faults.contains(&fault) {
             text += &keys;
+        }
+    }
+    text
+}
+
+/// One fault of each kind as `[[faults]]`, early in the run: for some seeds `[chaos]` draws none.
+fn first_faults(faults: &[Nemesis], interval: u32, time_limit: u32) -> String {
+    let window = u64::from(interval.min(time_limit)) * 1000;
+    let at = format!("at = \"{}ms..{}ms\"", window / 10, window / 2);
+    let lasts = format!("\"{}ms..{interval}s\"", u64::from(interval) * 500);
+    let one = "nodes = \"random 1\"";
+    let mut text = String::new();
+    for (fault, keys) in [
+        (Nemesis::Partition, format!("for = {lasts}\npartition = \"random-split\"")),
+        (Nemesis::OneWay, format!("for = {lasts}\npartition = \"one-way\"")),
+        (Nemesis::Kill, format!("{one}\ncrash = {{ down = {lasts} }}")),
+        (Nemesis::Pause, format!("for = {lasts}\n{one}\npause = {{}}")),
+        (Nemesis::Clock, format!("for = {lasts}\n{one}\nclock = {{ offset = \"-10s..10s\" }}")),
+    ] {
+        if faults.contains(&fault) {
+            text += &format!("\n[[faults]]\n{at}\n{keys}\n");
         }
     }
     text
@@ -245,6 +268,10 @@ impl MaelstromArgs {
             return wrong(&format!("--rate {}: must be from 0.001 to 1000000", self.rate));
         }
         let (nodes, first) = self.nodes()?;
+        let cuts = |fault: &Nemesis| matches!(fault, Nemesis::Partition | Nemesis::OneWay);
+        if nodes == 1 && self.nemesis.iter().any(cuts) {
+            return wrong("--nemesis: a partition needs at least 2 nodes");
+        }
         let mut text = format!(
             "{MARK}, which writes it anew. Copy it before you change it.
 format = 1
@@ -284,10 +311,12 @@ latency = {}
             share.iter().for_each(|share| line(format!("{key} = {}", quoted(share))));
         }
         line(format!("\n[workload]\narrivals = {{ poisson = \"{}/s\" }}", self.rate));
+        line("one_at_a_time = true".to_string());
         line(format!("timeout  = \"{}ms\"", self.timeout()));
         self.key_count.iter().for_each(|keys| line(format!("keys     = {keys}")));
         if !self.nemesis.is_empty() {
-            line(drawn(&self.nemesis, self.nemesis_interval));
+            let first = first_faults(&self.nemesis, self.nemesis_interval, self.time_limit);
+            line(drawn(&self.nemesis, self.nemesis_interval, nodes) + &first);
         }
         if let Some(given) = &self.availability {
             let share = if given == "total" { Ok(1.0) } else { given.parse::<f64>() };
@@ -402,6 +431,9 @@ mod tests {
         let document = Document::parse("test", &text).expect("it is TOML");
         let read = document.scenario().expect("it is a scenario");
         assert_eq!(read.cluster.clients, 50);
+        assert!(read.workload.one_at_a_time);
+        let certain: Vec<&str> = read.faults.iter().map(|fault| fault.kind().name()).collect();
+        assert_eq!(certain, ["partition", "partition", "crash", "pause", "clock"]);
         assert_eq!(read.scenario.duration.to_string(), "32s");
         for key in [
             "nodes   = 25",
@@ -446,6 +478,7 @@ mod tests {
                 "--node-count 0",
                 "--node-count, --time-limit and --nemesis-interval must be at least 1",
             ),
+            ("--node-count 1 --nemesis partition", "--nemesis: a partition needs at least 2 nodes"),
             ("--rate 0", "--rate 0: must be from 0.001 to 1000000"),
             ("--nodes n1,n3", "--nodes n1,n3: expected consecutive names such as n1,n2,n3"),
             ("--nodes ant,bee", "--nodes ant,bee: expected consecutive names such as n1,n2,n3"),
