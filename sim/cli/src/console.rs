@@ -6,13 +6,12 @@
 use crate::args::Color;
 use crate::exit::{Exit, Stop};
 use crate::program::program;
+use crate::signals;
 use crate::words::{WIDTH, shortened, wrapped};
 use squall_check::markup::is_command;
-use squall_explore::watch::{Stuck, Watchdog};
+use squall_explore::watch::{Stuck, Watchdog, cleanup};
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, IsTerminal, Read, Write};
-use std::sync::Once;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// Streams, clock, entropy and environment of a command.
@@ -263,11 +262,13 @@ pub(crate) fn watchdog(patience: Duration) -> Watchdog {
 pub(crate) fn give_up(stuck: Stuck) {
     squall_replay::restore();
     eprintln!("{}", harmless(&format!("squall: {stuck}"), Paint::default()));
+    cleanup::run();
     std::process::exit(i32::from(Exit::Undecided.code()));
 }
 
 /// Uses the console of this process.
 pub(crate) fn of_process(use_it: impl FnOnce(&mut Console<'_>) -> Exit) -> Exit {
+    signals::listen();
     let started = Instant::now();
     let (stdout, stderr) = (std::io::stdout(), std::io::stderr());
     let (out_is_terminal, err_is_terminal) = (stdout.is_terminal(), stderr.is_terminal());
@@ -282,7 +283,7 @@ pub(crate) fn of_process(use_it: impl FnOnce(&mut Console<'_>) -> Exit) -> Exit 
         no_color: std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty()),
         program: program(),
         clock: &|| started.elapsed(),
-        interrupted: &interrupted,
+        interrupted: &signals::interrupted,
         entropy: &entropy,
         environment: &|name| std::env::var(name).ok(),
         paint: Paint::default(),
@@ -291,23 +292,6 @@ pub(crate) fn of_process(use_it: impl FnOnce(&mut Console<'_>) -> Exit) -> Exit 
     // What could not be written was told already, or nobody reads it.
     let _ = out.into_parts();
     exit
-}
-
-/// Whether Ctrl-C was pressed, or the process asked to end, since this was first asked. The second
-/// time ends the process.
-fn interrupted() -> bool {
-    static TIMES: AtomicU32 = AtomicU32::new(0);
-    static HEARD: Once = Once::new();
-    HEARD.call_once(|| {
-        let heard = ctrlc::set_handler(|| {
-            if TIMES.fetch_add(1, Ordering::Relaxed) > 0 {
-                std::process::exit(i32::from(Exit::Interrupted.code()));
-            }
-        });
-        // A host without such signals ends the process, as it does with any other.
-        let _ = heard;
-    });
-    TIMES.load(Ordering::Relaxed) > 0
 }
 
 /// A seed from the host: the keys of a hash table are drawn from its entropy. It is small, so that

@@ -32,6 +32,7 @@ mod replay;
 mod repro_file;
 mod run;
 mod shrink;
+mod signals;
 mod slow;
 mod space_time;
 mod strayed;

@@ -3,6 +3,8 @@
 
 #![expect(clippy::disallowed_methods, reason = "the watchdog has a thread of its own")]
 
+pub mod cleanup;
+
 use crate::threads::lock;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::pulse::{Outside, Pulse};
@@ -195,12 +197,13 @@ impl Pulse for Beat {
 }
 
 /// A file that names the current run. It is removed when all runs are over, so it is left only by a
-/// process that was killed.
+/// process that aborted or got SIGKILL.
 #[derive(Debug)]
 struct CurrentRun {
     path: PathBuf,
     file: Option<File>,
     length: usize,
+    _cleanup: Option<cleanup::Guard>,
 }
 
 impl CurrentRun {
@@ -208,11 +211,14 @@ impl CurrentRun {
         let thread = format!("{:?}", std::thread::current().id());
         let thread: String = thread.chars().filter(char::is_ascii_digit).collect();
         let name = format!("squall-{}-{thread}.seed", std::process::id());
-        CurrentRun::at(std::env::temp_dir().join(name))
+        let path = std::env::temp_dir().join(name);
+        let mut current = CurrentRun::at(path.clone());
+        current._cleanup = Some(cleanup::defer(move || drop(fs::remove_file(path))));
+        current
     }
 
     fn at(path: PathBuf) -> CurrentRun {
-        CurrentRun { path, file: None, length: 0 }
+        CurrentRun { path, file: None, length: 0, _cleanup: None }
     }
 
     /// Overwrites the name. If the file cannot be written, there is none.

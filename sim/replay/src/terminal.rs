@@ -21,6 +21,7 @@ use ratatui::backend::CrosstermBackend;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGTSTP};
 use signal_hook::iterator::{Handle, Signals};
 use signal_hook::low_level::emulate_default_handler;
+use squall_explore::watch::cleanup;
 use std::fs::File;
 use std::io::{self, Stdout, Write, stdout};
 use std::panic::{set_hook, take_hook};
@@ -100,6 +101,7 @@ fn heed(ended: &Arc<AtomicBool>, done: &Arc<AtomicBool>) -> io::Result<Handle> {
             std::thread::sleep(GRACE);
             if !done.load(Ordering::Relaxed) {
                 restore();
+                cleanup::run();
                 // What cannot be ended as the signal would is ended otherwise.
                 let _ = emulate_default_handler(signal);
                 std::process::exit(1);
@@ -115,12 +117,14 @@ struct Left;
 impl Drop for Left {
     fn drop(&mut self) {
         leave();
+        cleanup::set_signals_handled(false);
     }
 }
 
 fn enter(options: Options) -> io::Result<Left> {
     enable_raw_mode()?;
     OURS.store(true, Ordering::Relaxed);
+    cleanup::set_signals_handled(true);
     let left = Left;
     execute!(stdout(), EnterAlternateScreen, cursor::Hide)?;
     if options.mouse {

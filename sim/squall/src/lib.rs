@@ -78,6 +78,8 @@ pub use squall_engine as engine;
 /// assert_eq!(format!("{to} {answer:?}"), "c1 Tell(c1#1 Value(5))");
 /// ```
 pub use squall_engine::harness::Harness;
+#[doc(hidden)]
+pub use squall_explore::watch::cleanup;
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};
 #[cfg(feature = "proptest")]
 pub use {check::strategies, proptest};
