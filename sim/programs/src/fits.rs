@@ -21,7 +21,21 @@ pub(crate) fn misfit(scenario: &Scenario, config: &Config) -> Option<String> {
     if let Some(place) = config.texts().find_map(|text| unknown_place(text, &roster)) {
         return Some(format!("`{{ip.{place}}}` is the address of nobody in this cluster"));
     }
-    asked(scenario, config).or_else(|| operations(scenario, config)).or_else(|| faults(scenario))
+    asked(scenario, config)
+        .or_else(|| client_kind(scenario, config))
+        .or_else(|| operations(scenario, config))
+        .or_else(|| faults(scenario))
+}
+
+fn client_kind(scenario: &Scenario, config: &Config) -> Option<String> {
+    let kind = scenario.cluster.client_kind.as_deref().filter(|kind| !kind.is_empty())?;
+    if config.client != Client::Lines || config.asked() != Some(kind) {
+        return Some(format!(
+            "`cluster.client_kind` is `{kind}`, which needs `client = \"lines\"` and `asks = \"{kind}\"`"
+        ));
+    }
+    (config.programs.len() == 1)
+        .then(|| format!("`cluster.client_kind` is `{kind}`, which leaves no servers"))
 }
 
 /// The first name in a `{ip.NAME}` that nobody has.

@@ -2,6 +2,7 @@
 //! its clock, folder and log.
 
 use crate::config::{Program as Spec, ROLES};
+use crate::crash::CrashLog;
 use crate::machine::{Known, PATIENCE, Run};
 use crate::order::{Clock, Folder, Party, Start, Told, What};
 use crate::words;
@@ -38,11 +39,13 @@ pub(crate) struct Held {
     pub(crate) run: Rc<Run>,
     id: NodeId,
     pub(crate) name: String,
+    kind: String,
     pub(crate) restarts: u32,
     spec: Spec,
     wake: Option<u64>,
     role: &'static str,
     printed: VecDeque<String>,
+    crash_log: CrashLog,
     /// What it has printed since it was last told something.
     prints: String,
     pub(crate) ready: bool,
@@ -56,11 +59,13 @@ impl Held {
         Held {
             id: boot.id,
             name: run.roster.name(boot.id),
+            kind: boot.kind().to_string(),
             restarts: boot.restarts,
             spec,
             wake: None,
             role: "",
             printed: VecDeque::new(),
+            crash_log: CrashLog::default(),
             prints: String::new(),
             ready: false,
             failed: None,
@@ -179,7 +184,11 @@ impl Held {
         cx: &mut Context<'_, N>,
         lines: impl Iterator<Item = &'l str>,
     ) {
-        lines.for_each(|line| self.prints(line));
+        for line in lines {
+            let line = words::without_escapes(line);
+            self.crash_log.push(&line, cx.now().as_nanos());
+            self.prints(&line);
+        }
         if !self.prints.is_empty() {
             let lines: Vec<&str> = self.prints.split(BREAK).map(words::untimed).collect();
             cx.note(format_args!("prints {}", words::short(&lines.join(BREAK))));
@@ -228,9 +237,34 @@ impl Held {
         if let Some(why) = &told.failed {
             self.fail(cx, "failed", &format!("cannot go on: {why}"));
         } else if let Some(how) = &told.ended {
-            let when = if self.ready { "" } else { " before it was ready" };
-            self.fail(cx, "ended", &format!("{how}{when}"));
+            self.ended(cx, how);
         }
+    }
+
+    /// The program has exited, or was given up, as `how` says.
+    fn ended<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>, how: &str) {
+        let now = cx.now().as_nanos();
+        let when = if self.ready { "" } else { " before it was ready" };
+        let output = match self.crash_log.headline(now) {
+            Some(headline) => format!("it printed: {headline}"),
+            None => self.last_lines(),
+        };
+        let cause = match self.crash_log.normalized_message(now) {
+            Some(message) => format!("{} {how}: {message}", self.kind),
+            None => format!("{} {how}", self.kind),
+        };
+        self.record_failure(cx, "ended", &format!("{how}{when}; {output}"), cause);
+    }
+
+    /// The program gave a client a response that cannot be parsed. This stops the run, which is then
+    /// reported as an error and not as a violation.
+    pub(crate) fn malformed<N: Node<Timer = Timer>>(
+        &mut self,
+        cx: &mut Context<'_, N>,
+        problem: &str,
+    ) {
+        self.run.malformed.borrow_mut().get_or_insert_with(|| format!("{} {problem}", self.name));
+        self.fail(cx, "malformed", problem);
     }
 
     /// The timer that [`Held::waits`] set has fired.
@@ -245,16 +279,31 @@ impl Held {
         reason: &'static str,
         what: &str,
     ) {
+        let (what, cause) = (format!("{what}; {}", self.last_lines()), self.kind.clone());
+        self.record_failure(cx, reason, &what, cause);
+    }
+
+    fn last_lines(&self) -> String {
+        let last: Vec<&str> = self.printed.iter().map(String::as_str).collect();
+        match last.len() {
+            0 => "it printed nothing".to_string(),
+            count => format!("its last lines: {}", last[count.saturating_sub(3)..].join(" / ")),
+        }
+    }
+
+    fn record_failure<N: Node<Timer = Timer>>(
+        &mut self,
+        cx: &mut Context<'_, N>,
+        reason: &'static str,
+        what: &str,
+        cause: String,
+    ) {
         if self.failed.is_some() {
             return;
         }
-        let last: Vec<&str> = self.printed.iter().map(String::as_str).collect();
-        let last = match last.len() {
-            0 => "it printed nothing".to_string(),
-            count => format!("its last lines: {}", last[count.saturating_sub(3)..].join(" / ")),
-        };
         let command = self.spec.command.first().map_or("", String::as_str);
-        self.failed = Some((reason, format!("{command} on {} {what}; {last}", self.name)));
+        self.failed = Some((reason, format!("{command} on {} {what}", self.name)));
+        self.run.cause.replace(Some(cause));
         cx.set_timer(Timer::Ended, Span::ZERO);
     }
 

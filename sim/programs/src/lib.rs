@@ -8,9 +8,11 @@
 //! that hold the programs are this program again.
 
 mod config;
+mod crash;
 mod doctor;
 mod fits;
 mod held;
+mod hop;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod inside;
 mod machine;

@@ -15,7 +15,8 @@ use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufReader};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::rc::Rc;
@@ -33,6 +34,13 @@ pub(crate) struct Run {
     /// The kind of nodes that clients ask, and whether each has its own, which it asks by lines.
     pub(crate) asked: Option<String>,
     pub(crate) by_lines: bool,
+    /// Whether messages between a client and its program bypass the network. They do not in plans
+    /// without `cluster.client_kind`, which earlier releases stored.
+    pub(crate) direct_hop: bool,
+    /// What distinguishes the latest violation of `runs` from others with its reason code.
+    pub(crate) cause: RefCell<Option<String>>,
+    /// The first response that a client could not parse. It makes the run an error.
+    pub(crate) malformed: RefCell<Option<String>>,
     /// Whether a crash may lose what was not synced.
     pub(crate) syncs: bool,
     /// How long a program may take to be ready when it starts first.
@@ -67,6 +75,8 @@ struct Warden {
     process: Child,
     input: Option<ChildStdin>,
     output: BufReader<ChildStdout>,
+    /// Dropped after the process has exited.
+    keeping: Option<squall::cleanup::Guard>,
 }
 
 /// Ends the run that it began.
@@ -112,9 +122,11 @@ impl Run {
         let hosts: String = roster.everybody().map(host).collect();
         let keep = config.keep.as_deref().unwrap_or_default();
         let transcript = match &config.keep {
-            Some(folder) => Some(Transcript::new(Path::new(folder)).map_err(|error| {
-                PlanError(format!("cannot keep what programs say in {folder}: {error}"))
-            })?),
+            Some(folder) => {
+                Some(Transcript::new(Path::new(folder), &roster).map_err(|error| {
+                    PlanError(format!("cannot keep the run in {folder}: {error}"))
+                })?)
+            }
             None => None,
         };
         let warden = Warden::start(&format!("127.0.0.1 localhost\n{hosts}"), keep);
@@ -127,6 +139,9 @@ impl Run {
             roster,
             asked: config.asked().map(str::to_string),
             by_lines: config.client == Client::Lines,
+            direct_hop: config.client == Client::Lines && plan.cluster.client_kind.is_some(),
+            cause: RefCell::default(),
+            malformed: RefCell::default(),
             syncs: plan.faults.iter().any(touches_disks),
             // One that is not ready by then has no part in the run.
             patience: PATIENCE.min(plan.scenario.duration / 4 * 3),
@@ -149,6 +164,11 @@ impl Run {
     pub(crate) fn current() -> Rc<Run> {
         let run = RUN.with(|run| run.borrow().clone());
         run.expect("programs run within `Programs::run` alone")
+    }
+
+    /// Whether this thread has a run in which clients reach their programs directly.
+    pub(crate) fn has_direct_hop() -> bool {
+        RUN.with(|run| run.borrow().as_ref().is_some_and(|run| run.direct_hop))
     }
 
     /// Lets something happen to a node.
@@ -187,12 +207,16 @@ impl Warden {
             command.args([hosts, keep]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let input = process.stdin.take();
         let output = BufReader::new(process.stdout.take().expect("it was asked for"));
-        let mut warden = Warden { process, input, output };
+        let mut warden = Warden { process, input, output, keeping: None };
         let told: Told = receive(&mut warden.output)?;
-        match told.failed {
-            Some(why) => Err(io::Error::other(why)),
-            None => Ok(warden),
+        if let Some(why) = told.failed {
+            return Err(io::Error::other(why));
         }
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        if !keep.is_empty() {
+            warden.keeping = Some(crate::inside::keep_on_exit(&warden.process)?);
+        }
+        Ok(warden)
     }
 
     fn obey(&mut self, order: &Order) -> io::Result<Told> {
@@ -204,7 +228,11 @@ impl Warden {
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 fn helper(role: &str) -> io::Result<Command> {
-    Ok(crate::inside::oneself(role))
+    use std::os::unix::process::CommandExt;
+    let mut command = crate::inside::oneself(role);
+    // Ctrl-C must reach only squall: if it killed the programs, the run would report their exit.
+    command.process_group(0);
+    Ok(command)
 }
 
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
@@ -252,6 +280,13 @@ fn is_executable(_: &Path) -> bool {
     true
 }
 
+fn has_crlf_shebang(file: &Path) -> bool {
+    let mut line = Vec::new();
+    let read = File::open(file)
+        .and_then(|file| BufReader::new(file.take(256)).read_until(b'\n', &mut line));
+    read.is_ok() && line.starts_with(b"#!") && line.ends_with(b"\r\n")
+}
+
 /// That a program is there.
 pub(crate) fn installed(program: &str) -> Result<(), PlanError> {
     let places = match program.contains('/') {
@@ -260,10 +295,15 @@ pub(crate) fn installed(program: &str) -> Result<(), PlanError> {
     };
     let mut places = places.into_iter().filter(|place| place.is_file());
     if let Some(place) = places.next() {
-        return match is_executable(&place) {
-            true => Ok(()),
-            false => Err(PlanError(format!("{program} is no program: chmod +x makes it one"))),
-        };
+        if !is_executable(&place) {
+            return Err(PlanError(format!("{program} is no program: chmod +x makes it one")));
+        }
+        if has_crlf_shebang(&place) {
+            return Err(PlanError(format!(
+                "{program}:1: the `#!` line ends with CRLF, which Linux cannot run; save the file with LF"
+            )));
+        }
+        return Ok(());
     }
     if program.contains('/') {
         return Err(PlanError(format!("there is no program {program}")));

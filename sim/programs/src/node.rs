@@ -5,8 +5,8 @@ use crate::held::Held;
 pub use crate::held::Timer;
 use crate::order::{Bytes, Connection, Link, Party, Signal, Start, Told, What};
 use crate::service::Service;
-use crate::speak::{Outcome, Speech, line_answer, line_request};
-use crate::words;
+use crate::speak::{Line, Outcome, Speech, is_incomplete, line_request, parse_line};
+use crate::{hop, words};
 use squall::engine::digest::FixedHasher;
 use squall::prelude::*;
 use std::borrow::Cow;
@@ -81,6 +81,8 @@ pub struct Program {
     lines_asked: BTreeMap<u64, Request<Service>>,
     /// How many lines it was asked.
     lines: u64,
+    /// The first part of a response whose rest it has not printed yet.
+    partial: String,
 }
 
 impl Debug for Program {
@@ -103,6 +105,7 @@ impl Program {
             talked: 0,
             lines_asked: BTreeMap::new(),
             lines: 0,
+            partial: String::new(),
         }
     }
 
@@ -115,8 +118,12 @@ impl Program {
 
     fn hear(&mut self, cx: &mut Context<'_, Self>, mut told: Told) {
         self.held.ready |= told.ready;
-        let printed = std::mem::take(&mut told.printed);
-        let log: Vec<&str> = printed.lines().filter(|line| !self.answers_by(cx, line)).collect();
+        let mut printed = std::mem::take(&mut self.partial) + &told.printed;
+        let last = printed.rfind('\n').map_or(0, |end| end + 1);
+        if !self.lines_asked.is_empty() && told.ended.is_none() && is_incomplete(&printed[last..]) {
+            self.partial = printed.split_off(last);
+        }
+        let log = self.take_responses(cx, &printed);
         self.held.logs(cx, log.into_iter());
         if let Some(connections) = told.connections.take() {
             self.connections = self.in_words(&connections);
@@ -172,16 +179,48 @@ impl Program {
         }
     }
 
-    /// Whether a printed line answers what the program was asked by lines; if so, passes that on.
-    fn answers_by(&mut self, cx: &mut Context<'_, Self>, line: &str) -> bool {
-        let asked = |id| self.lines_asked.get(&id).map(|request| *request.operation());
-        let Some((id, outcome)) = line_answer(line, asked) else { return false };
-        if outcome == Outcome::Refused {
-            self.held.run.refused(&self.held.name, line.as_bytes());
+    /// Passes the responses among the printed lines on to clients, and returns the other lines.
+    fn take_responses<'p>(&mut self, cx: &mut Context<'_, Self>, printed: &'p str) -> Vec<&'p str> {
+        if self.lines == 0 {
+            return printed.lines().collect();
         }
-        let request = self.lines_asked.remove(&id).expect("it was asked");
-        cx.send(client(&request), Message::Answer(reply(&request, outcome)));
-        true
+        let (mut log, mut suspects) = (Vec::new(), Vec::new());
+        for line in printed.lines() {
+            let pending = |id| self.lines_asked.get(&id).map(|request| *request.operation());
+            match parse_line(line, pending) {
+                Line::Log => log.push(line),
+                Line::Response(id, Outcome::Malformed(expected)) => {
+                    self.reject(cx, id, line, expected)
+                }
+                Line::Response(id, outcome) => {
+                    if outcome == Outcome::Refused {
+                        self.held.run.refused(&self.held.name, line.as_bytes());
+                    }
+                    let request = self.lines_asked.remove(&id).expect("it is pending");
+                    cx.send(client(&request), Message::Answer(reply(&request, outcome)));
+                }
+                Line::Stray(expected) => {
+                    let problem = format!("printed `{}`; expected {expected}", words::short(line));
+                    self.held.malformed(cx, &problem);
+                }
+                Line::Suspect(id, expected) => {
+                    log.push(line);
+                    suspects.push((id, line, expected));
+                }
+            }
+        }
+        for (id, line, expected) in suspects {
+            self.reject(cx, id, line, expected);
+        }
+        log
+    }
+
+    /// Reports `line` as a malformed response, if the operation with this id is still pending.
+    fn reject(&mut self, cx: &mut Context<'_, Self>, id: u64, line: &str, expected: &str) {
+        let Some(request) = self.lines_asked.get(&id) else { return };
+        let (request, line) = (line_request(id, request.operation()), words::short(line));
+        self.held
+            .malformed(cx, &format!("answered `{request}` with `{line}`; expected {expected}"));
     }
 
     /// A client asks.
@@ -237,6 +276,11 @@ impl Program {
                 {
                     if outcome == Outcome::Refused {
                         self.held.run.refused(&self.held.name, &said);
+                    } else if let Outcome::Malformed(expected) = outcome {
+                        let (operation, said) = (request.operation(), words::of(&said));
+                        let problem =
+                            format!("answered `{operation}` with `{said}`; expected {expected}");
+                        self.held.malformed(cx, &problem);
                     }
                     let answer = Message::Answer(reply(request, outcome));
                     cx.send(client(request), answer);
@@ -265,7 +309,7 @@ fn reply(request: &Request<Service>, outcome: Outcome) -> Reply<Service> {
         Outcome::Done(answer) => request.reply(answer),
         Outcome::Refused => request.failed(),
         Outcome::Elsewhere => request.redirect(None),
-        Outcome::Unknown => request.unknown(),
+        Outcome::Unknown | Outcome::Malformed(_) => request.unknown(),
     }
 }
 
@@ -328,7 +372,7 @@ impl Node for Program {
     }
 
     fn is_datagram(message: &Message) -> bool {
-        matches!(message, Message::Packet(_))
+        matches!(message, Message::Packet(_)) || hop::is_direct(message)
     }
 
     fn size(message: &Message) -> u64 {

@@ -1,7 +1,8 @@
 //! Any programs as a protocol.
 
-use crate::config::{Config, Program, ROLES, Ready, Role, paths};
+use crate::config::{Client, Config, Program, ROLES, Ready, Role, paths};
 use crate::fits::misfit;
+use crate::hop;
 use crate::machine::Run;
 use crate::node::{self, Message};
 use crate::runner::{Holds, Machine};
@@ -50,6 +51,10 @@ impl Protocol for Programs {
             Message::Answer(reply) => Some(reply),
             Message::Said(_) | Message::Packet(_) | Message::Ask(_) => None,
         }
+    }
+
+    fn network(config: &Config) -> Option<Box<dyn NetworkModel<Message>>> {
+        if config.client == Client::Lines { Some(Box::new(hop::DirectHop)) } else { None }
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
@@ -110,6 +115,10 @@ impl Holds for Programs {
 
     fn misfit(scenario: &Scenario, config: &Config) -> Option<String> {
         misfit(scenario, config)
+    }
+
+    fn complete(scenario: &mut Scenario, config: &Config) {
+        hop::complete(scenario, config);
     }
 
     fn tables() -> Vec<(&'static str, TableDoc)> {

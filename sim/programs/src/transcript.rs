@@ -6,12 +6,15 @@ use serde::Serialize;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
 use std::cell::RefCell;
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 /// The file in the folder that `keep` names.
 const FILE: &str = "said.jsonl";
+/// The folder beside it, with a log for each node.
+pub(crate) const LOGS: &str = "printed";
 
 /// What programs said so far.
 pub(crate) struct Transcript(RefCell<BufWriter<File>>);
@@ -27,8 +30,10 @@ struct Chunk<'c> {
 }
 
 impl Transcript {
-    pub(crate) fn new(folder: &Path) -> io::Result<Transcript> {
+    /// Starts a transcript in `folder`, after removing what an earlier run kept there.
+    pub(crate) fn new(folder: &Path, roster: &Roster) -> io::Result<Transcript> {
         fs::create_dir_all(folder)?;
+        remove_earlier_run(folder, roster)?;
         Ok(Transcript(BufWriter::new(File::create(folder.join(FILE))?).into()))
     }
 
@@ -56,5 +61,27 @@ impl Transcript {
         }
         add("its standard output", told.lines.as_bytes());
         add("its log", told.printed.as_bytes());
+        // The process may end at any time, after a hang or a signal.
+        let _ = self.0.borrow_mut().flush();
     }
+}
+
+/// Removes the logs and node folders of an earlier run. If something else has a name that this run
+/// needs, it fails and removes nothing.
+fn remove_earlier_run(folder: &Path, roster: &Roster) -> io::Result<()> {
+    let mut earlier: Vec<OsString> = Vec::new();
+    if folder.join(FILE).is_file() && folder.join(LOGS).is_dir() {
+        for log in fs::read_dir(folder.join(LOGS))? {
+            earlier.push(log?.file_name());
+        }
+        earlier.push(LOGS.into());
+    }
+    for name in roster.node_names().into_iter().chain([LOGS.to_string()]) {
+        if folder.join(&name).exists() && !earlier.contains(&OsString::from(&name)) {
+            let message = format!("`{name}` in it is not from an earlier run; name another folder");
+            return Err(io::Error::other(message));
+        }
+    }
+    let folders = earlier.iter().map(|name| folder.join(name));
+    folders.filter(|path| path.is_dir()).try_for_each(fs::remove_dir_all)
 }

@@ -1,5 +1,8 @@
 //! What programs say to each other, as a person would read it.
 
+use std::borrow::Cow;
+use std::ops::RangeInclusive;
+
 /// How much of it is told.
 const LONGEST: usize = 100;
 
@@ -12,7 +15,30 @@ pub(crate) fn of(bytes: &[u8]) -> String {
 
 /// Cuts a text at its length.
 pub(crate) fn short(text: &str) -> String {
-    cut(text, LONGEST)
+    cut(&without_escapes(text), LONGEST)
+}
+
+/// A text without terminal escape sequences (ECMA-48), such as colours and window titles.
+pub(crate) fn without_escapes(text: &str) -> Cow<'_, str> {
+    if !text.contains('\x1b') {
+        return Cow::Borrowed(text);
+    }
+    let mut parts = text.split('\x1b');
+    let mut plain = parts.next().unwrap_or_default().to_string();
+    for part in parts {
+        plain += match part.as_bytes().first() {
+            Some(b'[') => after_final_byte(&part[1..], ' '..='?'),
+            // A control string ends with BEL, or with `ESC \`, which is the next part.
+            Some(b']' | b'P' | b'X' | b'^' | b'_') => part.split_once('\x07').unwrap_or_default().1,
+            _ => after_final_byte(part, ' '..='/'),
+        };
+    }
+    Cow::Owned(plain)
+}
+
+fn after_final_byte(sequence: &str, parameters: RangeInclusive<char>) -> &str {
+    let rest = sequence.trim_start_matches(|letter| parameters.contains(&letter));
+    rest.strip_prefix(|letter: char| letter.is_ascii_graphic()).unwrap_or(rest)
 }
 
 /// Cuts a text after so many letters.
@@ -103,6 +129,20 @@ mod tests {
         ];
         for (bytes, wanted) in told {
             assert_eq!(of(bytes), wanted);
+        }
+    }
+
+    #[test]
+    fn escape_sequences_are_removed_whole() {
+        for (text, wanted) in [
+            ("\x1b[1;31mERROR\x1b[0m disk", "ERROR disk"),
+            ("\x1b[38;5;196ma\x1b(B\x1b[m\x1b[2Kb", "ab"),
+            ("\x1b]0;title\x07a", "a"),
+            ("\x1b]8;;http://x\x1b\\link\x1b]8;;\x1b\\.", "link."),
+            ("a\x1b[3", "a"),
+            ("\x1bé [0m", "é [0m"),
+        ] {
+            assert_eq!(without_escapes(text), wanted);
         }
     }
 

@@ -28,6 +28,7 @@ fn main() -> ExitCode {
         },
         ["serve", sync] => serve(*sync == "synced"),
         ["lines"] => lines(),
+        ["client", server] => client(server),
         ["count"] => count(),
         ["fill"] => fill(),
         ["inherited"] => inherited(),
@@ -215,6 +216,38 @@ fn lines() -> ExitCode {
         });
     }
     ExitCode::SUCCESS
+}
+
+/// A client program for [`serve`].
+fn client(server: &str) -> ExitCode {
+    for line in std::io::stdin().lines() {
+        let request: Value = serde_json::from_str(&line.expect("it is text")).expect("it is JSON");
+        let response = match forward(server, &request) {
+            Ok(value) => json!({ "id": request["id"], "ok": value }),
+            Err(error) => json!({ "id": request["id"], "unknown": error.to_string() }),
+        };
+        println!("{response}");
+    }
+    ExitCode::SUCCESS
+}
+
+/// Sends a read or a write, and returns the value that was read.
+fn forward(server: &str, request: &Value) -> std::io::Result<Option<u64>> {
+    let key = request["key"].as_str().unwrap_or_default().to_string();
+    let words = match request.get("value") {
+        Some(value) => vec!["SET".to_string(), key, value.to_string()],
+        None => vec!["GET".to_string(), key],
+    };
+    let mut command = format!("*{}\r\n", words.len());
+    words.iter().for_each(|word| command += &format!("${}\r\n{word}\r\n", word.len()));
+    let mut stream = TcpStream::connect(server)?;
+    stream.write_all(command.as_bytes())?;
+    let mut lines = BufReader::new(stream).lines();
+    let mut next = || lines.next().unwrap_or(Err(std::io::ErrorKind::UnexpectedEof.into()));
+    match next()?.as_str() {
+        "+OK" | "$-1" => Ok(None),
+        _ => Ok(next()?.parse().ok()),
+    }
 }
 
 type Store = Arc<Mutex<(BTreeMap<String, String>, File)>>;

@@ -402,17 +402,3 @@ pub(super) fn empty(folder: &Path) -> io::Result<()> {
     }
     Ok(())
 }
-
-/// Copies a folder with all that is in it, but for sockets and the like.
-pub(super) fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for name in names(from)? {
-        let (from, to) = (from.join(&name.path), to.join(&name.path));
-        match name.kind {
-            Kind::Folder => fs::create_dir_all(to)?,
-            Kind::File => fs::copy(from, to).map(|_| ())?,
-            Kind::Link(_) => {}
-        }
-    }
-    Ok(())
-}

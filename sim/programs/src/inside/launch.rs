@@ -28,6 +28,7 @@ use seccompiler::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -116,15 +117,39 @@ pub(super) fn init(name: &str, listens: &str, arguments: &[String]) -> io::Resul
     let _ = bind(&format!("{seen}/resolv.conf"), "/etc/resolv.conf");
     for shared in ["/dev/shm", "/tmp"] {
         let uses = arguments.iter().any(|word| Path::new(word).starts_with(shared));
-        if !uses {
-            let all = Some("mode=1777");
-            mount(Some("tmpfs"), shared, Some("tmpfs"), MsFlags::empty(), all)
-                .map_err(told(shared))?;
+        let host = if uses { Some(File::open(shared)?) } else { None };
+        let all = Some("mode=1777");
+        mount(Some("tmpfs"), shared, Some("tmpfs"), MsFlags::empty(), all).map_err(told(shared))?;
+        if let Some(host) = host {
+            bind_entries(&host, Path::new(shared))?;
         }
     }
     bind(&seen, BASE).map_err(told(BASE))?;
     oneself("program").arg(listens).args(arguments).spawn()?;
     while !matches!(wait(WaitOptions::empty()), Err(rustix::io::Errno::CHILD)) {}
+    Ok(())
+}
+
+/// Makes the entries of a host folder visible in the node's own folder that is mounted over it.
+fn bind_entries(host: &File, target: &Path) -> io::Result<()> {
+    let bind = |entry: fs::DirEntry| -> io::Result<()> {
+        let (kind, to) = (entry.file_type()?, target.join(entry.file_name()));
+        if kind.is_symlink() {
+            return std::os::unix::fs::symlink(fs::read_link(entry.path())?, to);
+        } else if kind.is_dir() {
+            fs::create_dir(&to)?;
+        } else if kind.is_file() {
+            File::create(&to)?;
+        } else {
+            return Ok(());
+        }
+        let none = None::<&str>;
+        Ok(mount(Some(&entry.path()), &to, none, MsFlags::MS_BIND | MsFlags::MS_REC, none)?)
+    };
+    for entry in fs::read_dir(format!("/proc/self/fd/{}", host.as_raw_fd()))?.flatten() {
+        // Other processes of the host remove their files at any time.
+        let _ = bind(entry);
+    }
     Ok(())
 }
 
@@ -356,6 +381,8 @@ impl Warden {
             if tid != first {
                 if status & 0xff == 0x7f {
                     sys::resume(tid, false, 0);
+                } else {
+                    self.exited(tid, status);
                 }
                 continue;
             }
@@ -442,7 +469,7 @@ impl Warden {
             match self.bell.report()? {
                 Some((who, status)) if who == tid && status & 0xff == 0x7f => return Ok(status),
                 Some((who, _)) if who == tid => return Err(io::Error::other("it has ended")),
-                Some((who, status)) if status & 0xff != 0x7f => self.forget(who),
+                Some((who, status)) if status & 0xff != 0x7f => self.exited(who, status),
                 _ => {}
             }
         }

@@ -6,6 +6,7 @@
 mod answers;
 mod clock;
 mod files;
+mod keep;
 mod launch;
 mod memory;
 mod streams;
@@ -17,19 +18,21 @@ use crate::order::{Clock, Order, Start, Told, What, receive, send};
 use answers::Timer;
 use clock::ClockPage;
 use files::Disk;
+use keep::Keeper;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, CpuSet, sched_getaffinity, sched_setaffinity, unshare};
 use nix::unistd::{Pid, getegid, geteuid};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::net::UdpSocket;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitCode};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use streams::Streams;
 use threads::{Bell, Thread};
@@ -214,29 +217,36 @@ fn warden(hosts: &str, keep: &str) -> io::Result<()> {
     let mut from = io::stdin().lock();
     // As it is: a buffer would part what we say at the ends of lines.
     let mut to = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    let mut warden = match Warden::new(hosts) {
-        Ok(warden) => warden,
+    let (mut warden, keeper) = match set_up(hosts, keep) {
+        Ok(both) => both,
         Err(error) => {
             let failed = Some(error.to_string());
-            send(&mut to, &Told { failed, ..Told::default() })?;
-            return to.flush();
+            return send(&mut to, &Told { failed, ..Told::default() });
         }
     };
-    send(&mut to, &Told::default())?;
-    to.flush()?;
-    while let Ok(order) = receive::<Order>(&mut from) {
-        let told = warden
+    let mut told = Told::default();
+    while send(&mut to, &told).is_ok()
+        && let Ok(order) = receive::<Order>(&mut from)
+    {
+        keeper.iter().for_each(|keeper| keeper.set_busy(true));
+        told = warden
             .obey(order)
             .unwrap_or_else(|error| Told { failed: Some(error.to_string()), ..Told::default() });
-        send(&mut to, &told)?;
-        to.flush()?;
+        keeper.iter().for_each(|keeper| keeper.set_busy(false));
     }
     (0..warden.cells.len()).for_each(|node| warden.kill(node));
-    if !keep.is_empty() {
-        files::copy_all(&Path::new(BASE).join("nodes"), Path::new(keep))?;
-        files::copy_all(&Path::new(BASE).join("printed"), &Path::new(keep).join("printed"))?;
-    }
+    keeper.iter().for_each(|keeper| keeper.save());
     Ok(())
+}
+
+fn set_up(hosts: &str, keep: &str) -> io::Result<(Warden, Option<Arc<Keeper>>)> {
+    if keep.is_empty() {
+        return Ok((Warden::new(hosts)?, None));
+    }
+    // As the current folder it stays reachable if it is below `BASE`, which gets mounted over.
+    std::env::set_current_dir(keep)?;
+    let warden = Warden::new(hosts)?;
+    Ok((warden, Some(Keeper::start(Path::new("."))?)))
 }
 
 impl Warden {
@@ -362,6 +372,19 @@ fn enter_namespaces() -> io::Result<()> {
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
     let mounted = mount(Some("tmpfs"), BASE, Some("tmpfs"), MsFlags::empty(), Some("mode=755"));
     mounted.map_err(|error| io::Error::other(format!("a folder in memory at {BASE}: {error}")))
+}
+
+/// Makes a hang or a signal wait until this warden has copied the nodes' files.
+pub(crate) fn keep_on_exit(warden: &Child) -> io::Result<squall::cleanup::Guard> {
+    use rustix::event::{PollFd, PollFlags, poll};
+    use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+    let warden = pidfd_open(Pid::from_child(warden), PidfdFlags::empty())?;
+    Ok(squall::cleanup::defer(move || {
+        if pidfd_send_signal(&warden, Signal::TERM).is_ok() {
+            let mut exited = [PollFd::new(&warden, PollFlags::IN)];
+            while poll(&mut exited, None) == Err(rustix::io::Errno::INTR) {}
+        }
+    }))
 }
 
 /// Keeps this thread on the processor of another process until it is dropped: one waits while the

@@ -211,6 +211,15 @@ impl Warden {
         }
     }
 
+    /// A thread has exited. Whichever thread ends a process, the kernel reports the status through
+    /// the first one, after all others.
+    pub(super) fn exited(&mut self, tid: i32, status: i32) {
+        if let Some(node) = self.thread(tid).map(|thread| thread.node) {
+            self.cells[node].process_ended(tid, status);
+        }
+        self.forget(tid);
+    }
+
     fn release_parent(&mut self, parent: Option<i32>) {
         if let Some(parent) = parent.and_then(|parent| self.thread(parent))
             && parent.state == State::Child
@@ -246,7 +255,7 @@ impl Warden {
                 return Report::Stopped(status);
             }
             if has_ended(status) {
-                self.forget(tid);
+                self.exited(tid, status);
                 if self.thread(runner).is_none() {
                     return Report::Gone;
                 }
@@ -274,7 +283,7 @@ impl Warden {
             match self.bell.next() {
                 Err(_) => return self.threads.retain(|thread| thread.process != process),
                 Ok(None) => {}
-                Ok(Some((tid, status))) if has_ended(status) => self.forget(tid),
+                Ok(Some((tid, status))) if has_ended(status) => self.exited(tid, status),
                 Ok(Some((tid, _))) => {
                     sys::resume(tid, false, 0);
                 }
@@ -326,12 +335,9 @@ impl Warden {
     /// A thread has ended, perhaps with its process.
     fn ended(&mut self, tid: i32, status: i32) {
         let Some(thread) = self.thread(tid) else { return };
-        let (process, node) = (thread.process, thread.node);
+        let process = thread.process;
         let all = thread.leaving || status & 0x7f != 0;
-        if tid == process {
-            self.cells[node].process_ended(tid, status);
-        }
-        self.forget(tid);
+        self.exited(tid, status);
         if all {
             self.reap(process);
         }

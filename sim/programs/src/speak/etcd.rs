@@ -53,12 +53,16 @@ pub(super) fn answer(heard: &[u8], operation: &Operation) -> Option<(usize, Outc
     let told: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let reads = matches!(operation, Operation::Key(KvOp::Read { .. }));
     let outcome = match (operation, response.status) {
+        (_, 0) => Outcome::Malformed("an HTTP status line"),
+        (_, 200) if !told.is_object() => Outcome::Malformed("a JSON object"),
         (Operation::Key(KvOp::Read { .. }), 200) => {
-            let value = told["kvs"][0]["value"].as_str();
-            match value.map(|value| decoded(value).and_then(|value| value.parse().ok())) {
+            let number = |entry: &Value| decoded(entry["value"].as_str()?)?.parse().ok();
+            match told["kvs"].get(0).map(number) {
                 None => Outcome::Done(Answer::Key(KvAnswer::Value(None))),
                 Some(Some(value)) => Outcome::Done(Answer::Key(KvAnswer::Value(Some(value)))),
-                Some(None) => Outcome::Unknown,
+                Some(None) => {
+                    Outcome::Malformed("a value that is a whole number from 0, in Base64")
+                }
             }
         }
         (Operation::Key(KvOp::Write { .. }), 200) => Outcome::Done(Answer::Key(KvAnswer::Written)),
@@ -88,5 +92,10 @@ mod tests {
         let heard = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{told}", told.len());
         let value = Outcome::Done(Answer::Key(KvAnswer::Value(Some(7002))));
         assert_eq!(answer(heard.as_bytes(), &read), Some((heard.len(), value)));
+        for body in ["<html>", r#"{"kvs":[{"value":"eA=="}]}"#, r#"{"kvs":[{"value":7}]}"#] {
+            let heard = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            let outcome = answer(heard.as_bytes(), &read);
+            assert!(matches!(outcome, Some((_, Outcome::Malformed(_)))), "{body}");
+        }
     }
 }

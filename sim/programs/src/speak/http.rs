@@ -60,6 +60,7 @@ pub(super) fn request(operation: &Operation) -> Option<Vec<u8>> {
 pub(super) fn answer(heard: &[u8], _: &Operation) -> Option<(usize, Outcome)> {
     let response = response(heard)?;
     let outcome = match response.status {
+        0 => Outcome::Malformed("an HTTP status line"),
         200..400 => Outcome::Done(Answer::Key(KvAnswer::Value(None))),
         _ => Outcome::Refused,
     };

@@ -10,7 +10,7 @@ mod redis;
 use crate::config::Client;
 use crate::service::{Answer, Operation};
 
-pub(crate) use lines::{answer as line_answer, request as line_request};
+pub(crate) use lines::{Line, is_incomplete, parse as parse_line, request as line_request};
 
 /// What a server answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +23,8 @@ pub(crate) enum Outcome {
     Elsewhere,
     /// Nobody knows.
     Unknown,
+    /// The response cannot be parsed; this is what was expected.
+    Malformed(&'static str),
 }
 
 /// Reads the answers of one connection.

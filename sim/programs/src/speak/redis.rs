@@ -9,6 +9,8 @@ use squall::prelude::{KvAnswer, KvOp};
 const SWAP: &str = "if redis.call('get',KEYS[1])==ARGV[1] then redis.call('set',KEYS[1],ARGV[2]) \
                     return 1 else return 0 end";
 
+const EXPECTED: &str = "the reply that Redis gives to this command";
+
 pub(super) fn request(operation: &Operation) -> Option<Vec<u8>> {
     let words: Vec<String> = match *operation {
         Operation::Key(KvOp::Read { key }) => vec!["GET".into(), key.to_string()],
@@ -34,15 +36,15 @@ pub(super) fn request(operation: &Operation) -> Option<Vec<u8>> {
 /// The first answer in `heard` with its length; `None` if it is not whole.
 pub(super) fn answer(heard: &[u8], operation: &Operation) -> Option<(usize, Outcome)> {
     let end = heard.windows(2).position(|pair| pair == b"\r\n")?;
-    let line = std::str::from_utf8(&heard[..end]).unwrap_or("-ERR not text");
-    let (kind, rest) = line.split_at_checked(1).unwrap_or(("-", ""));
+    let line = std::str::from_utf8(&heard[..end]).unwrap_or_default();
+    let (kind, rest) = line.split_at_checked(1).unwrap_or_default();
     let (length, said) = match (kind, rest.parse::<i64>()) {
         ("$", Ok(length @ 0..)) => {
             let (start, length) = (end + 2, length as usize);
             let value = heard.get(start..start + length + 2)?;
             (start + length + 2, Some(std::str::from_utf8(&value[..length]).unwrap_or("")))
         }
-        ("$", _) => (end + 2, None),
+        ("$", Ok(-1)) => (end + 2, None),
         _ => (end + 2, Some(rest)),
     };
     let outcome = match (operation, kind) {
@@ -50,8 +52,9 @@ pub(super) fn answer(heard: &[u8], operation: &Operation) -> Option<(usize, Outc
         (Operation::Key(KvOp::Read { .. }), "$") => match said.map(str::parse) {
             None => Outcome::Done(Answer::Key(KvAnswer::Value(None))),
             Some(Ok(value)) => Outcome::Done(Answer::Key(KvAnswer::Value(Some(value)))),
-            Some(Err(_)) => Outcome::Unknown,
+            Some(Err(_)) => Outcome::Malformed("a whole number from 0, or nil"),
         },
+        (_, ":") if rest != "0" && rest != "1" => Outcome::Malformed(EXPECTED),
         (Operation::Key(KvOp::Write { .. }), "+") => Outcome::Done(Answer::Key(KvAnswer::Written)),
         (Operation::Key(KvOp::Cas { .. }), ":") => {
             Outcome::Done(Answer::Key(KvAnswer::Swapped(rest == "1")))
@@ -60,7 +63,7 @@ pub(super) fn answer(heard: &[u8], operation: &Operation) -> Option<(usize, Outc
             Outcome::Done(Answer::Set(SetAnswer::Was(rest == "0")))
         }
         (Operation::Set(_), ":") => Outcome::Done(Answer::Set(SetAnswer::Was(rest == "1"))),
-        _ => Outcome::Unknown,
+        _ => Outcome::Malformed(EXPECTED),
     };
     Some((length, outcome))
 }
@@ -92,5 +95,9 @@ mod tests {
         let readonly = b"-READONLY You can't write against a read only replica.\r\n";
         assert_eq!(answer(readonly, &write), Some((readonly.len(), Outcome::Elsewhere)));
         assert_eq!(answer(b"-ERR no\r\n", &write), Some((9, Outcome::Refused)));
+        for reply in [&b"$2\r\nab\r\n"[..], b"$x\r\n", b"+OK\r\n", b":7\r\n", b"\xff\r\n", b"\r\n"]
+        {
+            assert!(matches!(answer(reply, &read), Some((_, Outcome::Malformed(_)))), "{reply:?}");
+        }
     }
 }

@@ -3,7 +3,6 @@
 use super::{TRIAL, ran};
 use serde_json::Value;
 use std::path::Path;
-use std::process::Command;
 use std::sync::LazyLock;
 
 /// A scenario with a program, its arguments and a workload; partitions strike.
@@ -41,13 +40,7 @@ fn file(name: &str) -> String {
 
 /// The program in C, built.
 fn program_in_c() -> &'static str {
-    static BUILT: LazyLock<String> = LazyLock::new(|| {
-        let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("node-in-c");
-        let mut compiler = Command::new("cc");
-        let built = compiler.arg("-w").arg(file("node.c")).arg("-o").arg(&program).status();
-        assert!(built.expect("whoever links Rust has a C compiler").success());
-        program.to_string_lossy().into_owned()
-    });
+    static BUILT: LazyLock<String> = LazyLock::new(|| super::compiled("maelstrom/node.c"));
     &BUILT
 }
 
@@ -170,4 +163,18 @@ fn a_set_is_judged_only_where_nodes_have_had_time_to_agree() {
     let Some(told) = super::printed("hasty", 1, &hasty) else { return };
     let wanted = "`g-set` is judged by what is read 10s after the last fault";
     assert!(told.contains(wanted), "{told}");
+}
+
+#[test]
+fn one_at_a_time_keeps_one_request_of_each_client_in_flight() {
+    // It answers `init` and nothing else.
+    let reply = r#"{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}"#;
+    let text = scenario(&["sh", "-c", &format!("read init; echo '{reply}'; sleep 999")], "echo");
+    let operations = |text: &str| {
+        super::run_ok("in-flight", 1, text)["history"].as_array().expect("there are clients").len()
+    };
+    assert!(operations(&text) > 150);
+    // Three clients wait 5 s for each answer, for 27 s.
+    let limited = operations(&format!("{text}\none_at_a_time = true"));
+    assert!((9..=18).contains(&limited), "{limited}");
 }

@@ -1,7 +1,10 @@
 //! Programs of the project's own as nodes: their threads, clocks, sockets and files.
 //!
-//! Where this machine forbids namespaces, every test says so and passes.
+//! Where this machine forbids namespaces, tests that use `run_ok` fail; the others say so and pass.
 
+mod clients;
+mod exits;
+mod keep;
 mod maelstrom;
 
 use serde_json::Value;
@@ -27,6 +30,21 @@ fn printed(name: &str, seed: u64, scenario: &str) -> Option<String> {
 fn ran(name: &str, seed: u64, scenario: &str) -> Option<Value> {
     let told = printed(name, seed, scenario)?;
     Some(serde_json::from_str(&told).unwrap_or_else(|_| panic!("{name}: {told}")))
+}
+
+/// The report of a run that is no error.
+fn run_ok(name: &str, seed: u64, scenario: &str) -> Value {
+    ran(name, seed, scenario).expect("programs cannot run here: see `squall doctor`")
+}
+
+/// Compiles a C file below `tests`, and returns the path of the program.
+fn compiled(source: &str) -> String {
+    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(source.replace(['/', '.'], "-"));
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
+    let built =
+        Command::new("cc").args(["-w", "-pthread", "-o"]).arg(&program).arg(source).status();
+    assert!(built.expect("whoever links Rust has a C compiler").success());
+    program.to_string_lossy().into_owned()
 }
 
 fn scenario(command: &str, rest: &str) -> String {
@@ -228,13 +246,13 @@ fn what_is_random_on_this_machine_comes_from_the_seed() {
     assert!(one != other || !is_x86_feature_detected!("rdrand"), "{one}");
 }
 
-/// How many processes hold programs for the run with this process.
-fn helpers_of(run: u32) -> usize {
+/// How many processes have this text in their command line.
+fn processes_with(text: &str) -> usize {
     let processes = fs::read_dir("/proc").expect("this is Linux").flatten();
     let command = |path: &Path| fs::read(path.join("cmdline")).unwrap_or_default();
     let marked = processes.filter(|process| {
         let line = String::from_utf8_lossy(&command(&process.path())).replace('\0', " ");
-        line.contains(&format!("trial-of-{run}"))
+        line.contains(text)
     });
     marked.count()
 }
@@ -250,12 +268,12 @@ fn nothing_is_left_behind_by_a_run_that_is_killed() {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("killed.toml");
     fs::write(&file, text.replace("TRIAL", TRIAL)).expect("the scratch folder is there");
     let mut run = Command::new(TRIAL).arg("run").arg(&file).arg("1").spawn().expect("it runs");
-    while helpers_of(own) == 0 {
+    while processes_with(&format!("trial-of-{own}")) == 0 {
         std::thread::yield_now();
     }
     run.kill().expect("it is still there");
     run.wait().expect("it was killed");
-    while helpers_of(own) > 0 {
+    while processes_with(&format!("trial-of-{own}")) > 0 {
         std::thread::yield_now();
     }
 }
