@@ -90,23 +90,22 @@ pub(crate) fn compare(
     here: &Observation,
     handler_timeout: Duration,
 ) -> Result<Comparison, Stop> {
-    let mut plan = first.plan.clone();
+    let plan = &first.plan;
     let mut in_process = None;
-    if executor.subject().starts_programs() {
-        // The directory of `--keep` belongs to the first run.
-        plan.config.as_object_mut().map(|config| config.remove("keep"));
-    } else if let Some(difference) = executor.first_difference(first)? {
+    if !executor.subject().starts_programs()
+        && let Some(difference) = executor.first_difference(first)?
+    {
         let [first, second] = difference.summaries;
         let details = [format!("  first   {first}"), format!("  second  {second}")];
         in_process = Some(Comparison::different("a second run in this process differs", details));
     }
-    let there = match observe_elsewhere(&plan, None, handler_timeout) {
+    let there = match observe_elsewhere(plan, None, handler_timeout) {
         Ok(there) => there,
         Err(Lost::Stuck(message)) => return Ok(in_process.unwrap_or(Comparison::Stuck(message))),
         Err(lost) => return in_process.ok_or_else(|| lost.into()),
     };
     if let Some(event) = here.first_different_event(&there) {
-        return describe(executor, &plan, event, handler_timeout);
+        return describe(executor, plan, event, handler_timeout);
     }
     if let Some(different) = in_process {
         return Ok(different);
@@ -126,6 +125,7 @@ fn describe(
     handler_timeout: Duration,
 ) -> Result<Comparison, Stop> {
     let kept = Kept::of(executor.subject());
+    executor.keep_next_run();
     let here = executor.observe(&kept.plan(plan, "here"), Some(event))?;
     let there = observe_elsewhere(&kept.plan(plan, "there"), Some(event), handler_timeout)?;
     let [here, there] =
@@ -175,6 +175,7 @@ pub(crate) fn elsewhere(subject: &dyn Subject, request: &Compared) -> Result<Obs
                 executor.search(other, None)?;
             }
         }
+        executor.keep_next_run();
         executor.observe(plan, *describe)
     };
     let observed = std::thread::scope(|scope| scope.spawn(observe).join());

@@ -12,6 +12,8 @@ use std::io::{self, Write};
 pub(crate) struct Log<'a> {
     pub(crate) out: &'a mut dyn Write,
     pub(crate) paint: Paint,
+    /// Whether to flush every line, so that none is lost if the run hangs.
+    pub(crate) flush: bool,
     /// The first error of the output; nothing is written after it.
     pub(crate) failed: Option<io::Error>,
 }
@@ -30,8 +32,9 @@ impl Reader for Log<'_> {
         let told = shortened(&event.words(), self.paint.room().saturating_sub(taken));
         let cause = if cause.is_empty() { cause } else { self.paint.faint(&cause) };
         let line = format!("{front}{told}{cause}");
-        if let Err(error) = writeln!(self.out, "{}", harmless(line.trim_end(), self.paint)) {
-            self.failed = Some(error);
+        self.failed = writeln!(self.out, "{}", harmless(line.trim_end(), self.paint)).err();
+        if self.flush && self.failed.is_none() {
+            self.failed = self.out.flush().err();
         }
     }
 }

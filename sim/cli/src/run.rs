@@ -14,6 +14,7 @@ use crate::verdict::heading;
 use crate::verdict::{Page, verdict};
 use crate::words::quoted;
 use crate::{determinism, inputs, json, many, repro_file};
+use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
@@ -45,6 +46,9 @@ pub(crate) fn run(
             [path] => repro(catalogue, path, options, console, &mut watchdog),
             paths if paths.iter().all(is_repro) => {
                 refuse_with_many(options)?;
+                if options.keep.is_some() {
+                    return Err(Stop::Words(KEEP_NEEDS_ONE_RUN.to_string()));
+                }
                 many::many_repros(catalogue, paths, options, console, &mut watchdog)
             }
             _ => {
@@ -53,7 +57,8 @@ pub(crate) fn run(
         };
     }
     let seeds = wanted_seeds(options)?;
-    let kept = options.keep.iter().map(|folder| format!("config.keep={folder}"));
+    // In quotes, since a name such as `7` would be read as a number.
+    let kept = options.keep.iter().map(|folder| format!("config.keep={}", Value::from(&**folder)));
     let sets: Vec<String> = options.sets.iter().cloned().chain(kept).collect();
     let chosen = inputs::chosen(catalogue, &options.scenarios, &sets)?;
     let several = chosen.len() > 1;
@@ -75,6 +80,9 @@ pub(crate) fn run(
             (seed..=seed, true)
         }
     };
+    if several || range.start() != range.end() {
+        refuse_keep(&chosen, *range.start())?;
+    }
     let lanes = chosen.into_iter().map(Chosen::into_lane);
     if single {
         return many::many_scenarios(lanes.collect(), *range.start(), options, console);
@@ -103,6 +111,34 @@ fn refuse_with_many(options: &RunArgs) -> Result<(), Stop> {
             "{option} needs a single run: name one scenario and one --seed"
         ))),
     }
+}
+
+const KEEP_NEEDS_ONE_RUN: &str =
+    "--keep and `config.keep` need a single run: name one scenario and one --seed";
+
+/// Refuses to keep several runs, which would overwrite each other.
+fn refuse_keep(chosen: &[Chosen<'_>], seed: u64) -> Result<(), Stop> {
+    for Chosen { planner, .. } in chosen {
+        if planner.subject().starts_programs() && planner.plan(seed)?.config["keep"].is_string() {
+            return Err(Stop::Words(KEEP_NEEDS_ONE_RUN.to_string()));
+        }
+    }
+    Ok(())
+}
+
+/// The plan of a repro. Only `--keep` keeps its run: a `config.keep` in the file names the folder
+/// of the run that it was made from.
+fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result<Plan, Stop> {
+    let mut plan = repro.plan.clone();
+    if !subject.starts_programs() {
+        if options.keep.is_some() {
+            return Err(Stop::Words("--keep is for real programs, and this repro has none".into()));
+        }
+    } else if let Some(config) = plan.config.as_object_mut() {
+        config.remove("keep");
+        config.extend(options.keep.iter().map(|folder| ("keep".into(), Value::from(&**folder))));
+    }
+    Ok(plan)
 }
 
 /// Refuses options that would change what a repro runs.
@@ -178,7 +214,7 @@ fn repro(
         origin: repro.origin.clone(),
         written: Some(&repro),
     };
-    one_plan(&case, repro.plan.clone(), options, console, watchdog)
+    one_plan(&case, repro_plan(subject, &repro, options)?, options, console, watchdog)
 }
 
 /// What is run, and the commands that run it again, open it, and run it with many seeds.
@@ -213,13 +249,15 @@ fn one_plan(
 
     let mut capture = case.subject.starts_programs().then(Capture::new);
     let mut observer = options.check_determinism.then(Observer::default);
-    let paint = console.paint;
-    let mut log = options.events.then_some(Log { out: &mut *console.out, paint, failed: None });
+    let (paint, flush) = (console.paint, case.subject.starts_programs());
+    let mut log =
+        options.events.then_some(Log { out: &mut *console.out, paint, flush, failed: None });
     let mut readers = Readers::default()
         .and(log.as_mut().map(|log| log as _))
         .and(trace.as_mut().map(|trace| trace as _))
         .and(capture.as_mut().map(|capture| capture as _))
         .and(observer.as_mut().map(|observer| observer as _));
+    executor.keep_next_run();
     // Only a trace and a comparison need the history of a run that passes.
     let ran = if options.trace.is_some() || options.check_determinism {
         executor.run(plan, readers.as_reader())?

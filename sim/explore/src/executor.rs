@@ -29,6 +29,7 @@ pub struct Executor<'a> {
     subject: &'a dyn Subject,
     clock: &'a dyn Fn() -> Duration,
     watchdog: Box<dyn BorrowMut<Watchdog> + 'a>,
+    keep_next: bool,
 }
 
 impl<'a> Executor<'a> {
@@ -39,7 +40,7 @@ impl<'a> Executor<'a> {
         clock: &'a dyn Fn() -> Duration,
         watchdog: impl BorrowMut<Watchdog> + 'a,
     ) -> Executor<'a> {
-        Executor { subject, clock, watchdog: Box::new(watchdog) }
+        Executor { subject, clock, watchdog: Box::new(watchdog), keep_next: false }
     }
 
     /// Creates an executor that reports a wall time of zero for every run.
@@ -56,12 +57,40 @@ impl<'a> Executor<'a> {
         self.subject
     }
 
+    /// Lets the next run of real programs write to the folder that `config.keep` names. No other
+    /// run does, so shrinking, explaining and sweeps cannot overwrite the run that a user kept.
+    pub fn keep_next_run(&mut self) {
+        self.keep_next = true;
+    }
+
+    /// Runs a plan, without its `config.keep` unless that was asked for. The result never has it.
+    fn run_plan(
+        &mut self,
+        mut plan: Plan,
+        options: RunOptions<'_>,
+    ) -> Result<(Ran, Option<Decisions>), PlanError> {
+        if !std::mem::take(&mut self.keep_next) {
+            self.remove_keep(&mut plan);
+        }
+        let (mut ran, decisions) = self.run_with(plan, options)?;
+        self.remove_keep(&mut ran.plan);
+        Ok((ran, decisions))
+    }
+
+    fn remove_keep(&self, plan: &mut Plan) {
+        if self.subject.starts_programs()
+            && let Some(config) = plan.config.as_object_mut()
+        {
+            config.remove("keep");
+        }
+    }
+
     /// Runs a plan. The report includes the history.
     ///
     /// # Errors
     /// See [`Executor`].
     pub fn run(&mut self, plan: Plan, reader: Option<&mut dyn Reader>) -> Result<Ran, PlanError> {
-        Ok(self.run_with(plan, RunOptions::default().with_reader(reader))?.0)
+        Ok(self.run_plan(plan, RunOptions::default().with_reader(reader))?.0)
     }
 
     /// Runs a plan as one of many: the report of a run that passes has no history, which would
@@ -75,7 +104,7 @@ impl<'a> Executor<'a> {
         reader: Option<&mut dyn Reader>,
     ) -> Result<Ran, PlanError> {
         let options = RunOptions::default().with_reader(reader).without_history();
-        Ok(self.run_with(plan, options)?.0)
+        Ok(self.run_plan(plan, options)?.0)
     }
 
     /// [`Executor::search`] as the function that shrinking and explaining take.
@@ -92,7 +121,7 @@ impl<'a> Executor<'a> {
     /// See [`Executor`].
     pub fn decisions(&mut self, plan: &Plan) -> Result<Option<Decisions>, PlanError> {
         let options = RunOptions::default().with_decisions().without_history();
-        Ok(self.run_with(plan.clone(), options)?.1)
+        Ok(self.run_plan(plan.clone(), options)?.1)
     }
 
     /// Runs a plan and makes a repro of it.

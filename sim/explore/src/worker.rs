@@ -4,7 +4,7 @@
 //! what the protocol's own code prints comes before. However it ends, who asked goes on.
 
 use crate::text::one_line;
-use crate::watch::Watchdog;
+use crate::watch::{Watchdog, cleanup};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
@@ -57,7 +57,23 @@ pub fn ask<T: DeserializeOwned>(asked: &impl Serialize, command: &mut Command) -
 /// # Errors
 /// In words, why that is not to be understood.
 pub fn asked<T: DeserializeOwned>() -> Result<T, String> {
+    #[cfg(unix)]
+    exit_with_parent();
     serde_json::from_reader(io::stdin().lock()).map_err(|error| error.to_string())
+}
+
+/// Ends this worker soon after the process that started it has ended.
+#[cfg(unix)]
+#[expect(clippy::disallowed_methods, reason = "the thread is no part of a run")]
+fn exit_with_parent() {
+    let parent = std::os::unix::process::parent_id();
+    std::thread::spawn(move || {
+        while std::os::unix::process::parent_id() == parent {
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        cleanup::run();
+        std::process::exit(STUCK);
+    });
 }
 
 /// Ends a worker when a handler does not return, and tells whoever asked it.
@@ -65,6 +81,7 @@ pub fn asked<T: DeserializeOwned>() -> Result<T, String> {
 pub fn watchdog(patience: Duration) -> Watchdog {
     Watchdog::of_worker(patience, |stuck| {
         eprintln!("{stuck}");
+        cleanup::run();
         std::process::exit(STUCK);
     })
 }

@@ -6,22 +6,28 @@ use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_engine::units::Span;
+use squall_explore::watch::cleanup;
 use std::fs;
 use std::path::PathBuf;
 
 /// A folder in which real programs leave all that they say in two runs; none for other nodes.
-pub(super) struct Kept(Option<PathBuf>);
+pub(super) struct Kept {
+    folder: Option<PathBuf>,
+    _cleanup: Option<cleanup::Guard>,
+}
 
 impl Kept {
     pub(super) fn of(subject: &dyn Subject) -> Kept {
         let name = format!("squall-{}", std::process::id());
-        Kept(subject.starts_programs().then(|| std::env::temp_dir().join(name)))
+        let folder = subject.starts_programs().then(|| std::env::temp_dir().join(name));
+        let remove = |folder| cleanup::defer(move || drop(fs::remove_dir_all(folder)));
+        Kept { _cleanup: folder.clone().map(remove), folder }
     }
 
     /// A plan that keeps what is said in one of the two places.
     pub(super) fn plan(&self, plan: &Plan, place: &str) -> Plan {
         let mut plan = plan.clone();
-        if let Some(folder) = &self.0 {
+        if let Some(folder) = &self.folder {
             plan.config["keep"] = folder.join(place).to_string_lossy().into();
         }
         plan
@@ -29,7 +35,7 @@ impl Kept {
 
     /// Where the two runs part, in words.
     pub(super) fn parting(&self) -> Option<[String; 3]> {
-        let folder = self.0.as_ref()?;
+        let folder = self.folder.as_ref()?;
         let said = |place: &str| fs::read_to_string(folder.join(place).join("said.jsonl")).ok();
         parting(&said("here")?, &said("there")?)
     }
@@ -37,7 +43,7 @@ impl Kept {
 
 impl Drop for Kept {
     fn drop(&mut self) {
-        if let Some(folder) = &self.0 {
+        if let Some(folder) = &self.folder {
             // It is in the folder for what may go at any time.
             let _ = fs::remove_dir_all(folder);
         }

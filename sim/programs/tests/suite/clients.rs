@@ -43,7 +43,7 @@ fn partitions_place_client_programs_like_clients() {
     for (partition, sides) in [
         ("isolate = 'server1'", "server1 | server2"),
         ("groups = [['server1'], ['others']]", "server1 | server2"),
-        ("isolate = ['server1', 'c1']", "client1, server1, c1 | server2"),
+        ("groups = [['server1', 'c1'], ['others']]", "client1, server1, c1 | server2"),
         ("isolate = 'client2'", "client2, c2 | server1, server2"),
         ("isolate = 'server'", "server1, server2 | client1, client2, c1, c2"),
         ("isolate = 'server1', clients = 'stay'", "client1, client2, server1, c1, c2 | server2"),

@@ -63,6 +63,7 @@ pub(super) fn executor(subject: &dyn Subject) -> Executor<'_> {
 fn watchdog() -> Watchdog {
     Watchdog::new(PATIENCE, |stuck| {
         eprintln!("squall: {stuck}");
+        squall_explore::watch::cleanup::run();
         std::process::abort();
     })
 }
