@@ -28,8 +28,8 @@ impl Known {
 /// A log of values in one file. Values are numbered from 0.
 #[derive(Debug)]
 pub struct Log<'a, T> {
-    disk: DiskAccess<'a>,
-    file: &'static str,
+    pub(super) disk: DiskAccess<'a>,
+    pub(super) file: &'static str,
     value: PhantomData<T>,
 }
 
@@ -52,7 +52,7 @@ impl<'a, T> Log<'a, T> {
     }
 
     /// What is known of the log, found by reading the file once after a boot.
-    fn known(&mut self) -> Result<&mut Known, DiskError> {
+    pub(super) fn known(&mut self) -> Result<&mut Known, DiskError> {
         let disk = self.disk.disk();
         let place = disk.find_log(&self.file.into())?;
         Ok(&mut disk.logs[place])
@@ -164,7 +164,7 @@ impl Disk {
     #[cold]
     fn survey(&mut self, file: &Name) -> Result<usize, DiskError> {
         let contents = self.live.get(file).unwrap_or_default();
-        let ends = ends(contents);
+        let ends = ends(contents, self.verified_ends(file, contents));
         let mut known = Known { file: file.clone(), ends, torn: false };
         let rest = &contents[known.end() as usize..];
         if self.refuses_reads || !frame::is_torn(rest, known.ends.len()) {
@@ -184,8 +184,10 @@ impl Disk {
 }
 
 /// Where each value ends, up to the first that is torn.
-fn ends(contents: &[u8]) -> Reused<u64> {
-    let (mut ends, mut at) = (Reused::default(), 0);
+fn ends(contents: &[u8], verified: &[u64]) -> Reused<u64> {
+    let mut ends = Reused::<u64>::default();
+    ends.extend_from_slice(verified);
+    let mut at = verified.last().map_or(0, |end| *end as usize);
     while let Some((number, payload)) = frame::take(&contents[at..]) {
         if number != ends.len() as u64 {
             break;

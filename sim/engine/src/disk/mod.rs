@@ -9,11 +9,13 @@ mod backup;
 mod frame;
 mod image;
 mod log;
+mod replay;
 mod slot;
 mod trouble;
 
 pub use access::DiskAccess;
 pub use log::Log;
+pub use replay::Replay;
 pub use slot::Slot;
 pub use trouble::SyncFate;
 pub(crate) use trouble::Trouble;
@@ -114,6 +116,8 @@ pub struct Disk {
     /// What is known of logs and slots since the node booted.
     logs: Vec<log::Known>,
     slots: Vec<slot::Known>,
+    /// Host-side cache of [`Log::replay`]; it survives crashes and never affects the run.
+    replays: Vec<replay::Cached>,
     /// Changes that a sync failed over: they are not durable and never will be.
     failed: Vec<u64>,
     /// The asynchronous sync that failed, or is going to, and that its node was not told of. Until
@@ -243,6 +247,7 @@ impl Disk {
             idle_at: Time::ZERO,
             logs: Vec::new(),
             slots: Vec::new(),
+            replays: Vec::new(),
             failed: Vec::new(),
             untold: None,
             refuses: false,

@@ -1,5 +1,6 @@
 //! The disk: what a crash may leave of it, and the order of syncs.
 
+mod replay;
 mod survival;
 mod trouble;
 

@@ -1,0 +1,121 @@
+//! Rebuilds a node's state from its log without decoding old records again after every restart.
+//!
+//! A run with `c` crashes and `n` records would otherwise decode `c * n` of them. The cache is
+//! invisible to the run: it is used only while the file starts with exactly the cached bytes.
+
+use super::{Disk, DiskError, Log, Name, frame};
+use serde::de::DeserializeOwned;
+use std::any::Any;
+use std::collections::BTreeMap;
+
+/// State that [`Log::replay`] builds from the records of a log.
+pub trait Replay: Clone + PartialEq + 'static {
+    /// What the log holds.
+    type Record: DeserializeOwned;
+
+    /// Applies the next record. The result must depend on nothing but the state and the record.
+    fn apply(&mut self, record: Self::Record);
+}
+
+/// A log of key-value pairs, in which the last value of each key wins.
+impl<K, V> Replay for BTreeMap<K, V>
+where
+    K: Clone + Ord + DeserializeOwned + 'static,
+    V: Clone + PartialEq + DeserializeOwned + 'static,
+{
+    type Record = (K, V);
+
+    fn apply(&mut self, (key, value): (K, V)) {
+        self.insert(key, value);
+    }
+}
+
+/// The result of the last replay of one file.
+#[derive(Debug)]
+pub(super) struct Cached {
+    file: Name,
+    /// The records that were applied, as the file had them.
+    bytes: Vec<u8>,
+    /// The end offset of each of them.
+    ends: Vec<u64>,
+    /// A `States` of the type that was replayed.
+    states: Box<dyn Any>,
+}
+
+struct States<S> {
+    initial: S,
+    current: S,
+}
+
+impl Cached {
+    fn new<S: Replay>(file: Name, initial: S) -> Cached {
+        let states = Box::new(States { current: initial.clone(), initial });
+        Cached { file, bytes: Vec::new(), ends: Vec::new(), states }
+    }
+
+    fn is_valid_for<S: Replay>(&self, initial: &S, contents: &[u8]) -> bool {
+        let states = self.states.downcast_ref::<States<S>>();
+        states.is_some_and(|states| states.initial == *initial) && contents.starts_with(&self.bytes)
+    }
+
+    /// Applies the records that follow the cached ones, up to the first that is torn.
+    fn advance<S: Replay>(&mut self, contents: &[u8]) -> S {
+        let states = self.states.downcast_mut::<States<S>>().expect("the cache is of this type");
+        let mut at = self.bytes.len();
+        while let Some((number, payload)) = frame::take(&contents[at..]) {
+            let record = postcard::from_bytes(payload);
+            let (true, Ok(record)) = (number == self.ends.len() as u64, record) else { break };
+            states.current.apply(record);
+            at += frame::HEADER + payload.len();
+            self.ends.push(at as u64);
+        }
+        self.bytes.extend_from_slice(&contents[self.bytes.len()..at]);
+        states.current.clone()
+    }
+}
+
+impl Disk {
+    /// The end offsets of records at the start of `contents` whose checksums a replay has verified.
+    pub(super) fn verified_ends(&self, file: &Name, contents: &[u8]) -> &[u64] {
+        let cached = self.replays.iter().find(|cached| cached.file == *file);
+        match cached {
+            Some(cached) if contents.starts_with(&cached.bytes) => &cached.ends,
+            _ => &[],
+        }
+    }
+}
+
+impl<T: DeserializeOwned> Log<'_, T> {
+    /// Applies every record to `initial`, in order. The result and the run are the same as with a
+    /// loop over [`Log::read`], but a long run with many restarts takes less host time. A node that
+    /// cannot read halts.
+    #[must_use]
+    pub fn replay<S: Replay<Record = T>>(&mut self, initial: S) -> S {
+        let state = self.try_replay(initial);
+        self.disk.or_halt(state)
+    }
+
+    /// As [`Log::replay`].
+    ///
+    /// # Errors
+    /// As [`Log::try_read`].
+    pub fn try_replay<S: Replay<Record = T>>(&mut self, initial: S) -> Result<S, DiskError> {
+        let file = Name::from(self.file);
+        let replays = &mut self.disk.disk().replays;
+        let index = replays.iter().position(|cached| cached.file == file);
+        let cached = index.map(|index| replays.swap_remove(index));
+
+        let contents = self.disk.try_read(self.file)?.unwrap_or_default();
+        let mut cached = match cached {
+            Some(cached) if cached.is_valid_for(&initial, contents) => cached,
+            _ => Cached::new(file, initial),
+        };
+        let state = cached.advance::<S>(contents);
+        if !frame::is_torn(&contents[cached.bytes.len()..], cached.ends.len()) {
+            return Err(DiskError::Corrupt);
+        }
+        self.disk.disk().replays.push(cached);
+        self.known()?;
+        Ok(state)
+    }
+}

@@ -1,0 +1,121 @@
+//! `Log::replay` gives what `Log::read` gives, and applies old records only once.
+
+use squall_engine::disk::Replay;
+use squall_engine::harness::Harness;
+use squall_engine::ids::NodeId;
+use squall_engine::node::{Context, Never, Node};
+use squall_engine::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
+use squall_engine::scenario::fault::Unsynced;
+use squall_engine::scenario::tables::Nodes;
+use std::cell::Cell;
+
+thread_local! {
+    static APPLIED: Cell<u32> = const { Cell::new(0) };
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Values(Vec<u64>);
+
+impl Replay for Values {
+    type Record = u64;
+
+    fn apply(&mut self, value: u64) {
+        APPLIED.set(APPLIED.get() + 1);
+        self.0.push(value);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Command {
+    Append(u64),
+    Truncate(u64),
+    Sync,
+    /// Replays from a state that holds this value.
+    ReplayOnto(u64),
+    /// Overwrites a byte of the first record.
+    Corrupt,
+}
+
+struct Journal {
+    recovered: Option<Vec<u64>>,
+}
+
+impl Node for Journal {
+    type Message = Command;
+    type Timer = Never;
+
+    fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        self.recovered = cx.disk().log("log").try_replay(Values::default()).ok().map(|it| it.0);
+        assert_eq!(self.recovered, cx.disk().log("log").try_read().ok());
+    }
+
+    fn on_message(&mut self, cx: &mut Context<'_, Self>, _: NodeId, command: Command) {
+        match command {
+            Command::Append(value) => cx.disk().log("log").append(&value),
+            Command::Truncate(length) => cx.disk().log::<u64>("log").truncate(length),
+            Command::Sync => cx.disk().sync(),
+            Command::ReplayOnto(first) => {
+                self.recovered = Some(cx.disk().log("log").replay(Values(vec![first])).0);
+            }
+            Command::Corrupt => cx.disk().write("log", 16, &[0x55]),
+        }
+    }
+}
+
+impl Protocol for Journal {
+    const NAME: &'static str = "journal";
+    type Config = ();
+    type Node = Journal;
+    type Model = NoClients;
+
+    fn node((): &(), _: Boot) -> Journal {
+        Journal { recovered: None }
+    }
+
+    fn ask(request: Request<NoClients>, _: &Cluster<'_>) -> (NodeId, Command) {
+        match *request.operation() {}
+    }
+
+    fn answer(_: Command) -> Option<Reply<NoClients>> {
+        None
+    }
+}
+
+fn journal() -> Harness<Journal> {
+    APPLIED.set(0);
+    Harness::new((), Nodes::Count(2), NodeId::node(0), 1)
+}
+
+/// What the node recovers if it crashes after these commands.
+fn recovered_after(node: &mut Harness<Journal>, commands: &[Command]) -> Option<Vec<u64>> {
+    commands.iter().for_each(|command| node.deliver(NodeId::node(1), command.clone()));
+    node.crash(Unsynced::Drop);
+    node.node().expect("it has restarted").recovered.clone()
+}
+
+#[test]
+fn replay_applies_each_record_once_over_restarts() {
+    use Command::{Append, Sync};
+    let node = &mut journal();
+    assert_eq!(recovered_after(node, &[Append(1), Append(2), Sync]), Some(vec![1, 2]));
+    assert_eq!(recovered_after(node, &[Append(3), Sync, Append(4)]), Some(vec![1, 2, 3]));
+    assert_eq!(recovered_after(node, &[Append(5), Sync]), Some(vec![1, 2, 3, 5]));
+    assert_eq!(APPLIED.get(), 4);
+}
+
+#[test]
+fn replay_notices_that_old_records_have_changed() {
+    use Command::{Append, Corrupt, Sync, Truncate};
+    let node = &mut journal();
+    assert_eq!(recovered_after(node, &[Append(1), Append(2), Sync]), Some(vec![1, 2]));
+    assert_eq!(recovered_after(node, &[Truncate(1), Append(7), Sync]), Some(vec![1, 7]));
+    assert_eq!(recovered_after(node, &[Corrupt, Sync]), None);
+}
+
+#[test]
+fn replay_starts_from_the_state_that_it_is_given() {
+    let node = &mut journal();
+    assert_eq!(recovered_after(node, &[Command::Append(1), Command::Sync]), Some(vec![1]));
+    node.deliver(NodeId::node(1), Command::ReplayOnto(9));
+    assert_eq!(node.node().expect("it is up").recovered, Some(vec![9, 1]));
+}
