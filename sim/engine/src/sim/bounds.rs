@@ -1,4 +1,7 @@
-//! Measures against the bounds that a scenario gives them. A bound without samples is not judged.
+//! Measures against the bounds that a scenario gives them.
+//!
+//! A count that nothing added to is 0, and is judged. A distribution without samples is not judged,
+//! and is reported as unsampled.
 
 use super::core::Core;
 use super::{Sums, Tally};
@@ -91,24 +94,29 @@ fn reported(run: &Core, name: &str, bounds: &Bounds) -> Judged {
     let count = sums.named(name, run.declared.measures).unwrap_or(0);
     let reported = run.stats.measures.iter().find(|reported| reported.name == name);
     let time = reported.is_none_or(|reported| reported.time);
-    let parts = match window.by {
-        None => vec![(name.to_string(), Tally { count, samples: window.samples.clone() })],
-        Some(_) => {
-            let named = |(part, tally)| (format!("{name} of {part}"), tally);
-            window.parts(&run.roster).into_iter().map(named).collect()
-        }
-    };
+    let has_quantiles =
+        [bounds.p50, bounds.p90, bounds.p99, bounds.p999].iter().any(Option::is_some);
+    let is_distribution = time || has_quantiles || window.samples.count() > 0;
+    let mut parts: Vec<(String, Tally)> = Vec::new();
+    if window.by.is_some() {
+        let named = |(part, tally)| (format!("{name} of {part}"), tally);
+        parts.extend(window.parts(&run.roster).into_iter().map(named));
+    }
+    // If no node has counted anything, the count of each is the total: 0.
+    if window.by.is_none() || (parts.is_empty() && count == 0 && !is_distribution) {
+        parts.push((name.to_string(), Tally { count, samples: window.samples.clone() }));
+    }
     let mut all = Judged::Vacuous;
     for (part, tally) in parts {
         let broken = match (tally.samples.count(), tally.count) {
-            (0, 0) if window.samples.count() > 0 || (bounds.max.is_none() && count == 0) => {
-                continue;
-            }
+            (0, 0) if is_distribution => continue,
             (0, count) => counted(&part, count, bounds),
             _ => sampled(&part, &tally.samples, time, bounds),
         };
         match broken {
             Some(sentence) => return Judged::Broken(sentence),
+            // A count has no quantiles, so those bounds remain unjudged.
+            None if has_quantiles && tally.samples.count() == 0 => {}
             None => all = Judged::Kept,
         }
     }

@@ -46,7 +46,11 @@ impl Protocol for Ticks {
         Measure { name: "gap", about: "", unit: Unit::Span },
         Measure { name: "rests", about: "", unit: Unit::Number },
         Measure { name: "last-ticks", about: "", unit: Unit::Number },
+        Measure { name: "unused-count", about: "", unit: Unit::Number },
+        Measure { name: "unused-size", about: "", unit: Unit::Number },
+        Measure { name: "unused-time", about: "", unit: Unit::Span },
     ];
+    const SAMPLED: &'static [&'static str] = &["last-ticks", "unused-size"];
     const DERIVED: &'static [Derived] = &[
         Derived {
             name: "third-ratio",
@@ -161,4 +165,28 @@ fn what_monitors_measure_is_no_event_of_the_run() {
     assert_eq!((windows.counts.len(), windows.counts.iter().sum::<u64>()), (100, 33));
     // Two starts, 33 ticks and the calm.
     assert_eq!(outcome.events, 2 + 33 + 1);
+}
+
+#[test]
+fn a_count_that_nothing_added_to_is_zero() {
+    let sentence = "unused-count is 0; it must be at least 1";
+    broken("unused-count = { min = 1 }", sentence);
+    broken(r#"unused-count = { min = 1, by = "node" }"#, sentence);
+    kept("unused-count = { max = 0 }");
+    kept(r#"unused-count = { max = 0, by = "kind" }"#);
+}
+
+#[test]
+fn a_bound_on_a_distribution_without_samples_is_reported_as_unsampled() {
+    for (name, bounds) in [
+        ("unused-time", r#"max = "1s""#),
+        ("unused-time", r#"min = "1ms", max = "1s""#),
+        ("unused-count", "max = 3, p99 = 2"),
+        ("ticks", "p99 = 2"),
+        ("latency", r#"max = "1s""#),
+    ] {
+        let outcome = ran(&format!("{name} = {{ {bounds} }}"));
+        assert_eq!(outcome.ending, Ending::Passed, "{name}: {bounds}");
+        assert_eq!(outcome.unsampled, [name], "{bounds}");
+    }
 }
