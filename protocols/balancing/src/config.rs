@@ -9,12 +9,15 @@ use squall::prelude::*;
 pub struct Config {
     /// How a balancer chooses a backend.
     pub policy: Policy,
-    /// The weights of the backends, in order; 1 for those without.
+    /// The weights of the backends, in order, at most one for each; 1 for those without.
+    #[schemars(inner(range(max = 1000)))]
     pub weights: Vec<u32>,
-    /// The numbers of backends that get no new requests (HAProxy's `weight 0`).
+    /// The backends, numbered from 1, that get no new requests (HAProxy's `weight 0`).
+    #[schemars(inner(range(min = 1, max = 1_000_000)))]
     pub drain: Vec<u32>,
     /// With `policy = "consistent-hash"`: the largest load of a backend, in percent of the mean
     /// (HAProxy's `hash-balance-factor`). 0: no limit.
+    #[schemars(range(max = 1_000_000))]
     pub hash_balance_factor: u32,
     /// Keeps each client with the backend that it used last (HAProxy's `stick-table`).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -22,6 +25,7 @@ pub struct Config {
     /// How many failed attempts exclude a backend for `fail_timeout` (Nginx). An attempt fails
     /// without an answer within `retry.per_try_timeout` or `deadline`, and with an error that
     /// `retry.on` names. 0: never.
+    #[schemars(range(max = 1_000_000_000))]
     pub max_fails: u32,
     /// How long a backend is excluded after `max_fails`. Then it gets one request, and returns if
     /// that succeeds (Nginx).
@@ -33,8 +37,10 @@ pub struct Config {
     pub slow_start: Span,
     /// How many requests a backend gets at a time; others wait in the balancer (HAProxy's
     /// `maxconn`). 0: no limit.
+    #[schemars(range(max = 1_000_000_000))]
     pub max_conns: u32,
     /// How many requests may wait for a particular backend (HAProxy's `maxqueue`). 0: no limit.
+    #[schemars(range(max = 1_000_000_000))]
     pub max_queue: u32,
     /// How long a request may wait in the balancer (HAProxy's `timeout queue`).
     pub queue_timeout: Span,
@@ -102,6 +108,7 @@ pub enum Policy {
 #[serde(deny_unknown_fields)]
 pub struct Stick {
     /// How many clients the table holds; the one that was idle for longest is replaced.
+    #[schemars(range(max = 1_000_000_000))]
     pub size: u32,
     /// For how long a client is remembered.
     pub expire: Span,
@@ -120,8 +127,10 @@ pub struct Checks {
     /// How long a check waits for its answer.
     pub timeout: Span,
     /// After how many successful checks in a row it is up.
+    #[schemars(range(max = 1_000_000))]
     pub rise: u32,
     /// After how many failed checks in a row it is down.
+    #[schemars(range(max = 1_000_000))]
     pub fall: u32,
 }
 
@@ -132,6 +141,7 @@ pub struct Checks {
 pub struct Retry {
     /// How often a request is tried, the first attempt included. gRPC and Envoy try once unless
     /// they are told otherwise, Nginx once at each backend.
+    #[schemars(range(max = 1000))]
     pub attempts: u32,
     /// Which answers count as a failed attempt, beside none in time (Nginx's
     /// `proxy_next_upstream`). Others are passed on to the client.
@@ -170,6 +180,7 @@ pub enum Budget {
     /// left.
     Tokens {
         /// How many there are at first, and at most.
+        #[schemars(range(max = 1_000_000))]
         max: u32,
         /// Which part of one a success returns.
         ratio: Ratio,
@@ -184,6 +195,7 @@ pub struct Hedge {
     /// How long an attempt waits for an answer before the next is sent.
     pub delay: Span,
     /// How many attempts there are, the first included.
+    #[schemars(range(max = 1000))]
     pub attempts: u32,
 }
 
@@ -201,19 +213,25 @@ pub struct Outliers {
     pub max_ejection: Ratio,
     /// A backend is ejected at once after this many failed attempts in a row (Envoy's
     /// `consecutive_5xx`, there 5). 0: never.
+    #[schemars(range(max = 1_000_000_000))]
     pub consecutive_5xx: u32,
     /// A backend is ejected if its success rate is below the mean by this many thousandths of the
     /// standard deviation. 0: never.
+    #[schemars(range(max = 1_000_000))]
     pub stdev_factor: u32,
     /// How many backends need `success_rate_volume` requests in an interval for that.
+    #[schemars(range(max = 1_000_000))]
     pub success_rate_hosts: u32,
     /// How many requests a backend needs for that.
+    #[schemars(range(max = 1_000_000_000))]
     pub success_rate_volume: u32,
     /// A backend is ejected if a larger share of its requests fails.
     pub failure: Ratio,
     /// How many backends need `failure_volume` requests in an interval for that.
+    #[schemars(range(max = 1_000_000))]
     pub failure_hosts: u32,
     /// How many requests a backend needs for that.
+    #[schemars(range(max = 1_000_000_000))]
     pub failure_volume: u32,
 }
 
@@ -224,6 +242,7 @@ pub struct Breaker {
     /// How long failures count.
     pub window: Span,
     /// How many requests a window needs before the breaker can open.
+    #[schemars(range(max = 1_000_000_000))]
     pub volume: u32,
     /// The breaker opens when at least this share of the requests fails.
     pub failure: Ratio,
@@ -288,12 +307,15 @@ pub struct Backends {
     /// How long a worker takes for a request.
     pub service: Latency,
     /// How many requests a backend works on at a time.
+    #[schemars(range(max = 1_000_000))]
     pub workers: u32,
     /// How many more requests may wait at a backend; others are refused.
+    #[schemars(range(max = 1_000_000_000))]
     pub queue: u32,
     /// How long a backend is slower after a restart. All are warm at first.
     pub warm_up: Span,
     /// How many times slower a backend is right after a restart.
+    #[schemars(range(max = 1000))]
     pub cold: u32,
     /// The share of requests that a backend answers with an error, at once.
     pub errors: Ratio,

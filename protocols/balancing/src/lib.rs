@@ -31,6 +31,7 @@ pub use message::{Attempt, Ended, Job, Message, News, Plan, Ticket, Timer};
 pub use pages::{PageAnswer, PageOp, Pages};
 pub use registry::Registry;
 
+use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 use std::convert::identity;
@@ -169,6 +170,8 @@ impl Protocol for Balancing {
             formula: Formula::Ratio { part: "errors", whole: "attempts" },
         },
     ];
+    const SAMPLED: &'static [&'static str] = &["queue-length"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Member;
@@ -185,6 +188,25 @@ impl Protocol for Balancing {
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         config.check()
+    }
+
+    fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
+        let count = |kind| cluster.members_of(kind).map_or(0, |members| members.len());
+        // Balancers apply `weights` and `drain` to gateways, and gateways to backends.
+        let upstreams = count(BACKEND).max(count(GATEWAY));
+        if config.weights.len() > upstreams {
+            let message =
+                format!("there are {} weights for {upstreams} backends", config.weights.len());
+            return Err(ConfigError::new("weights", message));
+        }
+        if config.discovery.is_some() && count(REGISTRY) == 0 {
+            return Err(ConfigError::new(
+                "discovery",
+                "`discovery` needs a `registry` in `cluster.nodes`",
+            ));
+        }
+        let last = config.drain.iter().copied().max().unwrap_or(0);
+        ConfigError::at_most("drain", last, upstreams, "the number of backends")
     }
 
     fn ask(request: Request<Pages>, cluster: &Cluster<'_>) -> (NodeId, Message) {

@@ -65,6 +65,10 @@ pub(super) fn properties() -> Properties<Balancing> {
             "A registry that answers by a plan does not go back to an older one.",
             newest_plan(),
         )
+        .sometimes("backend-ejected", "A balancer ejects an outlier.", |world, moment| {
+            let Some((_, Member::Balancer(balancer))) = moment.rested(world) else { return false };
+            balancer.all.iter().any(Upstream::is_ejected)
+        })
         .eventually(
             "lists-agree",
             "Every balancer that gets its list from a registry knows the backends that serve.",

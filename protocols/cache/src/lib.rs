@@ -220,6 +220,13 @@ impl Protocol for Cache {
         }
     }
 
+    fn check_config(config: &Config) -> Result<(), ConfigError> {
+        if config.resend == Span::ZERO {
+            return Err(ConfigError::new("resend", "must be longer than 0s"));
+        }
+        Ok(())
+    }
+
     fn ask(request: Request<Kv>, cluster: &squall::prelude::Cluster<'_>) -> (NodeId, Message) {
         (cluster.any_of("web"), Message::Ask(request))
     }

@@ -28,7 +28,7 @@ impl Node for Store {
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        self.values = cx.disk().log::<(Key, u64)>("writes").read().into_iter().collect();
+        self.values = cx.disk().log("writes").replay(BTreeMap::new());
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {

@@ -1,6 +1,7 @@
 //! The `[config]` of a scenario. The defaults are those of `cassandra.yaml`; only `bug` breaks a
 //! rule.
 
+use squall::engine::scenario::Roster;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -10,9 +11,12 @@ use std::num::NonZeroU32;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The number of nodes that store each row. In Cassandra, a keyspace must set it.
+    /// The number of nodes that store each row, at most the cluster's nodes and spares. In
+    /// Cassandra, a keyspace must set it.
+    #[schemars(range(max = 1000))]
     pub replication_factor: NonZeroU32,
     /// The number of places in the ring that each node has: `num_tokens`.
+    #[schemars(range(max = 1536))]
     pub num_tokens: NonZeroU32,
     /// How many replicas must answer a read. Drivers use `local_one` by default.
     pub read_consistency: Level,
@@ -49,6 +53,7 @@ pub struct Config {
     /// then, all nodes must send it writes (`cassandra.ring_delay_ms`).
     pub ring_delay: Span,
     /// How sure a node must be that another one is down: `phi_convict_threshold`.
+    #[schemars(range(max = 1000))]
     pub phi_convict_threshold: NonZeroU32,
     /// A planted bug.
     pub bug: Bug,
@@ -81,6 +86,16 @@ impl Config {
             levels.check("clients", "clients")?;
         }
         Ok(())
+    }
+
+    /// Checks the keys that refer to nodes and clients.
+    pub(super) fn check_cluster(&self, cluster: &Roster) -> Result<(), ConfigError> {
+        if let Some(name) = self.clients.keys().find(|name| cluster.find(name).is_none()) {
+            let message = format!("there is no `{name}` among {} clients", cluster.client_count());
+            return Err(ConfigError::new("clients", message));
+        }
+        let (copies, nodes) = (self.replication_factor.get(), cluster.node_count() as usize);
+        ConfigError::at_most("replication_factor", copies, nodes, "the number of nodes")
     }
 
     /// The level of a read by this client.

@@ -21,11 +21,16 @@ pub use paxos::{Ballot, Paxos, Promise, Proposal};
 pub use ring::Ring;
 pub use table::{Cell, Stamp, Table, TableOp};
 
+use squall::check_histories::Content;
+use squall::engine::protocol::last_observed;
+use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
 /// The measure of what was lost.
 const LOST: &str = "lost-writes";
+/// The measure of successful compare-and-sets.
+const APPLIED: &str = "applied-conditional-writes";
 
 /// Cassandra.
 #[derive(Debug)]
@@ -76,13 +81,21 @@ impl Protocol for Cassandra {
         "joining",
         "joined",
     ];
-    const MEASURES: &'static [Measure] = &[Measure {
-        name: LOST,
-        about: "How many acknowledged writes did not replace an older acknowledged one.",
-        unit: Unit::Number,
-    }];
+    const MEASURES: &'static [Measure] = &[
+        Measure {
+            name: LOST,
+            about: "How many acknowledged writes did not replace an older acknowledged one.",
+            unit: Unit::Number,
+        },
+        Measure {
+            name: APPLIED,
+            about: "How many conditional writes were acknowledged as applied.",
+            unit: Unit::Number,
+        },
+    ];
     const CONSISTENCY: Consistency = Consistency::Convergent;
     const LINKS: Links = Links::Stream;
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Server;
@@ -94,6 +107,25 @@ impl Protocol for Cassandra {
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         config.check()
+    }
+
+    fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
+        config.check_cluster(cluster)
+    }
+
+    /// A conditional write expects what its client last saw, as an application's would.
+    fn adapt_operation(
+        _: &Config,
+        operation: TableOp,
+        client: u32,
+        history: &HistoryOf<Cassandra>,
+    ) -> TableOp {
+        let TableOp::Cas { key, new, .. } = operation else { return operation };
+        let expected = match last_observed::<Table>(history, client, &operation) {
+            Some(Content::Number(value)) => Some(value),
+            Some(Content::Text(_)) | None => None,
+        };
+        TableOp::Cas { key, expected, new }
     }
 
     fn ask(request: Request<Table>, cluster: &Cluster<'_>) -> (NodeId, Message) {

@@ -3,7 +3,7 @@
 use super::paxos::Ballot;
 use super::ring::Ring;
 use super::table::Cell;
-use super::{Cassandra, LOST, Server};
+use super::{APPLIED, Cassandra, LOST, Server};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +41,9 @@ pub(super) fn properties() -> Properties<Cassandra> {
         })
         .measured(move |world, moment, gauge| {
             gauge.count(LOST, measured.watch(world, moment).len() as u64);
+            if let Some((_, server)) = moment.rested(world) {
+                gauge.count(APPLIED, server.seen.applied);
+            }
         })
 }
 

@@ -12,6 +12,7 @@ use super::paxos::{Ballot, Paxos, Round};
 use super::ring::Ring;
 use super::table::{Cell, Stamp, Table, TableOp, digest};
 use super::{Timer, gossip};
+use squall::engine::disk::Replay;
 use squall::prelude::*;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -70,6 +71,23 @@ pub(super) struct Seen {
     pub(super) final_reads: Vec<(Key, Ballot)>,
     /// Proposals that were decided, by the attempt that they were born in.
     pub(super) decided: Vec<(Key, Ballot)>,
+    /// How many conditional writes were acknowledged as applied.
+    pub(super) applied: u64,
+}
+
+/// What the commit log adds up to.
+#[derive(Clone, Default, PartialEq)]
+struct Memtable(BTreeMap<Key, Cell>);
+
+impl Replay for Memtable {
+    type Record = Record;
+
+    fn apply(&mut self, record: Record) {
+        match record {
+            Record::Mutation(key, cell) => self.0.insert(key, cell),
+            Record::Purged(key) => self.0.remove(&key),
+        };
+    }
 }
 
 impl Server {
@@ -142,17 +160,8 @@ impl Server {
     }
 
     fn load(&mut self, cx: &mut Cx<'_>) {
-        for record in cx.disk().log::<Record>(COMMIT_LOG).read() {
-            match record {
-                Record::Mutation(key, cell) => {
-                    self.rows.insert(key, cell);
-                }
-                Record::Purged(key) => {
-                    self.rows.remove(&key);
-                }
-            }
-        }
-        self.paxos.extend(cx.disk().log::<(Key, Paxos)>(PAXOS).read());
+        self.rows = cx.disk().log(COMMIT_LOG).replay(Memtable::default()).0;
+        self.paxos = cx.disk().log(PAXOS).replay(BTreeMap::new());
         self.load_hints(cx);
         self.load_ring(cx);
     }

@@ -301,7 +301,9 @@ impl Server {
     fn finish(&mut self, cx: &mut Cx<'_>, call: Call, answer: KvAnswer) {
         let Some(Pending::Round(round)) = self.calls.remove(&call) else { return };
         cx.cancel_timer(Timer::Call(call));
-        if answer != KvAnswer::Swapped(true) {
+        if answer == KvAnswer::Swapped(true) {
+            self.seen.applied += 1;
+        } else {
             self.seen.final_reads.push((round.request.operation().key(), round.ballot));
         }
         // An earlier attempt may have been completed by somebody else.

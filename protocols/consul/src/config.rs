@@ -10,6 +10,7 @@ use std::num::NonZeroU32;
 pub struct Config {
     /// The factor for the timeouts of the consensus, which are 1 s with 1, the recommended value
     /// for production.
+    #[schemars(range(max = 1000))]
     pub raft_multiplier: NonZeroU32,
     /// How reads are served.
     pub consistency: ReadMode,

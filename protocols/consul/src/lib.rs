@@ -204,6 +204,7 @@ impl Protocol for Consul {
         { Raft::MEASURES.len() + Swim::MEASURES.len() },
     >(Raft::MEASURES, Swim::MEASURES);
     const LINKS: Links = Links::Stream;
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Participant;

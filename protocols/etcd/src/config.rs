@@ -14,11 +14,14 @@ pub struct Config {
     /// each time.
     pub election_timeout: Span,
     /// The number of applied entries after which a member takes a snapshot.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub snapshot_count: NonZeroU64,
     /// How many entries before a snapshot a member keeps, for members that lag behind.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub snapshot_catchup_entries: u64,
     /// How many revisions a compaction keeps, as with `--auto-compaction-mode=revision`; 0: no
     /// compaction.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub auto_compaction_retention: u64,
     /// How often the leader compacts: 5 minutes in etcd, where it is no setting.
     pub auto_compaction_interval: Span,

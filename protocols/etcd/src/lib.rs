@@ -231,6 +231,8 @@ impl Protocol for Etcd {
     const CONSISTENCY: Consistency = Consistency::None;
     const ISOLATION: Isolation = Isolation::At(Level::StrictSerializable);
     const LINKS: Links = Links::Stream;
+    const SHRINKABLE: &'static [&'static str] = &["snapshot_count", "snapshot_catchup_entries"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Participant;

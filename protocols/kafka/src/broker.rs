@@ -5,10 +5,11 @@
 
 use super::config::{Acks, Bug, Config};
 use super::group::Coordinator;
-use super::log::{Arrival, Content, Entry, Epoch, Incarnation, Partition, Place};
+use super::log::{Arrival, Content, Entry, Epoch, Incarnation, Log, Partition, Place};
 use super::message::{Fetch, Fetched, Found, Leadership, Message, Metadata, Produce, Produced};
 use super::replica::{Replica, Waiting};
 use super::{CONTROLLER, Timer};
+use squall::engine::disk::Replay;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -29,6 +30,21 @@ enum Change {
     Truncate(Partition, u64),
 }
 
+/// What the file of the logs adds up to.
+#[derive(Clone, Default, PartialEq)]
+struct Logs(BTreeMap<Partition, Log>);
+
+impl Replay for Logs {
+    type Record = Change;
+
+    fn apply(&mut self, change: Change) {
+        match change {
+            Change::Append(partition, entry) => self.0.entry(partition).or_default().append(entry),
+            Change::Truncate(partition, to) => self.0.entry(partition).or_default().truncate(to),
+        }
+    }
+}
+
 /// A broker.
 #[derive(Debug)]
 pub struct Broker {
@@ -38,6 +54,8 @@ pub struct Broker {
     pub(super) replicas: BTreeMap<Partition, Replica>,
     /// The first entry of each end that the last handler cut off, with its epoch.
     pub(super) cut_off: Vec<(Partition, Place)>,
+    /// Whether it has refused a record since its boot because too few replicas were in sync.
+    pub(super) has_refused_record: bool,
     /// How many records were written since the logs were last made durable.
     unflushed: u64,
     /// The group, as the log of its offsets has it.
@@ -52,6 +70,7 @@ impl Broker {
             metadata: Rc::default(),
             replicas: BTreeMap::new(),
             cut_off: Vec::new(),
+            has_refused_record: false,
             unflushed: 0,
             group: Coordinator::default(),
         }
@@ -213,6 +232,7 @@ impl Broker {
         let arrival = sequence.map_or(Arrival::Next, |sequence| replica.log.arrival(sequence));
         let offset = match (refused, arrival) {
             (Some(refused), _) => {
+                self.has_refused_record |= matches!(refused, Produced::NotEnoughReplicas);
                 return cx.send(producer, Message::Produced(partition, ticket, refused));
             }
             (None, Arrival::Gap) => {
@@ -314,11 +334,8 @@ impl Broker {
 
     /// Reads what a crash has left.
     fn load(&mut self, cx: &mut Cx<'_>) {
-        for change in cx.disk().log::<Change>(LOG).read() {
-            match change {
-                Change::Append(partition, entry) => self.replica(partition).log.append(entry),
-                Change::Truncate(partition, to) => self.replica(partition).log.truncate(to),
-            }
+        for (partition, log) in cx.disk().log(LOG).replay(Logs::default()).0 {
+            self.replica(partition).log = log;
         }
         let marks: Option<Vec<(Partition, u64)>> = cx.disk().slot(CHECKPOINT).read();
         for (partition, high_watermark) in marks.unwrap_or_default() {

@@ -10,10 +10,14 @@ use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
 pub struct Config {
     /// How many partitions the topic has: `num.partitions`. A key goes to the partition of its
     /// number.
+    #[schemars(range(max = 1000))]
     pub partitions: NonZeroU32,
-    /// The number of brokers that store each partition: `default.replication.factor`.
+    /// The number of brokers that store each partition, at most as many as the cluster has:
+    /// `default.replication.factor`.
+    #[schemars(range(max = 1000))]
     pub replication_factor: NonZeroU32,
     /// How many replicas must be in sync for a write with `acks = "all"`: `min.insync.replicas`.
+    #[schemars(range(max = 1000))]
     pub min_insync_replicas: NonZeroU32,
     /// Whether a replica that is not in sync may become leader if no other is left:
     /// `unclean.leader.election.enable`.
@@ -28,6 +32,7 @@ pub struct Config {
     pub checkpoint_interval: Span,
     /// The number of records after which a broker makes its logs durable:
     /// `log.flush.interval.messages`. Default: never, which leaves it to `write_back`.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub flush_messages: Option<NonZeroU64>,
     /// How often the operating system makes durable what a broker wrote to its logs. Not a setting
     /// of Kafka; Linux does so after half a minute.
@@ -44,6 +49,7 @@ pub struct Config {
     pub idempotence: bool,
     /// How many records a producer sends to a partition before the first is answered:
     /// `max.in.flight.requests.per.connection`.
+    #[schemars(range(max = 1_000_000))]
     pub max_in_flight: NonZeroUsize,
     /// How long a client waits for an answer before it tries again: `request.timeout.ms`.
     pub request_timeout: Span,
@@ -59,6 +65,7 @@ pub struct Config {
     /// waits for its members to join again: `max.poll.interval.ms`.
     pub max_poll_interval: Span,
     /// How many records a poll returns: `max.poll.records`.
+    #[schemars(range(max = 1_000_000_000))]
     pub max_poll_records: NonZeroUsize,
     /// How long an empty group waits for more members: `group.initial.rebalance.delay.ms`.
     pub initial_rebalance_delay: Span,

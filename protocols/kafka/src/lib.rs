@@ -24,6 +24,7 @@ pub use message::{
 pub use producer::Producer;
 pub use records::Records;
 
+use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 use squall_shared::requests::home;
@@ -201,6 +202,8 @@ impl Protocol for Kafka {
     ];
     const CONSISTENCY: Consistency = Consistency::None;
     const LINKS: Links = Links::Stream;
+    const SHRINKABLE: &'static [&'static str] = &["partitions"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Member;
@@ -217,6 +220,12 @@ impl Protocol for Kafka {
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         config.check()
+    }
+
+    fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
+        let brokers = cluster.members_of(BROKER).map_or(0, |members| members.len());
+        let copies = config.replication_factor.get();
+        ConfigError::at_most("replication_factor", copies, brokers, "the number of brokers")
     }
 
     fn ask(request: Request<Records>, cluster: &Cluster<'_>) -> (NodeId, Message) {

@@ -5,7 +5,7 @@
 //! offset are equal up to there.
 
 use squall::prelude::*;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Of how many entries of each producer a replica remembers the offsets: `NUM_BATCHES_TO_RETAIN` of
@@ -89,18 +89,21 @@ pub(super) enum Arrival {
     Gap,
 }
 
-/// The last entries of a producer, by number and offset.
-#[derive(Clone, Debug, Default)]
-struct Recent {
+/// An idempotent producer's entry.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Produced {
     epoch: u32,
-    last: VecDeque<(u32, u64)>,
+    number: u32,
+    offset: u64,
 }
 
 /// A log.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Log {
     entries: Vec<Entry>,
-    producers: BTreeMap<Incarnation, Recent>,
+    /// All entries of each producer, although only the last few are consulted: truncation then
+    /// costs as much as it removes. No list is empty.
+    producers: BTreeMap<Incarnation, Vec<Produced>>,
 }
 
 impl Log {
@@ -127,45 +130,40 @@ impl Log {
     }
 
     pub(super) fn append(&mut self, entry: Entry) {
-        self.note(&entry, self.end());
+        if let Some(Sequence { producer, epoch, number }) = entry.sequence {
+            let offset = self.end();
+            self.producers.entry(producer).or_default().push(Produced { epoch, number, offset });
+        }
         self.entries.push(entry);
     }
 
     /// Forgets all entries from an offset on.
     pub(super) fn truncate(&mut self, to: u64) {
-        self.entries.truncate(to as usize);
-        self.producers.clear();
-        let entries = std::mem::take(&mut self.entries);
-        for (offset, entry) in (0..).zip(&entries) {
-            self.note(entry, offset);
-        }
-        self.entries = entries;
-    }
-
-    fn note(&mut self, entry: &Entry, offset: u64) {
-        let Some(sequence) = entry.sequence else { return };
-        let recent = self.producers.entry(sequence.producer).or_default();
-        if recent.epoch != sequence.epoch {
-            *recent = Recent { epoch: sequence.epoch, last: VecDeque::new() };
-        }
-        recent.last.push_back((sequence.number, offset));
-        if recent.last.len() > REMEMBERED {
-            recent.last.pop_front();
+        let kept = to.min(self.end()) as usize;
+        let removed = self.entries.drain(kept..);
+        for Sequence { producer, .. } in removed.filter_map(|entry| entry.sequence) {
+            let produced = self.producers.get_mut(&producer).expect("its entries were noted");
+            produced.pop();
+            if produced.is_empty() {
+                self.producers.remove(&producer);
+            }
         }
     }
 
     /// Whether a numbered record comes next. Any number will do of a producer that is not known.
     pub(super) fn arrival(&self, sequence: Sequence) -> Arrival {
-        let Some(recent) = self.producers.get(&sequence.producer) else { return Arrival::Next };
-        if recent.epoch != sequence.epoch {
-            let begins = sequence.epoch > recent.epoch && sequence.number == 0;
+        let produced = self.producers.get(&sequence.producer).map_or(&[][..], Vec::as_slice);
+        let Some(last) = produced.last() else { return Arrival::Next };
+        if last.epoch != sequence.epoch {
+            let begins = sequence.epoch > last.epoch && sequence.number == 0;
             return if begins { Arrival::Next } else { Arrival::Gap };
         }
-        let known = recent.last.iter().find(|(number, _)| *number == sequence.number);
-        match (known, recent.last.back()) {
-            (Some((_, offset)), _) => Arrival::Known(*offset),
-            (None, Some((last, _))) if sequence.number == last + 1 => Arrival::Next,
-            (None, _) => Arrival::Gap,
+        let recent = produced.iter().rev().take(REMEMBERED);
+        let recent = recent.take_while(|entry| entry.epoch == last.epoch);
+        match recent.filter(|entry| entry.number == sequence.number).last() {
+            Some(known) => Arrival::Known(known.offset),
+            None if sequence.number == last.number + 1 => Arrival::Next,
+            None => Arrival::Gap,
         }
     }
 

@@ -62,6 +62,14 @@ pub(super) fn properties() -> Properties<Kafka> {
              polls return them in that order.",
             |world, sent| judge_others(world, sent, |kind| kind != KafkaAnomaly::LostWrite),
         )
+        .sometimes(
+            "not-enough-replicas",
+            "A leader refuses a record because fewer than `min_insync_replicas` are in sync.",
+            |world, moment| match moment.rested(world) {
+                Some((_, Member::Broker(broker))) => broker.has_refused_record,
+                _ => false,
+            },
+        )
         .eventually("caught-up", "The group has processed every committed record.", |world, _| {
             behind(world).is_none()
         })

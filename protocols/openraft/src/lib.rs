@@ -32,7 +32,7 @@ pub fn subject() -> &'static dyn Subject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The longest time between two messages from a leader.
+    /// The longest time between two messages from a leader, at least 1ms.
     pub heartbeat_interval: Span,
     /// How long a follower waits for its leader before it campaigns.
     pub election_timeout: SpanRange,
@@ -40,8 +40,10 @@ pub struct Config {
     /// disturb them.
     pub enable_pre_vote: bool,
     /// The number of entries after which a snapshot is taken.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub snapshot_every: u64,
     /// How many entries of a snapshot stay in the log, for servers that lag behind.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub max_in_snapshot_log_to_keep: u64,
 }
 
@@ -101,6 +103,8 @@ impl Protocol for OpenRaft {
     const MARKS: &'static [&'static str] =
         &["leader-elected", "duplicate-suppressed", "snapshot-taken", "snapshot-installed"];
     const LINKS: Links = Links::Stream;
+    const SHRINKABLE: &'static [&'static str] = &["snapshot_every", "max_in_snapshot_log_to_keep"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = TaskNode<Message>;
@@ -112,6 +116,10 @@ impl Protocol for OpenRaft {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
+        // The library counts in whole milliseconds.
+        if config.heartbeat_interval < Span::millis(1) {
+            return Err(ConfigError::new("heartbeat_interval", "must be at least 1ms"));
+        }
         let refused = |error| ConfigError::new("election_timeout", format!("refused: {error}"));
         config.settings().validate().map(drop).map_err(refused)
     }
@@ -126,6 +134,7 @@ impl Protocol for OpenRaft {
 
     fn properties(_: &Config) -> Properties<OpenRaft> {
         let mut leaders: BTreeMap<u64, (NodeId, EventId)> = BTreeMap::new();
+        let mut first_leader = None;
         Properties::none()
             .always("election-safety", "No term has two leaders.", move |world, _| {
                 for (id, standing) in standings(world) {
@@ -140,6 +149,10 @@ impl Protocol for OpenRaft {
                     }
                 }
                 Ok(())
+            })
+            .sometimes("leader-change", "A second server is elected.", move |_, moment| {
+                let Moment::Mark(id, "leader-elected") = moment else { return false };
+                *first_leader.get_or_insert(id) != id
             })
             .eventually("all-applied", "All servers have applied the same.", |world, _| {
                 let mut applied = standings(world).map(|(_, standing)| standing.machine.borrow());

@@ -4,6 +4,7 @@
 //! The invariant: replaying its log gives its accounts and what it has yet to send.
 
 use super::config::{Bug, Config};
+use squall::engine::disk::Replay;
 use squall::models::{AuditedBankAnswer, Balance};
 use squall::prelude::*;
 use squall_shared::accounts::{Accounts, AuditId, Audits, Balances, Ledger, Transfer, keeper};
@@ -77,12 +78,21 @@ pub enum Timer {
 pub struct Bank {
     config: Config,
     requests: Requests<AuditedBankAnswer>,
-    ledger: Ledger,
     audits: Audits,
+    books: Books,
+    /// When this boot began to send each payment of the outbox.
+    sent_at: BTreeMap<u64, LocalTime>,
+}
+
+/// What the log of a bank adds up to.
+#[derive(Clone, Debug, PartialEq)]
+struct Books {
+    bug: Bug,
+    ledger: Ledger,
     /// The numbers of the payments that were taken here.
     taken: BTreeSet<u64>,
-    /// What was not acknowledged, and since when it has been sent.
-    outbox: BTreeMap<u64, (Payment, LocalTime)>,
+    /// What was not acknowledged.
+    outbox: BTreeMap<u64, Payment>,
     /// The keys of what was given.
     keys: BTreeSet<u64>,
     /// What was given, in order.
@@ -94,28 +104,32 @@ impl Bank {
         Bank {
             config: config.clone(),
             requests: Requests::new(boot),
-            ledger: Ledger::new(boot),
             audits: Audits::default(),
-            taken: BTreeSet::new(),
-            outbox: BTreeMap::new(),
-            keys: BTreeSet::new(),
-            given: Vec::new(),
+            books: Books {
+                bug: config.bug,
+                ledger: Ledger::new(boot),
+                taken: BTreeSet::new(),
+                outbox: BTreeMap::new(),
+                keys: BTreeSet::new(),
+                given: Vec::new(),
+            },
+            sent_at: BTreeMap::new(),
         }
     }
 
     /// What was given here, in order.
     pub(super) fn given(&self) -> &[Payment] {
-        &self.given
+        &self.books.given
     }
 
     /// Whether everything that it has taken is known to have been given.
     pub(super) fn is_idle(&self) -> bool {
-        self.outbox.is_empty()
+        self.books.outbox.is_empty()
     }
 
     /// What is in its accounts together.
     pub(super) fn total(&self) -> u64 {
-        self.ledger.total()
+        self.books.ledger.total()
     }
 
     /// Pays within the bank or takes a payment for another.
@@ -126,10 +140,10 @@ impl Bank {
         };
         let Transfer { number, from, to, amount } = transfer;
         // The request arrived before a restart as well.
-        if self.taken.contains(&number) {
+        if self.books.taken.contains(&number) {
             return self.reply(cx, client, request.unknown());
         }
-        let paying = self.ledger.get(from);
+        let paying = self.books.ledger.get(from);
         if paying.amount < amount {
             cx.mark("refused");
             return self.reply(
@@ -140,12 +154,13 @@ impl Bank {
         }
         let payment = Payment { number, to, amount };
         self.write(cx, Record::Taken(from, payment));
+        self.sent_at.insert(number, cx.now());
         // The balance of the account that is paid is not known here.
         let answer = AuditedBankAnswer::Moved { from: paying, to: Balance { amount: 0, by: None } };
         self.reply(cx, client, request.reply(answer));
         self.send(cx, payment);
         match self.config.bug {
-            Bug::DualWrite => self.outbox.clear(),
+            Bug::DualWrite => self.books.outbox.clear(),
             Bug::None | Bug::KeyAfterEffect => cx.set_timer(Timer::Retry, self.config.retry),
         }
     }
@@ -167,7 +182,7 @@ impl Bank {
 
     /// Gives a payment unless it was given; the effect and its key are one write.
     fn give(&mut self, cx: &mut Cx<'_>, payment: Payment) {
-        if self.keys.contains(&payment.number) {
+        if self.books.keys.contains(&payment.number) {
             return cx.mark("heard-again");
         }
         self.write(cx, Record::Given(payment));
@@ -180,16 +195,25 @@ impl Bank {
     fn write(&mut self, cx: &mut Cx<'_>, record: Record) {
         cx.disk().log(LOG).append(&record);
         cx.disk().sync();
-        self.apply(record, cx.now());
+        self.books.apply(record);
     }
 
-    fn apply(&mut self, record: Record, now: LocalTime) {
+    fn reply(&mut self, cx: &mut Cx<'_>, client: NodeId, reply: Reply<Accounts>) {
+        self.requests.remember(&reply);
+        cx.send(client, Message::Tell(reply));
+    }
+}
+
+impl Replay for Books {
+    type Record = Record;
+
+    fn apply(&mut self, record: Record) {
         match record {
             Record::Taken(from, payment) => {
                 self.change(from, payment.number, |held| held.checked_sub(payment.amount));
                 self.taken.insert(payment.number);
-                if self.config.bug != Bug::DualWrite {
-                    self.outbox.insert(payment.number, (payment, now));
+                if self.bug != Bug::DualWrite {
+                    self.outbox.insert(payment.number, payment);
                 }
             }
             Record::Sent(number) => {
@@ -199,7 +223,7 @@ impl Bank {
                 let more = |held: u64| held.checked_add(payment.amount);
                 self.change(payment.to, payment.number, more);
                 self.given.push(payment);
-                if self.config.bug != Bug::KeyAfterEffect {
+                if self.bug != Bug::KeyAfterEffect {
                     self.keys.insert(payment.number);
                 }
             }
@@ -208,15 +232,12 @@ impl Bank {
             }
         }
     }
+}
 
+impl Books {
     fn change(&mut self, account: u32, number: u64, how: impl FnOnce(u64) -> Option<u64>) {
         let amount = how(self.ledger.get(account).amount).expect("what is taken was there");
         self.ledger.set(account, Balance { amount, by: Some(number) });
-    }
-
-    fn reply(&mut self, cx: &mut Cx<'_>, client: NodeId, reply: Reply<Accounts>) {
-        self.requests.remember(&reply);
-        cx.send(client, Message::Tell(reply));
     }
 }
 
@@ -226,9 +247,8 @@ impl Node for Bank {
 
     /// Reads the log: what was taken and not acknowledged is sent again.
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        for record in cx.disk().log(LOG).read() {
-            self.apply(record, cx.now());
-        }
+        self.books = cx.disk().log(LOG).replay(self.books.clone());
+        self.sent_at = self.books.outbox.keys().map(|number| (*number, cx.now())).collect();
         self.on_timer(cx, Timer::Retry);
     }
 
@@ -244,13 +264,15 @@ impl Node for Bank {
                 cx.send(from, Message::Paid(payment.number));
             }
             Message::Paid(number) => {
-                if let Some((_, since)) = self.outbox.remove(&number) {
+                if let (Some(since), Some(_)) =
+                    (self.sent_at.remove(&number), self.books.outbox.remove(&number))
+                {
                     cx.sample("under-way", cx.now().since(since).as_nanos());
                     // Not durable: what was acknowledged may be sent again.
                     cx.disk().log(LOG).append(&Record::Sent(number));
                 }
             }
-            Message::Look(audit) => cx.send(from, Message::Seen(audit, self.ledger.all())),
+            Message::Look(audit) => cx.send(from, Message::Seen(audit, self.books.ledger.all())),
             Message::Seen(audit, balances) => {
                 if let Some((client, reply)) = self.audits.add(audit, balances) {
                     cx.cancel_timer(Timer::Audit(audit));
@@ -264,10 +286,10 @@ impl Node for Bank {
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
             Timer::Audit(audit) => self.look(cx, audit),
-            Timer::Retry if self.outbox.is_empty() => {}
+            Timer::Retry if self.books.outbox.is_empty() => {}
             Timer::Retry => {
                 cx.mark("sent-again");
-                for (payment, _) in self.outbox.values() {
+                for payment in self.books.outbox.values() {
                     self.send(cx, *payment);
                 }
                 cx.set_timer(Timer::Retry, self.config.retry);
@@ -276,9 +298,9 @@ impl Node for Bank {
     }
 
     fn view(&self, view: &mut View) {
-        view.role(if self.outbox.is_empty() { "idle" } else { "sending" });
-        view.field("accounts", self.ledger.shown());
-        view.field("outbox", self.outbox.len());
-        view.field("given", self.given.len());
+        view.role(if self.books.outbox.is_empty() { "idle" } else { "sending" });
+        view.field("accounts", self.books.ledger.shown());
+        view.field("outbox", self.books.outbox.len());
+        view.field("given", self.books.given.len());
     }
 }

@@ -18,9 +18,15 @@ pub struct Config {
     pub patience: Span,
     /// How many times a transaction is tried, if there are conflicts, before its client is told
     /// that it failed.
+    #[schemars(range(max = 1_000_000))]
     pub attempts: NonZeroU32,
     /// How many timestamps the oracle reserves with one write to its disk.
+    #[schemars(range(max = 1_000_000_000))]
     pub timestamps: NonZeroU32,
+    /// After this many operations, clients move on to fresh keys. Transactions read whole lists, so
+    /// without that a run costs the square of its length. Not a setting of Percolator; 0: never.
+    #[schemars(range(max = 1_000_000_000))]
+    pub rotate_keys_after: u32,
     /// A planted bug.
     pub bug: Bug,
 }
@@ -34,6 +40,7 @@ impl Default for Config {
             patience: Span::secs(10),
             attempts: NonZeroU32::new(5).expect("5 is not zero"),
             timestamps: NonZeroU32::new(1000).expect("1000 is not zero"),
+            rotate_keys_after: 500,
             bug: Bug::None,
         }
     }

@@ -16,9 +16,12 @@ pub use store::Store;
 pub use worker::Worker;
 
 use squall::engine::subject::{Of, Subject};
-use squall::models::{Key, ListAppend};
+use squall::models::{Key, ListAppend, TransactOp, TransactStep};
 use squall::prelude::*;
 use squall_shared::requests::{check_retry, home};
+
+/// What each rotation adds to the numbers of the keys.
+const KEY_STRIDE: u32 = 1000;
 
 /// Percolator.
 #[derive(Debug)]
@@ -111,6 +114,9 @@ impl Protocol for Percolator {
     }];
     const CONSISTENCY: Consistency = Consistency::None;
     const ISOLATION: Isolation = Isolation::At(Level::Snapshot);
+    const SAMPLED: &'static [&'static str] = &["attempts"];
+    const SHRINKABLE: &'static [&'static str] = &["timestamps"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Member;
@@ -126,6 +132,20 @@ impl Protocol for Percolator {
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         check_retry(config.retry)
+    }
+
+    fn adapt_operation(
+        config: &Config,
+        mut operation: TransactOp,
+        _: u32,
+        history: &HistoryOf<Percolator>,
+    ) -> TransactOp {
+        let issued = history.operations.len() as u32;
+        let rotations = issued.checked_div(config.rotate_keys_after).unwrap_or(0);
+        for TransactStep::Read { key } | TransactStep::Write { key, .. } in &mut operation.0 {
+            key.0 = key.0.wrapping_add(rotations.wrapping_mul(KEY_STRIDE));
+        }
+        operation
     }
 
     fn ask(request: Request<ListAppend>, cluster: &Cluster<'_>) -> (NodeId, Message) {

@@ -7,9 +7,11 @@
 use super::config::{Bug, Config};
 use super::message::{Claim, Message, Prewrite, Status, Timestamp};
 use super::{Member, Timer};
+use squall::engine::disk::Replay;
 use squall::models::Key;
 use squall::prelude::*;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Member>;
 
@@ -27,7 +29,7 @@ enum Change {
     RolledBack(Timestamp),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 struct Lock {
     claim: Claim,
     at_least: Timestamp,
@@ -40,10 +42,10 @@ impl Lock {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 struct Row {
     /// Contents by the start of the transaction that wrote them.
-    data: BTreeMap<Timestamp, Vec<u64>>,
+    data: BTreeMap<Timestamp, Rc<[u64]>>,
     lock: Option<Lock>,
     /// Starts by commit.
     writes: BTreeMap<Timestamp, Timestamp>,
@@ -51,40 +53,50 @@ struct Row {
     ends: BTreeMap<Timestamp, Option<Timestamp>>,
 }
 
+/// What the log of a store adds up to.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Table {
+    /// A row is shared with the replay cache until it changes.
+    rows: BTreeMap<Key, Rc<Row>>,
+    /// How transactions ended at keys here, in order.
+    ended: Vec<(Timestamp, bool)>,
+}
+
 /// Keeps rows.
 #[derive(Debug)]
 pub struct Store {
     config: Config,
-    rows: BTreeMap<Key, Row>,
+    table: Table,
     /// The latest timestamp at which something was read, as far as is known in this boot.
     read: Timestamp,
     /// Whether the oracle has said, after the boot, what it can have been before.
     is_known: bool,
     question: u64,
-    /// How transactions ended at keys here, in order.
-    ended: Vec<(Timestamp, bool)>,
 }
 
 impl Store {
     pub(super) fn new(config: &Config, boot: &Boot) -> Store {
         Store {
             config: config.clone(),
-            rows: BTreeMap::new(),
+            table: Table::default(),
             read: Timestamp::default(),
             is_known: false,
             question: u64::from(boot.restarts),
-            ended: Vec::new(),
         }
     }
 
     /// How transactions ended at keys here, in order.
     pub(super) fn ended(&self) -> &[(Timestamp, bool)] {
-        &self.ended
+        &self.table.ended
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        for (key, change) in cx.disk().log(LOG).read() {
-            self.apply(key, change, cx.now());
+        self.table = cx.disk().log(LOG).replay(Table::default());
+        // A recovered lock gets its whole time to live again.
+        for row in self.table.rows.values_mut().filter(|row| row.lock.is_some()) {
+            if let Some(lock) = &mut Rc::make_mut(row).lock {
+                lock.placed = cx.now();
+            }
         }
         self.learn_time(cx);
     }
@@ -126,9 +138,9 @@ impl Store {
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        let locks = self.rows.values().filter(|row| row.lock.is_some()).count();
+        let locks = self.table.rows.values().filter(|row| row.lock.is_some()).count();
         view.field("locks", locks);
-        view.field("writes", self.rows.values().map(|row| row.writes.len()).sum::<usize>());
+        view.field("writes", self.table.rows.values().map(|row| row.writes.len()).sum::<usize>());
     }
 
     /// The last contents that were committed by then, unless a lock may yet come before.
@@ -136,7 +148,7 @@ impl Store {
         if self.config.bug != Bug::AsyncCommitIgnoresReads {
             self.read = self.read.max(at);
         }
-        let row = self.rows.entry(key).or_default();
+        let row = self.table.rows.entry(key).or_default();
         if let Some(lock) = &row.lock
             && lock.claim.start <= at
             && !(lock.claim.asynchronous && lock.at_least > at)
@@ -145,7 +157,7 @@ impl Store {
             return cx.send(from, Message::Blocked(key, at, lock.claim.clone(), expired));
         }
         let write = row.writes.range(..=at).next_back();
-        let contents = write.and_then(|(_, start)| row.data.get(start)).cloned();
+        let contents = write.and_then(|(_, start)| row.data.get(start)).map(|list| list.to_vec());
         cx.send(from, Message::Got(key, at, contents.unwrap_or_default()));
     }
 
@@ -159,7 +171,7 @@ impl Store {
         contents: Vec<u64>,
     ) {
         let start = claim.start;
-        let row = self.rows.entry(key).or_default();
+        let row = self.table.rows.entry(key).or_default();
         let newer = row.writes.last_key_value().is_some_and(|(commit, _)| *commit > start);
         let answer = match (row.ends.get(&start), &row.lock) {
             (Some(Some(commit)), _) => Prewrite::Committed(*commit),
@@ -193,7 +205,7 @@ impl Store {
         key: Key,
         (start, commit): (Timestamp, Timestamp),
     ) {
-        let row = self.rows.entry(key).or_default();
+        let row = self.table.rows.entry(key).or_default();
         let held = row.lock.as_ref().is_some_and(|lock| lock.claim.start == start);
         let unchecked = self.config.bug == Bug::NoPrimaryCheck && row.data.contains_key(&start);
         let committed = match row.ends.get(&start) {
@@ -210,7 +222,7 @@ impl Store {
 
     /// Ends a transaction here that has not ended, also before it has begun.
     fn roll_back(&mut self, cx: &mut Cx<'_>, key: Key, start: Timestamp) {
-        if !self.rows.entry(key).or_default().ends.contains_key(&start) {
+        if !self.table.rows.entry(key).or_default().ends.contains_key(&start) {
             self.change(cx, key, Change::RolledBack(start));
         }
     }
@@ -218,7 +230,7 @@ impl Store {
     /// What has become of a transaction. It is rolled back if its lock here has expired, or is not
     /// there although another one of it has `expired`. Of an asynchronous commit all locks decide.
     fn check(&mut self, cx: &mut Cx<'_>, key: Key, start: Timestamp, expired: bool) -> Status {
-        let row = self.rows.entry(key).or_default();
+        let row = self.table.rows.entry(key).or_default();
         match (row.ends.get(&start), &row.lock) {
             (Some(Some(commit)), _) => return Status::Committed(*commit),
             (Some(None), _) => return Status::RolledBack,
@@ -244,14 +256,24 @@ impl Store {
     fn change(&mut self, cx: &mut Cx<'_>, key: Key, change: Change) {
         cx.disk().log(LOG).append(&(key, change.clone()));
         cx.disk().sync();
-        self.apply(key, change, cx.now());
+        self.table.change(key, change, cx.now());
     }
+}
 
-    fn apply(&mut self, key: Key, change: Change, now: LocalTime) {
-        let row = self.rows.entry(key).or_default();
+impl Replay for Table {
+    type Record = (Key, Change);
+
+    fn apply(&mut self, (key, change): (Key, Change)) {
+        self.change(key, change, LocalTime::default());
+    }
+}
+
+impl Table {
+    fn change(&mut self, key: Key, change: Change, now: LocalTime) {
+        let row = Rc::make_mut(self.rows.entry(key).or_default());
         let (start, commit) = match change {
             Change::Locked(claim, contents, at_least) => {
-                row.data.insert(claim.start, contents);
+                row.data.insert(claim.start, contents.into());
                 row.lock = Some(Lock { claim, at_least, placed: now });
                 return;
             }

@@ -9,8 +9,10 @@ use std::num::NonZeroU64;
 pub struct Config {
     /// How many times a message may be returned to the queue before it becomes a dead letter:
     /// `x-delivery-limit`. -1: no limit, the default before RabbitMQ 4.0.
+    #[schemars(range(min = -1, max = 1_000_000_000))]
     pub delivery_limit: i32,
     /// How many unacknowledged messages a consumer may have: `basic.qos`. 0: no limit.
+    #[schemars(range(max = 65_535))]
     pub prefetch_count: u32,
     /// Whether a message counts as acknowledged on delivery, not when it is processed: `no-ack` of
     /// `basic.consume`.
@@ -26,6 +28,7 @@ pub struct Config {
     pub work: SpanRange,
     /// Every message whose number is a multiple of this cannot be processed, and is returned to the
     /// queue. Not a setting of RabbitMQ.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub poison: Option<NonZeroU64>,
     /// A planted bug.
     pub bug: Bug,

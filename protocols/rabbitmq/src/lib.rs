@@ -212,6 +212,7 @@ impl Protocol for Rabbitmq {
         &joined::<_, { Raft::MEASURES.len() + MEASURES.len() }>(Raft::MEASURES, MEASURES);
     const CONSISTENCY: Consistency = Consistency::None;
     const LINKS: Links = Links::Stream;
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Participant;

@@ -23,11 +23,14 @@ pub struct Config {
     /// Where the applied state is kept.
     pub applied: Applied,
     /// The largest number of entries in one AppendEntries.
+    #[schemars(range(max = 1_000_000_000))]
     pub append_limit: NonZeroU32,
     /// The number of applied entries after which a server takes a snapshot (§5.1.2): 10000 in etcd.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub snapshot_every: NonZeroU64,
     /// How many entries before a snapshot a server keeps, so that a follower that has missed fewer
     /// can catch up from the log: 5000 in etcd.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub keep_entries: u64,
     /// A planted bug.
     pub bug: Bug,

@@ -92,6 +92,9 @@ impl Protocol for Raft {
             unit: Unit::Span,
         },
     ];
+    const SAMPLED: &'static [&'static str] = &["entries-per-append"];
+    const SHRINKABLE: &'static [&'static str] = &["append_limit", "snapshot_every", "keep_entries"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Replica;

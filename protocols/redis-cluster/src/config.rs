@@ -9,12 +9,15 @@ use std::num::NonZeroU32;
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
     /// How many of the nodes are masters at first; the others are assigned to them as replicas, in
-    /// turn. Not a setting of Redis, but an argument of `redis-cli --cluster create`.
+    /// turn. Not a setting of Redis, but an argument of `redis-cli --cluster create`. At most the
+    /// number of nodes.
+    #[schemars(range(max = 1000))]
     pub masters: NonZeroU32,
     /// How long a node may be silent before it counts as failing: `cluster-node-timeout`.
     pub node_timeout: Span,
     /// A replica whose link to its master was down for longer than this many times `node_timeout`
     /// does not stand for election: `cluster-replica-validity-factor`. 0: no limit.
+    #[schemars(range(max = 1_000_000))]
     pub replica_validity_factor: u32,
     /// Whether all requests are refused while a slot has no owner: `cluster-require-full-coverage`.
     pub require_full_coverage: bool,

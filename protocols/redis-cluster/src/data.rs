@@ -3,6 +3,7 @@
 //! The invariant: a replica at the offset of its master has what the master has.
 
 use super::slots::Slot;
+use squall::engine::disk::Replay;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,6 +26,22 @@ pub enum Change {
 /// The keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Data(BTreeMap<Key, u64>);
+
+/// What the append-only file adds up to.
+#[derive(Clone, Default, PartialEq)]
+pub(super) struct Loaded {
+    pub(super) data: Data,
+    pub(super) offset: Offset,
+}
+
+impl Replay for Loaded {
+    type Record = (Offset, Change);
+
+    fn apply(&mut self, (offset, change): (Offset, Change)) {
+        self.data.apply(change);
+        self.offset = offset;
+    }
+}
 
 impl Data {
     /// Makes a change.

@@ -19,6 +19,7 @@ pub use message::{Header, Message};
 pub use node::Server;
 pub use slots::{Epoch, Slot, SlotSet, SlotTable};
 
+use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
@@ -72,6 +73,7 @@ impl Protocol for RedisCluster {
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;
     const LINKS: Links = Links::Stream;
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Server;
@@ -83,6 +85,11 @@ impl Protocol for RedisCluster {
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         config.check()
+    }
+
+    fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
+        let nodes = cluster.founder_count() as usize;
+        ConfigError::at_most("masters", config.masters.get(), nodes, "the number of nodes")
     }
 
     fn ask(request: Request<Kv>, cluster: &Cluster<'_>) -> (NodeId, Message) {

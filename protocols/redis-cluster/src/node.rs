@@ -7,7 +7,7 @@ use super::Timer;
 use super::bus::Peer;
 use super::conf::{Conf, Move, Moves, Shard};
 use super::config::{Bug, Config};
-use super::data::{Change, Data, Offset};
+use super::data::{Change, Data, Loaded, Offset};
 use super::election::Candidacy;
 use super::message::{Header, Message};
 use super::moving::Blocked;
@@ -281,10 +281,8 @@ impl Node for Server {
             self.conf = conf;
             self.ready_at = now + WRITABLE_DELAY;
         }
-        for (offset, change) in cx.disk().log::<(Offset, Change)>(APPENDONLY).read() {
-            self.data.apply(change);
-            self.offset = offset;
-        }
+        let loaded = cx.disk().log(APPENDONLY).replay(Loaded::default());
+        (self.data, self.offset) = (loaded.data, loaded.offset);
         for peer in self.peers.values_mut() {
             peer.heard_at = now;
         }

@@ -9,18 +9,22 @@ use std::num::{NonZeroU32, NonZeroU64};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// A primary with fewer replicas than this refuses writes: `min-replicas-to-write`.
+    /// A primary with fewer replicas than this refuses writes: `min-replicas-to-write`. At most
+    /// the number of replicas.
+    #[schemars(range(max = 1000))]
     pub min_replicas_to_write: u32,
     /// A replica that has been silent for longer does not count for `min_replicas_to_write`:
     /// `min-replicas-max-lag`.
     pub min_replicas_max_lag: Span,
     /// How many replicas a client waits for after each write, with the command WAIT. If fewer have
-    /// the write in time, its outcome is unknown. 0: none.
+    /// the write in time, its outcome is unknown. At most the number of replicas; 0: none.
+    #[schemars(range(max = 1000))]
     pub wait_replicas: u32,
     /// How long WAIT waits.
     pub wait_timeout: Span,
     /// How many bytes of its stream a server keeps for replicas that reconnect:
     /// `repl-backlog-size`.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub repl_backlog_size: NonZeroU64,
     /// How long a primary without replicas keeps these bytes: `repl-backlog-ttl`.
     pub repl_backlog_ttl: Span,
@@ -43,12 +47,15 @@ pub struct Config {
     /// `down-after-milliseconds`.
     pub down_after: Span,
     /// How many Sentinels must agree that the primary is down: the last argument of `sentinel
-    /// monitor`. A failover also needs the votes of a majority of all Sentinels.
+    /// monitor`. A failover also needs the votes of a majority of all Sentinels. At most the
+    /// number of Sentinels.
+    #[schemars(range(max = 1000))]
     pub quorum: NonZeroU32,
     /// How long a failover may take. After a failed one, the next starts when twice this time has
     /// passed since the start of the first: `failover-timeout`.
     pub failover_timeout: Span,
     /// How many replicas are pointed to the new primary at a time: `parallel-syncs`.
+    #[schemars(range(max = 1000))]
     pub parallel_syncs: NonZeroU32,
     /// A planted bug.
     pub bug: Bug,
@@ -109,6 +116,7 @@ pub struct SavePoint {
     /// The time.
     pub after: Span,
     /// The changes.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub changes: u64,
 }
 

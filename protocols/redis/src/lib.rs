@@ -18,6 +18,7 @@ pub use sentinel::Sentinel;
 pub use server::Server;
 pub use store::{Store, StoreAnswer, StoreOp};
 
+use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 use std::borrow::Cow;
@@ -153,6 +154,7 @@ impl Protocol for Redis {
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;
     const LINKS: Links = Links::Stream;
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Member;
@@ -167,6 +169,28 @@ impl Protocol for Redis {
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         config.check()
+    }
+
+    fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
+        let count = |kind| cluster.members_of(kind).map_or(0, |members| members.len());
+        let replicas = count(REDIS).saturating_sub(1);
+        let what = "the number of replicas";
+        ConfigError::at_most("wait_replicas", config.wait_replicas, replicas, what)?;
+        ConfigError::at_most(
+            "min_replicas_to_write",
+            config.min_replicas_to_write,
+            replicas,
+            what,
+        )?;
+        if count(SENTINEL) == 0 {
+            return Ok(());
+        }
+        ConfigError::at_most(
+            "quorum",
+            config.quorum.get(),
+            count(SENTINEL),
+            "the number of Sentinels",
+        )
     }
 
     fn ask(request: Request<Store>, cluster: &Cluster<'_>) -> (NodeId, Message) {

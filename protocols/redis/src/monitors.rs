@@ -4,7 +4,9 @@ use super::data::{Position, ReplicationId};
 use super::message::Epoch;
 use super::{LOST, Member, Redis, Sentinel, Server};
 use squall::prelude::*;
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 type Verdict = Result<(), Breach>;
 type Cluster<'a> = &'a dyn World<Redis>;
@@ -13,6 +15,7 @@ pub(super) fn properties() -> Properties<Redis> {
     let (mut leaders, mut primaries) = (Leaders::default(), Primaries::default());
     let (mut links, mut prints) = (Links::default(), Prints::default());
     let mut writes = Writes::default();
+    let has_lost = Rc::clone(&writes.has_lost);
     Properties::none()
         .always(
             "one-leader-per-epoch",
@@ -41,6 +44,7 @@ pub(super) fn properties() -> Properties<Redis> {
              know it.",
             converged,
         )
+        .sometimes("write-lost", "An acknowledged write is lost.", move |_, _| has_lost.get())
         .measured(move |world, moment, gauge| writes.watch(world, moment, gauge))
 }
 
@@ -211,6 +215,8 @@ struct Writes {
     leading: Option<ReplicationId>,
     /// The positions of the acknowledged writes that are not lost.
     acknowledged: BTreeMap<ReplicationId, Vec<Position>>,
+    /// Shared with the property `write-lost`.
+    has_lost: Rc<Cell<bool>>,
 }
 
 impl Writes {
@@ -243,7 +249,9 @@ impl Writes {
         let leading = leading.map(|(_, history)| *history).or(self.leading);
         if leading != self.leading || stale {
             self.leading = leading;
-            gauge.count(LOST, self.drop_lost());
+            let lost = self.drop_lost();
+            self.has_lost.set(self.has_lost.get() || lost > 0);
+            gauge.count(LOST, lost);
         }
     }
 

@@ -10,6 +10,7 @@ pub use backend::{Backend, Job};
 pub use echo::{Echo, Heard, Say};
 pub use proxy::{Proxy, Ticket};
 
+use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 use std::convert::identity;
@@ -45,9 +46,11 @@ pub struct Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Slow {
-    /// Its number, from 1.
+    /// Its number, from 1 to the number of backends.
+    #[schemars(range(max = 1_000_000))]
     pub backend: NonZeroU32,
     /// How many times as long it takes.
+    #[schemars(range(max = 1_000_000))]
     pub factor: NonZeroU32,
 }
 
@@ -141,6 +144,8 @@ impl Protocol for Relay {
             unit: Unit::Number,
         },
     ];
+    const SAMPLED: &'static [&'static str] = &["outstanding", "spread"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Member;
@@ -151,6 +156,12 @@ impl Protocol for Relay {
             "proxy" => Member::Proxy(Proxy::new(config, &boot)),
             _ => Member::Backend(Backend::new(config, &boot)),
         }
+    }
+
+    fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
+        let Some(slow) = config.slow else { return Ok(()) };
+        let backends = cluster.members_of("backend").map_or(0, |members| members.len());
+        ConfigError::at_most("slow.backend", slow.backend.get(), backends, "the number of backends")
     }
 
     fn ask(request: Request<Echo>, cluster: &Cluster<'_>) -> (NodeId, Message) {

@@ -11,6 +11,7 @@ pub struct Config {
     /// How long a step may take before the saga is undone.
     pub patience: Span,
     /// The largest balance of an account. A deposit beyond it is refused, and the saga is undone.
+    #[schemars(range(max = 1_000_000_000_000_u64))]
     pub balance_max: u64,
     /// A planted bug.
     pub bug: Bug,

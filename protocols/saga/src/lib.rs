@@ -101,6 +101,7 @@ impl Protocol for Saga {
         unit: Unit::Span,
     }];
     const CONSISTENCY: Consistency = Consistency::None;
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Member;

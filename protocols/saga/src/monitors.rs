@@ -5,7 +5,7 @@ use super::service::Act;
 use super::{Member, Saga};
 use squall::prelude::*;
 use squall_shared::accounts::{TOTAL, imbalance};
-use squall_shared::unseen::Unseen;
+use squall_shared::unseen::{Recovered, Unseen};
 use std::collections::BTreeMap;
 
 type Cluster<'a> = &'a dyn World<Saga>;
@@ -41,7 +41,8 @@ pub(super) fn properties() -> Properties<Saga> {
 /// node at rest knows is on its disk, or happens again as it did.
 #[derive(Default)]
 struct Ends {
-    unseen: Unseen,
+    ended: Recovered<(u64, bool)>,
+    acts: Recovered<(Deed, Act)>,
     completed: BTreeMap<u64, (bool, EventId)>,
     steps: BTreeMap<(u64, Step), (Act, EventId)>,
 }
@@ -49,20 +50,27 @@ struct Ends {
 impl Ends {
     fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), Breach> {
         if let Moment::Down(id) = moment {
-            self.unseen.forget(id);
+            self.ended.note_crash(id);
+            self.acts.note_crash(id);
         }
         let Some((id, node)) = moment.rested(world) else { return Ok(()) };
         let event = world.event();
         let mut changed = Vec::new();
         match node {
             Member::Orchestrator(orchestrator) => {
-                for (saga, completed) in self.unseen.of(id, orchestrator.ended().iter()) {
+                for (saga, completed) in
+                    self.ended.compare(id, orchestrator.ended().iter().copied()).added
+                {
                     self.completed.insert(*saga, (*completed, event));
                     changed.push(*saga);
                 }
             }
             Member::Service(service) => {
-                for (deed, act) in self.unseen.of(id, service.acts().iter()) {
+                let difference = self.acts.compare(id, service.acts().iter().copied());
+                // If a faulty disk has lost the undoing of a step, the step stands again.
+                let acts =
+                    if difference.has_lost_items { service.acts() } else { difference.added };
+                for (deed, act) in acts {
                     self.steps.insert((deed.saga, deed.step), (*act, event));
                     changed.push(deed.saga);
                 }

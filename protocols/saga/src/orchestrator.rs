@@ -5,6 +5,7 @@
 use super::config::{Bug, Config};
 use super::message::{Deed, Message, Step};
 use super::{Member, Timer};
+use squall::engine::disk::Replay;
 use squall::models::{AuditedBankAnswer, Balance};
 use squall::prelude::*;
 use squall_shared::accounts::{Accounts, AuditId, Audits, Transfer, keeper};
@@ -25,6 +26,35 @@ enum Record {
     TurnedBack(u64),
     /// It is complete, or undone.
     Ended(u64, bool),
+}
+
+/// What the log of an orchestrator adds up to.
+#[derive(Clone, Default, PartialEq)]
+struct Journal {
+    /// Sagas that have not ended, and whether they are being undone.
+    open: BTreeMap<u64, (Transfer, bool)>,
+    ended: Vec<(u64, bool)>,
+}
+
+impl Replay for Journal {
+    type Record = Record;
+
+    fn apply(&mut self, record: Record) {
+        match record {
+            Record::Begun(transfer) => {
+                self.open.insert(transfer.number, (transfer, false));
+            }
+            Record::TurnedBack(saga) => {
+                if let Some((_, has_turned_back)) = self.open.get_mut(&saga) {
+                    *has_turned_back = true;
+                }
+            }
+            Record::Ended(saga, complete) => {
+                self.open.remove(&saga);
+                self.ended.push((saga, complete));
+            }
+        }
+    }
 }
 
 /// What a saga waits for.
@@ -88,21 +118,14 @@ impl Orchestrator {
 
     /// Goes on with what was under way.
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        for record in cx.disk().log(LOG).read() {
-            match record {
-                Record::Begun(transfer) => {
-                    self.open.insert(transfer.number, Open::new(transfer, None, cx.now()));
-                }
-                Record::TurnedBack(saga) => {
-                    if let Some(open) = self.open.get_mut(&saga) {
-                        open.phase = Phase::BarringDeposit;
-                    }
-                }
-                Record::Ended(saga, complete) => {
-                    self.open.remove(&saga);
-                    self.ended.push((saga, complete));
-                }
+        let Journal { open, ended } = cx.disk().log(LOG).replay(Journal::default());
+        self.ended = ended;
+        for (saga, (transfer, has_turned_back)) in open {
+            let mut open = Open::new(transfer, None, cx.now());
+            if has_turned_back {
+                open.phase = Phase::BarringDeposit;
             }
+            self.open.insert(saga, open);
         }
         let open: Vec<u64> = self.open.keys().copied().collect();
         for saga in open {

@@ -6,6 +6,7 @@
 use super::Member;
 use super::config::{Bug, Config};
 use super::message::{Deed, Message, Step};
+use squall::engine::disk::Replay;
 use squall::models::Balance;
 use squall::prelude::*;
 use squall_shared::accounts::Ledger;
@@ -36,6 +37,12 @@ type Record = (Deed, Act, Balance);
 #[derive(Debug)]
 pub struct Service {
     config: Config,
+    books: Books,
+}
+
+/// What the log of a service adds up to.
+#[derive(Clone, Debug, PartialEq)]
+struct Books {
     ledger: Ledger,
     /// The last that was done of each step, and what the account held before.
     steps: BTreeMap<(u64, Step), (Act, Balance)>,
@@ -45,35 +52,29 @@ pub struct Service {
 
 impl Service {
     pub(super) fn new(config: &Config, boot: &Boot) -> Service {
-        Service {
-            config: config.clone(),
-            ledger: Ledger::new(boot),
-            steps: BTreeMap::new(),
-            acts: Vec::new(),
-        }
+        let books = Books { ledger: Ledger::new(boot), steps: BTreeMap::new(), acts: Vec::new() };
+        Service { config: config.clone(), books }
     }
 
     /// Everything that was done here, in order.
     pub(super) fn acts(&self) -> &[(Deed, Act)] {
-        &self.acts
+        &self.books.acts
     }
 
     /// What is in its accounts together.
     pub(super) fn total(&self) -> u64 {
-        self.ledger.total()
+        self.books.ledger.total()
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        for record in cx.disk().log(LOG).read() {
-            self.apply(record);
-        }
+        self.books = cx.disk().log(LOG).replay(self.books.clone());
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Do(deed) => self.act(cx, from, deed),
             Message::Undo(deed) => self.undo(cx, from, deed),
-            Message::Look(audit) => cx.send(from, Message::Seen(audit, self.ledger.all())),
+            Message::Look(audit) => cx.send(from, Message::Seen(audit, self.books.ledger.all())),
             Message::Ask(_)
             | Message::Tell(_)
             | Message::Done(..)
@@ -83,13 +84,13 @@ impl Service {
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        view.field("accounts", self.ledger.shown());
-        view.field("acts", self.acts.len());
+        view.field("accounts", self.books.ledger.shown());
+        view.field("acts", self.books.acts.len());
     }
 
     fn act(&mut self, cx: &mut Cx<'_>, from: NodeId, deed: Deed) {
         let again = self.config.bug == Bug::NoIdempotencyKey;
-        match self.steps.get(&(deed.saga, deed.step)) {
+        match self.books.steps.get(&(deed.saga, deed.step)) {
             Some((Act::Undone | Act::Barred, _)) => return cx.mark("step-barred"),
             Some((act, before)) if !again => {
                 cx.mark("repeated");
@@ -97,7 +98,7 @@ impl Service {
             }
             Some(_) | None => {}
         }
-        let before = self.ledger.get(deed.account);
+        let before = self.books.ledger.get(deed.account);
         let possible = match deed.step {
             Step::Withdraw => before.amount >= deed.amount,
             Step::Deposit => before.amount + deed.amount <= self.config.balance_max,
@@ -109,7 +110,7 @@ impl Service {
     /// Undoes what was done; what was not done is barred, since it may yet arrive. A deposit that
     /// was done stays, since the money may have been spent: the saga is then complete.
     fn undo(&mut self, cx: &mut Cx<'_>, from: NodeId, deed: Deed) {
-        let act = match self.steps.get(&(deed.saga, deed.step)) {
+        let act = match self.books.steps.get(&(deed.saga, deed.step)) {
             Some((Act::Done, before)) if deed.step == Step::Deposit => {
                 return cx.send(from, Message::Done(deed, true, *before));
             }
@@ -121,7 +122,7 @@ impl Service {
             }
         };
         if let Some(act) = act {
-            self.write(cx, deed, act, self.ledger.get(deed.account));
+            self.write(cx, deed, act, self.books.ledger.get(deed.account));
         }
         cx.send(from, Message::Undone(deed));
     }
@@ -131,8 +132,12 @@ impl Service {
         let record = (deed, act, before);
         cx.disk().log(LOG).append(&record);
         cx.disk().sync();
-        self.apply(record);
+        self.books.apply(record);
     }
+}
+
+impl Replay for Books {
+    type Record = Record;
 
     fn apply(&mut self, (deed, act, before): Record) {
         let held = self.ledger.get(deed.account).amount;

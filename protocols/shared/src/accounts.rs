@@ -35,7 +35,7 @@ pub fn imbalance(totals: impl Iterator<Item = u64>) -> String {
 }
 
 /// The accounts of one node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ledger(BTreeMap<u32, Balance>);
 
 impl Ledger {

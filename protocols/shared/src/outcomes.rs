@@ -1,6 +1,6 @@
 //! Atomicity over many nodes: a transaction that one node has committed no other has aborted.
 
-use crate::unseen::Unseen;
+use crate::unseen::Recovered;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,7 +9,7 @@ use std::fmt::Display;
 #[derive(Debug)]
 pub struct Outcomes<T> {
     first: BTreeMap<T, Outcome>,
-    unseen: Unseen,
+    lists: Recovered<(T, bool)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +27,7 @@ impl Outcome {
 
 impl<T> Default for Outcomes<T> {
     fn default() -> Self {
-        Outcomes { first: BTreeMap::new(), unseen: Unseen::default() }
+        Outcomes { first: BTreeMap::new(), lists: Recovered::default() }
     }
 }
 
@@ -43,7 +43,7 @@ impl<T: Copy + Ord + Display> Outcomes<T> {
         look: impl FnOnce(&mut Self, NodeId, &P::Node) -> Result<(), Breach>,
     ) -> Result<(), Breach> {
         if let Moment::Down(id) = moment {
-            self.unseen.forget(id);
+            self.lists.note_crash(id);
         }
         match moment.rested(world) {
             Some((id, node)) => look(self, id, node),
@@ -67,7 +67,7 @@ impl<T: Copy + Ord + Display> Outcomes<T> {
         id: NodeId,
         known: impl ExactSizeIterator<Item = (T, bool)>,
     ) -> Result<(), Breach> {
-        for (txn, committed) in self.unseen.of(id, known) {
+        for &(txn, committed) in self.lists.compare(id, known).added {
             let outcome = Outcome { committed, by: id, event: world.event() };
             let first = *self.first.entry(txn).or_insert(outcome);
             if first.committed != committed {

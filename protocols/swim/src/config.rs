@@ -14,19 +14,25 @@ pub struct Config {
     /// How long a node waits for an answer to its ping before it asks others to try.
     pub probe_timeout: Span,
     /// How many other nodes it asks.
+    #[schemars(range(max = 1_000_000))]
     pub indirect_checks: u32,
     /// An update is sent this many times for each decimal digit of the cluster's size.
+    #[schemars(range(max = 1000))]
     pub retransmit_mult: NonZeroU32,
     /// A suspicion lasts at least this many periods, times the decimal logarithm of the cluster's
     /// size.
+    #[schemars(range(max = 1000))]
     pub suspicion_mult: NonZeroU32,
     /// How many times longer a suspicion lasts if no other node confirms it.
+    #[schemars(range(max = 1000))]
     pub suspicion_max_timeout_mult: NonZeroU32,
     /// The largest factor by which the timeouts of a node grow while its own health is bad.
+    #[schemars(range(max = 1000))]
     pub awareness_max_multiplier: NonZeroU32,
     /// How often a node sends updates to other nodes, chosen at random.
     pub gossip_interval: Span,
     /// To how many nodes it sends them.
+    #[schemars(range(max = 1_000_000))]
     pub gossip_nodes: NonZeroU32,
     /// How long updates are also sent to a dead member, so that it can refute. After that, it is
     /// dropped from the list.
@@ -35,8 +41,11 @@ pub struct Config {
     /// clusters of more than 32 nodes.
     pub push_pull_interval: Span,
     /// How many updates fit into a packet. Memberlist fills 1,400 bytes.
+    #[schemars(range(max = 1_000_000))]
     pub packet_updates: NonZeroU32,
-    /// The number of seeds: the first nodes, through which all others join.
+    /// The number of seeds: the first nodes, through which all others join. In a smaller cluster,
+    /// every node is a seed.
+    #[schemars(range(max = 1_000_000))]
     pub seeds: NonZeroU32,
     /// How often a node asks the seeds until one has answered: 30s in Consul, which joins over TCP
     /// and so repeats lost packets within a second.

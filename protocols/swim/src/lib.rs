@@ -69,6 +69,7 @@ impl Protocol for Swim {
             unit: Unit::Span,
         },
     ];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Agent;

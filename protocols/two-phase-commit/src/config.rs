@@ -23,6 +23,7 @@ pub struct Config {
     /// How long a transaction that gave way waits before it starts again.
     pub backoff: SpanRange,
     /// How many times a transaction is tried before its client is told that it was aborted.
+    #[schemars(range(max = 1_000_000))]
     pub attempts: NonZeroU32,
     /// How long a transaction may hold a lock before `no-lock-forever` is violated.
     pub lock_limit: Span,

@@ -8,6 +8,7 @@ use super::locks::{Age, Mode};
 use super::message::{Message, Stamp, TxnId, Vote};
 use super::termination::{Acceptor, Attempt, Ballot, members};
 use super::{Member, Timer};
+use squall::engine::disk::Replay;
 use squall::models::{AuditedBankAnswer, AuditedBankOp, Balance};
 use squall::prelude::*;
 use squall_shared::accounts::{ACCOUNTS, Accounts, Balances, keeper};
@@ -29,6 +30,29 @@ enum Record {
     Commit(TxnId, Vec<NodeId>),
     /// They have all acknowledged it.
     Ended(TxnId),
+}
+
+/// What the log of decisions adds up to. The fields are those of the coordinator.
+#[derive(Clone, Default, PartialEq)]
+struct Decisions {
+    commits: Vec<TxnId>,
+    deciding: BTreeMap<TxnId, BTreeSet<NodeId>>,
+}
+
+impl Replay for Decisions {
+    type Record = Record;
+
+    fn apply(&mut self, record: Record) {
+        match record {
+            Record::Commit(txn, writers) => {
+                self.commits.push(txn);
+                self.deciding.insert(txn, writers.into_iter().collect());
+            }
+            Record::Ended(txn) => {
+                self.deciding.remove(&txn);
+            }
+        }
+    }
 }
 
 /// A client's request, and how often it was begun.
@@ -101,18 +125,9 @@ impl Coordinator {
 
     /// Reads the log: decisions that not everybody has acknowledged are told again.
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        for record in cx.disk().log(DECISIONS).read() {
-            match record {
-                Record::Commit(txn, writers) => {
-                    self.commits.push(txn);
-                    self.deciding.insert(txn, writers.into_iter().collect());
-                }
-                Record::Ended(txn) => {
-                    self.deciding.remove(&txn);
-                }
-            }
-        }
-        self.ballots.extend(cx.disk().log::<(TxnId, Acceptor)>(BALLOTS).read());
+        let decisions = cx.disk().log(DECISIONS).replay(Decisions::default());
+        (self.commits, self.deciding) = (decisions.commits, decisions.deciding);
+        self.ballots = cx.disk().log(BALLOTS).replay(BTreeMap::new());
         let deciding: Vec<TxnId> = self.deciding.keys().copied().collect();
         for txn in deciding {
             cx.mark("decision-recovered");

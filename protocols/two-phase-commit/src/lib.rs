@@ -7,6 +7,7 @@ mod locks;
 mod manager;
 mod message;
 mod monitors;
+mod recovery;
 mod termination;
 
 pub use config::{Bug, CommitMode, Config};
@@ -129,6 +130,8 @@ impl Protocol for TwoPhaseCommit {
     ];
     const CONSISTENCY: Consistency = Consistency::None;
     const ISOLATION: Isolation = Isolation::At(Level::Serializable);
+    const SAMPLED: &'static [&'static str] = &["attempts"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Member;

@@ -7,6 +7,7 @@
 use super::config::{Bug, CommitMode, Config};
 use super::locks::{Age, Event, Locks, Mode};
 use super::message::{Message, Stamp, TxnId, Vote};
+use super::recovery::{Prepared, Record, Recovery};
 use super::termination::{Accepted, Acceptor, Attempt, Ballot, members};
 use super::{Member, Timer};
 use squall::prelude::*;
@@ -17,27 +18,6 @@ type Cx<'a> = Context<'a, Member>;
 
 /// The file of what was prepared and what became of it.
 const LOG: &str = "log";
-
-/// What the log of a manager holds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Record {
-    /// It voted yes.
-    Prepared(Prepared),
-    /// What it has promised and accepted.
-    Ballot(TxnId, Acceptor),
-    /// What was decided: whether it committed.
-    Ended(TxnId, bool),
-}
-
-/// A transaction that may commit.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Prepared {
-    txn: TxnId,
-    age: Age,
-    writes: Balances,
-    writers: Vec<NodeId>,
-    transfer: Option<u64>,
-}
 
 /// What is being done for a transaction.
 #[derive(Debug)]
@@ -116,24 +96,10 @@ impl Manager {
 
     /// Reads the log: what committed is done again, what is in doubt gets its locks back.
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        let mut in_doubt = BTreeMap::new();
-        for record in cx.disk().log(LOG).read() {
-            match record {
-                Record::Prepared(prepared) => {
-                    in_doubt.insert(prepared.txn, prepared);
-                }
-                Record::Ballot(txn, acceptor) => {
-                    self.ballots.insert(txn, acceptor);
-                }
-                Record::Ended(txn, committed) => {
-                    let prepared = in_doubt.remove(&txn);
-                    if let (true, Some(prepared)) = (committed, prepared) {
-                        self.apply(&prepared);
-                    }
-                    self.note_end(txn, committed);
-                }
-            }
-        }
+        let recovery = cx.disk().log(LOG).replay(Recovery::new(self.ledger.clone()));
+        let Recovery { ledger, ballots, ended, outcomes, transfers, in_doubt } = recovery;
+        (self.ledger, self.ballots, self.transfers) = (ledger, ballots, transfers);
+        (self.ended, self.outcomes) = (ended, outcomes);
         for (txn, prepared) in in_doubt {
             cx.mark("doubt-recovered");
             let accounts = prepared.writes.iter().map(|(account, _)| *account);
@@ -332,7 +298,7 @@ impl Manager {
         cx.disk().log(LOG).append(&Record::Ended(txn, committed));
         if committed {
             cx.disk().sync();
-            self.apply(&prepared);
+            prepared.apply(&mut self.ledger, &mut self.transfers);
         }
         self.note_end(txn, committed);
         self.attempts.remove(&txn);
@@ -340,13 +306,6 @@ impl Manager {
         cx.cancel_timer(Timer::Decision(txn));
         let events = self.locks.release(txn);
         self.happened(cx, events);
-    }
-
-    fn apply(&mut self, prepared: &Prepared) {
-        for (account, balance) in &prepared.writes {
-            self.ledger.set(*account, *balance);
-        }
-        self.transfers.extend(prepared.transfer);
     }
 
     fn note_end(&mut self, txn: TxnId, committed: bool) {

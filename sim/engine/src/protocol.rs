@@ -4,14 +4,19 @@
 //! These functions are pure. What [`Protocol::ask`] draws belongs to the request, so that one
 //! request never changes what another draws.
 
+mod observed;
+
+pub use observed::last_observed;
+
 use crate::decider::Decider;
 use crate::derived::Derived;
 use crate::host::MessageOf;
 use crate::ids::{NodeId, WallTime};
-use crate::monitor::Properties;
+use crate::monitor::{HistoryOf, Properties};
 use crate::network::NetworkModel;
 use crate::node::{Node, Peers};
 use crate::scenario::bound::Unit;
+use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Consistency, Isolation};
 use crate::seat::Membership;
 use crate::units::Span;
@@ -47,6 +52,9 @@ pub trait Protocol: Sized + 'static {
     const CHANCES: &'static [&'static str] = &[];
     /// The measures that nodes and monitors report.
     const MEASURES: &'static [Measure] = &[];
+    /// The measures of [`Unit::Number`] that are sampled rather than counted. In a run without
+    /// samples their bounds are reported as not judged, whereas a count is judged as 0.
+    const SAMPLED: &'static [&'static str] = &[];
     /// The measures that are made of what nodes and monitors count. One with the name of a built-in
     /// measure takes its place: a protocol may know better what a retry is.
     const DERIVED: &'static [Derived] = &[];
@@ -60,6 +68,14 @@ pub trait Protocol: Sized + 'static {
 
     /// What its messages travel on.
     const LINKS: Links = Links::Datagram;
+
+    /// The keys of `[config]` that shrinking may change: it may reset them to their default, and
+    /// lower them if they are numbers. List a key only if every promise holds with each such value,
+    /// like the number of entries between snapshots. Shrinking changes no other key.
+    const SHRINKABLE: &'static [&'static str] = &[];
+    /// Whether scenarios and repros are refused if an integer of the configuration is outside its
+    /// `#[schemars(range(min = .., max = ..))]`.
+    const ENFORCE_RANGES: bool = false;
 
     /// Its configuration, the `[config]` of a scenario.
     type Config: Clone + Debug + Default + Serialize + DeserializeOwned + JsonSchema;
@@ -106,6 +122,28 @@ pub trait Protocol: Sized + 'static {
     fn check_config(config: &Self::Config) -> Result<(), ConfigError> {
         let _ = config;
         Ok(())
+    }
+
+    /// Whether a configuration fits the scenario's cluster, such as a replication factor that is no
+    /// larger than the number of nodes. Called after [`Protocol::check_config`] has passed.
+    ///
+    /// # Errors
+    /// It does not; the error names the key and says why.
+    fn check_cluster(config: &Self::Config, cluster: &Roster) -> Result<(), ConfigError> {
+        let _ = (config, cluster);
+        Ok(())
+    }
+
+    /// Changes an operation that the model has drawn for `client` (from 1), given the history of the
+    /// run so far; see [`last_observed`]. Not called for operations that a plan lists.
+    fn adapt_operation(
+        config: &Self::Config,
+        operation: <Self::Model as Model>::Operation,
+        client: u32,
+        history: &HistoryOf<Self>,
+    ) -> <Self::Model as Model>::Operation {
+        let _ = (config, client, history);
+        operation
     }
 
     /// The message with which an operator asks a node for a change of the cluster.
@@ -187,6 +225,18 @@ impl ConfigError {
     #[must_use]
     pub fn new(key: &'static str, message: impl Into<String>) -> ConfigError {
         ConfigError { key, message: message.into() }
+    }
+
+    /// Checks the value of `key` against a number that the cluster has; `what` names that number,
+    /// as in "the number of brokers".
+    ///
+    /// # Errors
+    /// `value` is greater than `limit`.
+    pub fn at_most(key: &'static str, value: u32, limit: usize, what: &str) -> Result<(), Self> {
+        if value as usize <= limit {
+            return Ok(());
+        }
+        Err(ConfigError::new(key, format!("`{key}` must be at most {what} ({limit}), not {value}")))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::scenario::fault::Fault;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Consistency, Scenario};
 use crate::scenario::tree::{Step, steps};
-use crate::scenario::{Document, ScenarioError};
+use crate::scenario::{Document, ScenarioError, ranges};
 use crate::sim::{Sent, Sim};
 use crate::trace::{Plain, Reader, Recorded, Scene};
 use crate::view::View;
@@ -325,10 +325,21 @@ impl<P: Protocol> Subject for Of<P> {
         let scenario = document.scenario()?;
         let config: P::Config = document.config()?;
         crate::scenario::validate(document, &scenario, &self.facts())?;
-        check_config(document, &["config".into()], P::check_config(&config))?;
+        let roster = Roster::new(&scenario.cluster, P::KINDS);
+        let schema = enforced_schema::<P>();
+        let check = |config: &P::Config, steps: &[Step]| {
+            if let Some(schema) = &schema {
+                let value = serde_json::to_value(config).expect("a configuration is plain data");
+                ranges::check(schema, &value).map_err(|error| {
+                    document.error(&[steps, &error.steps].concat(), error.message)
+                })?;
+            }
+            let checked = P::check_config(config).and_then(|()| P::check_cluster(config, &roster));
+            check_config(document, steps, checked)
+        };
+        check(&config, &["config".into()])?;
         for steps in overrides(&scenario) {
-            let config: P::Config = document.config_with(&steps)?;
-            check_config(document, &steps, P::check_config(&config))?;
+            check(&document.config_with(&steps)?, &steps)?;
         }
         let config = serde_json::to_value(config).expect("a configuration is plain data");
         Ok((scenario, config))
@@ -338,6 +349,8 @@ impl<P: Protocol> Subject for Of<P> {
         crate::scenario::validate_plan(name, plan, &self.facts())?;
         let fits = config_of::<P>(plan).and_then(|_| check_operations(plan, &is_operation::<P>));
         let fits = fits.and_then(|()| check_names(plan, P::KINDS));
+        // `check_cluster` is left out: stored repros may have been shrunk to a cluster that it refuses.
+        let fits = fits.and_then(|()| check_ranges(plan, enforced_schema::<P>()));
         fits.map_err(|PlanError(message)| ScenarioError {
             name: name.to_string(),
             position: None,
@@ -438,6 +451,28 @@ fn facts(declared: &Declared, model: &'static str, properties: Vec<PropertyFact>
         consistencies: consistencies(declared),
         isolation: declared.transactions.then_some(declared.isolation),
     }
+}
+
+/// The JSON schema of a protocol's configuration, if its ranges are enforced.
+fn enforced_schema<P: Protocol>() -> Option<Value> {
+    P::ENFORCE_RANGES.then(|| schemars::schema_for!(P::Config).to_value())
+}
+
+/// Checks the integers of a plan's configuration, and of those that its restarts bring.
+fn check_ranges(plan: &Plan, schema: Option<Value>) -> Result<(), PlanError> {
+    let Some(schema) = schema else { return Ok(()) };
+    let check = |config: &Value, path: &str| {
+        ranges::check(&schema, config)
+            .map_err(|error| PlanError(format!("{path}: {}", error.message)))
+    };
+    check(&plan.config, "plan.config")?;
+    for (index, fault) in plan.faults.iter().enumerate() {
+        if let Some(restart) = &fault.restart {
+            let config = Value::from_iter(restart.config.clone());
+            check(&config, &format!("plan.faults[{index}].restart.config"))?;
+        }
+    }
+    Ok(())
 }
 
 /// Points to the key of a configuration that makes no sense; `steps` lead to its table.

@@ -40,6 +40,8 @@ impl Protocol for TikvRaft {
     const ROLES: &'static [&'static str] = Raft::ROLES;
     const MARKS: &'static [&'static str] = Raft::MARKS;
     const LINKS: Links = Links::Stream;
+    const SHRINKABLE: &'static [&'static str] = &["append_limit", "snapshot_every", "keep_entries"];
+    const ENFORCE_RANGES: bool = true;
 
     type Config = Config;
     type Node = Host;

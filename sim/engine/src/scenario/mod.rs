@@ -13,6 +13,7 @@ pub mod validate;
 
 pub(crate) mod forms;
 mod path;
+pub(crate) mod ranges;
 mod read;
 pub(crate) mod tree;
 mod trigger;

@@ -114,11 +114,52 @@ fn collect(root: &Value, name: &str, property: &Value, docs: &mut Vec<TableDoc>)
     }
 }
 
-/// The keys of a protocol's `[config]`.
+/// The keys of a protocol's `[config]`, and as dotted keys the integers of its nested tables that
+/// have an upper limit.
 #[must_use]
 pub fn config_keys<C: JsonSchema>() -> TableDoc {
     let root = schemars::schema_for!(C).to_value();
-    table_doc(&root, "config", &root)
+    let mut doc = table_doc(&root, "config", &root);
+    for (name, property) in properties(&root).into_iter().flatten() {
+        collect_limited(&root, name, property, NESTING_MAX, &mut doc.keys);
+    }
+    doc.keys.sort_by(|one, other| one.name.cmp(&other.name));
+    doc
+}
+
+/// How deep nested tables are searched; a schema may be recursive.
+const NESTING_MAX: u32 = 4;
+
+fn collect_limited(root: &Value, path: &str, schema: &Value, depth: u32, keys: &mut Vec<KeyDoc>) {
+    let Some(depth) = depth.checked_sub(1) else { return };
+    for form in alternatives(root, schema) {
+        let table = form.get("items").map_or(form, |items| resolve(root, items));
+        let properties = properties(table).into_iter().flatten();
+        for ((_, property), key) in properties.zip(key_docs(root, table)) {
+            let name = format!("{path}.{}", key.name);
+            collect_limited(root, &name, property, depth, keys);
+            if stated_maximum(property).is_some() {
+                keys.push(KeyDoc { name, required: false, ..key });
+            }
+        }
+    }
+}
+
+/// The `minimum` or `maximum` of an integer.
+pub(super) fn integer_bound(schema: &Value, keyword: &str) -> Option<i128> {
+    schema.get(keyword)?.as_number()?.as_i128()
+}
+
+/// The upper limit of an integer, unless it is only the largest value of a narrow type.
+fn stated_maximum(schema: &Value) -> Option<i128> {
+    let of_type = match schema.get("format").and_then(Value::as_str) {
+        Some("uint8") => Some(u8::MAX.into()),
+        Some("int8") => Some(i8::MAX.into()),
+        Some("uint16") => Some(u16::MAX.into()),
+        Some("int16") => Some(i16::MAX.into()),
+        _ => None,
+    };
+    integer_bound(schema, "maximum").filter(|max| Some(*max) != of_type)
 }
 
 /// Marks a property of [`Fault`] as a kind of fault.
@@ -171,7 +212,7 @@ fn resolve<'a>(root: &'a Value, schema: &'a Value) -> &'a Value {
 }
 
 /// The forms that a value may have, references followed, without null.
-fn alternatives<'a>(root: &'a Value, schema: &'a Value) -> Vec<&'a Value> {
+pub(super) fn alternatives<'a>(root: &'a Value, schema: &'a Value) -> Vec<&'a Value> {
     let schema = resolve(root, schema);
     let inner = ["anyOf", "oneOf"].iter().find_map(|key| schema.get(key)?.as_array());
     let is_null = |schema: &Value| schema.get("type").is_some_and(|name| name == "null");
@@ -226,6 +267,12 @@ fn plain_form(root: &Value, schema: &Value) -> String {
         let only = keys.and_then(|keys| keys.iter().next());
         let pair = |(name, property)| format!("{{ {name} = {} }}", form(root, property));
         return only.map_or("a table".to_string(), pair);
+    }
+    if let (true, Some(max)) = (named("integer"), stated_maximum(schema)) {
+        return match integer_bound(schema, "minimum") {
+            Some(min) => format!("an integer from {min} to {max}"),
+            None => format!("an integer, at most {max}"),
+        };
     }
     if named("integer") && schema.get("minimum").and_then(Value::as_u64) == Some(1) {
         return "an integer, at least 1".to_string();

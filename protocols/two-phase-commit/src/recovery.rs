@@ -1,0 +1,87 @@
+//! The log of a manager, and the state that a restart recovers from it.
+
+use super::locks::Age;
+use super::message::TxnId;
+use super::termination::Acceptor;
+use squall::engine::disk::Replay;
+use squall::prelude::*;
+use squall_shared::accounts::{Balances, Ledger};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What the log of a manager holds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Record {
+    /// It voted yes.
+    Prepared(Prepared),
+    /// What it has promised and accepted.
+    Ballot(TxnId, Acceptor),
+    /// What was decided: whether it committed.
+    Ended(TxnId, bool),
+}
+
+/// A transaction that may commit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Prepared {
+    pub(super) txn: TxnId,
+    pub(super) age: Age,
+    pub(super) writes: Balances,
+    pub(super) writers: Vec<NodeId>,
+    pub(super) transfer: Option<u64>,
+}
+
+/// What the log adds up to. The fields are those of the manager.
+#[derive(Clone, PartialEq)]
+pub(super) struct Recovery {
+    pub(super) ledger: Ledger,
+    pub(super) ballots: BTreeMap<TxnId, Acceptor>,
+    pub(super) ended: Vec<(TxnId, bool)>,
+    pub(super) outcomes: BTreeMap<TxnId, bool>,
+    pub(super) transfers: BTreeSet<u64>,
+    /// Transactions with a yes vote and no outcome.
+    pub(super) in_doubt: BTreeMap<TxnId, Prepared>,
+}
+
+impl Recovery {
+    pub(super) fn new(ledger: Ledger) -> Recovery {
+        Recovery {
+            ledger,
+            ballots: BTreeMap::new(),
+            ended: Vec::new(),
+            outcomes: BTreeMap::new(),
+            transfers: BTreeSet::new(),
+            in_doubt: BTreeMap::new(),
+        }
+    }
+}
+
+impl Replay for Recovery {
+    type Record = Record;
+
+    fn apply(&mut self, record: Record) {
+        match record {
+            Record::Prepared(prepared) => {
+                self.in_doubt.insert(prepared.txn, prepared);
+            }
+            Record::Ballot(txn, acceptor) => {
+                self.ballots.insert(txn, acceptor);
+            }
+            Record::Ended(txn, committed) => {
+                if let (true, Some(prepared)) = (committed, self.in_doubt.remove(&txn)) {
+                    prepared.apply(&mut self.ledger, &mut self.transfers);
+                }
+                self.ended.push((txn, committed));
+                self.outcomes.insert(txn, committed);
+            }
+        }
+    }
+}
+
+impl Prepared {
+    /// Makes the writes of a committed transaction, and notes that its transfer was done.
+    pub(super) fn apply(&self, ledger: &mut Ledger, transfers: &mut BTreeSet<u64>) {
+        for (account, balance) in &self.writes {
+            ledger.set(*account, *balance);
+        }
+        transfers.extend(self.transfer);
+    }
+}

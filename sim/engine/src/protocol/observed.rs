@@ -1,0 +1,33 @@
+//! What a client last learned about a key, for operations that depend on it.
+
+use squall_check::{Access, Content, History, Model};
+
+/// How many of a run's latest operations are searched, so that the cost does not grow with the run.
+const WINDOW: usize = 1000;
+
+/// The value that `client` (from 1) last read or wrote under the key of `operation`. `None` if the
+/// key was empty then, if the client has not seen it lately, or if the model does not implement
+/// [`Model::access`].
+///
+/// A compare-and-set that expects this value keeps succeeding for the whole run. Use it in
+/// [`Protocol::adapt_operation`](crate::protocol::Protocol::adapt_operation).
+pub fn last_observed<'h, M: Model>(
+    history: &'h History<M::Operation, M::Answer>,
+    client: u32,
+    operation: &M::Operation,
+) -> Option<Content<'h>> {
+    let key = M::partition(operation);
+    for earlier in history.operations.iter().rev().take(WINDOW) {
+        if earlier.process.client != client || M::partition(&earlier.operation) != key {
+            continue;
+        }
+        let Some(answer) = earlier.answer() else { continue };
+        match M::access(&earlier.operation, Some(answer)) {
+            Access::Read(value) | Access::Write(value) | Access::Swap { new: value, .. } => {
+                return value;
+            }
+            Access::Look | Access::Opaque => {}
+        }
+    }
+    None
+}

@@ -1,0 +1,110 @@
+//! Enforces the `minimum` and `maximum` that a configuration's JSON schema gives its integers.
+
+use super::schema::{alternatives, integer_bound};
+use super::tree::Step;
+use serde_json::Value;
+
+/// An integer outside the range of its key.
+#[derive(Debug, PartialEq)]
+pub(crate) struct OutOfRange {
+    /// The path from the configuration's table to the integer.
+    pub(crate) steps: Vec<Step>,
+    /// The message, with the dotted key.
+    pub(crate) message: String,
+}
+
+/// Finds the first integer of `config` that `schema` does not allow. `config` may lack keys.
+pub(crate) fn check(schema: &Value, config: &Value) -> Result<(), OutOfRange> {
+    walk(schema, schema, config, &mut Vec::new())
+}
+
+fn walk(
+    root: &Value,
+    schema: &Value,
+    value: &Value,
+    path: &mut Vec<Step>,
+) -> Result<(), OutOfRange> {
+    for form in alternatives(root, schema) {
+        let mut children = Vec::new();
+        match value {
+            Value::Number(number) => check_integer(form, number.as_i128(), path)?,
+            Value::Array(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    children.push((Step::Item(index), form.get("items"), item));
+                }
+            }
+            Value::Object(table) => {
+                for (key, item) in table {
+                    let property = form.get("properties").and_then(|keys| keys.get(key));
+                    let schema = property.or(form.get("additionalProperties"));
+                    children.push((Step::from(key.as_str()), schema, item));
+                }
+            }
+            Value::Null | Value::Bool(_) | Value::String(_) => {}
+        }
+        for (step, schema, item) in children {
+            let Some(schema) = schema else { continue };
+            path.push(step);
+            walk(root, schema, item, path)?;
+            path.pop();
+        }
+    }
+    Ok(())
+}
+
+fn check_integer(form: &Value, value: Option<i128>, path: &[Step]) -> Result<(), OutOfRange> {
+    let Some(value) = value else { return Ok(()) };
+    let limit = match (integer_bound(form, "minimum"), integer_bound(form, "maximum")) {
+        (Some(min), _) if value < min => format!("at least {min}"),
+        (_, Some(max)) if value > max => format!("at most {max}"),
+        _ => return Ok(()),
+    };
+    let keys = path.iter().filter_map(|step| match step {
+        Step::Key(key) => Some(key.as_str()),
+        Step::Item(_) => None,
+    });
+    let key = keys.collect::<Vec<_>>().join(".");
+    let message = format!("`{key}` must be {limit}, not {value}");
+    Err(OutOfRange { steps: path.to_vec(), message })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[derive(schemars::JsonSchema)]
+    #[expect(dead_code, reason = "only the schema is used")]
+    struct Config {
+        #[schemars(range(min = 2, max = 10))]
+        size: Option<u32>,
+        #[schemars(inner(range(max = 5)))]
+        weights: Vec<u32>,
+        nested: Option<Box<Config>>,
+    }
+
+    fn message(config: &Value) -> Option<String> {
+        let schema = schemars::schema_for!(Config).to_value();
+        check(&schema, config).err().map(|error| error.message)
+    }
+
+    #[test]
+    fn ranges_are_inclusive() {
+        assert_eq!(
+            message(&json!({ "size": 10, "weights": [0, 5], "nested": { "size": 2 } })),
+            None
+        );
+    }
+
+    #[test]
+    fn ranges_apply_in_options_lists_and_nested_tables() {
+        let cases = [
+            (json!({ "size": 1 }), "`size` must be at least 2, not 1"),
+            (json!({ "weights": [1, 6] }), "`weights` must be at most 5, not 6"),
+            (json!({ "nested": { "size": 11 } }), "`nested.size` must be at most 10, not 11"),
+        ];
+        for (config, expected) in cases {
+            assert_eq!(message(&config).as_deref(), Some(expected));
+        }
+    }
+}
