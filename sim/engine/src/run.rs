@@ -49,6 +49,10 @@ pub enum Ending {
 pub struct Outcome {
     /// How it ended.
     pub ending: Ending,
+    /// What tells this ending apart from others with the same signature, such as which limit was
+    /// reached. Baselines store it, so unlike the ending's sentence it is never reworded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// How many events happened.
     pub events: u64,
     /// How much simulated time passed.

@@ -30,6 +30,7 @@ impl Ran {
         let aimed = plan.faults.iter().filter(|fault| fault.when.is_some());
         let outcome = Outcome {
             ending,
+            cause: None,
             events: 0,
             simulated: Time::ZERO,
             digest: Default::default(),
@@ -66,7 +67,7 @@ impl Ran {
     /// held.
     #[must_use]
     pub fn symptom(&self) -> Option<Symptom> {
-        Symptom::of(&self.report.outcome.ending, self.panicked_at.as_deref())
+        Symptom::of_outcome(&self.report.outcome, self.panicked_at.as_deref())
     }
 
     /// The property that was broken and its reason code, or that nothing was judged.

@@ -1,10 +1,11 @@
 //! By what failures are told apart before anybody has looked into them.
 //!
 //! The invariant: no number that differs from run to run, and no name of a participant, makes two
-//! symptoms of one.
+//! symptoms of one. Baselines store symptoms, so none of squall's own sentences may reach them.
 
 use crate::text::{cut, one_line};
-use squall_engine::run::Ending;
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::sim::Violation;
 use std::fmt;
 
 /// How many letters of a message belong to a cause.
@@ -21,18 +22,24 @@ pub struct Symptom {
 }
 
 impl Symptom {
-    /// The symptom of a run that ended like this, whose code panicked there if it did; nothing if
-    /// every promise held.
+    /// The symptom of a run, or `None` if it passed. `panicked_at` is where its code panicked.
+    #[must_use]
+    pub fn of_outcome(outcome: &Outcome, panicked_at: Option<&str>) -> Option<Symptom> {
+        let symptom = Symptom::of(&outcome.ending, panicked_at)?;
+        Some(Symptom { cause: outcome.cause.clone().or(symptom.cause), ..symptom })
+    }
+
+    /// As [`Symptom::of_outcome`] for a run without an [`Outcome::cause`]: the cause is taken from
+    /// the panic message, or from the sentence of the protocol's own checker.
     #[must_use]
     pub fn of(ending: &Ending, panicked_at: Option<&str>) -> Option<Symptom> {
         let (signature, cause) = match ending {
             Ending::Passed => return None,
-            Ending::Violated(violation) if violation.property == "panic" => {
-                let (_, words) = violation.sentence.split_once(": ").unwrap_or_default();
+            Ending::Violated(violation) => {
                 let place = panicked_at.map(|place| format!(" at {place}")).unwrap_or_default();
-                (violation.signature(), Some(format!("{}{place}", plain(words))))
+                let cause = panic_message(violation).map(|message| plain(message) + &place);
+                (violation.signature(), cause)
             }
-            Ending::Violated(violation) => (violation.signature(), None),
             Ending::Undecided(why) => ("undecided".to_string(), Some(plain(why))),
             Ending::OutOfSteps(why) => ("out of steps".to_string(), Some(plain(why))),
         };
@@ -46,6 +53,12 @@ impl fmt::Display for Symptom {
         f.write_str(&self.signature)?;
         self.cause.iter().try_for_each(|cause| write!(f, ": {cause}"))
     }
+}
+
+/// The protocol's own message, if the violation is a panic. Its sentence is `WHO: MESSAGE`.
+pub(crate) fn panic_message(violation: &Violation) -> Option<&str> {
+    let (_, message) = violation.sentence.split_once(": ").unwrap_or_default();
+    (violation.property == "panic").then_some(message)
 }
 
 /// The first line of a message, with `…` for every word that has a digit in it.
@@ -73,8 +86,10 @@ pub fn lasting(cause: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::watch::Stuck;
     use squall_engine::ids::{EventId, Time};
-    use squall_engine::sim::Violation;
+    use squall_engine::pulse::Outside;
+    use std::time::Duration;
 
     fn check(property: &str, sentence: &str, place: Option<&str>, want: &str) {
         let violation = Violation {
@@ -107,6 +122,19 @@ mod tests {
         let other = of(Ending::OutOfSteps("more than 9 messages were in flight".to_string()));
         assert_ne!(events, other);
         assert_eq!(of(Ending::Passed), None);
+    }
+
+    /// An isolated run reports this as text, so its wording is part of the baseline format.
+    #[test]
+    fn the_cause_of_a_stuck_handler_is_stable() {
+        let stuck = Stuck {
+            run: "a/b, seed 1".to_string(),
+            handler: Some(("n1".to_string(), EventId(5))),
+            outside: Outside::View,
+            patience: Duration::from_secs(10),
+        };
+        let want = "a/b, seed … the handler of … for … has not returned for … s";
+        assert_eq!(plain(&stuck.to_string()), want);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! steps sees every node at the same instant. A run is a loop over [`Sim::step`].
 
 mod bounds;
+mod cause;
 mod clients;
 mod core;
 mod effects;

@@ -1,5 +1,6 @@
 //! What comes of a run that is over: what is judged at its end, and the outcome.
 
+use super::cause::Cause;
 use super::core::Core;
 use super::{Overflow, Sim, bounds};
 use crate::decider::Decider;
@@ -104,14 +105,17 @@ impl Core {
         reproducible: bool,
     ) -> Outcome {
         let Judgement { undecided, unsampled } = judgement;
-        let ending = match (&self.violation, self.overflow, undecided) {
-            (Some(violation), _, _) => Ending::Violated(violation.clone()),
-            (None, Some(overflow), _) => Ending::OutOfSteps(self.reached(overflow)),
-            (None, None, Some(sentence)) => Ending::Undecided(sentence),
-            (None, None, None) => Ending::Passed,
+        let (ending, cause) = match (&self.violation, self.overflow, undecided) {
+            (Some(violation), _, _) => (Ending::Violated(violation.clone()), None),
+            (None, Some(overflow), _) => {
+                (Ending::OutOfSteps(self.reached(overflow)), Some(Cause::Limit(overflow)))
+            }
+            (None, None, Some(sentence)) => (Ending::Undecided(sentence), None),
+            (None, None, None) => (Ending::Passed, None),
         };
         Outcome {
             ending,
+            cause: cause.map(Cause::key),
             events: self.last.0,
             simulated: end,
             digest: self.digest(),
