@@ -117,6 +117,8 @@ pub(in crate::sim) struct Call {
     pub(in crate::sim) ended_at: Time,
     /// Whether it was called whatever the ones before it did.
     arrived: bool,
+    /// The index of its kind in the model, if it was drawn.
+    kind: Option<u16>,
 }
 
 reusable!(Call);
@@ -289,6 +291,23 @@ impl Core {
         Source::Draw(kind)
     }
 
+    /// Counts the operation that was called last as one of this kind.
+    pub(super) fn count_call(&mut self, kind: usize) {
+        self.stats.kind(kind).called += 1;
+        if let Some(call) = self.clients.calls.last_mut() {
+            call.kind = u16::try_from(kind).ok();
+        }
+    }
+
+    /// Counts the success of the operation with this index in the history, under its kind.
+    pub(super) fn count_success(&mut self, index: usize, is_read_only: bool) {
+        if let Some(kind) = self.clients.calls[index].kind {
+            let stats = self.stats.kind(usize::from(kind));
+            stats.ok += 1;
+            stats.read_only += u64::from(is_read_only);
+        }
+    }
+
     /// A lane's queue entry has left.
     pub(super) fn wake_lane(
         &mut self,
@@ -363,6 +382,7 @@ impl Core {
             settled: event,
             ended_at: now,
             arrived: false,
+            kind: None,
         });
         self.stats.called += 1;
         self.service_wanted();
@@ -499,6 +519,7 @@ impl Core {
         self.service_ended(ended != Ended::GivenUp);
         let call = &mut self.clients.calls[ongoing.place];
         call.ended_at = self.now;
+        self.stats.last_operation_end = self.now;
         match ended {
             Ended::Ok(_) => {
                 call.settled = event;

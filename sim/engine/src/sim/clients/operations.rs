@@ -68,7 +68,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.running = Some(id);
         let next = self.next_operation(client);
         self.core.running = None;
-        let Some(operation) = next else { return false };
+        let Some((operation, kind)) = next else { return false };
         let text = self.core.text(|| operation.to_string().into_boxed_str());
         let event =
             self.core.emit(Some(id), EventKind::Invoke, EventId::BEGINNING, &operation, text);
@@ -79,15 +79,19 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             completion: Completion::Unknown,
         });
         self.core.begin_operation(client, lane, event);
+        if let Some(kind) = kind {
+            self.core.count_call(kind);
+        }
         self.ask(client, lane, None, event);
         self.core.follow_list(client, lane);
         true
     }
 
-    fn next_operation(&mut self, client: u32) -> Option<OperationOf<P>> {
+    /// The operation, and the index of its kind if it was drawn.
+    fn next_operation(&mut self, client: u32) -> Option<(OperationOf<P>, Option<usize>)> {
         match self.core.next_operation(client, P::Model::KINDS) {
             Source::Nowhere => None,
-            Source::List => self.operations.listed[client as usize].pop_front(),
+            Source::List => Some((self.operations.listed[client as usize].pop_front()?, None)),
             Source::Draw(kind) => {
                 let keys = self.core.plan.workload.keys;
                 let (stream, index) = self.core.clients.next_draw(client);
@@ -96,7 +100,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 let before = self.operations.history.operations.iter().rev().take(RECENT);
                 let own = before.filter(|one| one.process.client == client + 1);
                 let answers = own.filter_map(Operation::answer);
-                Some(P::Model::generate_after(kind, &mut draws, answers))
+                Some((P::Model::generate_after(kind, &mut draws, answers), Some(kind)))
             }
         }
     }
@@ -162,6 +166,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Ending::Ok(answer) => {
                 let place = self.core.end_operation(client, lane, Ended::Ok(from), event);
                 let operation = &mut self.operations.history.operations[place];
+                self.core.count_success(place, P::Model::read_only(&operation.operation, &answer));
                 operation.completion = Completion::Ok { at, answer };
             }
             Ending::Failed => {

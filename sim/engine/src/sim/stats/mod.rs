@@ -15,6 +15,7 @@ pub use sums::Sums;
 pub use windows::Tally;
 
 use crate::derived::Quantity;
+use crate::ids::Time;
 use crate::measure::Distribution;
 use crate::protocol::Measure;
 use crate::scenario::bound::Unit;
@@ -62,6 +63,25 @@ pub struct Stats {
     /// The run in windows of equal length, once it has ended.
     #[serde(default)]
     pub over_time: OverTime,
+    /// The operations that were drawn, by the index of their kind in the model. Those that a plan
+    /// lists have no kind.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kinds: Vec<KindStats>,
+    /// When the last operation ended.
+    #[serde(default)]
+    pub last_operation_end: Time,
+}
+
+/// Counts of one kind of operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KindStats {
+    /// Operations that clients called.
+    pub called: u64,
+    /// Operations among those that succeeded.
+    pub ok: u64,
+    /// Operations among those that changed nothing, according to the model.
+    pub read_only: u64,
 }
 
 /// One measure of the protocol with what was reported.
@@ -103,6 +123,14 @@ impl Stats {
             by: Vec::new(),
         };
         Stats { measures: measures.iter().map(reported).collect(), ..Stats::default() }
+    }
+
+    /// The counts of the kind of operation with this index.
+    pub(super) fn kind(&mut self, index: usize) -> &mut KindStats {
+        if self.kinds.len() <= index {
+            self.kinds.resize(index + 1, KindStats::default());
+        }
+        &mut self.kinds[index]
     }
 
     /// Adds to a count.
