@@ -1,5 +1,6 @@
 //! The binary as users have it: its pages, its processes and its terminal.
 
+mod consistency;
 mod guide;
 mod killed;
 mod process;
