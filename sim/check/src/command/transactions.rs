@@ -4,8 +4,9 @@ use super::telling::Telling;
 use super::{CheckError, CheckOptions, Judged, Said, grouped, initial};
 use crate::format::{Call, Datum, Format, Outcome, Place, Transcript};
 use crate::txn::{
-    Anomaly, AnomalyFlaw, AnomalyKind, Assume, Level, LevelVerdict, Report, Transactions, TxnName,
-    TxnOutcome, Versions, analyze_with_versions, transactions, verify_anomaly, verify_level,
+    Anomaly, AnomalyFlaw, AnomalyKind, Assume, Level, LevelVerdict, OrderFlaw, Report,
+    Transactions, TxnName, TxnOutcome, Versions, ambiguity, analyze_with_versions, transactions,
+    verify_anomaly, verify_level,
 };
 use serde_json::{Map, Value, json};
 
@@ -167,6 +168,9 @@ impl Case<'_> {
         let undecided: Vec<Level> = undecided.map(|entry| entry.0).collect();
         if !undecided.is_empty() {
             text += &format!("undecided: {}\n", names(undecided));
+            if let Some(reason) = ambiguity(&self.history) {
+                text += &format!("  {reason}\n");
+            }
         }
         let kinds = report.kinds();
         let counts: Vec<String> =
@@ -252,10 +256,11 @@ fn prove(history: &Transactions, assume: Assume, report: &Report) -> String {
     }
     let mut shown = Vec::new();
     for order in &report.orders {
-        if let Err(flaw) = verify_level(history, assume, order.level, order) {
-            return format!("refused: the order for {}: {flaw}", order.level);
+        match verify_level(history, assume, order.level, order) {
+            Ok(()) => shown.push(order.level.name()),
+            Err(OrderFlaw::TooMany) => hard += 1,
+            Err(flaw) => return format!("refused: the order for {}: {flaw}", order.level),
         }
-        shown.push(order.level.name());
     }
     let anomalies = match accepted {
         0 => None,

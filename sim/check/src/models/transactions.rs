@@ -1,6 +1,6 @@
 //! Transactions over several keys: lists that are appended to, registers that are replaced.
 //!
-//! A transaction takes effect whole, at one instant; no two write the same value.
+//! A transaction takes effect whole, at one instant; no two generated ones write the same value.
 
 use crate::format::Datum;
 use crate::model::{Draws, Generate, Kind, Model, Serve, step_by_serving};

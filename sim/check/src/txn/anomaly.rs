@@ -20,11 +20,11 @@ pub enum Reach {
 /// A kind of anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AnomalyKind {
-    /// An element stands in a list twice.
+    /// An element occurs in a list more often than it was appended.
     DuplicateElements,
     /// Two reads of a list agree on no order.
     IncompatibleOrder,
-    /// The versions of a register cannot be ordered.
+    /// The versions of a key cannot be ordered.
     CyclicVersions,
     /// A value was read that nobody wrote.
     UnwrittenRead,

@@ -115,12 +115,7 @@ impl<'t> Lists<'t> {
             for op in &txn.ops {
                 let TxnOp::Append { key, value } = *op else { continue };
                 let writer = Writer { txn: id, last: true };
-                if let Some(other) = self.findings.writers.insert((key, value), writer) {
-                    let sentence =
-                        format!("{} was appended to {} twice.", self.value(value), self.name(key));
-                    let kind = AnomalyKind::DuplicateElements;
-                    self.findings.report(kind, [other.txn, id], sentence);
-                } else {
+                if self.findings.writers.insert((key, value), writer).is_none() {
                     self.appends[key as usize].push(value);
                 }
             }
@@ -159,7 +154,7 @@ impl<'t> Lists<'t> {
     fn look_inside(&mut self) {
         for (id, txn) in self.committed() {
             let mut seen: Vec<(u32, Option<Vec<u32>>, Vec<u32>)> = Vec::new();
-            for op in &txn.ops {
+            for (index, op) in txn.ops.iter().enumerate() {
                 match op {
                     TxnOp::Append { key, value } => {
                         match seen.iter_mut().find(|entry| entry.0 == *key) {
@@ -194,9 +189,8 @@ impl<'t> Lists<'t> {
                         if fits {
                             self.strangers(id, *key, &values[..values.len() - own]);
                         } else {
-                            let own = |value: &u32| {
-                                let writer = self.findings.writers.get(&(*key, *value));
-                                writer.is_some_and(|writer| writer.txn == id)
+                            let own = |&value: &u32| {
+                                txn.ops[..index].contains(&TxnOp::Append { key: *key, value })
                             };
                             let others = values.iter().copied().filter(|value| !own(value));
                             self.strangers(id, *key, &others.collect::<Vec<u32>>());
@@ -286,6 +280,36 @@ impl<'t> Lists<'t> {
                 }
             }
             self.unread(key, before);
+            self.check_program_order(key);
+        }
+    }
+
+    /// The longest list shows the appends of each transaction from the first on, in their order.
+    fn check_program_order(&mut self, key: u32) {
+        let (list, reader) = self.longest[key as usize];
+        let mut seen: FixedMap<u32, ()> = FixedMap::default();
+        for &value in list {
+            seen.insert(value, ());
+            let Some(&Writer { txn, .. }) = self.findings.writers.get(&(key, value)) else {
+                continue;
+            };
+            let appends = self.history.txns[txn as usize].ops.iter().filter_map(|op| match *op {
+                TxnOp::Append { key: other, value } if other == key => Some(value),
+                _ => None,
+            });
+            let previous = appends.take_while(|&other| other != value).last();
+            if let Some(previous) = previous
+                && !seen.contains_key(&previous)
+                && self.findings.live[txn as usize]
+            {
+                let sentence = format!(
+                    "{} was read in {} without {} before it, which its transaction appended first.",
+                    self.value(value),
+                    self.name(key),
+                    self.value(previous)
+                );
+                self.findings.report(AnomalyKind::CyclicVersions, [reader, txn], sentence);
+            }
         }
     }
 
@@ -362,20 +386,20 @@ impl<'t> Lists<'t> {
 
     /// Transactions that read the same version of a key and both appended to it.
     fn lost_updates(&mut self) {
-        let mut updates: Vec<(u32, u32, u32)> = Vec::new();
+        let mut updates: Vec<(u32, u32, &[u32], u32)> = Vec::new();
         for (id, txn) in self.committed() {
             for (place, op) in txn.ops.iter().enumerate() {
                 let TxnOp::List { key, values: Some(values) } = op else { continue };
                 let appends = |op: &TxnOp| matches!(op, TxnOp::Append { key: k, .. } if k == key);
                 if txn.ops[place..].iter().any(appends) && !txn.ops[..place].iter().any(appends) {
-                    updates.push((*key, values.last().copied().unwrap_or(u32::MAX), id));
+                    updates.push((*key, values.last().copied().unwrap_or(u32::MAX), values, id));
                 }
             }
         }
         updates.sort_unstable();
         updates.dedup();
         for pair in updates.windows(2) {
-            let ((key, version, one), (other_key, other_version, other)) = (pair[0], pair[1]);
+            let ((key, _, version, one), (other_key, _, other_version, other)) = (pair[0], pair[1]);
             if (key, version) == (other_key, other_version) {
                 let sentence =
                     format!("both read the same version of {} and appended to it.", self.name(key));

@@ -3,7 +3,7 @@
 //!
 //! Keys and values get numbers in order of first appearance.
 
-use super::{Transactions, Txn, TxnName, TxnOp, TxnOutcome, Versions};
+use super::{NIL, Transactions, Txn, TxnName, TxnOp, TxnOutcome, Versions};
 use crate::fixed::FixedMap;
 use crate::fixed::Interner;
 use crate::format::{Call, Datum, Entry, EntryKind, Format, FormatError, Outcome, Recording};
@@ -123,6 +123,15 @@ fn written_zeros(recording: &Recording) -> Vec<Datum> {
     zeros
 }
 
+/// What a key or a value is called. Only nil itself is called [`NIL`].
+fn name_of(datum: &Datum) -> String {
+    match datum.held() {
+        None => String::from(NIL),
+        Some(name) if name == NIL => format!("{name:?}"),
+        Some(name) => name,
+    }
+}
+
 fn reads_lists(call: &Call) -> bool {
     let Outcome::Ok { value, .. } = &call.outcome else { return false };
     let ops = value.list().unwrap_or_default();
@@ -146,9 +155,7 @@ impl Names {
     /// The history of these transactions.
     fn whole(&self, txns: Vec<Txn>, realtime: bool) -> Transactions {
         let show = |names: &Interner<Datum>| {
-            (0..names.len() as u32)
-                .map(|id| names.get(id).held().unwrap_or_else(|| String::from("nil")))
-                .collect()
+            (0..names.len() as u32).map(|id| name_of(names.get(id))).collect()
         };
         let (keys, values) = (show(&self.keys), show(&self.values));
         Transactions { txns, keys, values, names: Vec::new(), realtime }
@@ -171,7 +178,10 @@ impl Names {
                 TxnOp::List { key: self.keys.intern(alike(key)), values }
             }
             TxnOp::Read { key, value } => {
-                let value = value.map(|value| value.map(|value| self.values.intern(alike(value))));
+                let value = value.map(|value| {
+                    let written = value.filter(|value| *value != Datum::Nil);
+                    written.map(|value| self.values.intern(alike(value)))
+                });
                 TxnOp::Read { key: self.keys.intern(alike(key)), value }
             }
         }
@@ -189,7 +199,9 @@ impl Names {
             Some([name, key]) if name.text() == Some("r") => (name, key, &Datum::Nil),
             _ => return Err(format!("{op} is not [f key value]")),
         };
-        let zero = self.zeros.contains(key);
+        let is_initial =
+            format == Format::Awdit && *value == Datum::Number(0) && !self.zeros.contains(key);
+        let value = if is_initial { &Datum::Nil } else { value };
         let (function, key, value) = (name.text(), key.clone(), value.clone());
         let op = match function {
             Some("append") => TxnOp::Append { key, value },
@@ -202,11 +214,7 @@ impl Names {
                 };
                 TxnOp::List { key, values: known.then_some(values) }
             }
-            Some("r") => {
-                let zero = format == Format::Awdit && value == Datum::Number(0) && !zero;
-                let initial = value == Datum::Nil || zero;
-                TxnOp::Read { key, value: known.then_some((!initial).then_some(value)) }
-            }
+            Some("r") => TxnOp::Read { key, value: known.then_some(Some(value)) },
             _ => return Err(format!("{name} is none of r, w, append")),
         };
         Ok(self.intern(op))
@@ -239,7 +247,7 @@ impl Transactions {
         };
         let (numbers_of_keys, numbers_of_values) = (numbers(&self.keys), numbers(&self.values));
         let number = |numbers: &BTreeMap<String, u32>, datum: &Datum| {
-            numbers.get(&alike(datum.clone()).held()?).copied()
+            numbers.get(&name_of(&alike(datum.clone()))).copied()
         };
         let mut versions = Versions::new();
         for (key, values) in pairs {
@@ -252,16 +260,29 @@ impl Transactions {
             let known = list.iter().filter_map(|value| number(&numbers_of_values, value));
             versions.insert(key, known.collect());
         }
+        let mut unmatched: BTreeMap<(u32, u32), usize> = BTreeMap::new();
+        for (&key, values) in &versions {
+            values.iter().for_each(|&value| *unmatched.entry((key, value)).or_default() += 1);
+        }
         for txn in self.txns.iter().filter(|txn| txn.outcome == TxnOutcome::Committed) {
             let mut later = Vec::new();
             for op in txn.ops.iter().rev() {
                 let TxnOp::Write { key, value } = op else { continue };
                 let is_last = !later.contains(key);
                 later.push(*key);
-                if is_last && versions.get(key).is_some_and(|known| !known.contains(value)) {
-                    let (key, value) = (&self.keys[*key as usize], &self.values[*value as usize]);
-                    return Err(format!("{key} = {value} was committed, and is not among them"));
+                if !is_last || !versions.contains_key(key) {
+                    continue;
                 }
+                let problem = match unmatched.get_mut(&(*key, *value)) {
+                    None => "was committed, and is not among them",
+                    Some(0) => "was committed more often than it is listed",
+                    Some(count) => {
+                        *count -= 1;
+                        continue;
+                    }
+                };
+                let (key, value) = (&self.keys[*key as usize], &self.values[*value as usize]);
+                return Err(format!("{key} = {value} {problem}"));
             }
         }
         Ok(versions)

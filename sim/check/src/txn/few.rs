@@ -4,15 +4,17 @@ use super::anomaly::{Anomaly, AnomalyKind};
 use super::level::Level;
 use super::proof::TxnOrder;
 use super::report::LevelVerdict;
-use super::verify::verify_level;
-use super::{Assume, Transactions, TxnOp, TxnOutcome};
-use std::collections::BTreeMap;
+use super::verify::verify_distinct;
+use super::{Assume, Transactions, TxnOutcome};
 
 /// How many transactions are few.
-const FEW_MAX: usize = 4;
+pub(super) const FEW_MAX: usize = 4;
 
-/// How many ways there may be to tell apart who wrote what was read.
-const READINGS_MAX: usize = 64;
+/// The transactions that may have taken effect.
+pub(super) fn present(history: &Transactions) -> Vec<u32> {
+    let present = (0..).zip(&history.txns).filter(|(_, txn)| txn.outcome != TxnOutcome::Aborted);
+    present.map(|(id, _)| id).collect()
+}
 
 /// Decides the levels that are undecided, if there are few transactions: gives orders for those
 /// that hold, and anomalies for the weakest that do not.
@@ -23,16 +25,15 @@ pub(super) fn decide(
     anomalies: &mut Vec<Anomaly>,
 ) -> Vec<TxnOrder> {
     let is_open = |entry: &(Level, LevelVerdict)| entry.1 == LevelVerdict::Undecided;
-    let present = (0..).zip(&history.txns).filter(|(_, txn)| txn.outcome != TxnOutcome::Aborted);
-    let present: Vec<u32> = present.map(|(id, _)| id).collect();
+    let present = present(history);
     if present.len() > FEW_MAX || !levels.iter().any(is_open) {
         return Vec::new();
     }
-    let Some(readings) = readings(history) else { return Vec::new() };
     let mut orders = Vec::new();
     for entry in levels.iter_mut().filter(|entry| is_open(entry)) {
         let level = entry.0;
-        let found = readings.iter().find_map(|reading| order(reading, assume, level, &present));
+        let mut keeps = |order: &TxnOrder| verify_distinct(history, assume, level, order).is_ok();
+        let found = order(history, level, &present, &mut keeps);
         entry.1 = if found.is_some() { LevelVerdict::Ok } else { LevelVerdict::Violated };
         orders.extend(found);
         if entry.1 == LevelVerdict::Violated
@@ -49,12 +50,12 @@ pub(super) fn decide(
     orders
 }
 
-/// An order of commits, and of snapshots if the level knows such, that keeps `level`.
+/// An order of commits, and of snapshots if the level knows such, that `keeps` accepts.
 pub(super) fn order(
     history: &Transactions,
-    assume: Assume,
     level: Level,
     present: &[u32],
+    keeps: &mut dyn FnMut(&TxnOrder) -> bool,
 ) -> Option<TxnOrder> {
     let snapshots = matches!(
         level,
@@ -65,20 +66,20 @@ pub(super) fn order(
             | Level::StrongSessionSnapshot
     );
     let mut order = TxnOrder { level, commits: Vec::new(), snapshots: Vec::new() };
-    extend(history, assume, present, snapshots, &mut order).then_some(order)
+    extend(history, keeps, present, snapshots, &mut order).then_some(order)
 }
 
 /// Whether what `order` has can be the beginning of one that keeps its level; it then is that one.
 fn extend(
     history: &Transactions,
-    assume: Assume,
+    keeps: &mut dyn FnMut(&TxnOrder) -> bool,
     present: &[u32],
     snapshots: bool,
     order: &mut TxnOrder,
 ) -> bool {
     let committed = |id: u32| history.txns[id as usize].outcome == TxnOutcome::Committed;
     let is_whole = present.iter().all(|id| order.commits.contains(id) || !committed(*id));
-    if is_whole && verify_level(history, assume, order.level, order).is_ok() {
+    if is_whole && keeps(order) {
         return true;
     }
     for &next in present {
@@ -92,7 +93,7 @@ fn extend(
             if snapshots {
                 order.snapshots.push(snapshot);
             }
-            if extend(history, assume, present, snapshots, order) {
+            if extend(history, keeps, present, snapshots, order) {
                 return true;
             }
             if snapshots {
@@ -102,47 +103,4 @@ fn extend(
         order.commits.pop();
     }
     false
-}
-
-/// The history with every write of a register made distinct, once for each way in which reads can
-/// have come from them; nothing if there are too many.
-fn readings(history: &Transactions) -> Option<Vec<Transactions>> {
-    let mut writers: BTreeMap<(u32, u32), Vec<(usize, usize)>> = BTreeMap::new();
-    for (id, txn) in history.txns.iter().enumerate() {
-        for (place, op) in txn.ops.iter().enumerate() {
-            if let TxnOp::Write { key, value } = *op {
-                writers.entry((key, value)).or_default().push((id, place));
-            }
-        }
-    }
-    writers.retain(|_, places| places.len() > 1);
-    let mut apart = history.clone();
-    let mut fresh: BTreeMap<(u32, u32), Vec<u32>> = BTreeMap::new();
-    for (&(key, value), places) in &writers {
-        for &(id, place) in places {
-            let number = apart.values.len() as u32;
-            apart.values.push(history.values[value as usize].clone());
-            apart.txns[id].ops[place] = TxnOp::Write { key, value: number };
-            fresh.entry((key, value)).or_default().push(number);
-        }
-    }
-    let mut readings = vec![apart];
-    for (id, txn) in history.txns.iter().enumerate() {
-        for (place, op) in txn.ops.iter().enumerate() {
-            let TxnOp::Read { key, value: Some(Some(value)) } = *op else { continue };
-            let Some(choices) = fresh.get(&(key, value)) else { continue };
-            let read_as = |reading: &Transactions, &value: &u32| {
-                let mut reading = reading.clone();
-                reading.txns[id].ops[place] = TxnOp::Read { key, value: Some(Some(value)) };
-                reading
-            };
-            let all = readings.iter();
-            readings =
-                all.flat_map(|reading| choices.iter().map(|it| read_as(reading, it))).collect();
-            if readings.len() > READINGS_MAX {
-                return None;
-            }
-        }
-    }
-    Some(readings)
 }

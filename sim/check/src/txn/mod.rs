@@ -6,6 +6,7 @@
 
 mod anomaly;
 mod append;
+mod certain;
 mod classify;
 mod decode;
 mod few;
@@ -16,7 +17,10 @@ mod order;
 mod proof;
 mod recipe;
 mod register;
+mod repeats;
 mod report;
+mod serial;
+mod sources;
 mod verify;
 mod weak;
 
@@ -29,10 +33,15 @@ pub use proof::TxnOrder;
 pub use recipe::{Isolation, TxnRecipe};
 pub use register::Versions;
 pub use report::{Judgement, LevelVerdict, Report, analyze, analyze_with_versions, judge};
+pub use sources::ambiguity;
 pub use verify::{AnomalyFlaw, OrderFlaw, verify_anomaly, verify_level};
 
 use crate::history::Process;
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+
+/// The name of the value whose write restores the initial state of a register.
+const NIL: &str = "nil";
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +113,7 @@ pub struct Transactions {
     pub txns: Vec<Txn>,
     /// What the keys are called.
     pub keys: Vec<String>,
-    /// What the values are called.
+    /// What the values are called. Writing the one called `nil` restores the initial value.
     pub values: Vec<String>,
     /// What the transactions are called, if not by their lines in a file.
     pub names: Vec<TxnName>,
@@ -127,6 +136,46 @@ impl Transactions {
     #[must_use]
     pub fn committed(&self) -> usize {
         self.txns.iter().filter(|txn| txn.outcome == TxnOutcome::Committed).count()
+    }
+
+    fn has_lists(&self) -> bool {
+        let mut ops = self.txns.iter().flat_map(|txn| &txn.ops);
+        ops.any(|op| matches!(op, TxnOp::Append { .. } | TxnOp::List { .. }))
+    }
+
+    /// The value that stands for the initial one in writes.
+    fn nil(&self) -> Option<u32> {
+        self.values.iter().position(|name| name == NIL).map(|index| index as u32)
+    }
+
+    /// The same history, but where `nil` is written to a key, reads of its initial value return
+    /// that value. A read and a write then agree exactly if their values are equal.
+    fn with_nil_reads(&self) -> Cow<'_, Transactions> {
+        let Some(nil) = self.nil() else { return Cow::Borrowed(self) };
+        let mut written = vec![false; self.keys.len()];
+        for op in self.txns.iter().flat_map(|txn| &txn.ops) {
+            if let TxnOp::Write { key, value } = *op {
+                written[key as usize] |= value == nil;
+            }
+        }
+        let mut history = self.clone();
+        for op in history.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
+            if let TxnOp::Read { key, value: Some(value @ None) } = op
+                && written[*key as usize]
+            {
+                *value = Some(nil);
+            }
+        }
+        Cow::Owned(history)
+    }
+
+    /// How many transactions, operations and elements of lists there are.
+    fn size(&self) -> usize {
+        let size = |op: &TxnOp| match op {
+            TxnOp::List { values: Some(values), .. } => 1 + values.len(),
+            _ => 1,
+        };
+        self.txns.len() + self.txns.iter().flat_map(|txn| &txn.ops).map(size).sum::<usize>()
     }
 
     /// Lets every clock that gave positions be off by up to `clock_error`: transactions that may

@@ -74,10 +74,8 @@ impl<'t> Registers<'t> {
                 let TxnOp::Write { key, value } = *op else { continue };
                 let writer = Writer { txn: id, last: !later.contains(&key) };
                 later.push(key);
-                match self.findings.writers.insert((key, value), writer) {
-                    None => self.written[key as usize].push(value),
-                    Some(other) if other.txn != id => self.findings.complete = false,
-                    Some(_) => {}
+                if self.findings.writers.insert((key, value), writer).is_none() {
+                    self.written[key as usize].push(value);
                 }
             }
         }

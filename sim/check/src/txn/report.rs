@@ -13,15 +13,11 @@ use super::level::Level;
 use super::order::{process_edges, realtime_edges};
 use super::proof::{Grounds, TxnOrder};
 use super::register::Versions;
-use super::verify::verify_level;
+use super::repeats::Repeats;
 use super::weak::{self, APART_MAX, Visible};
-use super::{Assume, Transactions, Txn, TxnOp, TxnOutcome, register};
-use crate::history::{Completion, History, Operation};
-use crate::linear::{explain, linearizable};
-use crate::model::Model;
-use crate::verdict::{Budget, Evidence, Order, Verdict};
+use super::{Assume, Transactions, register, serial, sources};
+use crate::verdict::Budget;
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// What is known about one level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,11 +137,32 @@ fn report(
     (asked, assume): (Option<Level>, Assume),
     budget: Budget,
 ) -> Report {
+    match Repeats::find(history, versions) {
+        Some(repeats) => sources::report(&repeats, versions, (asked, assume), budget),
+        None => report_distinct(history, versions, (asked, assume), budget),
+    }
+}
+
+/// The same for a history in which no value is written to a key twice.
+pub(super) fn report_distinct(
+    history: &Transactions,
+    versions: &Versions,
+    (asked, assume): (Option<Level>, Assume),
+    budget: Budget,
+) -> Report {
     let (mut findings, graph) = dependencies(history, versions, assume);
     let mut anomalies = std::mem::take(&mut findings.anomalies);
     anomalies.extend(cycles(&graph));
-    weak_levels(history, &findings, &graph, &mut anomalies);
-    let serial = serial(history, &findings, &anomalies, (asked, assume), budget);
+    let mut serial = serial::of_distinct(history, &findings, &anomalies, (asked, assume), budget);
+    // Saturation takes memory for every pair of a transaction and a session. A serial order that
+    // follows the sessions already shows every level that it would decide.
+    let reached = serial.as_ref().and_then(|serial| serial.order.as_ref()).map(|order| order.0);
+    if !reached.is_some_and(Level::has_sessions) {
+        weak_levels(history, &findings, &graph, &mut anomalies);
+        if anomalies.iter().any(|anomaly| Level::Serializable.forbids(anomaly.kind)) {
+            serial = serial.map(|_| serial::Serial::default());
+        }
+    }
     anomalies.extend(serial.iter().flat_map(|serial| serial.anomalies(history)));
     let guessed = if anomalies.is_empty() { None } else { guessed(history, &findings, &graph) };
     let verdict = |level: Level| {
@@ -170,12 +187,7 @@ fn report(
         false => Vec::new(),
     };
     anomalies.sort_by_key(|anomaly| anomaly.kind);
-    for anomaly in &mut anomalies {
-        anomaly.sentence = match anomaly.cycle.is_empty() {
-            true => format!("{}: {}", super::names(history, &anomaly.txns), anomaly.sentence),
-            false => sentence(history, &anomaly.cycle),
-        };
-    }
+    describe(history, &mut anomalies);
     let mut report = Report { levels, anomalies, orders: Vec::new() };
     let found = serial.as_ref().and_then(|serial| serial.order.as_ref());
     let found = found.map(|(level, order)| (*level, &order[..]));
@@ -187,6 +199,17 @@ fn report(
     };
     report.orders = report.strongest().into_iter().map(order).collect();
     report
+}
+
+/// Completes the sentence of each anomaly with the names of its transactions.
+pub(super) fn describe(history: &Transactions, anomalies: &mut [Anomaly]) {
+    for anomaly in anomalies {
+        anomaly.sentence = if anomaly.cycle.is_empty() {
+            format!("{}: {}", super::names(history, &anomaly.txns), anomaly.sentence)
+        } else {
+            sentence(history, &anomaly.cycle)
+        };
+    }
 }
 
 /// Whether a level is decided by what transactions read, whatever order versions had.
@@ -226,12 +249,7 @@ pub fn judge(history: &Transactions, level: Level, assume: Assume, budget: Budge
 }
 
 fn dependencies(history: &Transactions, versions: &Versions, assume: Assume) -> (Findings, Graph) {
-    let lists = history
-        .txns
-        .iter()
-        .flat_map(|txn| &txn.ops)
-        .any(|op| matches!(op, TxnOp::Append { .. } | TxnOp::List { .. }));
-    let mut findings = match lists {
+    let mut findings = match history.has_lists() {
         true => append::findings(history),
         false => register::findings(history, versions, assume),
     };
@@ -297,222 +315,6 @@ fn weak_levels(
 fn of_cycle(kind: AnomalyKind, cycle: Vec<Edge>) -> Anomaly {
     let txns = cycle.iter().map(|edge| edge.from).collect();
     Anomaly { kind, txns, cycle, sentence: String::new() }
-}
-
-/// How many transactions are searched without an order of real time to help.
-const CONCURRENT_MAX: usize = 64;
-
-/// How long the search for fewer transactions without an order may take.
-const WINDOW_BUDGET: u64 = 200_000;
-
-/// What the exact search says, where the order of versions is not known.
-#[derive(Default)]
-struct Serial {
-    /// An order, and the level that it keeps.
-    order: Option<(Level, Vec<u32>)>,
-    /// Transactions that no serial order has all of, whatever others it has, and those that none
-    /// has that agrees with real time.
-    impossible: Option<Vec<u32>>,
-    impossible_in_time: Option<Vec<u32>>,
-}
-
-impl Serial {
-    fn anomalies(&self, history: &Transactions) -> Vec<Anomaly> {
-        let anomaly = |kind, txns: &Vec<u32>, order: &str| {
-            let sentence = match txns.len() {
-                1 => format!("no {order} has it, whatever others it has."),
-                _ => format!("no {order} has all of them, whatever others it has."),
-            };
-            Anomaly { kind, txns: txns.clone(), cycle: Vec::new(), sentence }
-        };
-        let strict = AnomalyKind::NotAt(Level::StrictSerializable);
-        let in_time = self.impossible_in_time.as_ref().filter(|_| history.realtime);
-        let in_time =
-            in_time.map(|txns| anomaly(strict, txns, "serial order that agrees with real time"));
-        let any = self.impossible.as_ref();
-        let any = any.map(|txns| anomaly(AnomalyKind::NotSerializable, txns, "serial order"));
-        any.into_iter().chain(in_time).collect()
-    }
-}
-
-fn serial(
-    history: &Transactions,
-    findings: &Findings,
-    anomalies: &[Anomaly],
-    (asked, assume): (Option<Level>, Assume),
-    budget: Budget,
-) -> Option<Serial> {
-    if findings.complete {
-        return None;
-    }
-    let mut serial = Serial::default();
-    if anomalies.iter().any(|anomaly| Level::Serializable.forbids(anomaly.kind)) {
-        return Some(serial);
-    }
-    // The search knows registers alone.
-    let is_list = |op: &TxnOp| matches!(op, TxnOp::Append { .. } | TxnOp::List { .. });
-    if history.txns.iter().flat_map(|txn| &txn.ops).any(is_list) {
-        return Some(serial);
-    }
-    let operations = |realtime| as_operations(history, findings, assume, realtime);
-    let live = live(history, findings);
-    let in_order = |order: &Order| {
-        let places = order.parts.iter().flat_map(|part| &part.operations);
-        places.map(|place| live[place.get()]).collect()
-    };
-    let found = |realtime| linearizable::<SerialTxns>(&operations(realtime), budget);
-    match found(true) {
-        Verdict::Ok(order) => {
-            serial.order = Some(reached(history, assume, in_order(&order)));
-            return Some(serial);
-        }
-        Verdict::Violated(why) => {
-            let txns = without_order(history, findings, &operations(true), &why);
-            serial.impossible_in_time = Some(txns);
-            if asked == Some(Level::StrictSerializable) {
-                return Some(serial);
-            }
-        }
-        Verdict::Undecided => {}
-    }
-    // Without real time everything is open at once, which few transactions bear.
-    if history.txns.len() <= CONCURRENT_MAX {
-        match found(false) {
-            Verdict::Ok(order) => {
-                serial.order = Some(reached(history, assume, in_order(&order)));
-            }
-            Verdict::Violated(why) => {
-                let txns = without_order(history, findings, &operations(false), &why);
-                serial.impossible = Some(txns);
-            }
-            Verdict::Undecided => {}
-        }
-    }
-    Some(serial)
-}
-
-/// A serial order with the strongest level that it keeps.
-fn reached(history: &Transactions, assume: Assume, commits: Vec<u32>) -> (Level, Vec<u32>) {
-    let (level, snapshots) = (Level::Serializable, Vec::new());
-    let order = TxnOrder { level, commits, snapshots };
-    let stricter = [Level::StrictSerializable, Level::StrongSessionSerializable];
-    let kept = stricter.into_iter().find(|&it| verify_level(history, assume, it, &order).is_ok());
-    (kept.unwrap_or(level), order.commits)
-}
-
-/// The fewest transactions that no serial order has, as far as is soon seen.
-fn without_order(
-    history: &Transactions,
-    findings: &Findings,
-    operations: &History<SerialTxn, Committed>,
-    why: &Evidence,
-) -> Vec<u32> {
-    let live = live(history, findings);
-    let committed = |id: &u32| history.txns[*id as usize].outcome == TxnOutcome::Committed;
-    match explain::<SerialTxns>(operations, why, Budget(WINDOW_BUDGET)) {
-        Some(explanation) => explanation.window.iter().map(|index| live[index.get()]).collect(),
-        None => live.into_iter().filter(committed).collect(),
-    }
-}
-
-/// Transactions that took effect: the operations of the search.
-fn live(history: &Transactions, findings: &Findings) -> Vec<u32> {
-    (0..history.txns.len() as u32).filter(|&id| findings.live[id as usize]).collect()
-}
-
-/// Transactions as operations on one map.
-struct SerialTxns;
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct SerialTxn(Vec<(u32, bool, Option<u32>)>);
-
-impl fmt::Display for SerialTxn {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "transaction of {} operations", self.0.len())
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Committed;
-
-impl fmt::Display for Committed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("committed")
-    }
-}
-
-impl Model for SerialTxns {
-    type Operation = SerialTxn;
-    type Answer = Committed;
-    type State = BTreeMap<u32, u32>;
-
-    fn initial() -> BTreeMap<u32, u32> {
-        BTreeMap::new()
-    }
-
-    fn step(
-        state: &BTreeMap<u32, u32>,
-        operation: &SerialTxn,
-        _: Option<&Committed>,
-    ) -> Option<BTreeMap<u32, u32>> {
-        let mut next = state.clone();
-        for &(key, writes, value) in &operation.0 {
-            match (writes, value) {
-                (true, Some(value)) => {
-                    next.insert(key, value);
-                }
-                _ if next.get(&key).copied() != value => return None,
-                _ => {}
-            }
-        }
-        Some(next)
-    }
-
-    fn read_only(operation: &SerialTxn, _: &Committed) -> bool {
-        operation.0.iter().all(|op| !op.1)
-    }
-}
-
-fn as_operations(
-    history: &Transactions,
-    findings: &Findings,
-    assume: Assume,
-    realtime: bool,
-) -> History<SerialTxn, Committed> {
-    let end = 4 * history.txns.len() as u64 + 4;
-    let mut serial = History::default();
-    let txns = (0_u32..).zip(&history.txns);
-    for (id, txn) in txns.filter(|&(id, _)| findings.live[id as usize]) {
-        let operation = SerialTxn(operations(txn, findings, assume));
-        let bare = txn.completed.is_some_and(|at| at <= txn.invoked);
-        let known = realtime && history.realtime && !bare;
-        let invoked = if known { txn.invoked } else { 0 };
-        let completion = match (txn.outcome, txn.completed) {
-            (TxnOutcome::Committed, Some(at)) => {
-                let at = if known { at } else { end + u64::from(id) };
-                Completion::Ok { at, answer: Committed }
-            }
-            _ => Completion::Unknown,
-        };
-        serial.operations.push(Operation { process: txn.process, invoked, operation, completion });
-    }
-    serial
-}
-
-fn operations(txn: &Txn, findings: &Findings, assume: Assume) -> Vec<(u32, bool, Option<u32>)> {
-    let written = |key: u32, value: Option<u32>| {
-        value.is_none_or(|value| findings.writers.contains_key(&(key, value)))
-    };
-    txn.ops
-        .iter()
-        .filter_map(|op| match *op {
-            TxnOp::Write { key, value } => Some((key, true, Some(value))),
-            TxnOp::Read { key, value: Some(value) } if assume.closed || written(key, value) => {
-                Some((key, false, value))
-            }
-            _ => None,
-        })
-        .collect()
 }
 
 /// A cycle in words.

@@ -110,26 +110,27 @@ impl<'t> Saturation<'t> {
         };
         let mut numbers = FixedMap::default();
         for (id, txn) in (0..).zip(&history.txns) {
+            if !findings.live[id as usize] {
+                saturation.places.push((u32::MAX, u32::MAX));
+                saturation.reads.push(Vec::new());
+                saturation.writes.push(Vec::new());
+                continue;
+            }
             let fresh = saturation.sessions.len() as u32;
             // What never ended may take effect after whatever its process did next.
             let follows = sessions && txn.outcome == TxnOutcome::Committed;
             let session =
                 if follows { *numbers.entry(txn.process).or_insert(fresh) } else { fresh };
-            if session as usize == saturation.sessions.len() {
+            if session == fresh {
                 saturation.sessions.push(Vec::new());
             }
-            let (mut reads, mut writes) = (Vec::new(), Vec::new());
-            if findings.live[id as usize] {
-                (reads, writes) = touch(history, findings, id);
-                let members = &mut saturation.sessions[session as usize];
-                let place = members.len() as u32;
-                members.push(id);
-                saturation.places.push((session, place));
-                for &key in &writes {
-                    saturation.wrote.entry((session, key)).or_default().push(place);
-                }
-            } else {
-                saturation.places.push((session, u32::MAX));
+            let (reads, writes) = touch(history, findings, id);
+            let members = &mut saturation.sessions[session as usize];
+            let place = members.len() as u32;
+            members.push(id);
+            saturation.places.push((session, place));
+            for &key in &writes {
+                saturation.wrote.entry((session, key)).or_default().push(place);
             }
             saturation.reads.push(reads);
             saturation.writes.push(writes);

@@ -175,7 +175,7 @@ fn shown(history: &Transactions, writer: &dyn Fn(u32, u32) -> Option<usize>) -> 
 }
 
 /// A small history that may break any level, half of them on purpose.
-fn small(seed: u64, lists: bool) -> Transactions {
+pub(crate) fn small(seed: u64, lists: bool) -> Transactions {
     let mut words = Words::new(seed ^ 0x7a);
     let isolation = match words.below(4) {
         0 => Isolation::StrictSerializable,
@@ -243,7 +243,7 @@ fn misread(history: &mut Transactions, words: &mut Words) {
 }
 
 /// A history in a few lines.
-fn show(history: &Transactions) -> String {
+pub(crate) fn show(history: &Transactions) -> String {
     let mut text = String::new();
     for (id, txn) in history.txns.iter().enumerate() {
         text += &format!("\n{id} {} {}-{:?}:", txn.process, txn.invoked, txn.completed);
@@ -259,7 +259,7 @@ fn show(history: &Transactions) -> String {
     text
 }
 
-const LEVELS: [Level; 12] = [
+pub(crate) const LEVELS: [Level; 12] = [
     Level::MonotonicAtomicView,
     Level::StrongSessionMonotonicAtomicView,
     Level::ReadAtomic,
@@ -309,6 +309,16 @@ fn is_whole(history: &Transactions) -> bool {
             })
         })
     })
+}
+
+/// Whether a history of committed transactions with distinct values satisfies the axioms of a level
+/// from read atomic on.
+pub(crate) fn satisfies_axioms(history: &Transactions, report: &Report, level: Level) -> bool {
+    let is_written = !report.kinds().contains_key(&Kind::UnwrittenRead);
+    is_written
+        && is_sane(report)
+        && is_whole(history)
+        && Axioms::new(history, level.has_sessions()).hold(level)
 }
 
 fn check(seeds: std::ops::Range<u64>, lists: bool) -> [(u32, u32, u32); LEVELS.len()] {

@@ -8,6 +8,7 @@ mod files;
 mod grown;
 mod levels;
 mod linear;
+mod repeats;
 mod shelves;
 mod told;
 mod weaker;

@@ -12,7 +12,9 @@ use crate::monitor::Breach;
 use crate::protocol::Protocol;
 use crate::scenario::facts::ISOLATION;
 use crate::scenario::tables::{Consistency, Isolation};
-use squall_check::txn::{Anomaly, Assume, Level, LevelVerdict, Transactions, judge, of_history};
+use squall_check::txn::{
+    Anomaly, Assume, Level, LevelVerdict, Transactions, ambiguity, judge, of_history,
+};
 use squall_check::{Budget, Evidence, Model, Moment, Verdict};
 use std::cell::RefCell;
 
@@ -81,10 +83,14 @@ impl Core {
                 None
             }
             (LevelVerdict::Ok, _) => None,
-            (LevelVerdict::Undecided | LevelVerdict::Violated, _) => Some(format!(
-                "whether the history is {level} could not be judged in {} steps of the checker",
-                budget.0
-            )),
+            (LevelVerdict::Undecided | LevelVerdict::Violated, _) => {
+                let reason = ambiguity(history).map_or(String::new(), |why| format!(": {why}"));
+                Some(format!(
+                    "whether the history is {level} could not be judged in {} steps of the \
+                     checker{reason}",
+                    budget.0
+                ))
+            }
         }
     }
 

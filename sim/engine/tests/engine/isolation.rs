@@ -1,9 +1,10 @@
 //! Transactions of clients, judged by their isolation at the end of a run.
 
 use squall_check::txn::Level;
-use squall_check::{Cell, List, Model, Serve, Single, Transact};
+use squall_check::{Cell, Key, List, Model, Serve, Single, Transact, TransactOp, TransactStep};
 use squall_engine::ids::NodeId;
 use squall_engine::node::{Context, Node};
+use squall_engine::plan::PlannedOperation;
 use squall_engine::protocol::{Boot, Cluster, Protocol, Reply, Request};
 use squall_engine::run::{Ending, Outcome, run_plan};
 use squall_engine::scenario::tables::{Consistency, Isolation};
@@ -85,6 +86,32 @@ fn outcome<P: Protocol>(more: &str, seed: u64) -> Outcome {
     );
     let (plan, config) = crate::support::plan::<P>(&text, seed);
     run_plan::<P>(&plan, config)
+}
+
+/// Four clients that each read a key and write 0 or 1 to it, five times over.
+fn outcome_with_two_values<P: Protocol<Config = ()>>(more: &str) -> Outcome {
+    let text =
+        format!("[cluster]\nnodes = 1\nclients = 4\n[network]\nlatency = '1ms..9ms'\n{more}");
+    let (mut plan, ()) = crate::support::plan::<P>(&text, 1);
+    let update = |number: u64| {
+        let (key, value) = (Key(0), number % 2);
+        let steps = vec![TransactStep::Read { key }, TransactStep::Write { key, value }];
+        let operation = serde_json::to_value(TransactOp(steps)).expect("plain data");
+        PlannedOperation { at: None, not_before: None, operation }
+    };
+    plan.operations = Some(vec![(0..5).map(update).collect(); 4]);
+    run_plan::<P>(&plan, ())
+}
+
+#[test]
+fn repeated_values_cause_no_false_alarm_and_hide_no_violation() {
+    assert_eq!(outcome_with_two_values::<Store<Single, false>>("").ending, Ending::Passed);
+    assert_eq!(outcome_with_two_values::<Store<List, false>>("").ending, Ending::Passed);
+    let broken = outcome_with_two_values::<Store<List, true>>("").ending;
+    assert!(matches!(broken, Ending::Violated(_)), "{broken:?}");
+    let limited = outcome_with_two_values::<Store<Single, false>>("[limits]\ncheck = 1").ending;
+    let Ending::Undecided(words) = limited else { panic!("{limited:?}") };
+    assert!(words.contains("is written to x "), "{words}");
 }
 
 #[test]

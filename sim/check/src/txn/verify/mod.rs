@@ -1,16 +1,19 @@
 //! The small verifier of anomalies: it believes no checker.
 //!
-//! It shares no code with the analysis; every edge of a cycle is justified anew from what
-//! transactions read, wrote and knew of time, by the plainest scan there is.
+//! It shares no code with the analysis, except to rename repeated values; every edge of a cycle
+//! is justified anew from what transactions read, wrote and knew of time, by the plainest scan there is.
 
 mod order;
+mod repeated;
 mod serial;
 
+pub(super) use order::verify_distinct;
 pub use order::{OrderFlaw, verify_level};
 
+use super::repeats::Repeats;
 use super::{
     Anomaly, AnomalyKind, Assume, Edge, EdgeKind, Level, Reach, Transactions, Txn, TxnOp,
-    TxnOutcome,
+    TxnOutcome, Versions,
 };
 use std::collections::BTreeSet;
 use std::fmt;
@@ -55,22 +58,10 @@ pub fn verify_anomaly(
     assume: Assume,
     found: &Anomaly,
 ) -> Result<(), AnomalyFlaw> {
-    let court = Court { history, assume };
-    if !found.cycle.is_empty() {
-        return court.cycle(found);
+    match Repeats::find(history, &Versions::new()) {
+        Some(repeats) => repeated::anomaly(&repeats, assume, found),
+        None => Court { history, assume }.verify(found),
     }
-    if found.txns.is_empty() {
-        return Err(AnomalyFlaw::Bare);
-    }
-    match found.kind {
-        AnomalyKind::NotSerializable => return court.has_no_order(&found.txns, false),
-        AnomalyKind::NotAt(Level::StrictSerializable) if !court.has_lists() => {
-            return court.has_no_order(&found.txns, true);
-        }
-        AnomalyKind::NotAt(level) => return court.keeps_no_order(level),
-        _ => {}
-    }
-    court.shows(found).then_some(()).ok_or(AnomalyFlaw::Unfounded)
 }
 
 struct Court<'t> {
@@ -129,6 +120,23 @@ fn reads(txn: &Txn) -> Vec<Read> {
 }
 
 impl<'t> Court<'t> {
+    fn verify(&self, found: &Anomaly) -> Result<(), AnomalyFlaw> {
+        if !found.cycle.is_empty() {
+            return self.cycle(found);
+        }
+        if found.txns.is_empty() {
+            return Err(AnomalyFlaw::Bare);
+        }
+        match found.kind {
+            AnomalyKind::NotSerializable => self.has_no_order(&found.txns, false),
+            AnomalyKind::NotAt(Level::StrictSerializable) if !self.history.has_lists() => {
+                self.has_no_order(&found.txns, true)
+            }
+            AnomalyKind::NotAt(level) => self.keeps_no_order(level),
+            _ => self.shows(found).then_some(()).ok_or(AnomalyFlaw::Unfounded),
+        }
+    }
+
     fn txn(&self, id: u32) -> &'t Txn {
         &self.history.txns[id as usize]
     }
@@ -334,9 +342,7 @@ impl<'t> Court<'t> {
         let from_second =
             || shown(first).into_iter().filter(|&(key, value)| wrote(second, key, value));
         match found.kind {
-            AnomalyKind::DuplicateElements => {
-                repeats(first, second, found.txns[0] != found.txns[found.txns.len() - 1])
-            }
+            AnomalyKind::DuplicateElements => reads_duplicate(first),
             AnomalyKind::IncompatibleOrder => (0..self.history.keys.len() as u32).any(|key| {
                 let apart =
                     |one: &[u32], two: &[u32]| !one.starts_with(two) && !two.starts_with(one);
@@ -376,27 +382,32 @@ impl<'t> Court<'t> {
                             && others.iter().filter(same).any(|other| updates(second, other))
                     })
             }
-            AnomalyKind::CyclicVersions => self.is_circular(&found.txns),
+            AnomalyKind::CyclicVersions => {
+                reads_out_of_order(first, second) || self.is_circular(&found.txns)
+            }
             AnomalyKind::Internal => contradicts_itself(first),
             _ => false,
         }
     }
 }
 
-/// Whether a list that the first read has an element twice, or both appended the same, or the first
-/// appended one twice.
-fn repeats(first: &Txn, second: &Txn, apart: bool) -> bool {
-    let twice = |op: &TxnOp| match op {
+fn reads_duplicate(txn: &Txn) -> bool {
+    txn.ops.iter().any(|op| match op {
         TxnOp::List { values: Some(values), .. } => {
             values.iter().collect::<BTreeSet<_>>().len() < values.len()
         }
         _ => false,
-    };
-    let again = |one: (usize, u32, u32)| {
-        let same = |other: (usize, u32, u32)| (one.1, one.2) == (other.1, other.2);
-        writes(second).any(|other| same(other) && (apart || other.0 != one.0))
-    };
-    first.ops.iter().any(twice) || writes(first).any(again)
+    })
+}
+
+/// Whether a list shows an append of `writer` without an earlier one before it.
+fn reads_out_of_order(reader: &Txn, writer: &Txn) -> bool {
+    writes(writer).any(|(op, key, value)| {
+        lists(reader, key).any(|list| {
+            let Some(at) = list.iter().position(|&other| other == value) else { return false };
+            writes(writer).any(|it| it.0 < op && it.1 == key && !list[..at].contains(&it.2))
+        })
+    })
 }
 
 /// Whether edges of these kinds, in this order, make such a cycle.

@@ -2,34 +2,32 @@
 //!
 //! Every order is tried, by running transactions on a map.
 
-use super::{AnomalyFlaw, Court, wrote};
-use crate::txn::{Level, TxnOp, TxnOutcome, few};
+use super::{AnomalyFlaw, Court, OrderFlaw, verify_level, wrote};
+use crate::txn::{Level, TxnOp, TxnOrder, TxnOutcome, few};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How many steps the search for an order may take.
 const STEPS_MAX: u32 = 1_000_000;
 
-/// Of how many transactions all orders of commits are tried.
-const ORDERED_MAX: usize = 4;
-
 type Values = BTreeMap<u32, u32>;
 
 impl Court<'_> {
-    pub(super) fn has_lists(&self) -> bool {
-        let mut ops = self.history.txns.iter().flat_map(|txn| &txn.ops);
-        ops.any(|op| matches!(op, TxnOp::Append { .. } | TxnOp::List { .. }))
-    }
-
     /// Accepts that no order of the commits of all transactions keeps a level.
     pub(super) fn keeps_no_order(&self, level: Level) -> Result<(), AnomalyFlaw> {
-        let all = 0..self.history.txns.len() as u32;
-        let aborted = |id: u32| self.txn(id).outcome == TxnOutcome::Aborted;
-        let present: Vec<u32> = all.filter(|&id| !aborted(id)).collect();
-        if present.len() > ORDERED_MAX {
+        let present = few::present(self.history);
+        if present.len() > few::FEW_MAX {
             return Err(AnomalyFlaw::Undecided);
         }
-        let found = few::order(self.history, self.assume, level, &present);
-        found.map_or(Ok(()), |_| Err(AnomalyFlaw::Unfounded))
+        let mut flaw = AnomalyFlaw::Unfounded;
+        let mut keeps = |order: &TxnOrder| {
+            let verdict = verify_level(self.history, self.assume, level, order);
+            if verdict == Err(OrderFlaw::TooMany) {
+                flaw = AnomalyFlaw::Undecided;
+                return true;
+            }
+            verdict.is_ok()
+        };
+        few::order(self.history, level, &present, &mut keeps).map_or(Ok(()), |_| Err(flaw))
     }
 
     /// Accepts transactions that no serial order has all of, whichever of the others it has; only
@@ -39,7 +37,8 @@ impl Court<'_> {
             return Err(AnomalyFlaw::Unfounded);
         }
         let needed: BTreeSet<u32> = needed.iter().copied().collect();
-        let members = self.sources(&needed);
+        let nil = self.history.nil();
+        let members = self.sources(&needed, nil);
         let mut left = STEPS_MAX;
         let mut known: BTreeSet<(BTreeSet<u32>, Values)> = BTreeSet::new();
         let mut met = vec![(BTreeSet::new(), Values::new())];
@@ -54,7 +53,7 @@ impl Court<'_> {
                 if strict && needed.difference(&done).any(waits) {
                     continue;
                 }
-                let Some(after) = self.run(next, &values) else { continue };
+                let Some(after) = self.run(next, &values, nil) else { continue };
                 if after == values && !needed.contains(&next) {
                     continue;
                 }
@@ -70,14 +69,16 @@ impl Court<'_> {
 
     /// These transactions with all from which they can have read, and so on. Others are of no use
     /// to them: they only replace values.
-    fn sources(&self, needed: &BTreeSet<u32>) -> BTreeSet<u32> {
+    fn sources(&self, needed: &BTreeSet<u32>, nil: Option<u32>) -> BTreeSet<u32> {
         let mut sources = needed.clone();
         let mut left: Vec<u32> = needed.iter().copied().collect();
         while let Some(id) = left.pop() {
             for op in &self.txn(id).ops {
-                let TxnOp::Read { key, value: Some(Some(value)) } = *op else { continue };
+                let TxnOp::Read { key, value: Some(value) } = *op else { continue };
+                let Some(value) = value.or(nil) else { continue };
                 for writer in 0..self.history.txns.len() as u32 {
-                    let useful = wrote(self.txn(writer), key, value) && self.counts(writer);
+                    let txn = self.txn(writer);
+                    let useful = wrote(txn, key, value) && txn.outcome != TxnOutcome::Aborted;
                     if useful && sources.insert(writer) {
                         left.push(writer);
                     }
@@ -88,10 +89,13 @@ impl Court<'_> {
     }
 
     /// The values of registers after a transaction, if it can have read what it did.
-    fn run(&self, id: u32, values: &Values) -> Option<Values> {
+    fn run(&self, id: u32, values: &Values, nil: Option<u32>) -> Option<Values> {
         let mut values = values.clone();
         for op in &self.txn(id).ops {
             match *op {
+                TxnOp::Write { key, value } if Some(value) == nil => {
+                    values.remove(&key);
+                }
                 TxnOp::Write { key, value } => {
                     values.insert(key, value);
                 }

@@ -5,10 +5,11 @@
 
 mod sees;
 
-use super::{touched, writes};
+use super::{repeated, touched, writes};
 use crate::fixed::FixedMap;
 use crate::history::Process;
-use crate::txn::{Assume, Level, Transactions, Txn, TxnOp, TxnOrder, TxnOutcome};
+use crate::txn::repeats::Repeats;
+use crate::txn::{Assume, Level, Transactions, Txn, TxnOp, TxnOrder, TxnOutcome, Versions};
 use std::fmt;
 
 /// Why an order does not show a level to hold. Transactions are named by their places.
@@ -27,7 +28,8 @@ pub enum OrderFlaw {
     /// Nothing says what was before what in time. It is no flaw any more: what is not known of time
     /// contradicts no order.
     Timeless,
-    /// There are too many transactions to compare all with all.
+    /// There are too many transactions to compare all with all, or too many writes that their
+    /// reads may have observed.
     TooMany,
 }
 
@@ -54,6 +56,24 @@ impl std::error::Error for OrderFlaw {}
 /// # Errors
 /// If it does not show that.
 pub fn verify_level(
+    history: &Transactions,
+    assume: Assume,
+    level: Level,
+    order: &TxnOrder,
+) -> Result<(), OrderFlaw> {
+    // These levels execute the transactions and compare values, whoever wrote them.
+    let executes = [Level::Prefix, Level::ExternalSnapshot, Level::RepeatableRead];
+    let by_value = executes.into_iter().any(|weakest| level.covers(weakest))
+        && !assume.sequential_keys
+        && !assume.linearizable_keys;
+    if !by_value && let Some(repeats) = Repeats::find(history, &Versions::new()) {
+        return repeated::order(&repeats, assume, level, order);
+    }
+    verify_distinct(history, assume, level, order)
+}
+
+/// The same, taking every value to identify its write.
+pub(in crate::txn) fn verify_distinct(
     history: &Transactions,
     assume: Assume,
     level: Level,
@@ -104,6 +124,7 @@ struct Run<'t> {
     /// Where each transaction stands in the order.
     at: Vec<u32>,
     writers: FixedMap<(u32, u32), Writer>,
+    nil: Option<u32>,
 }
 
 impl<'t> Run<'t> {
@@ -133,7 +154,9 @@ impl<'t> Run<'t> {
         let mut lost = all.filter(|&(id, txn)| committed(txn) && at[id as usize] == NOWHERE);
         match lost.next() {
             Some((id, _)) => Err(OrderFlaw::Missing(id)),
-            None => Ok(Run { history, assume, commits, snapshots, at, writers }),
+            None => {
+                Ok(Run { history, assume, commits, snapshots, at, writers, nil: history.nil() })
+            }
         }
     }
 
@@ -155,6 +178,11 @@ impl<'t> Run<'t> {
         let wrote = |value| self.history.txns.iter().any(|txn| super::wrote(txn, key, value));
         self.assume.closed
             || value.is_none_or(|value| self.writers.contains_key(&(key, value)) || wrote(value))
+    }
+
+    /// Whether a register that holds `held` returns `read`.
+    fn returns(&self, held: Option<u32>, read: Option<u32>) -> bool {
+        held == read || (read.is_none() && held == self.nil)
     }
 
     /// Every session goes on from where it was.
@@ -221,8 +249,8 @@ impl<'t> Run<'t> {
                     }
                     TxnOp::Read { key, value: Some(value) } => {
                         let found = before.get(&key).map(|before| before.1);
-                        registers[key as usize] == value
-                            || (external && found == Some(value))
+                        self.returns(registers[key as usize], value)
+                            || (external && found.is_some_and(|found| self.returns(found, value)))
                             || !self.counts(key, value)
                     }
                     TxnOp::List { values: None, .. } | TxnOp::Read { value: None, .. } => true,
@@ -295,8 +323,8 @@ impl<'t> Run<'t> {
                         })
                 }
                 TxnOp::Read { key, value: Some(value) } => {
-                    own(key).last().or(held(key).next_back()) == value
-                        || (external && held(key).next_back() == value)
+                    self.returns(own(key).last().or(held(key).next_back()), value)
+                        || (external && self.returns(held(key).next_back(), value))
                         || !self.counts(key, value)
                 }
                 _ => true,

@@ -1,0 +1,315 @@
+//! The exact search for a serial order of transactions.
+
+use super::anomaly::{Anomaly, AnomalyKind};
+use super::append::Findings;
+use super::level::Level;
+use super::proof::TxnOrder;
+use super::register::Versions;
+use super::repeats::longest_lists;
+use super::verify::verify_level;
+use super::{Assume, Transactions, Txn, TxnOp, TxnOutcome, append, register};
+use crate::fixed::FixedMap;
+use crate::history::{Completion, History, Operation};
+use crate::linear::{explain, linearizable};
+use crate::model::Model;
+use crate::verdict::{Budget, Evidence, Order, Verdict};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+
+/// How many transactions are searched without an order of real time to help.
+const CONCURRENT_MAX: usize = 64;
+
+/// How long the search for fewer transactions without an order may take.
+const WINDOW_BUDGET: u64 = 200_000;
+
+/// What the exact search says, where the order of versions is not known.
+#[derive(Default)]
+pub(super) struct Serial {
+    /// An order, and the level that it keeps.
+    pub(super) order: Option<(Level, Vec<u32>)>,
+    /// Transactions that no serial order has all of, whatever others it has, and those that none
+    /// has that agrees with real time.
+    impossible: Option<Vec<u32>>,
+    impossible_in_time: Option<Vec<u32>>,
+}
+
+impl Serial {
+    pub(super) fn anomalies(&self, history: &Transactions) -> Vec<Anomaly> {
+        // Appends are matched against the longest lists, whose readers need not be among those
+        // that are named. So of lists, the claim is about the whole history.
+        let lists = history.has_lists();
+        let anomaly = |kind, txns: &Vec<u32>, order: &str| {
+            let sentence = match txns.len() {
+                _ if lists => format!("with these, the history has no {order}."),
+                1 => format!("no {order} has it, whatever others it has."),
+                _ => format!("no {order} has all of them, whatever others it has."),
+            };
+            Anomaly { kind, txns: txns.clone(), cycle: Vec::new(), sentence }
+        };
+        let strict = AnomalyKind::NotAt(Level::StrictSerializable);
+        let in_time = self.impossible_in_time.as_ref().filter(|_| history.realtime);
+        let in_time =
+            in_time.map(|txns| anomaly(strict, txns, "serial order that agrees with real time"));
+        let any = self.impossible.as_ref();
+        let kind = if lists {
+            AnomalyKind::NotAt(Level::Serializable)
+        } else {
+            AnomalyKind::NotSerializable
+        };
+        let any = any.map(|txns| anomaly(kind, txns, "serial order"));
+        any.into_iter().chain(in_time).collect()
+    }
+}
+
+/// Searches a history of distinct values, unless its version orders are known.
+pub(super) fn of_distinct(
+    history: &Transactions,
+    findings: &Findings,
+    anomalies: &[Anomaly],
+    (asked, assume): (Option<Level>, Assume),
+    budget: Budget,
+) -> Option<Serial> {
+    if findings.complete {
+        return None;
+    }
+    let is_ruled_out = anomalies.iter().any(|anomaly| Level::Serializable.forbids(anomaly.kind));
+    if is_ruled_out || history.has_lists() || budget == Budget(0) {
+        return Some(Serial::default());
+    }
+    Some(search(history, findings, (asked, assume), budget))
+}
+
+/// Searches a history with repeated values. Every transaction of unknown outcome may have taken
+/// effect if a value that it wrote was read.
+pub(super) fn by_value(
+    history: &Transactions,
+    (asked, assume): (Option<Level>, Assume),
+    budget: Budget,
+) -> Serial {
+    let by_value = history.with_nil_reads();
+    let mut read: FixedMap<(u32, u32), ()> = FixedMap::default();
+    for op in by_value.txns.iter().flat_map(|txn| &txn.ops) {
+        let (key, values) = match op {
+            TxnOp::Read { key, value: Some(value) } => (*key, value.as_slice()),
+            TxnOp::List { key, values: Some(values) } => (*key, values.as_slice()),
+            _ => continue,
+        };
+        read.extend(values.iter().map(|&value| ((key, value), ())));
+    }
+    let was_read = |op: &TxnOp| match *op {
+        TxnOp::Append { key, value } | TxnOp::Write { key, value } => {
+            read.contains_key(&(key, value))
+        }
+        TxnOp::List { .. } | TxnOp::Read { .. } => false,
+    };
+    let mut findings = if history.has_lists() {
+        append::findings(history)
+    } else {
+        register::findings(history, &Versions::new(), assume)
+    };
+    for (live, txn) in findings.live.iter_mut().zip(&history.txns) {
+        *live |= txn.outcome == TxnOutcome::Unknown && txn.ops.iter().any(was_read);
+    }
+    search(history, &findings, (asked, assume), budget)
+}
+
+fn search(
+    history: &Transactions,
+    findings: &Findings,
+    (asked, assume): (Option<Level>, Assume),
+    budget: Budget,
+) -> Serial {
+    let mut serial = Serial::default();
+    let operations = |realtime| as_operations(history, findings, assume, realtime);
+    let live = live(history, findings);
+    let in_order = |order: &Order| {
+        let places = order.parts.iter().flat_map(|part| &part.operations);
+        places.map(|place| live[place.get()]).collect()
+    };
+    let found = |realtime| linearizable::<SerialTxns>(&operations(realtime), budget);
+    match found(true) {
+        Verdict::Ok(order) => {
+            serial.order = Some(reached(history, assume, in_order(&order)));
+            return serial;
+        }
+        Verdict::Violated(why) => {
+            let txns = without_order(history, findings, &operations(true), &why);
+            serial.impossible_in_time = Some(txns);
+            if asked == Some(Level::StrictSerializable) {
+                return serial;
+            }
+        }
+        Verdict::Undecided => {}
+    }
+    // Without real time everything is open at once, which few transactions bear.
+    if history.txns.len() <= CONCURRENT_MAX {
+        match found(false) {
+            Verdict::Ok(order) => {
+                serial.order = Some(reached(history, assume, in_order(&order)));
+            }
+            Verdict::Violated(why) => {
+                let txns = without_order(history, findings, &operations(false), &why);
+                serial.impossible = Some(txns);
+            }
+            Verdict::Undecided => {}
+        }
+    }
+    serial
+}
+
+/// A serial order with the strongest level that it keeps.
+fn reached(history: &Transactions, assume: Assume, commits: Vec<u32>) -> (Level, Vec<u32>) {
+    let (level, snapshots) = (Level::Serializable, Vec::new());
+    let order = TxnOrder { level, commits, snapshots };
+    let stricter = [Level::StrictSerializable, Level::StrongSessionSerializable];
+    let kept = stricter.into_iter().find(|&it| verify_level(history, assume, it, &order).is_ok());
+    (kept.unwrap_or(level), order.commits)
+}
+
+/// The fewest transactions that no serial order has, as far as is soon seen.
+fn without_order(
+    history: &Transactions,
+    findings: &Findings,
+    operations: &History<SerialTxn, Committed>,
+    why: &Evidence,
+) -> Vec<u32> {
+    let live = live(history, findings);
+    let committed = |id: &u32| history.txns[*id as usize].outcome == TxnOutcome::Committed;
+    match explain::<SerialTxns>(operations, why, Budget(WINDOW_BUDGET)) {
+        Some(explanation) => explanation.window.iter().map(|index| live[index.get()]).collect(),
+        None => live.into_iter().filter(committed).collect(),
+    }
+}
+
+/// Transactions that took effect: the operations of the search.
+fn live(history: &Transactions, findings: &Findings) -> Vec<u32> {
+    (0..history.txns.len() as u32).filter(|&id| findings.live[id as usize]).collect()
+}
+
+/// Transactions as operations on one map.
+struct SerialTxns;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct SerialTxn(Vec<Step>);
+
+/// A micro-operation. The state of a list is its length, as every read is a prefix of the longest.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Step {
+    Read { key: u32, state: Option<u32> },
+    Write { key: u32, value: Option<u32> },
+    Append { key: u32, value: u32, longest: Rc<[u32]> },
+}
+
+impl fmt::Display for SerialTxn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "transaction of {} operations", self.0.len())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Committed;
+
+impl fmt::Display for Committed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("committed")
+    }
+}
+
+impl Model for SerialTxns {
+    type Operation = SerialTxn;
+    type Answer = Committed;
+    type State = BTreeMap<u32, u32>;
+
+    fn initial() -> BTreeMap<u32, u32> {
+        BTreeMap::new()
+    }
+
+    fn step(
+        state: &BTreeMap<u32, u32>,
+        operation: &SerialTxn,
+        _: Option<&Committed>,
+    ) -> Option<BTreeMap<u32, u32>> {
+        let mut next = state.clone();
+        for step in &operation.0 {
+            match *step {
+                Step::Read { key, state } if next.get(&key).copied() != state => return None,
+                Step::Read { .. } => {}
+                Step::Write { key, value: Some(value) } => {
+                    next.insert(key, value);
+                }
+                Step::Write { key, value: None } => {
+                    next.remove(&key);
+                }
+                Step::Append { key, value, ref longest } => {
+                    let length = next.entry(key).or_insert(0);
+                    if longest.get(*length as usize).is_some_and(|&read| read != value) {
+                        return None;
+                    }
+                    *length += 1;
+                }
+            }
+        }
+        Some(next)
+    }
+
+    fn read_only(operation: &SerialTxn, _: &Committed) -> bool {
+        operation.0.iter().all(|step| matches!(step, Step::Read { .. }))
+    }
+}
+
+fn as_operations(
+    history: &Transactions,
+    findings: &Findings,
+    assume: Assume,
+    realtime: bool,
+) -> History<SerialTxn, Committed> {
+    let end = 4 * history.txns.len() as u64 + 4;
+    let nil = history.nil();
+    let longest: Vec<Rc<[u32]>> = longest_lists(history).into_iter().map(Rc::from).collect();
+    let mut serial = History::default();
+    let txns = (0_u32..).zip(&history.txns);
+    for (id, txn) in txns.filter(|&(id, _)| findings.live[id as usize]) {
+        let operation = SerialTxn(steps(txn, findings, assume, nil, &longest));
+        let bare = txn.completed.is_some_and(|at| at <= txn.invoked);
+        let known = realtime && history.realtime && !bare;
+        let invoked = if known { txn.invoked } else { 0 };
+        let completion = match (txn.outcome, txn.completed) {
+            (TxnOutcome::Committed, Some(at)) => {
+                let at = if known { at } else { end + u64::from(id) };
+                Completion::Ok { at, answer: Committed }
+            }
+            _ => Completion::Unknown,
+        };
+        serial.operations.push(Operation { process: txn.process, invoked, operation, completion });
+    }
+    serial
+}
+
+fn steps(
+    txn: &Txn,
+    findings: &Findings,
+    assume: Assume,
+    nil: Option<u32>,
+    longest: &[Rc<[u32]>],
+) -> Vec<Step> {
+    let written = |key: u32, value: Option<u32>| {
+        value.is_none_or(|value| findings.writers.contains_key(&(key, value)))
+    };
+    let step = |op: &TxnOp| match *op {
+        TxnOp::Write { key, value } => {
+            Some(Step::Write { key, value: (Some(value) != nil).then_some(value) })
+        }
+        TxnOp::Read { key, value: Some(state) } if assume.closed || written(key, state) => {
+            Some(Step::Read { key, state })
+        }
+        TxnOp::Append { key, value } => {
+            Some(Step::Append { key, value, longest: longest[key as usize].clone() })
+        }
+        TxnOp::List { key, values: Some(ref values) } => {
+            Some(Step::Read { key, state: (!values.is_empty()).then_some(values.len() as u32) })
+        }
+        TxnOp::Read { .. } | TxnOp::List { .. } => None,
+    };
+    txn.ops.iter().filter_map(step).collect()
+}

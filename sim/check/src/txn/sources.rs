@@ -1,0 +1,344 @@
+//! Judges a history with repeated values by searching for the writes that its reads observed.
+//!
+//! A level holds if some choice of sources keeps it, and is violated if every choice breaks it.
+//! The search tries the most likely choice and branches on a slot that the resulting anomaly
+//! involves. What it has not settled within the budget stays undecided.
+
+use super::anomaly::{Anomaly, AnomalyKind};
+use super::level::Level;
+use super::proof::TxnOrder;
+use super::register::Versions;
+use super::repeats::{Choices, Repeats, Slot, Source, ended};
+use super::report::{LevelVerdict, Report, describe, report_distinct};
+use super::verify::verify_level;
+use super::weak::APART_MAX;
+use super::{Assume, Transactions, TxnOutcome, certain, few, serial};
+use crate::verdict::Budget;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Says which repeated value makes it uncertain whose write a read observed, if one does. This is
+/// a likely reason for a level to be [`LevelVerdict::Undecided`].
+#[must_use]
+pub fn ambiguity(history: &Transactions) -> Option<String> {
+    let versions = Versions::new();
+    let repeats = Repeats::find(history, &versions)?;
+    let is_open = |slot: &&Slot| repeats.visible_sources(**slot).nth(1).is_some();
+    let group = repeats.slots.iter().find(is_open)?.group;
+    let repeated = repeated(&repeats, group);
+    Some(format!("{repeated}, so a read of it does not identify its writer"))
+}
+
+fn repeated(repeats: &Repeats<'_>, group: usize) -> String {
+    let (history, group) = (repeats.history, &repeats.groups[group]);
+    let (key, value) = (&history.keys[group.key as usize], &history.values[group.value as usize]);
+    let times = group.writes.len();
+    if group.initial {
+        format!("the initial value is written to {key}")
+    } else if history.has_lists() {
+        format!("{value} is appended to {key} {times} times")
+    } else {
+        format!("{value} is written to {key} {times} times")
+    }
+}
+
+/// Judges the level that is `asked` for, or all levels.
+pub(super) fn report(
+    repeats: &Repeats<'_>,
+    versions: &Versions,
+    (asked, assume): (Option<Level>, Assume),
+    budget: Budget,
+) -> Report {
+    let levels = Level::ALL.map(|level| (level, LevelVerdict::Undecided)).to_vec();
+    let report = Report { anomalies: Vec::new(), levels, orders: Vec::new() };
+    let mut search = Search { repeats, asked, assume, report, left: budget.0 };
+    search.add_anomalies(certain::anomalies(repeats, assume));
+    if !search.open().is_empty() {
+        search.try_choices(&guess(repeats, &repeats.unchosen()));
+    }
+    if versions.is_empty() {
+        search.try_serial_orders(budget);
+    }
+    search.branch();
+    let mut report = search.report;
+    report.anomalies.sort_by_key(|anomaly| anomaly.kind);
+    let order = |level| Some(TxnOrder { level, ..report.order(level)?.clone() });
+    report.orders = report.strongest().into_iter().filter_map(order).collect();
+    report
+}
+
+struct Search<'r> {
+    repeats: &'r Repeats<'r>,
+    asked: Option<Level>,
+    assume: Assume,
+    report: Report,
+    /// The steps that remain of the budget.
+    left: u64,
+}
+
+/// The choices made so far, each with its slot, and the levels that they have not broken.
+struct Branch {
+    path: Vec<(usize, Source)>,
+    levels: Vec<Level>,
+}
+
+/// What the branches that break a level have in common.
+#[derive(Default)]
+struct Refutation {
+    kinds: BTreeSet<AnomalyKind>,
+    txns: BTreeSet<u32>,
+    /// The first group that had to be branched on.
+    group: Option<usize>,
+}
+
+impl Search<'_> {
+    /// The levels that are asked for and undecided.
+    fn open(&self) -> Vec<Level> {
+        let wanted = |level: &Level| self.asked.is_none_or(|asked| asked == *level);
+        let undecided = |level: &Level| self.report.at(*level) == LevelVerdict::Undecided;
+        Level::ALL.into_iter().filter(wanted).filter(undecided).collect()
+    }
+
+    fn decide(&mut self, verdict: LevelVerdict, applies: impl Fn(Level) -> bool) {
+        for (level, known) in &mut self.report.levels {
+            if *known == LevelVerdict::Undecided && applies(*level) {
+                *known = verdict;
+            }
+        }
+    }
+
+    fn add_anomalies(&mut self, anomalies: Vec<Anomaly>) {
+        let forbids = |level: Level| anomalies.iter().any(|anomaly| level.forbids(anomaly.kind));
+        self.decide(LevelVerdict::Violated, forbids);
+        self.report.anomalies.extend(anomalies);
+    }
+
+    fn add_order(&mut self, order: TxnOrder) {
+        if self.report.order(order.level).is_none() {
+            self.decide(LevelVerdict::Ok, |level| order.level.covers(level));
+            self.report.orders.push(order);
+        }
+    }
+
+    /// Analyzes the history that `choices` make, at a charge that follows the work.
+    fn analyze(&mut self, choices: &Choices) -> Report {
+        let (history, versions) = self.repeats.resolve(choices);
+        let pairs = history.txns.len().min(APART_MAX).pow(2);
+        let orders = if few::present(&history).len() <= few::FEW_MAX { 4_000 } else { 0 };
+        let cost = 16 * self.repeats.history.size() + pairs / 8 + orders;
+        self.left = self.left.saturating_sub(cost as u64);
+        report_distinct(&history, &versions, (self.asked, self.assume), Budget(0))
+    }
+
+    /// Accepts the levels that a choice for every slot keeps.
+    fn try_choices(&mut self, choices: &Choices) -> Report {
+        let report = self.analyze(choices);
+        report.orders.iter().for_each(|order| self.add_order(order.clone()));
+        report
+    }
+
+    /// A serial execution compares values, so it needs no choice of sources.
+    fn try_serial_orders(&mut self, budget: Budget) {
+        let history = self.repeats.history;
+        let is_ruled_out = self.report.at(Level::Serializable) == LevelVerdict::Violated;
+        if is_ruled_out || self.open().is_empty() {
+            return;
+        }
+        let serial = serial::by_value(history, (self.asked, self.assume), budget);
+        let mut anomalies = serial.anomalies(history);
+        anomalies.retain(|found| self.report.anomalies.iter().all(|it| !subsumes(it, found)));
+        describe(history, &mut anomalies);
+        self.add_anomalies(anomalies);
+        if let Some((level, commits)) = serial.order {
+            let order = TxnOrder { level, commits, snapshots: Vec::new() };
+            if verify_level(history, self.assume, level, &order).is_ok() {
+                self.add_order(order);
+            }
+        }
+    }
+
+    /// Searches depth first until the open levels are decided or the budget is spent.
+    fn branch(&mut self) {
+        let mut refutations: BTreeMap<Level, Refutation> =
+            self.open().into_iter().map(|level| (level, Refutation::default())).collect();
+        let mut stack = vec![Branch { path: Vec::new(), levels: self.open() }];
+        while let Some(Branch { path, mut levels }) = stack.pop() {
+            let open = self.open();
+            levels.retain(|level| open.contains(level) && refutations.contains_key(level));
+            if levels.is_empty() {
+                continue;
+            }
+            if self.left == 0 {
+                refutations.retain(|level, _| !levels.contains(level));
+                continue;
+            }
+            let mut choices = self.repeats.unchosen();
+            path.iter().for_each(|&(slot, source)| choices[slot] = Some(source));
+            let guessed = guess(self.repeats, &choices);
+            let full = self.try_choices(&guessed);
+            // A level that the analysis leaves open for one choice cannot be refuted for all.
+            let is_open = |level: Level| full.at(level) == LevelVerdict::Undecided;
+            refutations.retain(|level, _| !(levels.contains(level) && is_open(*level)));
+            levels.retain(|level| full.at(*level) == LevelVerdict::Violated);
+            if levels.is_empty() {
+                continue;
+            }
+            let partial = if choices == guessed { full.clone() } else { self.analyze(&choices) };
+            levels.retain(|level| {
+                let anomaly = partial.anomalies.iter().find(|it| level.forbids(it.kind));
+                if let (Some(anomaly), Some(refutation)) = (anomaly, refutations.get_mut(level)) {
+                    refutation.kinds.insert(anomaly.kind);
+                    refutation.txns.extend(&anomaly.txns);
+                    let reads = path.iter().filter_map(|&(slot, _)| self.repeats.slots[slot].read);
+                    refutation.txns.extend(reads.map(|(reader, _)| reader));
+                    let first = path.first().map(|&(slot, _)| self.repeats.slots[slot].group);
+                    refutation.group = refutation.group.or(first);
+                }
+                anomaly.is_none()
+            });
+            let Some(&weakest) = levels.first() else { continue };
+            let slot = suspect(self.repeats, &choices, &guessed, &full, weakest);
+            let dirty = weakest == Level::ReadUncommitted;
+            let sources = alternatives(self.repeats, slot, &choices, guessed[slot], dirty);
+            self.left = self.left.saturating_sub((sources.len() * (path.len() + 1)) as u64);
+            for source in sources.into_iter().rev() {
+                let path = [&path[..], &[(slot, source)]].concat();
+                stack.push(Branch { path, levels: levels.clone() });
+            }
+        }
+        for (level, refutation) in refutations {
+            if self.report.at(level) == LevelVerdict::Undecided {
+                self.refute(level, refutation);
+            }
+        }
+    }
+
+    fn refute(&mut self, level: Level, Refutation { kinds, mut txns, group }: Refutation) {
+        let history = self.repeats.history;
+        if level == Level::StrictSerializable && !history.has_lists() {
+            // For this level, the proof is a set of transactions that no serial order contains.
+            txns = (0..history.txns.len() as u32).collect();
+            txns.retain(|&id| history.txns[id as usize].outcome == TxnOutcome::Committed);
+        }
+        let kinds: Vec<&str> = kinds.into_iter().map(AnomalyKind::name).collect();
+        let mut sentence = format!("whichever write each read observed, {level} is violated");
+        if !kinds.is_empty() {
+            sentence += &format!(" by {}", kinds.join(" or "));
+        }
+        if let Some(group) = group {
+            sentence += &format!(" ({})", repeated(self.repeats, group));
+        }
+        let (kind, txns) = (AnomalyKind::NotAt(level), txns.into_iter().collect());
+        let mut anomalies =
+            vec![Anomaly { kind, txns, cycle: Vec::new(), sentence: sentence + "." }];
+        describe(history, &mut anomalies);
+        self.add_anomalies(anomalies);
+    }
+}
+
+/// Whether `known` rules out every level that `found` does.
+fn subsumes(known: &Anomaly, found: &Anomaly) -> bool {
+    Level::ALL.into_iter().all(|level| !level.forbids(found.kind) || level.forbids(known.kind))
+}
+
+/// Completes `choices` with the most likely source of every other slot.
+fn guess(repeats: &Repeats<'_>, choices: &Choices) -> Choices {
+    let mut guessed = choices.clone();
+    let outcome = |txn: u32| repeats.history.txns[txn as usize].outcome;
+    for group in &repeats.groups {
+        // Occurrences take the writes in order, and as few uncommitted ones as possible.
+        let slots = &mut guessed[group.occurrences.clone()];
+        let mut unused = vec![true; group.writes.len()];
+        for source in slots.iter() {
+            if let Some(Source::Write(index)) = source {
+                unused[*index] = false;
+            }
+        }
+        let mut writes: Vec<usize> = (0..unused.len()).filter(|&index| unused[index]).collect();
+        writes.sort_by_key(|&index| {
+            let write = group.writes[index];
+            (!write.visible, outcome(write.txn) != TxnOutcome::Committed)
+        });
+        writes.truncate(slots.iter().filter(|source| source.is_none()).count());
+        writes.sort_unstable();
+        for (source, index) in slots.iter_mut().filter(|source| source.is_none()).zip(writes) {
+            *source = Some(Source::Write(index));
+        }
+    }
+    for (&slot, source) in repeats.slots.iter().zip(&mut guessed) {
+        if let (Some((reader, _)), None) = (slot.read, *source) {
+            *source = Some(latest_source(repeats, slot, reader));
+        }
+    }
+    guessed
+}
+
+/// The last visible write that ended before the reader did, or else the earliest source.
+fn latest_source(repeats: &Repeats<'_>, slot: Slot, reader: u32) -> Source {
+    let (history, group) = (repeats.history, &repeats.groups[slot.group]);
+    let end = (ended(history, reader), reader);
+    let visible = &group.writes[..group.visible];
+    let earlier = visible.partition_point(|write| (ended(history, write.txn), write.txn) < end);
+    let latest = earlier.checked_sub(1).map(Source::Write);
+    latest.or_else(|| repeats.visible_sources(slot).next()).unwrap_or(Source::Write(0))
+}
+
+/// The slot without a choice whose guess most likely caused an anomaly that `level` forbids.
+fn suspect(
+    repeats: &Repeats<'_>,
+    choices: &Choices,
+    guessed: &Choices,
+    report: &Report,
+    level: Level,
+) -> usize {
+    let anomaly = report.anomalies.iter().find(|anomaly| level.forbids(anomaly.kind));
+    let involved: BTreeSet<u32> = anomaly.iter().flat_map(|it| &it.txns).copied().collect();
+    let distance = |&index: &usize| {
+        let slot = repeats.slots[index];
+        let reads = slot.read.is_some_and(|(reader, _)| involved.contains(&reader));
+        let writes = &repeats.groups[slot.group].writes;
+        let wrote =
+            matches!(guessed[index], Some(Source::Write(it)) if involved.contains(&writes[it].txn));
+        (!reads, !wrote)
+    };
+    let unchosen = (0..choices.len()).filter(|&index| choices[index].is_none());
+    unchosen.min_by_key(distance).expect("with every slot chosen, both analyses are the same")
+}
+
+/// The sources that a slot can still have, the nearest to its guess first. Those that read
+/// committed forbids count only if `dirty`, or if there is no other.
+fn alternatives(
+    repeats: &Repeats<'_>,
+    index: usize,
+    choices: &Choices,
+    guessed: Option<Source>,
+    dirty: bool,
+) -> Vec<Source> {
+    let slot = repeats.slots[index];
+    let group = &repeats.groups[slot.group];
+    let taken = if slot.read.is_some() { &[] } else { &choices[group.occurrences.clone()] };
+    let is_free = |source: &Source| !taken.contains(&Some(*source));
+    let mut sources: Vec<Source> = repeats.visible_sources(slot).filter(is_free).collect();
+    if dirty || sources.is_empty() {
+        sources.retain(|source| *source == Source::Initial);
+        sources.extend((0..group.writes.len()).map(Source::Write).filter(is_free));
+    }
+    if slot.read.is_none() && !repeats.history.has_lists() {
+        // A version order that the user gave lists every committed write.
+        let is_committed = |source: &Source| {
+            let Source::Write(index) = *source else { return false };
+            let write = group.writes[index];
+            write.visible
+                && repeats.history.txns[write.txn as usize].outcome == TxnOutcome::Committed
+        };
+        let open = taken.iter().filter(|source| source.is_none()).count();
+        if sources.iter().filter(|source| is_committed(source)).count() == open {
+            sources.retain(is_committed);
+        }
+    }
+    let rank = |source: Source| match source {
+        Source::Initial => 0,
+        Source::Write(index) => index + 1,
+    };
+    sources.sort_by_key(|&source| rank(source).abs_diff(guessed.map_or(0, rank)));
+    sources
+}

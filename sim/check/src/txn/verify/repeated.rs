@@ -1,0 +1,265 @@
+//! Verifies anomalies and orders of histories with repeated values.
+//!
+//! An anomaly is accepted only if it does not depend on which write a read observed. An order is
+//! accepted if some choice of those writes makes it keep the level. The renaming of repeated
+//! values, [`Repeats`], is the one part that is shared with the analysis.
+
+use super::order::{OrderFlaw, verify_distinct};
+use super::{AnomalyFlaw, Court, lists, writes, wrote};
+use crate::txn::repeats::{Choices, Repeats, Slot, Source};
+use crate::txn::{Anomaly, AnomalyKind, Assume, Edge, Level, Txn, TxnOp, TxnOrder, TxnOutcome};
+use std::collections::BTreeMap;
+
+/// How many operations the search for the sources that fit an order may examine.
+const STEPS_MAX: usize = 4_000_000;
+
+/// Accepts an anomaly that the history shows whichever write each read observed.
+pub(super) fn anomaly(
+    repeats: &Repeats<'_>,
+    assume: Assume,
+    found: &Anomaly,
+) -> Result<(), AnomalyFlaw> {
+    let history = repeats.history;
+    match found.kind {
+        AnomalyKind::NotSerializable | AnomalyKind::NotAt(_) => {
+            return Court { history, assume }.verify(found);
+        }
+        AnomalyKind::Internal | AnomalyKind::IncompatibleOrder | AnomalyKind::UnwrittenRead => {
+            return Court { history: &history.with_nil_reads(), assume }.verify(found);
+        }
+        AnomalyKind::LostUpdate if history.has_lists() => {
+            let [one, other] = found.txns[..] else { return Err(AnomalyFlaw::Bare) };
+            let [first, second] = [one, other].map(|id| updated_lists(&history.txns[id as usize]));
+            let is_shown = one != other && first.iter().any(|read| second.contains(read));
+            return is_shown.then_some(()).ok_or(AnomalyFlaw::Unfounded);
+        }
+        _ if found.cycle.is_empty() && lacks_source(repeats, found) => return Ok(()),
+        _ => {}
+    }
+    let shown_by = |choices: Choices| {
+        let (history, _) = repeats.resolve(&choices);
+        let court = Court { history: &history, assume };
+        let cycle = found.cycle.iter().map(|edge| renamed(repeats, &court, found.kind, edge));
+        court.verify(&Anomaly { cycle: cycle.collect(), ..found.clone() }).map_err(|flaw| {
+            let AnomalyFlaw::Edge(edge) = flaw else { return flaw };
+            let original = |value: Option<u32>| value.map(|value| repeats.original(value));
+            let (before, after) = (original(edge.before), original(edge.after));
+            AnomalyFlaw::Edge(Edge { before, after, ..edge })
+        })
+    };
+    match shown_by(repeats.unchosen()) {
+        // Every level that forbids this kind also forbids the sources that are excluded here.
+        Err(_) if !Level::ReadUncommitted.forbids(found.kind) => shown_by(repeats.forced()),
+        verdict => verdict,
+    }
+}
+
+/// The reads of lists that a transaction appended to afterwards, and not before.
+fn updated_lists(txn: &Txn) -> Vec<&TxnOp> {
+    let is_update = |&(index, op): &(usize, &TxnOp)| {
+        let TxnOp::List { key, values: Some(_) } = op else { return false };
+        writes(txn).find(|write| write.1 == *key).is_some_and(|first| first.0 > index)
+    };
+    txn.ops.iter().enumerate().filter(is_update).map(|(_, op)| op).collect()
+}
+
+/// The edge with the distinct values that justify it, if there are such.
+fn renamed(repeats: &Repeats<'_>, court: &Court<'_>, kind: AnomalyKind, edge: &Edge) -> Edge {
+    let names = |txn: u32, value: Option<u32>| {
+        let values = court.txn(txn).ops.iter().flat_map(|op| match op {
+            TxnOp::Append { value, .. }
+            | TxnOp::Write { value, .. }
+            | TxnOp::Read { value: Some(Some(value)), .. } => std::slice::from_ref(value),
+            TxnOp::List { values: Some(values), .. } => values,
+            TxnOp::List { .. } | TxnOp::Read { .. } => &[],
+        });
+        let names = values.copied().filter(move |&it| Some(repeats.original(it)) == value);
+        names.map(Some).chain([value])
+    };
+    let mut edges = names(edge.from, edge.before).flat_map(|before| {
+        names(edge.to, edge.after).map(move |after| Edge { before, after, ..*edge })
+    });
+    edges.find(|edge| court.justified(kind, edge)).unwrap_or(*edge)
+}
+
+/// Whether the first transaction observed a value more often than others can have supplied it,
+/// for the reason that the kind names.
+fn lacks_source(repeats: &Repeats<'_>, found: &Anomaly) -> bool {
+    let history = repeats.history;
+    let (Some(&reader), Some(&writer)) = (found.txns.first(), found.txns.last()) else {
+        return false;
+    };
+    let txn = |id: u32| &history.txns[id as usize];
+    let is_aborted = |txn: &Txn| txn.outcome == TxnOutcome::Aborted;
+    let in_lists = repeats.groups.iter().any(|group| {
+        let (key, value) = (group.key, group.value);
+        let counts = lists(txn(reader), key).map(|it| it.iter().filter(|&&it| it == value).count());
+        let appends = group.writes.iter().map(|write| txn(write.txn));
+        let supply = match found.kind {
+            AnomalyKind::DuplicateElements => appends.count(),
+            AnomalyKind::G1a if is_aborted(txn(writer)) && wrote(txn(writer), key, value) => {
+                appends.filter(|txn| !is_aborted(txn)).count()
+            }
+            _ => return false,
+        };
+        counts.max().is_some_and(|count| count > supply)
+    });
+    let mut reads = repeats.slots.iter().filter(|slot| slot.read.is_some_and(|it| it.0 == reader));
+    in_lists
+        || reads.any(|slot| {
+            let group = &repeats.groups[slot.group];
+            let installs = |id: u32| {
+                let last = writes(txn(id)).filter(|write| write.1 == group.key).last();
+                id != reader && !is_aborted(txn(id)) && last.is_some_and(|it| it.2 == group.value)
+            };
+            let fits = match found.kind {
+                AnomalyKind::G1a => is_aborted(txn(writer)),
+                AnomalyKind::G1b => !is_aborted(txn(writer)) && writer != reader,
+                AnomalyKind::FutureRead => writer == reader,
+                _ => false,
+            };
+            fits && wrote(txn(writer), group.key, group.value)
+                && !group.initial
+                && !group.writes.iter().any(|write| installs(write.txn))
+        })
+}
+
+/// Accepts an order that keeps `level` for some choice of sources. Tries them like an odometer,
+/// with the slots in the order of the commits.
+pub(super) fn order(
+    repeats: &Repeats<'_>,
+    assume: Assume,
+    level: Level,
+    order: &TxnOrder,
+) -> Result<(), OrderFlaw> {
+    check_lists(repeats, level)?;
+    let candidates = Candidates::new(repeats, level, order);
+    let mut slots: Vec<usize> = (0..repeats.slots.len()).collect();
+    slots.sort_by_key(|&slot| candidates.position(repeats.slots[slot]));
+    let mut digits = vec![0; slots.len()];
+    let mut first_flaw = None;
+    for _ in 0..(STEPS_MAX / (repeats.history.size() + 1)).max(1) {
+        let (choices, can_advance) = candidates.choose(&slots, &digits);
+        let Err(flaw) = verify_distinct(&repeats.resolve(&choices).0, assume, level, order) else {
+            return Ok(());
+        };
+        let first_flaw = *first_flaw.get_or_insert(flaw);
+        // What later transactions read cannot mend a read of this one.
+        let last = match flaw {
+            OrderFlaw::Misread(id) | OrderFlaw::Conflict(id) => candidates.at[id as usize],
+            OrderFlaw::Late(_) => Some(usize::MAX),
+            _ => return Err(flaw),
+        };
+        let Some(digit) = (0..slots.len()).rfind(|&digit| {
+            can_advance[digit] && candidates.position(repeats.slots[slots[digit]]) <= last
+        }) else {
+            return Err(first_flaw);
+        };
+        digits[digit] += 1;
+        digits[digit + 1..].fill(0);
+    }
+    Err(OrderFlaw::TooMany)
+}
+
+/// Rejects the lists that no choice of sources can rename, which the resolved history omits.
+fn check_lists(repeats: &Repeats<'_>, level: Level) -> Result<(), OrderFlaw> {
+    let txns = (0..).zip(&repeats.history.txns);
+    for (id, txn) in txns.filter(|(_, txn)| txn.outcome == TxnOutcome::Committed) {
+        for op in &txn.ops {
+            let TxnOp::List { key, values: Some(values) } = op else { continue };
+            let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+            for group in values.iter().filter_map(|&value| repeats.group_of(*key, value)) {
+                *counts.entry(group).or_default() += 1;
+            }
+            let is_excess =
+                |(group, count): (usize, usize)| count > repeats.groups[group].writes.len();
+            let diverges = !repeats.longest[*key as usize].starts_with(values);
+            if counts.into_iter().any(is_excess) || (diverges && level != Level::ReadUncommitted) {
+                return Err(OrderFlaw::Misread(id));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The sources that an order of commits leaves to each slot.
+struct Candidates<'r> {
+    repeats: &'r Repeats<'r>,
+    /// Whether uncommitted and intermediate writes may be read.
+    dirty: bool,
+    /// The position of each transaction in the order.
+    at: Vec<Option<usize>>,
+    /// For each group, the visible writes of transactions in the order, by position.
+    ordered: Vec<Vec<usize>>,
+    /// For each group, its other writes.
+    others: Vec<Vec<usize>>,
+}
+
+impl<'r> Candidates<'r> {
+    fn new(repeats: &'r Repeats<'r>, level: Level, order: &TxnOrder) -> Self {
+        let mut at = vec![None; repeats.history.txns.len()];
+        for (position, &id) in order.commits.iter().enumerate() {
+            if let Some(at) = at.get_mut(id as usize) {
+                *at = Some(position);
+            }
+        }
+        let (mut ordered, mut others) = (Vec::new(), Vec::new());
+        for group in &repeats.groups {
+            let position = |index: usize| at[group.writes[index].txn as usize];
+            let (mut inside, outside): (Vec<usize>, Vec<usize>) = (0..group.writes.len())
+                .partition(|&index| group.writes[index].visible && position(index).is_some());
+            inside.sort_by_key(|&index| (position(index), group.writes[index].op));
+            ordered.push(inside);
+            others.push(outside);
+        }
+        Candidates { repeats, dirty: level == Level::ReadUncommitted, at, ordered, others }
+    }
+
+    /// The position of a slot's reader; `None`, which sorts first, for an occurrence in a list.
+    fn position(&self, slot: Slot) -> Option<usize> {
+        self.at[slot.read?.0 as usize]
+    }
+
+    /// The choices that the digits select, and for each digit whether it has a successor.
+    fn choose(&self, slots: &[usize], digits: &[usize]) -> (Choices, Vec<bool>) {
+        let mut choices = self.repeats.unchosen();
+        let mut can_advance = Vec::new();
+        // How many of its ordered and of its other writes each group's occurrences have used.
+        let mut used = vec![(0, 0); self.repeats.groups.len()];
+        for (&index, &digit) in slots.iter().zip(digits) {
+            let slot = self.repeats.slots[index];
+            if slot.read.is_some() {
+                let mut sources = self.of_read(slot).skip(digit);
+                choices[index] = Some(sources.next().unwrap_or(Source::Write(0)));
+                can_advance.push(sources.next().is_some());
+                continue;
+            }
+            // A list shows its appends in the order of their commits.
+            let used = &mut used[slot.group];
+            let ordered = self.ordered[slot.group].get(used.0);
+            let other = self.others[slot.group].get(used.1);
+            can_advance.push(self.dirty && digit == 0 && ordered.is_some() && other.is_some());
+            if digit == 0 && ordered.is_some() {
+                choices[index] = ordered.copied().map(Source::Write);
+                used.0 += 1;
+            } else {
+                choices[index] = other.copied().map(Source::Write);
+                used.1 += 1;
+            }
+        }
+        (choices, can_advance)
+    }
+
+    /// The writes that committed before the reader, the latest first, then all other sources.
+    fn of_read(&self, slot: Slot) -> impl Iterator<Item = Source> {
+        let (group, ordered) = (&self.repeats.groups[slot.group], &self.ordered[slot.group]);
+        let position = |index: usize| self.at[group.writes[index].txn as usize];
+        let earlier = ordered.partition_point(|&index| position(index) < self.position(slot));
+        let (earlier, later) = ordered.split_at(earlier);
+        let dirty = self.others[slot.group].iter().chain(later);
+        let dirty = dirty.take(if self.dirty { usize::MAX } else { 0 });
+        let initial = group.initial.then_some(Source::Initial);
+        let earlier = earlier.iter().rev().copied().map(Source::Write);
+        earlier.chain(initial).chain(dirty.copied().map(Source::Write))
+    }
+}

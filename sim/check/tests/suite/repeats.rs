@@ -1,0 +1,345 @@
+//! Transactions that write a value twice, or write the initial value.
+
+use crate::commit_orders::{LEVELS, satisfies_axioms, show, small};
+use expect_test::expect;
+use squall_check::command::{CheckOptions, check};
+use squall_check::format::{Datum, Format, read};
+use squall_check::txn::{
+    Anomaly, AnomalyFlaw, AnomalyKind, Assume, Edge, EdgeKind, Isolation, Level, LevelVerdict,
+    Reach, Report, Transactions, TxnOp, TxnOutcome, TxnRecipe, analyze, judge, pair_leniently,
+    transactions, verify_anomaly, verify_level,
+};
+use squall_check::{Budget, Words};
+
+/// Jepsen's text for transactions that run one after another, one a line: `process type ops`.
+fn edn(script: &str) -> String {
+    let mut text = String::new();
+    for line in script.split(';').map(str::trim) {
+        let [process, kind, ops] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+            panic!("expected `process type ops`, found `{line}`")
+        };
+        for kind in ["invoke", kind] {
+            text += &format!("{{:process {process}, :type :{kind}, :f :txn, :value [{ops}]}}\n");
+        }
+    }
+    text
+}
+
+fn history(script: &str) -> Transactions {
+    let text = edn(script);
+    let entries = read(text.as_bytes(), None).expect("valid EDN");
+    transactions(&pair_leniently(entries).expect("valid entries"), Format::Edn).expect("valid ops")
+}
+
+/// What `squall check --verify` prints.
+fn output(script: &str, options: CheckOptions) -> String {
+    let (mut out, options) = (Vec::new(), CheckOptions { verify: true, ..options });
+    match check(edn(script).as_bytes(), &options, &mut out, &mut Vec::new(), None) {
+        Ok(_) => String::from_utf8(out).expect("the output is text"),
+        Err(error) => error.to_string(),
+    }
+}
+
+/// The report, after the verifier has accepted all its anomalies and orders.
+fn verified(history: &Transactions, name: &str) -> Report {
+    let report = analyze(history, Assume::default(), Budget::default());
+    for anomaly in &report.anomalies {
+        let proof = verify_anomaly(history, Assume::default(), anomaly);
+        let is_accepted = matches!(proof, Ok(()) | Err(AnomalyFlaw::Undecided));
+        assert!(is_accepted, "{name}: {proof:?}: {anomaly:?} {}", show(history));
+    }
+    crate::levels::prove(history, Assume::default(), &report)
+        .unwrap_or_else(|problem| panic!("{name}: {problem} {}", show(history)));
+    report
+}
+
+const STRICT: &str = "strongest level that holds: strict-serializable\n\
+                      proof: accepted, an order for strict-serializable\n";
+
+#[test]
+fn serial_histories_with_repeated_values_are_strictly_serializable() {
+    for script in [
+        "0 ok [:w :x 1]; 0 ok [:r :x 1]; 0 ok [:w :x 1]",
+        "0 ok [:w :x 1]; 0 ok [:r :x 1]; 0 fail [:w :x 1]",
+        "0 info [:w :x 1]; 1 ok [:r :x 1]; 1 info [:w :x 1]",
+        "0 ok [:w :x 1]; 0 ok [:r :x 1]; 0 ok [:w :x 1] [:w :x 2]",
+        "0 ok [:w :x 1]; 0 ok [:r :x 1] [:w :x 2]; 0 ok [:r :x 2] [:w :x 1]; 0 ok [:r :x 1] [:w :x 3]",
+        "0 ok [:r :x nil]; 0 ok [:w :x 1]; 0 ok [:w :x nil] [:r :x nil]; 0 ok [:r :x nil]",
+        "0 fail [:append :x 1]; 0 ok [:append :x 1]; 0 ok [:r :x [1]]",
+        "0 ok [:append :x 1]; 0 ok [:append :x 2] [:append :x 1]; 0 ok [:r :x [1 2 1]]",
+        "0 info [:append :x 1]; 1 ok [:r :x [1]]; 1 ok [:append :x 1]",
+    ] {
+        assert_eq!(output(script, CheckOptions::default()), STRICT, "{script}");
+    }
+}
+
+#[test]
+fn the_value_given_as_initial_may_be_written_again() {
+    let options = CheckOptions { initial: Datum::parse("{:x 0}").ok(), ..Default::default() };
+    assert_eq!(output("0 ok [:r :x 0]; 0 fail [:w :x 0]; 0 ok [:w :x 0]", options), STRICT);
+}
+
+#[test]
+fn the_text_nil_is_not_the_initial_value() {
+    let history = history("0 ok [:w :x \"nil\"]; 0 ok [:r :x nil]");
+    assert_eq!(verified(&history, "nil").at(Level::StrictSerializable), LevelVerdict::Violated);
+}
+
+#[test]
+fn anomalies_that_hold_for_every_writer_are_reported() {
+    for (script, kind) in [
+        ("0 fail [:w :x 1]; 0 fail [:w :x 1]; 1 ok [:r :x 1]", AnomalyKind::G1a),
+        ("0 fail [:w :x 1]; 0 ok [:w :x 1] [:w :x 2]; 1 ok [:r :x 1]", AnomalyKind::G1b),
+        (
+            "0 ok [:w :x 1]; 0 ok [:w :x 1]; 0 fail [:w :y 2]; 1 ok [:r :x 1] [:r :y 2]",
+            AnomalyKind::G1a,
+        ),
+        ("0 ok [:w :x 1]; 0 ok [:w :x 1]; 1 ok [:w :x 2] [:r :x 1]", AnomalyKind::Internal),
+        (
+            "0 fail [:w :x 1]; 0 ok [:w :x 1]; 1 ok [:r :x 1] [:w :x 2]; 2 ok [:r :x 1] [:w :x 3]",
+            AnomalyKind::LostUpdate,
+        ),
+        ("0 fail [:append :x 1]; 0 ok [:append :x 1]; 1 ok [:r :x [1 1]]", AnomalyKind::G1a),
+        (
+            "0 ok [:append :x 1]; 0 ok [:append :x 1]; 1 ok [:r :x [1 1 1]]",
+            AnomalyKind::DuplicateElements,
+        ),
+        (
+            "0 ok [:append :x 1] [:append :x 2]; 0 ok [:append :x 3]; 1 ok [:r :x [2 1 3]]",
+            AnomalyKind::CyclicVersions,
+        ),
+        ("0 ok [:r :x []] [:r :x [1]] [:append :x 1]", AnomalyKind::FutureRead),
+    ] {
+        let report = verified(&history(script), script);
+        assert!(report.kinds().contains_key(&kind), "{script}: {:?}", report.kinds());
+    }
+}
+
+const STALE: &str = "0 ok [:w :x 1]; 0 ok [:w :x 1]; 0 ok [:w :x 2]; 0 ok [:r :x 1]";
+
+#[test]
+fn a_level_that_every_writer_breaks_is_violated() {
+    let options = CheckOptions { level: Some("causal".to_string()), ..Default::default() };
+    expect![[r#""#]].assert_eq(&output(STALE, options));
+}
+
+#[test]
+fn an_undecided_verdict_names_the_repeated_value() {
+    let level = Some("causal".to_string());
+    let text = output(STALE, CheckOptions { level, budget: Budget(1), ..Default::default() });
+    assert!(text.starts_with("causal: undecided\n"), "{text}");
+    assert!(text.contains("1 is written to x 2 times"), "{text}");
+}
+
+#[test]
+fn a_given_version_order_may_repeat_a_value() {
+    let script = "0 ok [:w :x 1]; 0 ok [:w :x 2]; 0 ok [:w :x 1]; 0 ok [:r :x 1]";
+    let with = |versions: &str| {
+        let (versions, level) = (Datum::parse(versions).ok(), Level::StrictSerializable);
+        let level = Some(level.to_string());
+        output(script, CheckOptions { versions, level, ..Default::default() })
+    };
+    assert!(with("{:x [1 2 1]}").starts_with("strict-serializable: ok\n"));
+    assert!(with("{:x [1 1 2]}").starts_with("strict-serializable: violated\n"));
+    assert!(with("{:x [1 2]}").contains("x = 1 was committed more often than it is listed"));
+}
+
+#[test]
+fn the_verifier_rejects_anomalies_that_blame_one_of_several_writers() {
+    let rejects = |script: &str, kind, txns: &[u32], cycle: &[Edge]| {
+        let (txns, cycle) = (txns.to_vec(), cycle.to_vec());
+        let anomaly = Anomaly { kind, txns, cycle, sentence: String::new() };
+        let proof = verify_anomaly(&history(script), Assume::default(), &anomaly);
+        assert!(proof.is_err_and(|flaw| flaw != AnomalyFlaw::Undecided), "{script}");
+    };
+    let start = "0 ok [:w :x 1]; 0 ok [:r :x 1]";
+    rejects(&format!("{start}; 0 fail [:w :x 1]"), AnomalyKind::G1a, &[1, 2], &[]);
+    rejects(&format!("{start}; 0 ok [:w :x 1] [:w :x 2]"), AnomalyKind::G1b, &[1, 2], &[]);
+    rejects(&format!("{start} [:w :x 1]"), AnomalyKind::FutureRead, &[1, 1], &[]);
+    let updates = format!("{start} [:w :x 1]; 0 ok [:r :x 1] [:w :x 2]");
+    rejects(&updates, AnomalyKind::LostUpdate, &[1, 2], &[]);
+    let session =
+        Edge { from: 1, to: 2, kind: EdgeKind::Process, key: None, before: None, after: None };
+    let kind = EdgeKind::WriteRead;
+    let read = Edge { from: 2, to: 1, kind, key: Some(0), before: Some(0), after: None };
+    let kind = AnomalyKind::G1c(Reach::Process);
+    rejects(&format!("{start}; 0 ok [:w :x 1]"), kind, &[2, 1], &[read, session]);
+    let appends = "0 ok [:append :x 1]; 0 ok [:append :x 1]; 0 ok [:r :x [1 1]]";
+    rejects(appends, AnomalyKind::DuplicateElements, &[0, 1], &[]);
+    rejects(appends, AnomalyKind::DuplicateElements, &[2], &[]);
+}
+
+/// Replaces every value by its remainder. For registers, `nil` then stands for remainder 0.
+fn repeat_values(history: &mut Transactions, modulus: u32, nil: bool) {
+    for op in history.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
+        match op {
+            TxnOp::Append { value, .. } | TxnOp::Write { value, .. } => *value %= modulus,
+            TxnOp::Read { value: Some(read), .. } => {
+                *read = read.map(|value| value % modulus).filter(|&value| !nil || value != 0);
+            }
+            TxnOp::List { values: Some(list), .. } => list.iter_mut().for_each(|it| *it %= modulus),
+            TxnOp::Read { .. } | TxnOp::List { .. } => {}
+        }
+    }
+    history.values = (0..modulus).map(|value| value.to_string()).collect();
+    if nil {
+        history.values[0] = String::from("nil");
+    }
+}
+
+/// A small history with two or three values. In half of them, some transactions did not commit.
+fn small_with_repeats(seed: u64, lists: bool) -> Transactions {
+    let mut words = Words::new(seed);
+    let mut history = small(seed, lists);
+    repeat_values(&mut history, 2 + words.below(2), !lists && words.below(2) == 0);
+    for txn in history.txns.iter_mut().filter(|_| seed % 2 == 1) {
+        txn.outcome = match words.below(6) {
+            0 => TxnOutcome::Aborted,
+            1 => TxnOutcome::Unknown,
+            _ => continue,
+        };
+        txn.completed = None;
+        for op in &mut txn.ops {
+            match op {
+                TxnOp::Read { value, .. } => *value = None,
+                TxnOp::List { values, .. } => *values = None,
+                TxnOp::Append { .. } | TxnOp::Write { .. } => {}
+            }
+        }
+    }
+    history
+}
+
+/// Every history of distinct values that looks like `history` once values are repeated; `None` if
+/// there are too many.
+fn attributions(history: &Transactions) -> Option<Vec<Transactions>> {
+    let mut distinct = history.clone();
+    // The key and the original of each distinct value. Values that nobody wrote come last.
+    let mut writes: Vec<(u32, u32)> = Vec::new();
+    for op in distinct.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
+        if let TxnOp::Append { key, value } | TxnOp::Write { key, value } = op {
+            writes.push((*key, *value));
+            *value = writes.len() as u32 - 1;
+        }
+    }
+    distinct.values = (0..writes.len() + 3).map(|value| value.to_string()).collect();
+    let sources = |key: u32, value: u32| -> Vec<u32> {
+        let found: Vec<u32> =
+            (0..writes.len() as u32).filter(|&it| writes[it as usize] == (key, value)).collect();
+        if found.is_empty() { vec![writes.len() as u32 + value] } else { found }
+    };
+    let mut all = vec![distinct];
+    for (id, txn) in history.txns.iter().enumerate() {
+        for (index, op) in txn.ops.iter().enumerate() {
+            let reads: Vec<TxnOp> = match *op {
+                TxnOp::Read { key, value: Some(read) } => {
+                    let nil = history.values[0] == "nil" && writes.contains(&(key, 0));
+                    let written = read.or(nil.then_some(0)).map(|value| sources(key, value));
+                    let written = written.into_iter().flatten().map(Some);
+                    let values = written.chain(read.is_none().then_some(None));
+                    values.map(|value| TxnOp::Read { key, value: Some(value) }).collect()
+                }
+                TxnOp::List { key, values: Some(ref list) } => {
+                    let mut lists = vec![Vec::new()];
+                    for &value in list {
+                        lists = extended(&lists, &sources(key, value));
+                    }
+                    lists.into_iter().map(|list| TxnOp::List { key, values: Some(list) }).collect()
+                }
+                _ => continue,
+            };
+            if all.len() * reads.len() > 64 {
+                return None;
+            }
+            let with = |history: &Transactions, read: &TxnOp| {
+                let mut history = history.clone();
+                history.txns[id].ops[index] = read.clone();
+                history
+            };
+            all = all.iter().flat_map(|it| reads.iter().map(move |read| with(it, read))).collect();
+        }
+    }
+    Some(all)
+}
+
+/// Each list with each source that it does not hold yet, or with a duplicate if it holds all.
+fn extended(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
+    let mut longer = Vec::new();
+    for list in lists {
+        let unused: Vec<u32> = sources.iter().copied().filter(|it| !list.contains(it)).collect();
+        let next = if unused.is_empty() { &sources[..1] } else { &unused };
+        longer.extend(next.iter().map(|&source| [&list[..], &[source]].concat()));
+    }
+    longer
+}
+
+/// A level holds exactly if it holds for some attribution of reads to writes.
+fn compare_with_brute_force(lists: bool) {
+    let (mut held, mut violated, mut undecided) = (0, 0, 0);
+    for seed in 0..crate::at_least(600) {
+        let history = small_with_repeats(seed, lists);
+        let Some(attributions) = attributions(&history) else { continue };
+        let judged = |it: &Transactions| analyze(it, Assume::default(), Budget::default());
+        let reports: Vec<Report> = attributions.iter().map(judged).collect();
+        let report = verified(&history, &format!("seed {seed}"));
+        let all_committed = history.committed() == history.txns.len();
+        for level in Level::ALL {
+            let verdict = report.at(level);
+            let context = || format!("seed {seed}: {level} is {verdict:?}: {}", show(&history));
+            let some = |verdict| reports.iter().any(|report| report.at(level) == verdict);
+            let is_open = some(LevelVerdict::Undecided);
+            match verdict {
+                LevelVerdict::Ok => assert!(some(LevelVerdict::Ok) || is_open, "{}", context()),
+                LevelVerdict::Violated => assert!(!some(LevelVerdict::Ok), "{}", context()),
+                LevelVerdict::Undecided => assert!(is_open, "{}", context()),
+            }
+            if level as u64 == seed % Level::ALL.len() as u64 {
+                let alone = judge(&history, level, Assume::default(), Budget::default());
+                assert!(alone.verdict == verdict || is_open, "{}", context());
+            }
+            let has_axioms = LEVELS.contains(&level) && level.covers(Level::ReadAtomic);
+            if all_committed && has_axioms && verdict != LevelVerdict::Undecided {
+                let mut all = attributions.iter().zip(&reports);
+                let holds = all.any(|(history, report)| satisfies_axioms(history, report, level));
+                assert_eq!(verdict == LevelVerdict::Ok, holds, "{}", context());
+            }
+            if attributions.len() > 1 {
+                held += u32::from(verdict == LevelVerdict::Ok);
+                violated += u32::from(verdict == LevelVerdict::Violated);
+                undecided += u32::from(verdict == LevelVerdict::Undecided);
+            }
+        }
+    }
+    println!("ambiguous histories: {held} held, {violated} violated, {undecided} undecided");
+    assert!(held > 1000 && violated > 200 && undecided * 50 < held);
+}
+
+#[test]
+fn registers_with_repeated_values_agree_with_brute_force() {
+    compare_with_brute_force(false);
+}
+
+#[test]
+fn lists_with_repeated_values_agree_with_brute_force() {
+    compare_with_brute_force(true);
+}
+
+#[test]
+fn long_histories_with_few_values_keep_the_level_of_their_database() {
+    for (lists, isolation, level) in [
+        (false, Isolation::StrictSerializable, Level::StrictSerializable),
+        (false, Isolation::Snapshot, Level::ReadCommitted),
+        (false, Isolation::ReadCommitted, Level::ReadCommitted),
+        (true, Isolation::StrictSerializable, Level::StrictSerializable),
+        (true, Isolation::Snapshot, Level::StrongSessionSnapshot),
+    ] {
+        let recipe =
+            TxnRecipe { clients: 4, transactions: 200, lists, isolation, ..TxnRecipe::default() };
+        let mut history = recipe.make();
+        repeat_values(&mut history, 5, !lists);
+        let judgement = judge(&history, level, Assume::default(), Budget::default());
+        assert_eq!(judgement.verdict, LevelVerdict::Ok, "{recipe:?}: {:?}", judgement.against);
+        let order = judgement.order.expect("a level that holds has an order");
+        assert_eq!(verify_level(&history, Assume::default(), level, &order), Ok(()), "{recipe:?}");
+    }
+}
