@@ -7,6 +7,7 @@ use super::{Aim, Storm, System};
 use crate::ids::{EventId, NodeId, Time};
 use crate::network::{ALL_SIDES, Cut};
 use crate::scenario::fault::{ClientSide, Fault, Partition, Target};
+use crate::scenario::target::Word;
 use crate::units::SpanRange;
 
 /// Where in a run a fault begins.
@@ -62,15 +63,57 @@ impl Storm {
             }
             // What changes while it lasts, or cuts single links, is drawn again as it was.
             Aim::Cut { cut, .. } if cut.has_sides() => {
-                let changes = fault.partition.as_ref().is_some_and(|cut| cut.phases().is_some());
-                if !changes {
-                    pinned.partition = Some(groups_of(system, cut));
+                let partition = fault.partition.as_ref().expect("only partitions aim at cuts");
+                if partition.shape.is_none() || partition.phases().is_none() {
+                    let period = partition.period;
+                    pinned.partition = Some(Partition { period, ..groups_of(system, cut) });
                 }
             }
             Aim::Nodes(_) | Aim::Cut { .. } | Aim::Links { .. } => {}
         }
+        for target in targets(&mut pinned) {
+            self.resolve(system, state.it, target);
+        }
         pinned
     }
+
+    /// Replaces `it` and `$name` with node names: a pinned plan has no triggers and no bindings.
+    fn resolve(&self, system: &dyn System, it: Option<NodeId>, target: &mut Target) {
+        let mut words = Vec::new();
+        for word in target.words() {
+            let nodes = match Word::parse(word, system.roster(), system.roles()) {
+                Some(Word::It) => it.as_slice(),
+                Some(Word::Bound(name)) => self.bound.get(name).map_or(&[][..], Vec::as_slice),
+                _ => {
+                    words.push(word.clone());
+                    continue;
+                }
+            };
+            words.extend(nodes.iter().map(|node| system.roster().name(*node)));
+        }
+        if words != target.words() {
+            *target = Target::Many(words);
+        }
+    }
+}
+
+/// The targets of a fault that are looked up when it begins.
+fn targets(fault: &mut Fault) -> Vec<&mut Target> {
+    let mut targets: Vec<&mut Target> = fault.nodes.iter_mut().collect();
+    targets.extend(fault.partition.as_mut().and_then(|it| it.among.as_mut()));
+    if let Some(membership) = &mut fault.membership {
+        targets.extend(membership.add.iter_mut().chain(&mut membership.remove));
+    }
+    let ends = [
+        fault.degrade.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
+        fault.lag.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
+        fault.clog.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
+        fault.hold.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
+    ];
+    for (between, from, to) in ends.into_iter().flatten() {
+        targets.extend(between.iter_mut().flatten().chain(from).chain(to));
+    }
+    targets
 }
 
 fn named(system: &dyn System, nodes: &[NodeId]) -> Target {
@@ -94,6 +137,17 @@ fn groups_of(system: &dyn System, cut: &Cut) -> Partition {
             groups.resize(groups.len().max(side as usize + 1), Vec::new());
             groups[side as usize].push(roster.name(id));
         }
+    }
+    let mut distinct: Vec<Vec<String>> = Vec::new();
+    for group in groups {
+        if !group.is_empty() && !distinct.contains(&group) {
+            distinct.push(group);
+        }
+    }
+    let mut groups = distinct;
+    if groups.len() < 2 {
+        // The cut blocks no link. A valid partition that does the same leaves `others` empty.
+        groups = vec![roster.nodes().map(|id| roster.name(id)).collect(), vec!["others".into()]];
     }
     let one_way = if cut.is_one_way() { std::mem::take(&mut groups) } else { Vec::new() };
     Partition { groups, one_way, clients: ClientSide::Both, ..Partition::default() }

@@ -26,6 +26,10 @@ impl Check<'_> {
                 }
             }
         }
+        // A plan may hold faults that break the budget: the run skips them, and says so.
+        if self.drawn_too {
+            return Ok(());
+        }
         (0..self.scenario.faults.len()).try_for_each(|index| self.fits(index))
     }
 
@@ -83,5 +87,6 @@ fn fixed(fault: &Fault) -> Option<Span> {
 fn holds(fault: &Fault, at: Span) -> bool {
     let begun = fixed(fault).unwrap_or_default();
     let for_good = fault.crash.as_ref().is_some_and(|crash| crash.for_good);
-    for_good || fault.length().is_none_or(|length| begun + length.low > at)
+    let length = fault.restart.as_ref().map(|restart| restart.down).or(fault.length());
+    for_good || length.is_none_or(|length| begun + length.low > at)
 }
