@@ -100,7 +100,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 let before = self.operations.history.operations.iter().rev().take(RECENT);
                 let own = before.filter(|one| one.process.client == client + 1);
                 let answers = own.filter_map(Operation::answer);
-                Some((P::Model::generate_after(kind, &mut draws, answers), Some(kind)))
+                let drawn = P::Model::generate_after(kind, &mut draws, answers);
+                let history = &self.operations.history;
+                Some((P::adapt_operation(&self.config, drawn, client + 1, history), Some(kind)))
             }
         }
     }
