@@ -281,6 +281,23 @@ pub trait Generate: Model {
         let _ = answers;
         Self::generate(kind, draws)
     }
+
+    /// Whether the model implements [`Generate::final_reads`], so that a scenario may set
+    /// `checks.final_reads`.
+    const FINAL_READS: bool = false;
+
+    /// The reads that show, at the end of a run, whether `operation` was lost; none if it writes
+    /// nothing. Equal reads of different operations are issued once.
+    fn final_reads(operation: &Self::Operation) -> Vec<Self::Operation> {
+        let _ = operation;
+        Vec::new()
+    }
+
+    /// Whether a final read with this answer is issued again, as a queue is read until it is empty.
+    fn repeats_final_read(answer: &Self::Answer) -> bool {
+        let _ = answer;
+        false
+    }
 }
 
 /// Models that can play the service step by serving and comparing.

@@ -21,6 +21,8 @@ pub mod network;
 pub mod node;
 pub mod plan;
 mod prefetch;
+#[doc(hidden)]
+pub mod processes;
 pub mod protocol;
 pub mod pulse;
 mod reused;

@@ -144,6 +144,14 @@ impl<'a, N: Node> Context<'a, N> {
         self.seat.clock.now(self.seat.instant())
     }
 
+    /// For how long any fault has been in force since the run began; zero unless
+    /// `checks.wait_for_ready` is set. It is for readiness limits: no real node could know it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time_under_faults(&self) -> Span {
+        self.seat.faults.read(self.seat.instant())
+    }
+
     /// The instant by this node's wall clock, which may be off and jump.
     #[must_use]
     pub fn wall_clock(&self) -> WallTime {

@@ -15,6 +15,7 @@ use crate::ids::{NodeId, WallTime};
 use crate::monitor::{HistoryOf, Properties};
 use crate::network::NetworkModel;
 use crate::node::{Node, Peers};
+use crate::processes::Processes;
 use crate::scenario::bound::Unit;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Consistency, Isolation};
@@ -68,6 +69,10 @@ pub trait Protocol: Sized + 'static {
 
     /// What its messages travel on.
     const LINKS: Links = Links::Datagram;
+
+    /// For protocols whose nodes are real programs.
+    #[doc(hidden)]
+    const PROCESSES: Option<Processes<Self>> = None;
 
     /// The keys of `[config]` that shrinking may change: it may reset them to their default, and
     /// lower them if they are numbers. List a key only if every promise holds with each such value,
@@ -186,6 +191,10 @@ pub(crate) struct Declared {
     /// [`Model::HOLDS_VALUES`] and [`Model::TRANSACTIONS`].
     pub(crate) holds_values: bool,
     pub(crate) transactions: bool,
+    /// Whether it supports `checks.final_reads`, `wait_for_ready` and `recovers_within`.
+    pub(crate) final_reads: bool,
+    pub(crate) readiness: bool,
+    pub(crate) recovery: bool,
 }
 
 impl Declared {
@@ -207,6 +216,9 @@ impl Declared {
             reads: P::Model::READS,
             holds_values: P::Model::HOLDS_VALUES,
             transactions: P::Model::TRANSACTIONS,
+            final_reads: P::Model::FINAL_READS,
+            readiness: P::PROCESSES.is_some(),
+            recovery: matches!(P::PROCESSES, Some(Processes { probes: Some(_), .. })),
         }
     }
 }

@@ -96,16 +96,13 @@ where
     if observer.reads() {
         hand_over(sim, observer);
     }
-    let finished = sim.may_go_on();
-    if finished {
-        sim.write_down(end);
-    }
+    let finished = sim.may_go_on() || sim.failed_in_calm();
     let judged = catch_unwind(AssertUnwindSafe(|| sim.judge(finished)));
     let judgement = judged.unwrap_or_else(|panic| {
         sim.caught(panic);
         Judgement::default()
     });
-    sim.outcome(if finished { end } else { sim.now() }, judgement)
+    sim.outcome(if finished { end.max(sim.now()) } else { sim.now() }, judgement)
 }
 
 fn drive<P, D, H>(sim: &mut Sim<P, D, H>, end: Time, observer: &mut dyn Observer<P, D, H>)
@@ -114,11 +111,20 @@ where
     D: Decider,
     H: Host<P>,
 {
-    if !observer.reads() {
-        return sim.run_until(end);
+    if observer.reads() {
+        while sim.may_go_on() && sim.advance(end) {
+            hand_over(sim, observer);
+        }
+    } else {
+        sim.run_until(end);
     }
-    while sim.may_go_on() && sim.advance(end) {
-        hand_over(sim, observer);
+    if sim.may_go_on() {
+        sim.write_down(end);
+        sim.extend(&mut |sim| {
+            if observer.reads() {
+                hand_over(sim, observer);
+            }
+        });
     }
 }
 

@@ -67,6 +67,23 @@ pub(crate) fn halt(offset: Span, out: &mut dyn PlainOutbox, reason: &'static str
     std::panic::resume_unwind(Box::new(Halted))
 }
 
+/// A stopwatch that runs while any fault is in force.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FaultClock {
+    total: Span,
+    running_since: Option<Time>,
+}
+
+impl FaultClock {
+    pub(crate) fn set(&mut self, running: bool, now: Time) {
+        *self = FaultClock { total: self.read(now), running_since: running.then_some(now) };
+    }
+
+    pub(crate) fn read(&self, now: Time) -> Span {
+        self.total + self.running_since.map_or(Span::ZERO, |since| now.since(since))
+    }
+}
+
 /// What the kernel keeps for one node.
 ///
 /// In the order written here: what every handler touches comes first, where the cache lines of
@@ -95,6 +112,7 @@ pub struct Seat {
     pub(crate) slowness: Vec<Slowness>,
     /// With whom its process has had a session.
     pub(crate) met: BTreeSet<NodeId>,
+    pub(crate) faults: FaultClock,
 }
 
 impl Seat {
@@ -120,6 +138,7 @@ impl Seat {
             armed: Vec::new(),
             slowness: Vec::new(),
             met: BTreeSet::new(),
+            faults: FaultClock::default(),
             watched: false,
         }
     }

@@ -450,6 +450,9 @@ fn facts(declared: &Declared, model: &'static str, properties: Vec<PropertyFact>
         measures: declared.measures.iter().map(measure).chain(derived).collect(),
         consistencies: consistencies(declared),
         isolation: declared.transactions.then_some(declared.isolation),
+        final_reads: declared.final_reads,
+        readiness: declared.readiness,
+        recovery: declared.recovery,
     }
 }
 

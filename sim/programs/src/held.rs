@@ -49,6 +49,8 @@ pub(crate) struct Held {
     /// What it has printed since it was last told something.
     prints: String,
     pub(crate) ready: bool,
+    /// The time under faults up to its start, or up to the last extension of its readiness limit.
+    fault_time: Span,
     /// How it failed: a short code, and a sentence.
     pub(crate) failed: Option<(&'static str, String)>,
 }
@@ -68,6 +70,7 @@ impl Held {
             crash_log: CrashLog::default(),
             prints: String::new(),
             ready: false,
+            fault_time: Span::ZERO,
             failed: None,
             run,
         }
@@ -81,6 +84,30 @@ impl Held {
     /// How long it may take to be ready.
     pub(crate) fn patience(&self) -> Span {
         if self.restarts == 0 { self.run.patience } else { PATIENCE }
+    }
+
+    /// Whether it runs and is not ready yet.
+    pub(crate) fn is_starting(&self) -> bool {
+        !self.ready && self.failed.is_none()
+    }
+
+    /// Handles [`Timer::Patience`]: extends the readiness limit by the time that faults were in
+    /// force. Returns true if there was none, so that the limit has expired.
+    pub(crate) fn readiness_expired<N: Node<Timer = Timer>>(
+        &mut self,
+        cx: &mut Context<'_, N>,
+    ) -> bool {
+        let total = cx.time_under_faults();
+        let excused = total.saturating_sub(std::mem::replace(&mut self.fault_time, total));
+        if excused > Span::ZERO {
+            // The minimum keeps the timer from spinning while a fault lasts.
+            cx.set_timer(Timer::Patience, excused.max(Span::millis(100)));
+        }
+        excused == Span::ZERO
+    }
+
+    pub(crate) fn role(&self) -> &'static str {
+        self.role
     }
 
     fn known(&self) -> Known {
@@ -137,6 +164,7 @@ impl Held {
 
     /// How its program starts, but for what a node of its kind may want to have otherwise.
     pub(crate) fn start<N: Node>(&mut self, cx: &mut Context<'_, N>) -> Start {
+        self.fault_time = cx.time_under_faults();
         if self.restarts == 0 {
             let ahead = cx.random().below(10_000_000);
             let known = Known { born: cx.now().as_nanos(), ahead, latest: 0 };

@@ -17,6 +17,7 @@ mod hop;
 mod inside;
 mod machine;
 pub mod maelstrom;
+mod milestones;
 mod node;
 mod order;
 mod protocol;

@@ -6,6 +6,7 @@
 use crate::config::{Client, Config};
 use crate::maelstrom::Stage;
 use crate::order::{Clock, Order, Party, Start, Told, What, receive, send};
+use crate::speak::Outcome;
 use crate::transcript::Transcript;
 use crate::words;
 use squall::engine::plan::Plan;
@@ -53,6 +54,8 @@ pub(crate) struct Run {
     doubts: RefCell<BTreeSet<String>>,
     /// How a server first refused what a client asked.
     pub(crate) refusal: RefCell<Option<String>>,
+    /// The last response that was not a success.
+    pub(crate) last_error: RefCell<Option<String>>,
     /// Where all that they say is written down, if it is.
     pub(crate) transcript: Option<Transcript>,
     /// What programs of Maelstrom have beside them.
@@ -150,6 +153,7 @@ impl Run {
             known: RefCell::default(),
             doubts: RefCell::default(),
             refusal: RefCell::default(),
+            last_error: RefCell::default(),
             transcript,
             stage,
         };
@@ -186,6 +190,13 @@ impl Run {
         let doubts = told.doubts.iter().map(|doubt| format!("{name} {doubt}"));
         self.doubts.borrow_mut().extend(doubts);
         told
+    }
+
+    /// Remembers a response to a client if it is an error.
+    pub(crate) fn note_outcome(&self, server: &str, outcome: &Outcome, response: &[u8]) {
+        if !matches!(outcome, Outcome::Done(_)) {
+            self.last_error.replace(Some(format!("{server} answers `{}`", words::of(response))));
+        }
     }
 
     /// A server has refused what a client asked, and these are its words.

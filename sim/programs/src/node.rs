@@ -193,6 +193,7 @@ impl Program {
                     self.reject(cx, id, line, expected)
                 }
                 Line::Response(id, outcome) => {
+                    self.held.run.note_outcome(&self.held.name, &outcome, line.as_bytes());
                     if outcome == Outcome::Refused {
                         self.held.run.refused(&self.held.name, line.as_bytes());
                     }
@@ -274,6 +275,7 @@ impl Program {
                 while let Some(request) = talk.asked.front()
                     && let Some((outcome, said)) = talk.speech.answer(request.operation())
                 {
+                    self.held.run.note_outcome(&self.held.name, &outcome, &said);
                     if outcome == Outcome::Refused {
                         self.held.run.refused(&self.held.name, &said);
                     } else if let Outcome::Malformed(expected) = outcome {
@@ -343,7 +345,7 @@ impl Node for Program {
                 self.held.woken();
                 self.order(cx, What::Wake);
             }
-            Timer::Patience if !self.held.ready => {
+            Timer::Patience if !self.held.ready && self.held.readiness_expired(cx) => {
                 let patience = self.held.patience();
                 self.held.fail(cx, "not-ready", &format!("was not ready within {patience}"));
             }

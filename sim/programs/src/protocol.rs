@@ -4,11 +4,14 @@ use crate::config::{Client, Config, Program, ROLES, Ready, Role, paths};
 use crate::fits::misfit;
 use crate::hop;
 use crate::machine::Run;
+use crate::milestones::with_milestones;
 use crate::node::{self, Message};
 use crate::runner::{Holds, Machine};
-use crate::service::Service;
+use crate::service::{Operation, Service};
+use squall::engine::processes::Processes;
 use squall::engine::scenario::Scenario;
 use squall::engine::scenario::schema::{TableDoc, config_keys};
+use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 use std::path::Path;
@@ -24,6 +27,12 @@ impl Protocol for Programs {
     const KINDS_FREE: bool = true;
     const ROLES: &'static [&'static str] = ROLES;
     const LINKS: Links = Links::Stream;
+    const PROCESSES: Option<Processes<Self>> =
+        Some(Processes::<Self>::new(|node| node.held.is_starting()).with_probes(
+            Operation::class,
+            Operation::probe,
+            || Run::current().last_error.take(),
+        ));
 
     type Config = Config;
     type Node = node::Program;
@@ -70,15 +79,17 @@ impl Protocol for Programs {
                 None => Ok(()),
             }
         });
-        let about = "servers do not refuse everything that clients ask";
-        properties.always_at_end("serves", about, |_, history| {
-            match Run::current().refusal.borrow().as_ref() {
+        let about = "servers do not refuse everything, and serve reads and writes after the faults";
+        with_milestones(properties).always_at_end(
+            "serves",
+            about,
+            |_, history| match Run::current().refusal.borrow().as_ref() {
                 Some(refusal) if history.answered() == 0 => {
                     Err(Breach::new("refused", format!("no operation succeeded: {refusal}")))
                 }
                 _ => Ok(()),
-            }
-        })
+            },
+        )
     }
 }
 
@@ -118,6 +129,7 @@ impl Holds for Programs {
     }
 
     fn complete(scenario: &mut Scenario, config: &Config) {
+        enable_end_checks(scenario);
         hop::complete(scenario, config);
     }
 
@@ -127,5 +139,20 @@ impl Holds for Programs {
             ("programs.KIND.ready", config_keys::<Ready>()),
             ("programs.KIND.roles.ROLE", config_keys::<Role>()),
         ]
+    }
+}
+
+/// Turns on final reads and the recovery check, where the scenario leaves them open and checks the
+/// properties that they serve.
+fn enable_end_checks(scenario: &mut Scenario) {
+    if scenario.cluster.clients == 0 {
+        return;
+    }
+    let checks = &mut scenario.checks;
+    if checks.consistency != Some(Consistency::None) {
+        checks.final_reads.get_or_insert(TimeLimit::On);
+    }
+    if checks.always.as_ref().is_none_or(|names| names.iter().any(|name| name == "serves")) {
+        checks.recovers_within.get_or_insert(TimeLimit::On);
     }
 }

@@ -69,6 +69,9 @@ impl<P: Holds> Subject for Machine<P> {
             return Err(wrong(message));
         }
         P::complete(&mut scenario, &config);
+        // Defaults go into the plan, so that a stored plan without them keeps its run.
+        scenario.checks.wait_for_ready.get_or_insert(true);
+        scenario.budget.at_least.get_or_insert(1);
         // A path is that from here, or else from the scenario, wherever the plan is run again.
         let beside = Path::new(document.name()).parent().unwrap_or(Path::new(""));
         for path in P::paths(&mut config, beside) {

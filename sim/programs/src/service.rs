@@ -184,6 +184,7 @@ impl Generate for Service {
         Kind { name: "release", weight: 0 },
     ];
     const READS: &'static [&'static str] = &["read", "contains"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> Operation {
         match kind {
@@ -194,6 +195,43 @@ impl Generate for Service {
             6 => Operation::Lock(LockOp::Acquire(u64::from(draws.client))),
             7 => Operation::Lock(LockOp::Release(u64::from(draws.client))),
             _ => panic!("there are kinds 0 to 7, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &Operation) -> Vec<Operation> {
+        match operation {
+            Operation::Key(op) => Kv::final_reads(op).into_iter().map(Operation::Key).collect(),
+            Operation::Set(op) => Set::final_reads(op).into_iter().map(Operation::Set).collect(),
+            Operation::Lock(_) => Vec::new(),
+        }
+    }
+}
+
+impl Operation {
+    /// The group of operations of which one has to succeed after the faults. A compare-and-set is
+    /// no write here, since a read-only server can answer one that does not match.
+    pub(crate) fn class(&self) -> &'static str {
+        match self {
+            Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)) => "read",
+            Operation::Key(KvOp::Write { .. })
+            | Operation::Set(SetOp::Add(_) | SetOp::Remove(_)) => "write",
+            Operation::Key(KvOp::Cas { .. }) => "compare-and-set",
+            Operation::Lock(_) => "lock operation",
+        }
+    }
+
+    /// An operation of the same class for `client`; `value` is one that nothing else writes.
+    pub(crate) fn probe(&self, client: u32, value: u64) -> Operation {
+        match *self {
+            Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)) => *self,
+            Operation::Key(KvOp::Write { key, .. }) => Operation::Key(KvOp::Write { key, value }),
+            Operation::Key(KvOp::Cas { key, expected, .. }) => {
+                Operation::Key(KvOp::Cas { key, expected, new: value })
+            }
+            Operation::Set(SetOp::Add(_)) => Operation::Set(SetOp::Add(value)),
+            Operation::Set(SetOp::Remove(_)) => Operation::Set(SetOp::Remove(value)),
+            // Acquiring may block for as long as another client holds the lock.
+            Operation::Lock(_) => Operation::Lock(LockOp::Release(u64::from(client))),
         }
     }
 }

@@ -151,6 +151,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Model for AuditedBank<ACCOUNTS, EACH>
 impl<const ACCOUNTS: u32, const EACH: u64> Generate for AuditedBank<ACCOUNTS, EACH> {
     const KINDS: &'static [Kind] =
         &[Kind { name: "transfer", weight: 80 }, Kind { name: "audit", weight: 20 }];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> AuditedBankOp {
         match kind {
@@ -162,6 +163,13 @@ impl<const ACCOUNTS: u32, const EACH: u64> Generate for AuditedBank<ACCOUNTS, EA
             }
             1 => AuditedBankOp::Audit,
             _ => panic!("an audited bank has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &AuditedBankOp) -> Vec<AuditedBankOp> {
+        match operation {
+            AuditedBankOp::Transfer { .. } => vec![AuditedBankOp::Audit],
+            AuditedBankOp::Audit => Vec::new(),
         }
     }
 }

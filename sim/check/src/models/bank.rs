@@ -87,6 +87,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Generate for Bank<ACCOUNTS, EACH> {
     const KINDS: &'static [Kind] =
         &[Kind { name: "transfer", weight: 60 }, Kind { name: "balances", weight: 40 }];
     const READS: &'static [&'static str] = &["balances"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> BankOp {
         match kind {
@@ -97,6 +98,13 @@ impl<const ACCOUNTS: u32, const EACH: u64> Generate for Bank<ACCOUNTS, EACH> {
             },
             1 => BankOp::Balances,
             _ => panic!("a bank has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &BankOp) -> Vec<BankOp> {
+        match operation {
+            BankOp::Transfer { .. } => vec![BankOp::Balances],
+            BankOp::Balances => Vec::new(),
         }
     }
 }

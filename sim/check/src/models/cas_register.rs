@@ -110,6 +110,7 @@ impl Generate for CasRegister {
         Kind { name: "cas", weight: 10 },
     ];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> CasRegisterOp {
         match kind {
@@ -120,6 +121,13 @@ impl Generate for CasRegister {
                 CasRegisterOp::Cas { expected, new: draws.unique_value() }
             }
             _ => panic!("a register with compare-and-set has kinds 0 to 2, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &CasRegisterOp) -> Vec<CasRegisterOp> {
+        match operation {
+            CasRegisterOp::Read => Vec::new(),
+            CasRegisterOp::Write(_) | CasRegisterOp::Cas { .. } => vec![CasRegisterOp::Read],
         }
     }
 }

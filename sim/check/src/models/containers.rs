@@ -165,6 +165,7 @@ impl<D: Discipline> Model for Container<D> {
 impl<D: Discipline> Generate for Container<D> {
     const KINDS: &'static [Kind] =
         &[Kind { name: "put", weight: 50 }, Kind { name: "take", weight: 50 }];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> ContainerOp {
         match kind {
@@ -172,6 +173,17 @@ impl<D: Discipline> Generate for Container<D> {
             1 => ContainerOp::Take,
             _ => panic!("a container has kinds 0 and 1, not {kind}"),
         }
+    }
+
+    fn final_reads(operation: &ContainerOp) -> Vec<ContainerOp> {
+        match operation {
+            ContainerOp::Put(_) => vec![ContainerOp::Take],
+            ContainerOp::Take => Vec::new(),
+        }
+    }
+
+    fn repeats_final_read(answer: &ContainerAnswer) -> bool {
+        matches!(answer, ContainerAnswer::Taken(Some(_)))
     }
 }
 

@@ -103,12 +103,20 @@ impl Model for GrowingList {
 impl Generate for GrowingList {
     const KINDS: &'static [Kind] = super::Log::KINDS;
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> GrowingListOp {
         match kind {
             0 => GrowingListOp::Append(draws.unique_value()),
             1 => GrowingListOp::Read,
             _ => panic!("a list has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &GrowingListOp) -> Vec<GrowingListOp> {
+        match operation {
+            GrowingListOp::Append(_) => vec![GrowingListOp::Read],
+            GrowingListOp::Read => Vec::new(),
         }
     }
 }

@@ -150,6 +150,7 @@ impl Generate for Kv {
         Kind { name: "cas", weight: 10 },
     ];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> KvOp {
         let key = Key(draws.key());
@@ -161,6 +162,13 @@ impl Generate for Kv {
                 KvOp::Cas { key, expected, new: draws.unique_value() }
             }
             _ => panic!("a key-value store has kinds 0 to 2, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &KvOp) -> Vec<KvOp> {
+        match operation {
+            KvOp::Read { .. } => Vec::new(),
+            KvOp::Write { key, .. } | KvOp::Cas { key, .. } => vec![KvOp::Read { key: *key }],
         }
     }
 }

@@ -92,6 +92,7 @@ impl Generate for MultiRegister {
     const KINDS: &'static [Kind] =
         &[Kind { name: "read", weight: 50 }, Kind { name: "write", weight: 50 }];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> MultiRegisterOp {
         let mut keys = vec![Key(draws.key()), Key(draws.key())];
@@ -101,6 +102,15 @@ impl Generate for MultiRegister {
             0 => MultiRegisterOp::Read(keys),
             1 => MultiRegisterOp::Write(keys.into_iter().map(|key| (key, value)).collect()),
             _ => panic!("a multi-register has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &MultiRegisterOp) -> Vec<MultiRegisterOp> {
+        match operation {
+            MultiRegisterOp::Read(_) => Vec::new(),
+            MultiRegisterOp::Write(writes) => {
+                writes.iter().map(|(key, _)| MultiRegisterOp::Read(vec![*key])).collect()
+            }
         }
     }
 }

@@ -155,12 +155,20 @@ impl Generate for Counter {
     const KINDS: &'static [Kind] =
         &[Kind { name: "add", weight: 50 }, Kind { name: "read", weight: 50 }];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> CounterOp {
         match kind {
             0 => CounterOp::Add(i64::from(draws.below(5)) + 1),
             1 => CounterOp::Read,
             _ => panic!("a counter has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &CounterOp) -> Vec<CounterOp> {
+        match operation {
+            CounterOp::Add(_) => vec![CounterOp::Read],
+            CounterOp::Read => Vec::new(),
         }
     }
 }
@@ -271,12 +279,20 @@ impl Generate for Log {
     const KINDS: &'static [Kind] =
         &[Kind { name: "append", weight: 50 }, Kind { name: "read", weight: 50 }];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> LogOp {
         match kind {
             0 => LogOp::Append(draws.unique_value()),
             1 => LogOp::Read(u64::from(draws.below(4))),
             _ => panic!("a log has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &LogOp) -> Vec<LogOp> {
+        match operation {
+            LogOp::Append(_) => vec![LogOp::Read(0)],
+            LogOp::Read(_) => Vec::new(),
         }
     }
 }

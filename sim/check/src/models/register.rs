@@ -81,12 +81,20 @@ impl Generate for Register {
     const KINDS: &'static [Kind] =
         &[Kind { name: "read", weight: 50 }, Kind { name: "write", weight: 50 }];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> RegisterOp {
         match kind {
             0 => RegisterOp::Read,
             1 => RegisterOp::Write(draws.unique_value()),
             _ => panic!("a register has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &RegisterOp) -> Vec<RegisterOp> {
+        match operation {
+            RegisterOp::Read => Vec::new(),
+            RegisterOp::Write(_) => vec![RegisterOp::Read],
         }
     }
 }

@@ -153,6 +153,7 @@ impl Generate for Set {
         Kind { name: "contains", weight: 40 },
     ];
     const READS: &'static [&'static str] = &["contains"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> SetOp {
         match kind {
@@ -160,6 +161,13 @@ impl Generate for Set {
             1 => SetOp::Remove(draws.recent_value()),
             2 => SetOp::Contains(draws.recent_value()),
             _ => panic!("a set has kinds 0 to 2, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &SetOp) -> Vec<SetOp> {
+        match operation {
+            SetOp::Add(element) | SetOp::Remove(element) => vec![SetOp::Contains(*element)],
+            SetOp::Contains(_) => Vec::new(),
         }
     }
 }
@@ -229,12 +237,20 @@ impl Generate for GrowingSet {
     const KINDS: &'static [Kind] =
         &[Kind { name: "add", weight: 80 }, Kind { name: "read", weight: 20 }];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> GrowingSetOp {
         match kind {
             0 => GrowingSetOp::Add(draws.unique_value()),
             1 => GrowingSetOp::Read,
             _ => panic!("a growing set has kinds 0 and 1, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &GrowingSetOp) -> Vec<GrowingSetOp> {
+        match operation {
+            GrowingSetOp::Add(_) => vec![GrowingSetOp::Read],
+            GrowingSetOp::Read => Vec::new(),
         }
     }
 }

@@ -209,6 +209,7 @@ impl Generate for TextKv {
         Kind { name: "cas", weight: 10 },
     ];
     const READS: &'static [&'static str] = &["get"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, draws: &mut Draws<'_>) -> TextKvOp {
         let key = Arc::from(crate::Key(draws.key()).to_string());
@@ -222,6 +223,15 @@ impl Generate for TextKv {
                 TextKvOp::Cas { key, expected, new: Some(fresh) }
             }
             _ => panic!("a store of texts has kinds 0 to 3, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &TextKvOp) -> Vec<TextKvOp> {
+        match operation {
+            TextKvOp::Get { .. } => Vec::new(),
+            TextKvOp::Put { key, .. }
+            | TextKvOp::Append { key, .. }
+            | TextKvOp::Cas { key, .. } => vec![TextKvOp::Get { key: key.clone() }],
         }
     }
 }

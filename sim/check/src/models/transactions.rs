@@ -213,6 +213,7 @@ impl<C: Cell> Generate for Transact<C> {
         Kind { name: "write", weight: 30 },
         Kind { name: "update", weight: 40 },
     ];
+    const FINAL_READS: bool = true;
 
     /// A `read` reads two keys, a `write` writes one or two, an `update` reads two and writes one
     /// of them.
@@ -228,6 +229,14 @@ impl<C: Cell> Generate for Transact<C> {
             2 => keys.iter().map(read).chain(keys.first().map(write)).collect(),
             _ => panic!("transactions have kinds 0, 1 and 2, not {kind}"),
         })
+    }
+
+    fn final_reads(operation: &TransactOp) -> Vec<TransactOp> {
+        let read_back = |step: &TransactStep| match *step {
+            TransactStep::Write { key, .. } => Some(TransactOp(vec![TransactStep::Read { key }])),
+            TransactStep::Read { .. } => None,
+        };
+        operation.0.iter().filter_map(read_back).collect()
     }
 }
 

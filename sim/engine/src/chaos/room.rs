@@ -23,19 +23,17 @@ pub(crate) struct Room<'a> {
     taken: Vec<bool>,
     /// Until when nobody else may be held.
     closed: Option<Span>,
+    /// Whether `budget.at_least` may leave room for every server at once.
+    has_floor: bool,
 }
 
 impl<'a> Room<'a> {
     /// Room for faults that make these claims; a minority of each kind for those that make none.
     pub(super) fn new(roster: &'a Roster, budget: &Budget, claims: &[Claim]) -> Room<'a> {
-        let minority = |kind| {
-            let servers = roster.members(kind).filter(|node| !roster.is_client_program(*node));
-            (servers.count().saturating_sub(1) / 2) as u32
-        };
         let most = |(number, kind): (usize, &str)| {
             let claimed =
                 claims.iter().filter_map(|claim| budget.most(*claim, number, kind, true, roster));
-            claimed.min().unwrap_or_else(|| minority(number))
+            claimed.min().unwrap_or_else(|| budget.default_limit(number, roster))
         };
         let room = roster.kinds().enumerate().map(most).collect();
         let totals = claims.iter().filter_map(|claim| match budget.limit(*claim) {
@@ -44,7 +42,8 @@ impl<'a> Room<'a> {
         });
         let total = totals.min().unwrap_or(u32::MAX);
         let taken = vec![false; roster.node_count() as usize];
-        Room { roster, room, total, held: Vec::new(), taken, closed: None }
+        let has_floor = budget.at_least.is_some_and(|floor| floor > 0);
+        Room { roster, room, total, held: Vec::new(), taken, closed: None, has_floor }
     }
 
     /// Keeps a place for `node` for the whole storm, if its kind has one.
@@ -116,6 +115,13 @@ impl<'a> Room<'a> {
             return Vec::new();
         }
         cut.truncate(self.total as usize);
+        // With all servers on one side, nothing would be cut.
+        if self.has_floor && cut.len() > 1 && self.roster.servers().all(|node| cut.contains(&node))
+        {
+            stream.shuffle(&mut cut);
+            cut.truncate(cut.len() / 2);
+            cut.sort();
+        }
         cut.iter().for_each(|node| self.hold(*node, until));
         cut
     }

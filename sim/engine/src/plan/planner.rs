@@ -61,6 +61,10 @@ impl<'a> Planner<'a> {
             }
         };
         quieten(&mut scenario, &self.facts);
+        let checks = &mut scenario.checks;
+        for limit in [&mut checks.final_reads, &mut checks.recovers_within].into_iter().flatten() {
+            *limit = limit.resolved(&scenario.workload);
+        }
         let roster = Roster::new(&scenario.cluster, &self.facts.kinds);
         let storm = chaos::storm(&scenario, &roster, seed);
         let name = self.document.name();

@@ -25,6 +25,10 @@ pub struct Budget {
     /// Nodes that are cut off from the best-connected node, in either direction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cut: Option<Nodes>,
+    /// Where `[chaos]` keeps to a minority of each kind, it may still affect this many nodes of the
+    /// kind. Default: 1 for `programs` and `maelstrom`, else 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at_least: Option<u32>,
 }
 
 /// A claim that a fault makes on the budget.
@@ -128,6 +132,13 @@ impl Budget {
             && !matches!(self.limit(claim), Some(Nodes::Kinds(kinds)) if kinds.contains_key(kind))
     }
 
+    /// How many nodes of a kind `[chaos]` affects at once where no limit is set.
+    pub(crate) fn default_limit(&self, kind: usize, roster: &Roster) -> u32 {
+        let servers = roster.members(kind).filter(|node| !roster.is_client_program(*node));
+        let servers = servers.count() as u32;
+        (servers.saturating_sub(1) / 2).max(self.at_least.unwrap_or(0).min(servers))
+    }
+
     /// How many nodes of one kind there may be; `None` if that is not limited.
     #[must_use]
     pub fn most(
@@ -147,7 +158,7 @@ impl Budget {
             Some(Nodes::Kinds(kinds)) => Some(kinds.get(kind).copied().unwrap_or(0)),
             None if !drawn => None,
             None => Some(match claim {
-                Claim::Down | Claim::Cut => (roster.members(number).len().max(1) as u32 - 1) / 2,
+                Claim::Down | Claim::Cut => self.default_limit(number, roster),
                 Claim::Wiped => 0,
             }),
         }

@@ -42,6 +42,12 @@ pub struct Facts {
     /// The isolation that its clients' transactions are judged by unless a scenario says otherwise;
     /// `None` if the operations of its model are no transactions.
     pub isolation: Option<Isolation>,
+    /// Whether its model supports `checks.final_reads`.
+    pub final_reads: bool,
+    /// Whether it supports `checks.wait_for_ready`.
+    pub readiness: bool,
+    /// Whether it supports `checks.recovers_within`.
+    pub recovery: bool,
 }
 
 /// A property of a protocol.
@@ -112,6 +118,13 @@ pub const SERVICE: PropertyFact = PropertyFact {
     about: "while clients are waiting, one of them is answered within `served_within`",
 };
 
+/// The property that the reads of `checks.final_reads` succeed.
+pub const FINAL_READS: PropertyFact = PropertyFact {
+    name: "final-reads",
+    form: Form::Always,
+    about: "with `final_reads`, everything that was written can be read at the end of the run",
+};
+
 /// The property that as many nodes are in each role as `[checks.roles]` says.
 pub const ROLES: PropertyFact = PropertyFact {
     name: "roles",
@@ -136,7 +149,14 @@ impl Facts {
         let of_clients = if self.operations.is_empty() { vec![] } else { vec![PROGRESS, SERVICE] };
         let roles = (!self.roles.is_empty()).then_some(ROLES);
         let isolated = self.isolation.map(|_| ISOLATION);
-        judged.chain(isolated).chain(of_clients).chain(roles).chain([PANIC]).collect()
+        let final_reads = self.final_reads.then_some(FINAL_READS);
+        judged
+            .chain(isolated)
+            .chain(of_clients)
+            .chain(final_reads)
+            .chain(roles)
+            .chain([PANIC])
+            .collect()
     }
 
     /// All measures that a scenario may bound: the protocol's own, and the built-in ones of other

@@ -2,6 +2,7 @@
 //! counted. It is compiled once for all protocols.
 
 use super::clients::Clients;
+use super::extension::Extension;
 use super::nodes::{NodeState, Nodes};
 use super::oversights::Oversights;
 use super::progress::ProgressWatch;
@@ -66,6 +67,7 @@ pub(super) struct Core {
     pub(super) progress: ProgressWatch,
     pub(super) service: ServiceWatch,
     pub(super) roles: RoleWatch,
+    pub(super) extension: Extension,
     pub(super) stats: Stats,
     pub(super) ledger: Ledger,
     pub(super) oversights: Oversights,
@@ -109,6 +111,7 @@ impl Core {
             progress: ProgressWatch::new(plan.checks.progress_within, roster.client_count()),
             service: ServiceWatch::new(plan.checks.served_within),
             roles: RoleWatch::new(&plan.checks, roster.node_count() as usize),
+            extension: Extension::default(),
             ledger: Ledger::new(&plan, &roster, &stats, &declared),
             stats,
             oversights: Oversights::default(),
@@ -359,6 +362,9 @@ pub(super) mod tests {
             reads: &[],
             holds_values: false,
             transactions: false,
+            final_reads: false,
+            readiness: false,
+            recovery: false,
         };
         Core::new(plan, declared, &mut Seeded::with(1))
     }

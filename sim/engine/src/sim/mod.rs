@@ -9,6 +9,7 @@ mod cause;
 mod clients;
 mod core;
 mod effects;
+mod extension;
 mod handlers;
 mod history;
 mod look;

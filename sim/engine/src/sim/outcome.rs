@@ -27,10 +27,10 @@ pub(crate) struct Judgement {
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Judges what is judged at the end; `finished` if the run came to the end of its plan.
     pub(crate) fn judge(&mut self, finished: bool) -> Judgement {
+        self.core.restore_statistics();
         self.look_at_end();
         if finished {
-            self.judge_progress();
-            self.judge_eventually();
+            self.judge_calm();
             if self.core.violation.is_none() {
                 self.judge_at_end();
             }
@@ -42,10 +42,24 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             None => self.judge_history(),
             Some(_) => None,
         };
+        self.core.judge_extension();
         // Nothing else of the protocol runs than what goes with the run.
         self.core.enters(Outside::Drop);
         let unsampled = if finished { bounds::judge(&mut self.core) } else { Vec::new() };
         Judgement { undecided, unsampled }
+    }
+
+    /// Judges what the calm had to bring, once, at the planned end of the run.
+    pub(super) fn judge_calm(&mut self) {
+        if !std::mem::replace(&mut self.core.progress.is_judged, true) {
+            self.judge_progress();
+            self.judge_eventually();
+        }
+    }
+
+    /// Whether the run reached its planned end, and was not extended since the calm had failed.
+    pub(crate) fn failed_in_calm(&self) -> bool {
+        self.core.progress.is_judged && !self.core.extension.is_active()
     }
 
     /// What came of the run, which ends at `end`.
@@ -113,13 +127,14 @@ impl Core {
             (None, None, Some(sentence)) => (Ending::Undecided(sentence), None),
             (None, None, None) => (Ending::Passed, None),
         };
+        let counted_until = end.min(Time::ZERO + self.plan.scenario.duration);
         Outcome {
             ending,
             cause: cause.map(Cause::key),
             events: self.last.0,
             simulated: end,
             digest: self.digest(),
-            stats: self.ledger.balance((&self.stats, &self.plan, &self.roster), end),
+            stats: self.ledger.balance((&self.stats, &self.plan, &self.roster), counted_until),
             standings: self.standings(),
             chances: self.points.counts(),
             strikes: storm.strikes().to_vec(),

@@ -14,7 +14,7 @@ const KEPT: usize = 16;
 /// Something that a protocol's code does and that can hardly be meant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Oversight {
-    /// What it is, in a word: `message-to-nobody`, `timer-unhandled` or `answers-unheard`.
+    /// What it is, in a word, such as `message-to-nobody`, `timer-unhandled` or `answers-unheard`.
     pub reason: String,
     /// Who did what, for the first time.
     pub sentence: String,
@@ -58,6 +58,11 @@ impl Core {
         let Oversights { found, answers, .. } = &self.oversights;
         let counts = |found: &&Oversight| found.reason != UNHEARD || *answers == 0;
         found.iter().map(|(_, found)| found).filter(counts).cloned().collect()
+    }
+
+    /// Warns that a check could not be made.
+    pub(super) fn warn(&mut self, reason: &str, sentence: String) {
+        self.oversights.note(sentence.clone(), (self.last, self.now), (reason, sentence));
     }
 
     /// A message of this kind was sent to whoever does not exist.

@@ -78,6 +78,9 @@ impl Core {
     /// How long nobody has been answered while somebody waits, if that is too long; else comes back
     /// when it may be.
     fn look_at_service(&mut self) -> Option<(Time, Span)> {
+        if self.extension.is_active() {
+            return None;
+        }
         let service = &mut self.service;
         service.looks = false;
         let (within, since) = (service.within?, service.since.filter(|_| service.open > 0)?);

@@ -83,6 +83,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         // A monitor or the protocol may panic: what is known of the faults outlives that.
         let acted = catch_unwind(AssertUnwindSafe(|| act(&mut storm, self)));
         self.storm = storm;
+        self.track_faults();
         acted.unwrap_or_else(|panic| resume_unwind(panic))
     }
 

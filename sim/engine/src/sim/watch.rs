@@ -105,6 +105,13 @@ impl Watched {
         reached.get_or_insert(event);
     }
 
+    /// Notes that the kernel has found a property of the protocol violated.
+    pub(super) fn mark_failed(&mut self, name: &str) {
+        if let Some(known) = self.properties.iter_mut().find(|known| known.name == name) {
+            known.failed = true;
+        }
+    }
+
     /// How every property stands.
     fn standings(&self, calm: bool) -> Vec<Standing> {
         let properties = self.properties.iter().map(|known| {
@@ -153,6 +160,7 @@ impl Core {
         standings.extend(self.progress.standing(calm));
         standings.extend(self.service.standing());
         standings.extend(self.roles.standing());
+        standings.extend(self.extension.standing());
         standings
     }
 

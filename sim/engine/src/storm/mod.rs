@@ -43,6 +43,8 @@ pub struct Storm {
     faults: Vec<FaultState>,
     /// When the calm begins, if there is one.
     calm: Option<Time>,
+    /// When even the faults that outlast the calm end, if the run is extended.
+    last_end: Option<Time>,
     budget: Budget,
     /// Faults that wait for a node of their role.
     waiting: Vec<u32>,
@@ -161,6 +163,7 @@ impl Storm {
         Storm {
             faults: plan.faults.iter().map(|fault| FaultState::new(fault, &mut stream)).collect(),
             calm: (heading.calm > Span::ZERO).then_some(calm),
+            last_end: plan.checks.extend_the_run().then_some(Time::ZERO + heading.duration),
             budget: plan.budget.clone(),
             armed: trigger::armed(plan),
             handlers,
@@ -402,9 +405,9 @@ impl Storm {
         pinned.set_length(lasts.map(SpanRange::exactly));
         self.pinned.push(pinned);
         let end = lasts.map(|lasts| system.now() + lasts);
-        let calm = self.calm.filter(|_| !fault.through_calm).unwrap_or(Time::MAX);
-        state.until = end.unwrap_or(Time::MAX).min(calm);
-        state.cut_short = end.is_some_and(|end| end > calm);
+        let calm = self.calm.filter(|_| !fault.through_calm);
+        state.until = end.unwrap_or(Time::MAX).min(calm.or(self.last_end).unwrap_or(Time::MAX));
+        state.cut_short = end.zip(calm).is_some_and(|(end, calm)| end > calm);
         state.phase = Phase::Settled;
         state.begun = begun;
         let in_force = fault.behaviour().strike(aim, &mut self.scene(system, number, begun));
@@ -537,6 +540,22 @@ impl Storm {
             self.end(system, done.fault);
         }
         self.operator.ask_next(system);
+    }
+
+    /// Whether any fault has begun and not ended.
+    pub(crate) fn any_in_force(&self) -> bool {
+        self.faults.iter().any(|state| state.in_force.is_some())
+    }
+
+    /// The run is extended: every fault ends, and no other begins.
+    pub(crate) fn end_all(&mut self, system: &mut dyn System) {
+        if self.calm.is_none() {
+            self.calm = Some(system.now());
+            self.calm(system);
+        }
+        for strike in 0..self.strikes.len() {
+            self.end(system, self.strikes[strike].number);
+        }
     }
 
     /// The calm begins: all faults end but those that go on in it.

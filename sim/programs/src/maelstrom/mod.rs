@@ -21,6 +21,7 @@ use crate::runner::{Holds, Machine};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall::engine::plan::Plan;
+use squall::engine::processes::Processes;
 use squall::engine::scenario::schema::{TableDoc, config_keys};
 use squall::engine::scenario::tables::{Arrivals, Phase, Scenario};
 use squall::engine::subject::{Of, Subject};
@@ -182,6 +183,8 @@ impl Protocol for Maelstrom {
     const PAGE: &'static str = PAGE;
     const ROLES: &'static [&'static str] = ROLES;
     const CONSISTENCY: Consistency = Consistency::None;
+    const PROCESSES: Option<Processes<Self>> =
+        Some(Processes::new(|node: &Node| node.held.is_starting()));
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "stable-latencies",

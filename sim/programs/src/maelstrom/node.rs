@@ -348,6 +348,7 @@ impl squall::prelude::Node for Node {
                 self.held.woken();
                 self.order(cx, What::Wake);
             }
+            Timer::Patience if !self.held.readiness_expired(cx) => {}
             Timer::Patience => {
                 let what = if self.phase == Phase::Started { "init" } else { "topology" };
                 let sentence = format!("did not answer `{what}` within {PATIENCE}");

@@ -4,6 +4,7 @@
 
 mod clients;
 mod exits;
+mod extension;
 mod keep;
 mod maelstrom;
 

@@ -4,6 +4,7 @@
 //! [`super::validate()`]. The same types, serialised, are part of a plan.
 
 mod network;
+mod time_limit;
 
 pub use crate::faults::{
     Chaos, ChaosChance, ChaosClock, ChaosClog, ChaosCrash, ChaosDegrade, ChaosDisk, ChaosHold,
@@ -13,6 +14,8 @@ pub use crate::faults::{
 pub use network::{
     Bandwidth, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,
 };
+pub use time_limit::TimeLimit;
+pub(crate) use time_limit::is_on;
 
 use super::bound::Bound;
 use super::budget::Budget;
@@ -343,6 +346,20 @@ pub struct Checks {
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
     #[schemars(with = "Option<NonZeroSpan>")]
     pub served_within: Option<Span>,
+    /// Whether clients read everything that was written once more, after the end of the run and of
+    /// all faults. A duration says how long they retry without any success; `true` is 30 s, or ten
+    /// times `workload.timeout` if that is longer. Default: `true` for `programs`, else `false`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_reads: Option<TimeLimit>,
+    /// For `programs`: reads and writes must succeed again after the faults. If none did in the
+    /// calm, clients retry for this long at the end of the run. Default: `true`, which is as long
+    /// as for `final_reads`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovers_within: Option<TimeLimit>,
+    /// For `programs` and `maelstrom`: the run continues without faults until every node is ready,
+    /// and time under faults does not count against a readiness limit. Default: `true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_for_ready: Option<bool>,
     /// How many nodes may have a role at once, for each role.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub roles: BTreeMap<String, RoleBounds>,

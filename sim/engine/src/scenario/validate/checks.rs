@@ -5,7 +5,7 @@ use crate::consistency::quiet_begins;
 use crate::scenario::bound::{Bound, Unit};
 use crate::scenario::error::ScenarioError;
 use crate::scenario::facts::{Form, LATENCY};
-use crate::scenario::tables::{Bounds, Consistency, Isolation, RoleBounds};
+use crate::scenario::tables::{Bounds, Consistency, Isolation, RoleBounds, is_on};
 use crate::scenario::tree::steps;
 use crate::units::Span;
 
@@ -39,7 +39,37 @@ impl Check<'_> {
         if let Some(within) = checks.served_within {
             self.service(within)?;
         }
+        self.extension()?;
         checks.roles.iter().try_for_each(|(role, bounds)| self.role(role, bounds))
+    }
+
+    /// That the protocol supports the checks that extend the run.
+    fn extension(&self) -> Result<(), ScenarioError> {
+        let (checks, facts) = (&self.scenario.checks, self.facts);
+        let (final_reads, recovery) = (is_on(checks.final_reads), is_on(checks.recovers_within));
+        // Shrinking may remove the last client of a plan.
+        let no_clients = self.scenario.cluster.clients == 0 && !self.drawn_too;
+        let (key, message) = if final_reads && no_clients {
+            ("final_reads", "there are no clients who could read".to_string())
+        } else if final_reads && !facts.final_reads {
+            let message = format!(
+                "the model of {} has no final reads; a model provides them with \
+                 `Generate::FINAL_READS` and `Generate::final_reads`",
+                facts.protocol
+            );
+            ("final_reads", message)
+        } else if recovery && !facts.recovery {
+            let message = "`recovers_within` is for the protocol `programs`; use `progress_within`";
+            ("recovers_within", message.to_string())
+        } else if recovery && no_clients {
+            ("recovers_within", "there are no clients who could be served".to_string())
+        } else if checks.wait_for_ready == Some(true) && !facts.readiness {
+            let message = "`wait_for_ready` is for the protocols `programs` and `maelstrom`";
+            ("wait_for_ready", message.to_string())
+        } else {
+            return Ok(());
+        };
+        self.wrong(&steps!["checks", key], message)
     }
 
     /// That there is somebody to be served, and a run that is long enough to tell.

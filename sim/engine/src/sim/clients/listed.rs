@@ -38,7 +38,7 @@ impl Clients {
         value: &dyn Fn(usize) -> Value,
     ) -> Vec<Vec<PlannedOperation>> {
         let mut lists = vec![Vec::new(); self.count()];
-        for (place, call) in self.calls.iter().enumerate() {
+        for (place, call) in self.calls[..self.workload_calls()].iter().enumerate() {
             let began = call.called_at.since(Time::ZERO);
             lists[call.process.client as usize - 1].push(PlannedOperation {
                 at: call.arrived.then_some(began),

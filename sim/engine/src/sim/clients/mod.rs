@@ -6,10 +6,11 @@
 
 mod arrivals;
 mod calm;
+mod extension;
 mod listed;
 mod operations;
 
-pub(super) use operations::Operations;
+pub(super) use operations::{AnswerOf, OperationOf, Operations};
 
 use super::What;
 use super::core::Core;
@@ -34,6 +35,8 @@ pub(in crate::sim) struct Clients {
     clients: Vec<Client>,
     /// The operations that were called, in order.
     calls: Reused<Call>,
+    /// How many of them the workload called, once it has stopped; the rest are the extension's.
+    workload_calls: Option<usize>,
 }
 
 struct Client {
@@ -201,7 +204,7 @@ impl Clients {
                 given_up: None,
             }
         });
-        Clients { clients: clients.collect(), calls: Reused::default() }
+        Clients { clients: clients.collect(), calls: Reused::default(), workload_calls: None }
     }
 
     pub(super) fn count(&self) -> usize {
@@ -277,6 +280,9 @@ impl Clients {
 impl Core {
     /// Where the next operation of a client comes from; when one is owed, there is one.
     pub(super) fn next_operation(&mut self, client: u32, kinds: &[Kind]) -> Source {
+        if self.extension.is_active() {
+            return Source::Nowhere;
+        }
         let owed = self.owes_operation(client);
         let state = &mut self.clients.clients[client as usize];
         if let Some(listed) = &mut state.listed {

@@ -15,8 +15,8 @@ use squall_check::{Completion, Draws, Generate, History, Model, Operation, Proce
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
-type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
-type AnswerOf<P> = <<P as Protocol>::Model as Model>::Answer;
+pub(in crate::sim) type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
+pub(in crate::sim) type AnswerOf<P> = <<P as Protocol>::Model as Model>::Answer;
 
 /// Among so many operations of the run, the latest, a client finds what it was answered: however
 /// long the run is, an operation costs no more.
@@ -69,6 +69,22 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let next = self.next_operation(client);
         self.core.running = None;
         let Some((operation, kind)) = next else { return false };
+        self.issue(client, lane, operation);
+        if let Some(kind) = kind {
+            self.core.count_call(kind);
+        }
+        self.core.follow_list(client, lane);
+        true
+    }
+
+    /// Adds an operation to the history and sends it. Returns the event of its invocation.
+    pub(in crate::sim) fn issue(
+        &mut self,
+        client: u32,
+        lane: u32,
+        operation: OperationOf<P>,
+    ) -> EventId {
+        let id = NodeId::client(client);
         let text = self.core.text(|| operation.to_string().into_boxed_str());
         let event =
             self.core.emit(Some(id), EventKind::Invoke, EventId::BEGINNING, &operation, text);
@@ -79,12 +95,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             completion: Completion::Unknown,
         });
         self.core.begin_operation(client, lane, event);
-        if let Some(kind) = kind {
-            self.core.count_call(kind);
-        }
         self.ask(client, lane, None, event);
-        self.core.follow_list(client, lane);
-        true
+        event
     }
 
     /// The operation, and the index of its kind if it was drawn.

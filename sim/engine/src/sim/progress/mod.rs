@@ -36,6 +36,8 @@ pub(super) struct ProgressWatch {
     /// How many operations of each client were answered in the calm.
     answered: Vec<u64>,
     failed: bool,
+    /// Whether the calm is over and has been judged.
+    pub(super) is_judged: bool,
 }
 
 /// An operation that was answered too late.
@@ -83,6 +85,10 @@ impl ProgressWatch {
             (false, false) => Progress::NotDue,
         };
         Some(Standing { name: PROGRESS.name.to_string(), form: Form::Always, progress })
+    }
+
+    pub(super) fn stop_recording(&mut self) {
+        self.record = None;
     }
 
     /// Whether what happens is written down.
@@ -136,7 +142,7 @@ impl Core {
     pub(super) fn answered(&mut self, waiting: Waiting, event: EventId) {
         self.clients.forget_given_up(waiting.client);
         let Some(within) = self.progress.within else { return };
-        if !self.is_calm() {
+        if !self.is_calm() || self.progress.is_judged {
             return;
         }
         let since = waiting.since.max(self.storm_end());

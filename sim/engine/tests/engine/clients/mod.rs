@@ -2,6 +2,7 @@
 
 mod arrivals;
 mod clocks;
+mod final_reads;
 mod granted;
 
 use crate::script::{Ran, plan, run_plan};

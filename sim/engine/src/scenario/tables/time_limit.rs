@@ -1,0 +1,90 @@
+//! The value of a check that is off, on, or on with a time limit of its own.
+
+use super::{Checks, Workload};
+use crate::units::{NonZeroSpan, Span};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::{Deserializer, Error, Visitor};
+use serde::{Deserialize, Serialize, Serializer};
+use std::borrow::Cow;
+use std::fmt;
+
+/// `false`, `true` or a duration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum TimeLimit {
+    /// The check is off.
+    Off,
+    /// The check is on, with the default limit.
+    On,
+    /// The check is on, with this limit.
+    Within(Span),
+}
+
+impl TimeLimit {
+    /// The limit, unless the check is off. The default leaves time for ten attempts to time out,
+    /// since a client may pick a node that is down several times.
+    #[must_use]
+    pub fn span(self, workload: &Workload) -> Option<Span> {
+        match self {
+            TimeLimit::Off => None,
+            TimeLimit::On => Some(Span::secs(30).max(workload.timeout * 10)),
+            TimeLimit::Within(limit) => Some(limit),
+        }
+    }
+
+    /// The same with the default spelled out, so that it no longer depends on the workload.
+    pub(crate) fn resolved(self, workload: &Workload) -> TimeLimit {
+        self.span(workload).map_or(TimeLimit::Off, TimeLimit::Within)
+    }
+}
+
+/// Whether a check with this value is on; it is off unless it is set.
+pub(crate) fn is_on(limit: Option<TimeLimit>) -> bool {
+    limit.is_some_and(|limit| limit != TimeLimit::Off)
+}
+
+impl Checks {
+    /// Whether a run may continue beyond `scenario.duration`.
+    pub(crate) fn extend_the_run(&self) -> bool {
+        is_on(self.final_reads) || is_on(self.recovers_within) || self.wait_for_ready == Some(true)
+    }
+}
+
+impl Serialize for TimeLimit {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            TimeLimit::Off => serializer.serialize_bool(false),
+            TimeLimit::On => serializer.serialize_bool(true),
+            TimeLimit::Within(limit) => limit.serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for TimeLimit {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TimeLimit, D::Error> {
+        struct Forms;
+        impl Visitor<'_> for Forms {
+            type Value = TimeLimit;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("true, false, or a duration such as \"30s\"")
+            }
+            fn visit_bool<E: Error>(self, on: bool) -> Result<TimeLimit, E> {
+                Ok(if on { TimeLimit::On } else { TimeLimit::Off })
+            }
+            fn visit_str<E: Error>(self, text: &str) -> Result<TimeLimit, E> {
+                let limit: NonZeroSpan = text.parse().map_err(E::custom)?;
+                Ok(TimeLimit::Within(limit.get()))
+            }
+        }
+        deserializer.deserialize_any(Forms)
+    }
+}
+
+impl JsonSchema for TimeLimit {
+    fn schema_name() -> Cow<'static, str> {
+        "TimeLimit".into()
+    }
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        json_schema!({ "anyOf": [{ "type": "boolean" }, generator.subschema_for::<NonZeroSpan>()] })
+    }
+}

@@ -1,0 +1,43 @@
+//! What the extension of a run needs of clients.
+
+use super::{Clients, Ended};
+use crate::event::EventKind;
+use crate::ids::{EventId, NodeId};
+use crate::sim::core::Core;
+
+impl Clients {
+    /// Marks the end of the workload in the history.
+    pub(in crate::sim) fn stop_workload(&mut self) {
+        self.workload_calls = Some(self.calls.len());
+    }
+
+    /// The number of operations that the workload called. Final reads and probes come after them.
+    pub(in crate::sim) fn workload_calls(&self) -> usize {
+        self.workload_calls.unwrap_or(self.calls.len())
+    }
+
+    /// Whether a client has an operation in flight.
+    pub(in crate::sim) fn is_busy(&self, client: usize) -> bool {
+        self.clients[client].lanes.iter().any(|lane| lane.ongoing.is_some())
+    }
+
+    /// Lets a client choose a node afresh for its next operation.
+    pub(in crate::sim) fn forget_node(&mut self, client: usize) {
+        self.clients[client].last = None;
+    }
+}
+
+impl Core {
+    /// Gives up on all operations in flight; their outcome stays unknown.
+    pub(in crate::sim) fn abandon_operations(&mut self) {
+        for client in 0..self.clients.count() as u32 {
+            for lane in 0..self.clients.clients[client as usize].lanes.len() as u32 {
+                if self.clients.lane(client, lane).ongoing.is_some() {
+                    let id = Some(NodeId::client(client));
+                    let event = self.emit(id, EventKind::TimedOut, EventId::BEGINNING, lane, None);
+                    self.end_operation(client, lane, Ended::GivenUp, event);
+                }
+            }
+        }
+    }
+}

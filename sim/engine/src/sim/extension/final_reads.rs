@@ -1,0 +1,82 @@
+//! `checks.final_reads`: everything that was written is read once more, so that the history shows
+//! lost writes.
+
+use super::Observe;
+use super::retries::{Batch, TimedOut};
+use crate::decider::Decider;
+use crate::host::Host;
+use crate::monitor::Breach;
+use crate::protocol::Protocol;
+use crate::scenario::facts::FINAL_READS;
+use crate::sim::clients::OperationOf;
+use crate::sim::core::Core;
+use crate::sim::progress::hash;
+use crate::sim::{Progress, Sim};
+use crate::units::Span;
+use squall_check::{Completion, Generate};
+use std::collections::BTreeMap;
+
+impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    pub(super) fn read_finally(&mut self, limit: Span, observe: Observe<'_, Self>) {
+        let reads = self.final_reads();
+        if reads.is_empty() || !self.may_go_on() {
+            return;
+        }
+        // A correct queue returns no more values than there were operations.
+        let mut repeats_left = self.operations.history.operations.len();
+        let batch = Batch::<P> {
+            label: "final read",
+            tasks: reads.len(),
+            operation: &|task, _, _| reads[task].clone(),
+            repeats: &mut |answer| {
+                let repeats = repeats_left > 0 && P::Model::repeats_final_read(answer);
+                repeats_left -= usize::from(repeats);
+                repeats
+            },
+            limit,
+        };
+        if let Some(timed_out) = self.run_batch(batch, observe) {
+            let example = reads[timed_out.tasks[0]].to_string();
+            self.core.final_reads_failed(&timed_out, reads.len(), &example, limit);
+        } else if self.may_go_on() {
+            self.core.extension.final_reads = Some(Progress::Held(reads.len() as u64));
+        }
+    }
+
+    /// The distinct reads for all operations that may have taken effect, in their order.
+    fn final_reads(&self) -> Vec<OperationOf<P>> {
+        let mut reads: Vec<OperationOf<P>> = Vec::new();
+        let mut by_hash: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+        for entry in &self.operations.history.operations {
+            if matches!(entry.completion, Completion::Failed { .. }) {
+                continue;
+            }
+            for read in P::Model::final_reads(&entry.operation) {
+                let indices = by_hash.entry(hash(&read)).or_default();
+                if indices.iter().all(|index| reads[*index] != read) {
+                    indices.push(reads.len());
+                    reads.push(read);
+                }
+            }
+        }
+        reads
+    }
+}
+
+impl Core {
+    fn final_reads_failed(&mut self, failed: &TimedOut, total: usize, example: &str, limit: Span) {
+        let sentence = format!(
+            "{} of {total} final reads did not succeed within {limit}, such as `{example}`, so \
+             lost writes would go unnoticed{}",
+            failed.tasks.len(),
+            self.lost_nodes()
+        );
+        if failed.is_excused {
+            return self.warn("final-reads-unanswered", sentence);
+        }
+        self.extension.final_reads = Some(Progress::Failed);
+        let sentence = format!("{sentence}; `checks.final_reads` takes a longer limit, or false");
+        let breach = Breach::new("unanswered", sentence).witnessed(failed.witness);
+        self.fail_extension(FINAL_READS.name, breach);
+    }
+}

@@ -1,0 +1,157 @@
+//! The extension of a run beyond `scenario.duration`, for checks that need time of their own.
+//!
+//! All faults end and the workload stops. The run then waits for nodes that are starting, lets
+//! pending operations finish, issues the final reads, and probes whether the cluster has recovered.
+//! What it issues is derived from the history, so a plan never lists it. Statistics and measures
+//! cover the planned duration only.
+
+mod final_reads;
+mod readiness;
+mod recovery;
+mod retries;
+
+use super::core::Core;
+use super::stats::{Ledger, Stats};
+use super::{Progress, Sim, Standing, Violation};
+use crate::decider::Decider;
+use crate::host::Host;
+use crate::ids::{NodeId, Time};
+use crate::monitor::{Breach, Form};
+use crate::protocol::Protocol;
+use crate::scenario::facts::FINAL_READS;
+
+/// The state of a run's extension.
+#[derive(Default)]
+pub(super) struct Extension {
+    active: bool,
+    /// The statistics as they were at the planned end, while scratch copies take their place.
+    frozen: Option<Box<(Stats, Ledger)>>,
+    /// How the final reads went, if there were any.
+    final_reads: Option<Progress>,
+    /// Reported only if the history has no violation, which would say more.
+    failure: Option<Violation>,
+}
+
+/// Called after every step, to pass its events on.
+type Observe<'a, S> = &'a mut dyn FnMut(&mut S);
+
+impl Extension {
+    /// Whether the run has gone beyond its planned duration.
+    pub(super) fn is_active(&self) -> bool {
+        self.active
+    }
+
+    pub(super) fn standing(&self) -> Option<Standing> {
+        let progress = self.final_reads?;
+        Some(Standing { name: FINAL_READS.name.to_string(), form: Form::Always, progress })
+    }
+}
+
+impl Core {
+    fn begin_extension(&mut self) {
+        self.now = Time::ZERO + self.plan.scenario.duration;
+        let scratch = Ledger::new(&self.plan, &self.roster, &self.stats, &self.declared);
+        let ledger = std::mem::replace(&mut self.ledger, scratch);
+        self.extension.frozen = Some(Box::new((self.stats.clone(), ledger)));
+        self.extension.active = true;
+        self.clients.stop_workload();
+        self.progress.stop_recording();
+    }
+
+    /// Puts the statistics of the planned duration back.
+    pub(super) fn restore_statistics(&mut self) {
+        if let Some(frozen) = self.extension.frozen.take() {
+            (self.stats, self.ledger) = *frozen;
+        }
+    }
+
+    /// Reports a failure of the final reads or of recovery, unless there is another violation.
+    pub(super) fn judge_extension(&mut self) {
+        if self.violation.is_none() {
+            self.violation = self.extension.failure.take();
+        }
+    }
+
+    /// Records a failure for [`Core::judge_extension`], in place of an earlier one.
+    fn fail_extension(&mut self, property: &str, breach: Breach) {
+        self.extension.failure = Some(Violation {
+            property: property.to_string(),
+            reason: breach.reason.to_string(),
+            sentence: breach.sentence,
+            event: self.last,
+            at: self.now,
+            witnesses: breach.witnesses,
+        });
+    }
+
+    /// Whether half or more of the nodes of some kind are down for good. No cluster is expected to
+    /// be available then.
+    fn has_lost_quorum(&self) -> bool {
+        (0..self.roster.kinds().count()).any(|kind| {
+            let lost = self.roster.members(kind).filter(|node| self.is_lost(*node)).count();
+            lost > 0 && 2 * lost >= self.roster.members(kind).len()
+        })
+    }
+
+    fn is_lost(&self, node: NodeId) -> bool {
+        self.nodes.get(node.index()).is_some_and(|state| state.lost)
+    }
+
+    /// `; down for good: n1, n2`, or nothing.
+    fn lost_nodes(&self) -> String {
+        let lost = self.roster.nodes().filter(|node| self.is_lost(*node));
+        let names: Vec<String> = lost.map(|node| self.roster.name(node)).collect();
+        if names.is_empty() {
+            return String::new();
+        }
+        format!("; down for good: {}", names.join(", "))
+    }
+}
+
+impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    /// Continues a run that has reached its planned end, as far as its checks ask for that.
+    #[cold]
+    pub(crate) fn extend(&mut self, observe: Observe<'_, Self>) {
+        let plan = &self.core.plan;
+        if !plan.checks.extend_the_run() {
+            return;
+        }
+        let final_reads = plan.checks.final_reads.and_then(|limit| limit.span(&plan.workload));
+        let recovery = plan.checks.recovers_within.and_then(|limit| limit.span(&plan.workload));
+
+        // A node that never becomes ready explains missing progress, so it is reported instead.
+        self.judge_calm();
+        if !self.core.may_go_on() && self.starting_nodes().is_empty() {
+            return;
+        }
+        let no_progress = self.core.violation.take();
+        self.core.begin_extension();
+        self.with_storm(|storm, sim| storm.end_all(sim));
+        observe(self);
+        self.wait_for_ready(observe);
+        if self.core.violation.is_none() {
+            self.core.violation = no_progress;
+        }
+
+        let Some(limit) = final_reads.max(recovery) else { return };
+        self.finish_operations(limit, observe);
+        if let Some(limit) = final_reads {
+            self.read_finally(limit, observe);
+        }
+        // After the final reads: a probe could overwrite a lost write.
+        if let Some(limit) = recovery {
+            self.check_recovery(limit, observe);
+        }
+    }
+
+    /// Takes one step that is due by `until`. If there is none, lets time pass and returns false.
+    fn step_or_wait(&mut self, until: Time, observe: Observe<'_, Self>) -> bool {
+        let stepped = self.advance(until);
+        if stepped {
+            observe(self);
+        } else if until < Time::MAX {
+            self.core.now = self.core.now.max(until);
+        }
+        stepped
+    }
+}

@@ -1,0 +1,56 @@
+//! `checks.wait_for_ready`: a run does not end while a node is starting, and the time during which
+//! faults are in force does not count against a node's readiness limit.
+
+use super::Observe;
+use crate::decider::Decider;
+use crate::host::Host;
+use crate::ids::{NodeId, Time};
+use crate::protocol::Protocol;
+use crate::sim::Sim;
+
+impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    /// Updates the nodes' fault clocks after the storm has acted.
+    pub(in crate::sim) fn track_faults(&mut self) {
+        if self.core.plan.checks.wait_for_ready != Some(true) {
+            return;
+        }
+        let in_force = self.storm.any_in_force() || self.core.has_lost_quorum();
+        let now = self.core.now;
+        self.core.nodes.iter_mut().for_each(|node| node.seat.faults.set(in_force, now));
+    }
+
+    /// The nodes that the run has to wait for, each with the number of its present boot.
+    pub(super) fn starting_nodes(&self) -> Vec<(NodeId, u32)> {
+        if self.core.plan.checks.wait_for_ready != Some(true) {
+            return Vec::new();
+        }
+        let starting = self.core.roster.nodes().filter(|node| self.is_starting(*node));
+        starting.map(|node| (node, self.boot_number(node))).collect()
+    }
+
+    /// Runs until every node is ready, or one has violated its readiness limit.
+    pub(super) fn wait_for_ready(&mut self, observe: Observe<'_, Self>) {
+        let mut starting = self.starting_nodes();
+        if !starting.is_empty() && self.core.has_lost_quorum() {
+            let name = self.core.roster.name(starting[0].0);
+            let sentence = format!("{name} was not ready at the end{}", self.core.lost_nodes());
+            return self.core.warn("readiness-unchecked", sentence);
+        }
+        while !starting.is_empty() && self.may_go_on() && self.step_or_wait(Time::MAX, observe) {
+            // A node that keeps failing and restarting is waited for only once.
+            starting
+                .retain(|(node, boot)| self.is_starting(*node) && self.boot_number(*node) == *boot);
+        }
+    }
+
+    fn is_starting(&self, node: NodeId) -> bool {
+        let Some(processes) = P::PROCESSES else { return false };
+        let state = &self.core.nodes[node.index()];
+        state.up && (state.booting || self.host.node(node).is_some_and(processes.is_starting))
+    }
+
+    fn boot_number(&self, node: NodeId) -> u32 {
+        let state = &self.core.nodes[node.index()];
+        state.boots + u32::from(state.booting)
+    }
+}

@@ -1,0 +1,166 @@
+//! Issues the operations of the extension, and retries each until it succeeds or time is up.
+//!
+//! Each client has one operation in flight. An operation that fails goes to the next client, since
+//! a client may be tied to a node that is down.
+
+use super::Observe;
+use crate::decider::Decider;
+use crate::host::Host;
+use crate::ids::{EventId, Time};
+use crate::protocol::Protocol;
+use crate::sim::Sim;
+use crate::sim::clients::{AnswerOf, OperationOf};
+use crate::units::Span;
+use std::collections::VecDeque;
+
+/// How long a client waits after its first failure in a row; it doubles up to [`BACKOFF_MAX`].
+const BACKOFF_MIN: Span = Span::millis(50);
+const BACKOFF_MAX: Span = Span::secs(1);
+
+/// Operations that all have to succeed.
+pub(super) struct Batch<'a, P: Protocol> {
+    /// What events call them.
+    pub(super) label: &'static str,
+    pub(super) tasks: usize,
+    /// The operation for a task, given the client (from 1) and its index in the history.
+    pub(super) operation: &'a dyn Fn(usize, u32, usize) -> OperationOf<P>,
+    /// Whether a task that succeeded with this answer is issued again.
+    pub(super) repeats: &'a mut dyn FnMut(&AnswerOf<P>) -> bool,
+    /// Counts from the last success, so it need not grow with the number of tasks.
+    pub(super) limit: Span,
+}
+
+/// A batch whose time ran out.
+pub(super) struct TimedOut {
+    /// The tasks that never succeeded, in order.
+    pub(super) tasks: Vec<usize>,
+    /// The first operation that was issued after the last success.
+    pub(super) witness: Option<EventId>,
+    /// Whether nodes that are down for good explain it.
+    pub(super) is_excused: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Worker {
+    /// Its task, and the index of its operation in the history.
+    busy: Option<(usize, usize)>,
+    not_before: Time,
+    backoff: Span,
+}
+
+/// Which client works on which task.
+struct Pool {
+    pending: VecDeque<usize>,
+    workers: Vec<Worker>,
+    /// The client that is offered the next task first.
+    next: usize,
+}
+
+impl Pool {
+    fn new(tasks: usize, clients: usize) -> Pool {
+        let idle = Worker { busy: None, not_before: Time::ZERO, backoff: BACKOFF_MIN };
+        Pool { pending: (0..tasks).collect(), workers: vec![idle; clients], next: 0 }
+    }
+
+    /// The next client and its task, if both are available.
+    fn assign(&mut self, now: Time, index: usize) -> Option<(u32, usize)> {
+        let task = *self.pending.front()?;
+        let count = self.workers.len();
+        let client =
+            (self.next..self.next + count).map(|client| client % count).find(|client| {
+                let worker = &self.workers[*client];
+                worker.busy.is_none() && worker.not_before <= now
+            })?;
+        self.pending.pop_front();
+        self.workers[client].busy = Some((task, index));
+        self.next = client + 1;
+        Some((client as u32, task))
+    }
+
+    fn succeeded(&mut self, client: usize) {
+        self.workers[client].busy = None;
+        self.workers[client].backoff = BACKOFF_MIN;
+    }
+
+    fn failed(&mut self, client: usize, now: Time) {
+        let worker = &mut self.workers[client];
+        self.pending.extend(worker.busy.take().map(|(task, _)| task));
+        worker.not_before = now + worker.backoff;
+        worker.backoff = (worker.backoff * 2).min(BACKOFF_MAX);
+    }
+
+    /// When a pending task can next be assigned without any operation ending.
+    fn next_assignment(&self) -> Option<Time> {
+        self.pending.front()?;
+        let idle = self.workers.iter().filter(|worker| worker.busy.is_none());
+        idle.map(|worker| worker.not_before).min()
+    }
+
+    fn unfinished(&self) -> impl Iterator<Item = usize> {
+        let busy = self.workers.iter().filter_map(|worker| Some(worker.busy?.0));
+        busy.chain(self.pending.iter().copied())
+    }
+}
+
+impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    /// Lets the operations in flight finish, and gives up on those that take longer than `limit`.
+    pub(super) fn finish_operations(&mut self, limit: Span, observe: Observe<'_, Self>) {
+        let deadline = self.core.now + limit;
+        while self.outstanding() > 0 && self.may_go_on() {
+            if !self.step_or_wait(deadline, observe) {
+                self.core.abandon_operations();
+                observe(self);
+            }
+        }
+    }
+
+    /// Runs a batch. `None` if all of it succeeded, or if the run was stopped.
+    pub(super) fn run_batch(
+        &mut self,
+        batch: Batch<'_, P>,
+        observe: Observe<'_, Self>,
+    ) -> Option<TimedOut> {
+        let mut pool = Pool::new(batch.tasks, self.core.clients.count());
+        let mut deadline = self.core.now + batch.limit;
+        let (mut witness, mut asked_live_node) = (None, false);
+        while self.may_go_on() && pool.unfinished().next().is_some() {
+            if self.core.now >= deadline {
+                let mut tasks: Vec<usize> = pool.unfinished().collect();
+                tasks.sort_unstable();
+                self.core.abandon_operations();
+                observe(self);
+                let is_excused = self.core.has_lost_quorum() || !asked_live_node;
+                return Some(TimedOut { tasks, witness, is_excused });
+            }
+            let index = self.operations.history.operations.len();
+            if let Some((client, task)) = pool.assign(self.core.now, index) {
+                let event = self.issue(client, 0, (batch.operation)(task, client + 1, index));
+                self.core.annotate(event, batch.label);
+                observe(self);
+                witness.get_or_insert(event);
+                let asked = self.core.clients.last_asked(client as usize);
+                asked_live_node |= asked.is_none_or(|node| !self.core.is_lost(node));
+                continue;
+            }
+            let until = pool.next_assignment().map_or(deadline, |at| at.min(deadline));
+            self.step_or_wait(until, observe);
+            for client in 0..pool.workers.len() {
+                let Some((task, index)) = pool.workers[client].busy else { continue };
+                if self.core.clients.is_busy(client) {
+                    continue;
+                }
+                let Some(answer) = self.operations.history.operations[index].answer() else {
+                    self.core.clients.forget_node(client);
+                    pool.failed(client, self.core.now);
+                    continue;
+                };
+                pool.succeeded(client);
+                if (batch.repeats)(answer) {
+                    pool.pending.push_back(task);
+                }
+                (deadline, witness) = (self.core.now + batch.limit, None);
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,213 @@
+//! The checks at the end of a run: final reads, readiness after a restart, and recovery.
+
+use super::ran;
+use serde_json::Value;
+use std::path::Path;
+use std::process::Command;
+use std::sync::LazyLock;
+
+static STORE: LazyLock<String> = LazyLock::new(|| {
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/flawed_store.c");
+    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("flawed-store");
+    let built = Command::new("cc").arg(source).arg("-o").arg(&program).status();
+    assert!(built.expect("there is a C compiler").success());
+    program.to_string_lossy().into_owned()
+});
+
+const CRASH: &str = "at = '5s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
+
+/// A run of 20 s in which one store crashes and then shows a flaw.
+#[derive(Clone, Copy)]
+struct Case {
+    /// The arguments of `flawed_store.c`, in TOML.
+    flaw: &'static str,
+    calm: &'static str,
+    workload: &'static str,
+    fault: &'static str,
+    checks: &'static str,
+}
+
+const HEALTHY: Case = Case { flaw: "'none'", calm: "10s", workload: "", fault: CRASH, checks: "" };
+
+impl Case {
+    fn outcome(self, name: &str) -> Value {
+        let Case { flaw, calm, workload, fault, checks } = self;
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '20s', calm = '{calm}' }}
+            cluster = {{ nodes = 1, clients = 2 }}
+            [config.programs.node]
+            command = ['{}', {flaw}]
+            ready = {{ prints = 'ready' }}
+            [workload]
+            arrivals = {{ even = '5/s' }}
+            {workload}
+            [[faults]]
+            {fault}
+            [checks]
+            {checks}",
+            *STORE
+        );
+        outcome(name, &scenario)
+    }
+
+    fn verdict(self, name: &str) -> String {
+        verdict(&self.outcome(name))
+    }
+}
+
+fn outcome(name: &str, scenario: &str) -> Value {
+    ran(name, 1, scenario).expect("this machine can run programs")["outcome"].take()
+}
+
+/// `passed`, or the violated property; with the reason, unless the history checker chose it.
+fn verdict(outcome: &Value) -> String {
+    let violated = &outcome["ending"]["violated"];
+    match (violated["property"].as_str(), violated["reason"].as_str()) {
+        (Some("linearizable"), _) => "linearizable".to_string(),
+        (Some(property), Some(reason)) => format!("{property}/{reason}"),
+        _ => outcome["ending"].to_string().replace('"', ""),
+    }
+}
+
+#[test]
+fn final_reads_find_lost_keys_and_elements() {
+    for workload in ["operations = 10\nmix = { write = 1 }", "mix = { add = 1 }"] {
+        let healthy = Case { workload, ..HEALTHY };
+        let forgets = Case { flaw: "'forgets'", ..healthy };
+        assert_eq!(healthy.verdict("lost-writes"), "passed");
+        assert_eq!(forgets.verdict("lost-writes"), "linearizable");
+        let unread = Case { checks: "final_reads = false", ..forgets };
+        assert_eq!(unread.verdict("lost-writes"), "passed");
+    }
+}
+
+#[test]
+fn final_reads_that_never_succeed_fail_the_run() {
+    let case = Case { flaw: "'write-only'", workload: "mix = { write = 1 }", ..HEALTHY };
+    assert_eq!(case.verdict("unreadable"), "final-reads/unanswered");
+}
+
+#[test]
+fn cluster_that_only_returns_errors_violates_serves() {
+    for flaw in ["'errors', '9999'", "'read-only'", "'write-only'"] {
+        let broken = Case { flaw, ..HEALTHY };
+        for case in [
+            broken,
+            Case { calm: "0s", ..broken },
+            Case { workload: "operations = 10", ..broken },
+            Case { checks: "progress_within = '2s'", ..broken },
+        ] {
+            let outcome = case.outcome("errors");
+            assert_eq!(verdict(&outcome), "serves/not-recovered", "{flaw}");
+            assert!(outcome["ending"].to_string().contains("unavailable"), "{outcome}");
+        }
+        let waived = Case { checks: "recovers_within = false\nfinal_reads = false", ..broken };
+        assert_eq!(waived.verdict("errors"), "passed", "{flaw}");
+    }
+}
+
+#[test]
+fn recovery_after_a_short_calm_passes_unless_progress_is_required() {
+    let late = Case { flaw: "'errors', '20'", ..HEALTHY };
+    for case in [
+        late,
+        Case { calm: "0s", ..late },
+        Case { calm: "100ms", ..late },
+        Case { workload: "operations = 10", ..late },
+    ] {
+        assert_eq!(case.verdict("recovers"), "passed");
+    }
+    let strict = Case { checks: "progress_within = '2s'", ..late };
+    assert_eq!(strict.verdict("recovers"), "serves/not-recovered");
+}
+
+#[test]
+fn workload_without_writes_needs_no_successful_write() {
+    let case = Case { flaw: "'read-only'", workload: "mix = { read = 1 }", ..HEALTHY };
+    assert_eq!(case.verdict("only-reads"), "passed");
+}
+
+#[test]
+fn server_that_is_down_for_good_gives_a_warning() {
+    let fault = "at = '5s'\nnodes = 'n1'\ncrash = { for_good = true }";
+    let outcome = Case { fault, ..HEALTHY }.outcome("for-good");
+    assert_eq!(verdict(&outcome), "passed");
+    assert_eq!(outcome["oversights"][0]["reason"], "final-reads-unanswered");
+}
+
+#[test]
+fn restarted_server_has_its_whole_readiness_limit() {
+    let late_crash = "at = '19900ms'\nnodes = 'n1'\ncrash = { down = '1h', unsynced = 'keep' }";
+    for base in [HEALTHY, Case { calm: "0s", fault: late_crash, ..HEALTHY }] {
+        assert_eq!(Case { flaw: "'starts-slowly', '29'", ..base }.verdict("restart"), "passed");
+        let stuck = Case { flaw: "'starts-slowly', '31'", ..base };
+        assert_eq!(stuck.verdict("restart"), "runs/not-ready");
+        let checks = "wait_for_ready = false\nrecovers_within = false\nfinal_reads = false";
+        assert_eq!(Case { checks, ..stuck }.verdict("restart"), "passed");
+    }
+    let stuck = Case { flaw: "'starts-slowly', '31'", checks: "progress_within = '2s'", ..HEALTHY };
+    assert_eq!(stuck.verdict("restart"), "runs/not-ready");
+}
+
+#[test]
+fn time_under_faults_does_not_count_against_readiness() {
+    // The program is ready once its disk, which was full, has room again.
+    let scenario = |checks: &str| {
+        format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '50s' }}
+            cluster = {{ nodes = 1 }}
+            config.programs.node = {{ command = ['TRIAL', 'fill'], ready = {{ prints = 'goes on' }} }}
+            faults = [{{ at = '1s', nodes = 'n1', disk = {{ full = true }} }}]
+            checks = {{ {checks} }}"
+        )
+    };
+    assert_eq!(verdict(&outcome("excused", &scenario(""))), "passed");
+    let strict = scenario("wait_for_ready = false");
+    assert_eq!(verdict(&outcome("excused", &strict)), "runs/not-ready");
+}
+
+#[test]
+fn restarted_maelstrom_node_has_to_answer_init() {
+    for (seconds, expected) in [(9, "passed"), (11, "runs/not-ready")] {
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'maelstrom', duration = '7s' }}
+            cluster = {{ nodes = 1 }}
+            config.command = ['{}', 'starts-slowly', '{seconds}']
+            [[faults]]
+            {CRASH}",
+            *STORE
+        );
+        assert_eq!(verdict(&outcome("init", &scenario)), expected);
+    }
+}
+
+#[test]
+fn default_budget_lets_chaos_affect_every_kind() {
+    let affected = |chaos: &str, budget: &str| {
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '60s' }}
+            cluster.nodes = {{ app = 1, db = 1 }}
+            config.programs.app.command = ['TRIAL', 'idle']
+            config.programs.db.command = ['TRIAL', 'idle']
+            chaos = {{ {chaos} }}
+            budget = {{ {budget} }}"
+        );
+        let outcome = outcome("budget", &scenario);
+        assert_eq!(verdict(&outcome), "passed");
+        let faults = outcome["strikes"].as_array().expect("it is a list").iter();
+        let whom: Vec<&str> = faults.filter_map(|fault| fault["whom"].as_str()).collect();
+        ["app1", "db1"].map(|node| whom.iter().any(|whom| whom.contains(node)))
+    };
+    for chaos in [
+        "crash = { every = '2s', down = '1s' }",
+        "pause = { every = '2s', for = '1s' }",
+        "partition = { every = '2s', for = '1s', shapes = ['halves'] }",
+    ] {
+        assert_eq!(affected(chaos, ""), [true, true], "{chaos}");
+        assert_eq!(affected(chaos, "at_least = 0"), [false, false], "{chaos}");
+    }
+}
