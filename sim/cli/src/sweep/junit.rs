@@ -43,7 +43,7 @@ pub(super) fn junit(summary: &Summary) -> String {
     );
     for case in &cases {
         let Case { name, seconds, kind, told } = case;
-        let [word, sentence, more] = told.each_ref().map(|text| escaped(text));
+        let [word, sentence, more] = told.each_ref().map(|text| xml_text(text));
         let inside = match kind {
             Kind::Passed => String::new(),
             Kind::Skipped => "    <skipped/>\n".to_string(),
@@ -53,7 +53,7 @@ pub(super) fn junit(summary: &Summary) -> String {
                 format!("    {open}{sentence}\n{more}</{element}>\n")
             }
         };
-        let name = escaped(name);
+        let name = xml_text(name);
         write!(
             text,
             "  <testcase classname=\"squall\" name=\"{name}\" time=\"{seconds:.3}\">\n\
@@ -62,6 +62,13 @@ pub(super) fn junit(summary: &Summary) -> String {
         .expect("a string can be written to");
     }
     text + "</testsuite>\n"
+}
+
+/// Any text as XML 1.0 character data, without terminal escape sequences.
+fn xml_text(text: &str) -> String {
+    // `escaped` replaces control characters. These two are the only others that XML forbids.
+    let plain = anstream::adapter::strip_str(text).to_string();
+    escaped(&plain).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
 /// The cases of a scenario, or of a cell of its grid: one if all is well, else one a failure.
@@ -119,4 +126,29 @@ fn failed(
 
 fn runs(runs: u64) -> String {
     crate::words::count(runs, "run")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::xml_text;
+
+    #[test]
+    fn escape_sequences_are_removed_whole() {
+        let text = "\x1b[1;31mERROR\x1b[0m \x1b]0;title\x07<b>]]> & \"é\"";
+        assert_eq!(xml_text(text), "ERROR &lt;b&gt;]]&gt; &amp; &quot;é&quot;");
+    }
+
+    #[test]
+    fn every_character_becomes_one_that_xml_allows() {
+        // The production `Char` of XML 1.0, without what would be markup.
+        let is_allowed = |letter: char| match letter {
+            '<' | '>' | '"' => false,
+            '\t' | '\n' | '\r' | ' '..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' => true,
+            _ => letter >= '\u{10000}',
+        };
+        for letter in '\0'..='\u{10100}' {
+            let text = xml_text(&format!("a{letter}b"));
+            assert!(text.chars().all(is_allowed), "{letter:?} becomes {text:?}");
+        }
+    }
 }
