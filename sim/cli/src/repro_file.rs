@@ -12,7 +12,7 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
 use squall_engine::subject::{PlanError, Planner, Report, Subject};
 use squall_engine::trace::Reader;
-use squall_explore::repro::{Origin, Parting, Repro, TrailReader};
+use squall_explore::repro::{Origin, Parting, Repro, ReproError, TrailReader};
 use squall_explore::watch::Watchdog;
 use squall_explore::{Executor, Ran, files};
 use std::path::Path;
@@ -26,13 +26,14 @@ pub(crate) fn read<'a>(
     path: &str,
 ) -> Result<(&'a dyn Subject, Repro), Stop> {
     let text = inputs::text_of(path)?;
-    let wrong = |message: String| Stop::Words(format!("{path}: {message}"));
-    let repro = Repro::parse(&text).map_err(|error| Stop::Words(error.in_file(path)))?;
+    let wrong = |error: ReproError| Stop::Words(error.in_file(path));
+    let repro = Repro::parse(&text).map_err(wrong)?;
     let protocol = &repro.plan.scenario.protocol;
-    let subject = catalogue
-        .subject(protocol)
-        .ok_or_else(|| wrong(format!("this program has no protocol `{protocol}`; {ELSEWHERE}")))?;
-    subject.check(path, &repro.plan)?;
+    let Some(subject) = catalogue.subject(protocol) else {
+        let message = format!("this program has no protocol `{protocol}`; {ELSEWHERE}");
+        return Err(wrong(ReproError::at("plan.scenario.protocol", &text, message)));
+    };
+    repro.check(subject, path, &text)?;
     Ok((subject, repro))
 }
 

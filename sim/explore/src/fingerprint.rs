@@ -1,23 +1,26 @@
-//! Fingerprints: the shape of how a violation came about, by which different bugs are told apart
-//! that break the same promise.
+//! Fingerprints tell apart different bugs that violate the same property.
 //!
-//! The invariant: no name of a participant and no number reaches a fingerprint.
+//! Users keep them in baselines, so the hash and its inputs are a file format. No name of a
+//! participant, no number and none of squall's own wording reaches it.
 
-use crate::past::{PastReader, Step, StepKind};
+pub(crate) mod legacy;
+
+use crate::past::{PastReader, Step};
 use crate::shrink::Run;
+use crate::symptom::panic_message;
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::FixedHasher;
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;
+use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Violation;
 use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::hash::{Hash, Hasher};
+use std::hash::Hasher;
 
-/// The property of a panic.
-const PANIC: &str = "panic";
-
-/// The signature of a violation and the shape of its past, hashed.
+/// A hash of a violation's signature, the kinds of fault before it, and the step that showed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Fingerprint(pub u64);
@@ -54,130 +57,100 @@ pub fn fingerprint(
 ) -> Result<Fingerprint, PlanError> {
     let mut reader = PastReader::default();
     run(plan, Some(&mut reader))?;
-    Ok(Fingerprint::of(violation, &reader.past(violation)))
+    Ok(Fingerprint::of_run(plan, violation, &reader))
 }
 
 impl Fingerprint {
-    /// Which kinds of fault struck, and with what kind of step it ended: a shrunk run has no fault
-    /// that it does not need. What else led there differs between runs of one bug.
+    /// The fingerprint of a violation in the run of `plan` that `run` has read.
+    ///
+    /// A shrunk run has only the faults that it needs, so their kinds say something about the bug.
+    /// The other steps before the last one differ between runs of the same bug.
     #[must_use]
-    pub fn of(violation: &Violation, past: &[Step]) -> Fingerprint {
-        let faults = past.iter().filter(|step| step.kind == StepKind::Fault).map(label);
-        let faults: BTreeSet<(StepKind, String)> = faults.collect();
-        let end = past.iter().find(|step| step.event == violation.event).map(label);
+    pub fn of_run(plan: &Plan, violation: &Violation, run: &PastReader) -> Fingerprint {
+        let faults: BTreeSet<&str> =
+            faults_before(plan, violation, run).map(|(fault, _)| fault.kind().name()).collect();
         let mut hasher = FixedHasher::new();
         hasher.write(violation.signature().as_bytes());
-        for (kind, words) in faults.iter().chain(&end) {
-            kind.hash(&mut hasher);
-            hasher.write(words.as_bytes());
-            hasher.write_u8(0);
+        hasher.write_usize(faults.len());
+        faults.iter().for_each(|kind| hasher.write(kind.as_bytes()));
+        if let Some((event, role)) = run.event_and_role(violation.event) {
+            for part in [step_kind(event), message_kind(event), role] {
+                hasher.write(part.as_bytes());
+            }
         }
-        // Code that panics says itself where.
-        if violation.property == PANIC {
-            hasher.write(erased(&violation.sentence).as_bytes());
+        if let Some(message) = panic_message(violation) {
+            hasher.write(without_numbers(message).as_bytes());
         }
         Fingerprint(hasher.finish())
     }
+
+    /// The fingerprint of version 0.1.0, which depends on the wording of the steps.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(violation: &Violation, past: &[Step]) -> Fingerprint {
+        legacy::of_steps(violation, past)
+    }
 }
 
-/// A text without its words that have digits in them: numbers, and names such as `n3`.
-fn erased(text: &str) -> String {
+/// The faults that began or changed up to the violation and its witnesses, each with that event.
+fn faults_before<'a>(
+    plan: &'a Plan,
+    violation: &Violation,
+    run: &'a PastReader,
+) -> impl Iterator<Item = (&'a Fault, &'a Event)> {
+    let last = violation.witnesses.iter().copied().fold(violation.event, Ord::max);
+    let events = run.events_and_roles().take_while(move |(event, _)| event.id <= last);
+    events.filter_map(|(event, _)| match event.kind {
+        EventKind::Begin { fault } | EventKind::Turn { fault } => {
+            Some((plan.faults.get(fault as usize)?, event))
+        }
+        _ => None,
+    })
+}
+
+/// These names are hashed and never shown: do not change them.
+fn step_kind(event: &Event) -> &'static str {
+    match event.kind {
+        EventKind::Deliver { .. } if event.place.is_some_and(NodeId::is_client) => "answer",
+        EventKind::Deliver { .. } => "delivery",
+        EventKind::Lost { .. } => "loss",
+        EventKind::Timer => "timer",
+        // A handler's later effects, the last of which lets monitors see its state.
+        EventKind::Effect | EventKind::Idle => "effect",
+        EventKind::Synced => "synced",
+        EventKind::Session { .. } => "session",
+        EventKind::Resend { .. } => "resend",
+        EventKind::Invoke | EventKind::Retry | EventKind::Operate => "call",
+        EventKind::TimedOut => "timeout",
+        EventKind::Begin { .. } | EventKind::Turn { .. } | EventKind::Skip { .. } => "fault",
+        EventKind::End { .. } | EventKind::Calm => "recovery",
+        EventKind::Start { .. } => "boot",
+        EventKind::Crash => "crash",
+        EventKind::Pause => "pause",
+        EventKind::Resume => "resume",
+    }
+}
+
+/// The name of the variant or type of a message or timer, as the protocol's `Debug` writes it.
+fn message_kind(event: &Event) -> &str {
+    match event.kind {
+        EventKind::Deliver { .. } | EventKind::Lost { .. } | EventKind::Timer => {
+            leading_letters(event.text.as_deref().unwrap_or_default())
+        }
+        _ => "",
+    }
+}
+
+fn leading_letters(text: &str) -> &str {
+    text.split(|letter: char| !letter.is_alphabetic()).next().unwrap_or_default()
+}
+
+/// A text without the words that contain digits: numbers, and names such as `n3`.
+fn without_numbers(text: &str) -> String {
     let words = text.split_whitespace();
     let plain = words.filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit()));
     plain.collect::<Vec<_>>().join(" ")
 }
 
-/// What kind of step, which kind of message or fault, and which role was taken.
-fn label(step: &Step) -> (StepKind, String) {
-    let word = match step.kind {
-        // Its name comes first: what a fault does is the word after it.
-        StepKind::Fault | StepKind::FaultEnd => step.text.split(' ').nth(1).unwrap_or_default(),
-        StepKind::Boot => "",
-        _ => step.text.split(|letter: char| !letter.is_alphabetic()).next().unwrap_or_default(),
-    };
-    let role = step.role.as_deref().unwrap_or_default();
-    (step.kind, format!("{word} {role}"))
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use squall_engine::ids::{EventId, Time};
-
-    fn step(event: u64, kind: StepKind, place: &str, text: &str, causes: &[u64]) -> Step {
-        Step {
-            event: EventId(event),
-            at: Time::from_nanos(event * 1_000),
-            place: Some(place.to_string()),
-            peer: None,
-            kind,
-            text: text.to_string(),
-            role: None,
-            term: 0,
-            with: None,
-            changes: Vec::new(),
-            causes: causes.iter().copied().map(EventId).collect(),
-            sent_by: None,
-        }
-    }
-
-    fn violation(signature: &str, event: u64, sentence: &str) -> Violation {
-        let (property, reason) = signature.split_once('/').expect("two words");
-        Violation {
-            property: property.to_string(),
-            reason: reason.to_string(),
-            event: EventId(event),
-            at: Time::from_nanos(event * 1_000),
-            sentence: sentence.to_string(),
-            witnesses: Vec::new(),
-        }
-    }
-
-    fn past(first: u64, place: &str, fault: &str, term: u64) -> Vec<Step> {
-        let vote = |event| {
-            let text = format!("Vote {{ term: {term} }}");
-            step(event, StepKind::Delivery, place, &text, &[first])
-        };
-        vec![step(first, StepKind::Fault, "", fault, &[]), vote(first + 1), vote(first + 2)]
-    }
-
-    #[test]
-    fn names_numbers_and_repetitions_do_not_reach_it() {
-        let of = |first: u64, past: &[Step]| {
-            Fingerprint::of(&violation("a/b", first + 2, &format!("n{first} did")), past)
-        };
-        let one = of(3, &past(3, "n1", "cut partition n1 | n2", 7));
-        let mut other = past(90, "n5", "chaos-2 partition n3", 8);
-        other.push(step(80, StepKind::Fault, "", "chaos-1 partition n2", &[]));
-        assert_eq!(one, of(90, &other));
-    }
-
-    #[test]
-    fn signature_kinds_of_fault_and_the_end_reach_it() {
-        let of = |signature, past: &[Step]| Fingerprint::of(&violation(signature, 5, ""), past);
-        let whole = past(3, "n1", "cut partition n1 | n2", 7);
-        let mut ended = whole.clone();
-        ended[2].text = "Append".to_string();
-        let mut turned = whole.clone();
-        turned[2].role = Some("leader".to_string());
-        let all = [
-            of("a/b", &whole),
-            of("a/c", &whole),
-            of("a/b", &past(3, "n1", "cut crash n1", 7)),
-            of("a/b", &ended),
-            of("a/b", &turned),
-        ];
-        let different: BTreeSet<Fingerprint> = all.into_iter().collect();
-        assert_eq!(different.len(), 5);
-    }
-
-    #[test]
-    fn panics_are_told_apart_by_what_they_say() {
-        let of = |sentence| Fingerprint::of(&violation("panic/panicked", 5, sentence), &[]);
-        assert_eq!(
-            of("a handler of n1 panicked: index 3"),
-            of("a handler of n2 panicked: index 9")
-        );
-        assert_ne!(of("a handler of n1 panicked: index 3"), of("a handler of n1 panicked: full"));
-    }
-}
+mod tests;

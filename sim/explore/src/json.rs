@@ -3,6 +3,10 @@
 //! Serde generates the code that writes a type once for every formatter. A plan has many types, so
 //! everything is written by one formatter, and what people read is indented afterwards.
 
+mod path;
+
+pub(crate) use path::{Invalid, JsonPath};
+
 use serde::Serialize;
 
 /// A value as `serde_json::to_string_pretty` writes it.

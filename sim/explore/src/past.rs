@@ -211,6 +211,16 @@ impl PastReader {
         self.noted.iter().map(|noted| (noted.event.id, noted.event.at))
     }
 
+    /// Every event, with the role that its node took with it or else `""`.
+    pub(crate) fn events_and_roles(&self) -> impl Iterator<Item = (&Event, &str)> {
+        self.noted.iter().map(|noted| (&noted.event, noted.role.as_deref().unwrap_or_default()))
+    }
+
+    /// One of [`PastReader::events_and_roles`].
+    pub(crate) fn event_and_role(&self, id: EventId) -> Option<(&Event, &str)> {
+        self.events_and_roles().nth(self.index(id)?)
+    }
+
     /// The event with which a message arrived that was sent with another one, if it did.
     #[must_use]
     pub fn arrival(&self, sent: EventId, from: NodeId, to: NodeId) -> Option<EventId> {
@@ -307,7 +317,7 @@ impl PastReader {
             at: event.at,
             place,
             peer,
-            kind: kind(event),
+            kind: step_kind(event),
             text: match event.kind {
                 EventKind::TimedOut => "times out".to_string(),
                 EventKind::Retry => "again".to_string(),
@@ -369,7 +379,7 @@ impl PastReader {
     }
 }
 
-fn kind(event: &Event) -> StepKind {
+pub(crate) fn step_kind(event: &Event) -> StepKind {
     match event.kind {
         EventKind::Deliver { .. } if event.place.is_some_and(NodeId::is_client) => StepKind::Answer,
         EventKind::Deliver { .. } => StepKind::Delivery,

@@ -1,6 +1,9 @@
 //! Repros: a plan in a file with the violation that it showed, to be run again by anybody, after
 //! any change.
 
+mod validate;
+
+use crate::json::JsonPath;
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde::{Deserialize, Serialize};
@@ -141,11 +144,17 @@ pub struct ReproError {
 }
 
 impl ReproError {
-    fn of(what: &str, error: &serde_json::Error) -> ReproError {
+    pub(crate) fn of(what: &str, error: &serde_json::Error) -> ReproError {
         let told = error.to_string();
         let told = told.rsplit_once(" at line ").map_or(told.as_str(), |(told, _)| told);
         let place = (error.line() > 0).then(|| (error.line(), error.column()));
         ReproError { place, message: format!("{what}: {told}") }
+    }
+
+    /// An error about the value at `key`, such as `plan.scenario.protocol`, in a repro's text.
+    #[must_use]
+    pub fn at(key: &str, text: &str, message: String) -> ReproError {
+        ReproError { place: Some(JsonPath::parse(key).locate(text)), message }
     }
 
     /// The error in one line that begins with the file.
@@ -218,7 +227,7 @@ impl Repro {
     /// # Errors
     /// The text is not JSON, of another version or not a repro; the error says where.
     pub fn parse(text: &str) -> Result<Repro, ReproError> {
-        let wrong = |message: String| ReproError { place: None, message };
+        let wrong = |message: String| ReproError::at("version", text, message);
         let value: Value =
             serde_json::from_str(text).map_err(|error| ReproError::of("not JSON", &error))?;
         match value.get("version").map(Value::as_u64) {
@@ -231,7 +240,13 @@ impl Repro {
             Some(None) => return Err(wrong("not a repro: `version` is not a number".to_string())),
             None => return Err(wrong("not a repro: it has no `version`".to_string())),
         }
-        serde_json::from_str(text).map_err(|error| ReproError::of("not a repro", &error))
+        let repro =
+            serde_json::from_str(text).map_err(|error| ReproError::of("not a repro", &error))?;
+        validate::fields(&repro).map_err(|invalid| ReproError {
+            place: Some(invalid.path.locate(text)),
+            message: invalid.message,
+        })?;
+        Ok(repro)
     }
 
     /// The text of its file.
@@ -287,8 +302,8 @@ mod tests {
                 Err(want.to_string())
             );
         };
-        check("[]", "not a repro: it has no `version`");
-        check("{\"version\": 1}", "unsupported version 1; this squall reads 2");
+        check("[]", "not a repro: it has no `version` at line 1 column 1");
+        check("{\"version\": 1}", "unsupported version 1; this squall reads 2 at line 1 column 12");
         check(
             "{\"version\": 2,\n \"squal\": 1}",
             "not a repro: unknown field `squal`, expected one of `version`, `squall`, `signature`, \

@@ -86,6 +86,8 @@ pub fn lasting(cause: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Ran;
+    use crate::sweep::example_plan;
     use crate::watch::Stuck;
     use squall_engine::ids::{EventId, Time};
     use squall_engine::pulse::Outside;
@@ -122,6 +124,14 @@ mod tests {
         let other = of(Ending::OutOfSteps("more than 9 messages were in flight".to_string()));
         assert_ne!(events, other);
         assert_eq!(of(Ending::Passed), None);
+    }
+
+    #[test]
+    fn the_cause_of_an_outcome_takes_precedence_over_its_sentence() {
+        let mut ran = Ran::lost(example_plan(), Ending::OutOfSteps("reworded".to_string()));
+        ran.report.outcome.cause = Some("status 2".to_string());
+        let symptom = ran.symptom().map(|symptom| symptom.to_string());
+        assert_eq!(symptom.as_deref(), Some("out of steps: status 2"));
     }
 
     /// An isolated run reports this as text, so its wording is part of the baseline format.

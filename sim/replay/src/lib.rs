@@ -22,6 +22,7 @@ mod terminal;
 mod texts;
 mod tracks;
 mod typed;
+mod validate;
 mod view;
 mod what_if;
 

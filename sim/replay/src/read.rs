@@ -4,6 +4,7 @@
 //! never a shorter run; and no line takes more memory than a line may have.
 
 use crate::recording::{Gathering, Recording};
+use crate::validate::Validator;
 use flate2::read::MultiGzDecoder;
 use serde_json::Value;
 use squall_engine::trace::{Line, TRACE_VERSION};
@@ -13,6 +14,8 @@ use std::io::{self, BufRead, BufReader, Read};
 
 /// How long a line may be: a small file can unpack to any length.
 const LINE_MAX: u64 = 1 << 26;
+
+const NO_HEADER: &str = "expected a header with a version on line 1";
 
 /// Why a trace could not be read.
 #[derive(Debug)]
@@ -66,22 +69,40 @@ fn lines(mut source: impl BufRead) -> Result<Recording, ReadError> {
     read_line(&mut source, &mut text).map_err(not_text)?;
     let header = match parse(text.trim_start_matches(BYTE_ORDER_MARK))? {
         Line::Header(header) => *header,
-        _ => return Err(ReadError::Foreign("it does not begin with a header".to_string())),
+        _ => return Err(ReadError::Foreign(NO_HEADER.to_string())),
     };
+    let mut validator =
+        Validator::new(&header).map_err(|problem| ReadError::Line { line: 1, problem })?;
     let mut gathering = Gathering::new(header);
-    for line in 2.. {
+    let mut line = 1;
+    loop {
         text.clear();
-        if read_line(&mut source, &mut text).map_err(ReadError::Unreadable)? == 0 {
-            break;
+        match read_line(&mut source, &mut text) {
+            Ok(0) => break,
+            Ok(_) => line += 1,
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                let problem = "expected UTF-8 text".to_string();
+                return Err(ReadError::Line { line: line + 1, problem });
+            }
+            Err(error) => return Err(ReadError::Unreadable(error)),
         }
-        let read = serde_json::from_str(&text).map_err(|error| match error.is_eof() {
-            true => "it is cut off".to_string(),
-            false => error.to_string(),
+        let taken = parse_line(&text).and_then(|parsed| {
+            validator.check(&parsed)?;
+            gathering.line(parsed)
         });
-        let taken = read.and_then(|read| gathering.line(read));
         taken.map_err(|problem| ReadError::Line { line, problem })?;
     }
-    gathering.finish().map_err(ReadError::Cut)
+    gathering.finish().map_err(|why| ReadError::Cut(format!("{why} after line {line}")))
+}
+
+fn parse_line(text: &str) -> Result<Line, String> {
+    serde_json::from_str(text).map_err(|error| {
+        if error.is_eof() {
+            return "it is cut off".to_string();
+        }
+        // The parser saw this line alone, so the line number in its message is always 1.
+        error.to_string().replace(" at line 1 column ", " at column ")
+    })
 }
 
 /// Reads a line, if it is not too long.
@@ -115,9 +136,9 @@ fn parse(text: &str) -> Result<Line, ReadError> {
             let why = format!("unsupported version {version}; this squall reads {TRACE_VERSION}");
             return Err(foreign(why));
         }
-        None => return Err(foreign("it does not begin with a header".to_string())),
+        None => return Err(foreign(NO_HEADER.to_string())),
     }
-    serde_json::from_str(text).map_err(|error| foreign(format!("its header: {error}")))
+    parse_line(text).map_err(|problem| ReadError::Line { line: 1, problem })
 }
 
 #[test]

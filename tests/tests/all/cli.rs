@@ -3,17 +3,20 @@
 //! No snapshot holds a digest or a wall time; `UPDATE_EXPECT=1` writes them anew.
 
 mod check;
+mod damaged;
 pub(crate) mod desk;
 mod explain;
 mod export;
 mod fragile;
 mod many;
+mod mutator;
 mod new;
 pub(crate) mod office;
 mod one;
 mod phases;
 mod pin;
 mod promised;
+mod released;
 mod repro;
 mod screen;
 mod shown;

@@ -64,18 +64,20 @@ pub(super) fn lacks(lane: &LaneSummary) -> bool {
     lane.tally.runs > 0 && (lane.tally.not_come() || !lane.tally.vacuous().is_empty())
 }
 
-/// Writes everything but the repros. Whether every group's run went the same way again.
+/// Writes the traces of the `traced` groups, then the reports and the summary. Returns whether
+/// every traced run went the same way again.
 pub(super) fn write(
     catalogue: &Catalogue,
     folder: &Folder,
     summary: &Summary,
+    traced: &[Finding],
     machine: &Machine<'_>,
 ) -> Result<bool, Stop> {
     if let Some(words) = folder.failure() {
         return Err(Stop::Words(words));
     }
     let mut same = true;
-    for group in &summary.groups {
+    for group in traced {
         same &= write_trace(catalogue, folder, group, machine)?;
     }
     let mut coverage = coverage(summary).to_string();

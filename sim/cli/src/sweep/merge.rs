@@ -4,19 +4,21 @@
 
 use super::args::MergeArgs;
 use super::outside::Machine;
+use super::recheck::{Part, Rechecked};
 use super::report::{Telling, report};
-use super::shrinking::{Finishing, How, sample_stem};
-use super::{again, cores, files, github, once_more};
+use super::shrinking::{Finishing, How};
+use super::{NOT_DETERMINISTIC, cores, files, github};
 use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::{Exit, Stop};
-use squall_explore::repro::Repro;
-use squall_explore::sweep::{
-    Finding, Findings, Folder, Outside, Remains, Shard, State, Summary, read_folder,
-};
+use crate::words::{number, one_line, quoted};
+use squall_explore::sweep::{Finding, Findings, Folder, Shard, State, Summary, read_folder};
 use squall_explore::watch::PATIENCE;
 use std::fs;
 use std::path::Path;
+
+/// How many missing shards are listed.
+const MISSING_LISTED: usize = 20;
 
 /// Merges what the arguments say.
 pub(crate) fn merge(
@@ -24,16 +26,8 @@ pub(crate) fn merge(
     options: &MergeArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, Stop> {
-    // A folder that is not there yet is none of them.
-    let out = fs::canonicalize(&options.out).ok();
-    if out.is_some() && options.folders.iter().any(|part| fs::canonicalize(part).ok() == out) {
-        let message = format!("--out {}: this is one of the folders to merge", options.out);
-        return Err(Stop::Words(message));
-    }
-    let names = options.folders.iter().map(String::as_str);
-    let parts = names
-        .map(|name| Ok((name, read_folder(Path::new(name))?)))
-        .collect::<Result<Vec<_>, Stop>>()?;
+    let how = options.shrinking.lasts()?.map_or(How::Leave, How::Shrink);
+    let parts = read_parts(catalogue, options)?;
     let mut whole = joined(&parts)?;
     let folder = Folder::open(Path::new(&options.out))?;
     folder.leftovers()?;
@@ -44,15 +38,12 @@ pub(crate) fn merge(
         deadline: None,
         patience: PATIENCE,
     };
-    let mut findings = Findings::default();
-    for (_, part) in &parts {
-        for (finding, repro) in found(catalogue, part, &machine)? {
-            findings.add(finding, || repro.clone());
-        }
+    let mut rechecked = Rechecked::default();
+    for part in &parts {
+        rechecked.add(catalogue, part, &machine)?;
     }
-    let how = options.shrinking.lasts()?.map_or(How::Leave, How::Shrink);
     let finishing = Finishing { catalogue, machine: &machine, jobs: cores(), how };
-    let finished = finishing.finish(&findings, console)?;
+    let finished = finishing.finish(&findings(&rechecked), console)?;
     (whole.groups, whole.unshrunk) = (finished.groups, finished.unshrunk);
     let lacking = lacking(&parts, &whole.shards);
     let exit = match lacking.is_empty() {
@@ -61,59 +52,94 @@ pub(crate) fn merge(
     };
     whole.exit = exit.code();
     whole.state = if lacking.is_empty() { State::Finished } else { State::Interrupted };
-    let same = files::write(catalogue, &folder, &whole, &machine);
-    let folders = options.folders.iter().map(|name| crate::words::quoted(name));
+    let same = copy_recorded_traces(&whole.groups, &rechecked, &folder)
+        .and_then(|others| files::write(catalogue, &folder, &whole, &others, &machine));
+    let folders = options.folders.iter().map(|name| quoted(name));
     let folders = folders.collect::<Vec<_>>().join(" ");
-    let command = format!("{} merge {folders} --out {}", console.program, options.out);
+    let command = format!("{} merge {folders} --out {}", console.program, quoted(&options.out));
     report(&whole, &Telling { out: &options.out, json: options.json, command }, console)?;
     console.flush()?;
-    lacking.iter().for_each(|words| console.remark(&format!("squall: {words}")));
+    for remark in lacking.iter().chain(&rechecked.remarks) {
+        console.remark(&format!("squall: {}", one_line(remark)));
+    }
     github::tell(&whole, &options.out, console)?;
-    Ok(if same? { exit } else { exit.worse(Exit::Nondeterministic) })
+    if !same? || rechecked.diverged {
+        console.remark(NOT_DETERMINISTIC);
+        return Ok(exit.worse(Exit::Nondeterministic));
+    }
+    Ok(exit)
 }
 
-/// The groups of a part with their repros, and the further runs that it kept of each; what a killed
-/// sweep had kept is run again.
-fn found<'a>(
-    catalogue: &Catalogue,
-    part: &'a Remains,
-    machine: &Machine<'_>,
-) -> Result<Vec<(Finding, &'a Repro)>, Stop> {
-    if part.summary.state == State::Running {
-        return again(catalogue, part, machine);
+/// Reads and checks the folders to merge, before anything is written.
+fn read_parts<'a>(catalogue: &Catalogue, options: &'a MergeArgs) -> Result<Vec<Part<'a>>, Stop> {
+    // A folder that is not there yet is none of them.
+    let out = fs::canonicalize(&options.out).ok();
+    if out.is_some() && options.folders.iter().any(|part| fs::canonicalize(part).ok() == out) {
+        let message = format!("--out {}: this is one of the folders to merge", options.out);
+        return Err(Stop::Words(message));
     }
-    let repro = |stem: &str| {
-        let found = part.repros.iter().find(|(other, _)| other == stem);
-        found.map(|(_, repro)| repro)
-    };
-    let mut watchdog = machine.watchdog(0);
-    let mut found = Vec::new();
-    for group in &part.summary.groups {
-        let first = repro(&group.stem)
-            .ok_or_else(|| Stop::Words(format!("a folder lacks the repro {}.json", group.stem)))?;
-        found.push((group.clone(), first));
-        let others = (1..).map_while(|index| repro(&sample_stem(&group.stem, index)));
-        for other in others {
-            // It is counted with the first.
-            let finding = once_more(catalogue, other, machine, &mut watchdog)?;
-            let same =
-                |one: &Finding| (&one.signature, &one.cause) == (&group.signature, &group.cause);
-            let finding = finding.filter(same);
-            found
-                .extend(finding.map(|one| (Finding { runs: 0, known: group.known, ..one }, other)));
+    let mut parts = Vec::new();
+    for name in &options.folders {
+        let part = Part { name, remains: read_folder(Path::new(name))? };
+        part.check(catalogue)?;
+        parts.push(part);
+    }
+    Ok(parts)
+}
+
+/// The runs of all parts, in groups.
+fn findings(Rechecked { samples, .. }: &Rechecked<'_>) -> Findings {
+    let mut findings = Findings::default();
+    for (sample, repro) in samples {
+        let mut sample = sample.clone();
+        // A part that an earlier merge has shrunk keeps its groups, and they need their own files.
+        let collides = |(other, _): &(Finding, _)| {
+            other.stem == sample.stem && other.fingerprint() != sample.fingerprint()
+        };
+        if let Some(fingerprint) = sample.fingerprint()
+            && samples.iter().any(collides)
+        {
+            sample.stem.push_str(&format!("+merged-{fingerprint}"));
+        }
+        findings.add(sample, || (*repro).clone());
+    }
+    findings
+}
+
+/// A group whose run has changed keeps the trace that its sweep wrote, because a new one would not
+/// show what the summary says. Returns the other groups.
+fn copy_recorded_traces(
+    groups: &[Finding],
+    rechecked: &Rechecked<'_>,
+    folder: &Folder,
+) -> Result<Vec<Finding>, Stop> {
+    if let Some(failure) = folder.failure() {
+        return Err(Stop::Words(failure));
+    }
+    let mut others = Vec::new();
+    for group in groups {
+        let repro = folder.read_repro(&group.stem)?;
+        let Some((_, trace)) = rechecked.changed.iter().find(|(other, _)| **other == repro) else {
+            others.push(group.clone());
+            continue;
+        };
+        // Traces are not needed for merging, and may not have been kept.
+        if let Ok(bytes) = fs::read(trace) {
+            folder.write(&format!("{}.trace", group.stem), &bytes)?;
         }
     }
-    Ok(found)
+    Ok(others)
 }
 
 /// The sums of all parts, without groups.
-fn joined(parts: &[(&str, Remains)]) -> Result<Summary, Stop> {
-    let [(first, whole), others @ ..] = parts else { unreachable!("a folder is required") };
-    let mut whole = whole.summary.clone();
+fn joined(parts: &[Part<'_>]) -> Result<Summary, Stop> {
+    let [first, others @ ..] = parts else { unreachable!("a folder is required") };
+    let (first, mut whole) = (first.name, first.remains.summary.clone());
     let refused = |name: &str, reason: String| {
         Stop::Words(format!("{name}: not another part of the sweep in {first}: {reason}"))
     };
-    for (name, Remains { summary, .. }) in others {
+    for Part { name, remains } in others {
+        let summary = &remains.summary;
         let lanes = |summary: &Summary| -> Vec<(String, Vec<(String, String)>)> {
             let lanes = summary.lanes.iter();
             lanes.map(|lane| (lane.scenario.clone(), lane.cell.clone())).collect()
@@ -142,14 +168,18 @@ fn joined(parts: &[(&str, Remains)]) -> Result<Summary, Stop> {
 }
 
 /// What keeps the parts from being the whole, in words.
-fn lacking(parts: &[(&str, Remains)], shards: &[Shard]) -> Vec<String> {
+fn lacking(parts: &[Part<'_>], shards: &[Shard]) -> Vec<String> {
     let count = shards.first().map_or(1, |shard| shard.count());
     let has = |index: u64| shards.iter().any(|shard| shard.index() == index);
-    let missing = (1..=count).filter(|index| !has(*index));
+    let missing = (1..=count).filter(|index| !has(*index)).take(MISSING_LISTED);
     let mut words: Vec<String> =
         missing.map(|index| format!("shard {index}/{count} is missing")).collect();
-    for (name, Remains { summary, .. }) in parts {
-        match summary.state {
+    let unlisted = count - (shards.len() + words.len()) as u64;
+    if unlisted > 0 {
+        words.push(format!("and {} more", number(unlisted)));
+    }
+    for Part { name, remains } in parts {
+        match remains.summary.state {
             State::Finished => {}
             State::Interrupted => words.push(format!("{name}: its sweep was interrupted")),
             State::Running => words.push(format!("{name}: its sweep was killed")),

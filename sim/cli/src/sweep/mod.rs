@@ -9,6 +9,7 @@ mod junit;
 mod merge;
 mod outside;
 mod progress;
+mod recheck;
 mod report;
 mod shard;
 mod shrinking;
@@ -20,6 +21,7 @@ use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::{Exit, Stop};
 use crate::inputs::{self, Chosen};
+use crate::repro_file;
 use crate::words::{count, quoted};
 use outside::Machine;
 use progress::Teller;
@@ -40,6 +42,8 @@ use std::time::Duration;
 const SEEDS: RangeInclusive<u64> = 0..=999;
 /// How often the summary in the folder is updated.
 const KEPT_EVERY: Duration = Duration::from_secs(1);
+
+const NOT_DETERMINISTIC: &str = "squall: not deterministic: a second run diverged";
 
 impl From<FolderError> for Stop {
     fn from(error: FolderError) -> Stop {
@@ -104,7 +108,8 @@ pub(crate) fn sweep(
     let finishing = Finishing { catalogue, machine: &machine, jobs, how: wanted.how(shard) };
     let finished = finishing.finish(&progress.findings, console)?;
     let summary = page.summary(&progress, finished, state);
-    let written = files::write(catalogue, &folder, &summary, &machine).and_then(|same| {
+    let written = files::write(catalogue, &folder, &summary, &summary.groups, &machine);
+    let written = written.and_then(|same| {
         if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
             baseline::write(path, known, &summary.groups)?;
         }
@@ -119,7 +124,7 @@ pub(crate) fn sweep(
     // What was found has been told, whether it could be written or not.
     if !written? {
         console.flush()?;
-        console.remark("squall: not deterministic: a second run diverged");
+        console.remark(NOT_DETERMINISTIC);
         return Ok(Exit::Nondeterministic);
     }
     Ok(match state {
@@ -275,6 +280,12 @@ fn taken_up(
             .remark(&format!("squall: an earlier sweep into this folder was killed during {run}"));
     }
     let Some(remains) = &leftovers.remains else { return Ok(findings) };
+    for (stem, repro) in &remains.repros {
+        if catalogue.subject(&repro.plan.scenario.protocol).is_some() {
+            let path = machine.folder.place(&format!("{stem}{}", repro_file::END));
+            repro_file::read(catalogue, &path.display().to_string())?;
+        }
+    }
     for (finding, repro) in again(catalogue, remains, machine)? {
         findings.add(finding, || repro.clone());
     }

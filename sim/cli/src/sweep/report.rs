@@ -257,7 +257,7 @@ fn group_json(
 
 fn summary_json(summary: &Summary, telling: &Telling<'_>) -> Value {
     let sum = |part: fn(&Tally) -> u64| -> u64 {
-        summary.lanes.iter().map(|lane| part(&lane.tally)).sum()
+        summary.lanes.iter().map(|lane| part(&lane.tally)).fold(0, u64::saturating_add)
     };
     json!({
         "version": VERSION,

@@ -332,7 +332,19 @@ impl Document {
 
     /// An error about the value at `steps`, or about what is nearest to it in the file.
     pub(crate) fn error(&self, steps: &[Step], message: impl Into<String>) -> ScenarioError {
-        self.locate(Wrong::at(self.value_place(steps), message))
+        self.locate(Wrong::at(self.value_place(steps), self.with_plan_key(steps, message.into())))
+    }
+
+    /// A plan has no text to point into, so its errors begin with the key: `plan.faults[0].at: `.
+    fn with_plan_key(&self, steps: &[Step], message: String) -> String {
+        if self.sources[0].text.is_some() {
+            return message;
+        }
+        let segment = |step: &Step| match step {
+            Step::Key(key) => format!(".{key}"),
+            Step::Item(index) => format!("[{index}]"),
+        };
+        format!("plan{}: {message}", steps.iter().map(segment).collect::<String>())
     }
 
     /// An error about the key at `steps` rather than its value.
@@ -347,7 +359,7 @@ impl Document {
             _ => None,
         };
         let place = place.unwrap_or_else(|| self.value_place(steps));
-        self.locate(Wrong::at(place, message))
+        self.locate(Wrong::at(place, self.with_plan_key(steps, message.into())))
     }
 
     /// An error about a key that is missing in the table at `steps`.

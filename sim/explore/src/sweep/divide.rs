@@ -5,11 +5,13 @@
 //! that it is said.
 
 use super::findings::{Finding, Findings, Sample, Smaller, rank};
+use super::known::Known;
+use super::sample::{ShrunkSample, shrink_sample};
 use super::workers::Outside;
 use crate::fingerprint::Fingerprint;
 use crate::judgement::Judgement;
 use crate::repro::Repro;
-use crate::shrink::{Effort, Ended, Shrunk, shrink};
+use crate::shrink::{Effort, Ended, Shrunk};
 use crate::threads::{lock, on_each};
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
@@ -37,7 +39,7 @@ pub struct Kept {
 pub struct Divided {
     /// The groups, worst first.
     pub groups: Vec<Kept>,
-    /// How many runs were to be shrunk.
+    /// How many runs were to be shrunk, without those that no longer fail as they did.
     pub wanted: u64,
     /// How many of them were shrunk in full; the clock ended the others.
     pub done: u64,
@@ -64,6 +66,7 @@ pub fn divide(
     let tasks = tasks(&groups);
     let shared = Shared {
         shrinker,
+        known: findings.known(),
         groups: &groups,
         tasks: &tasks,
         next: AtomicUsize::new(0),
@@ -75,17 +78,27 @@ pub fn divide(
         look(shared.done.load(Ordering::Relaxed), tasks.len() as u64);
     });
     let mut shrunk = std::mem::take(&mut *lock(&shared.shrunk));
-    let done = shrunk.values().filter(|one| one.ended != Ended::Stopped).count() as u64;
+    let done = shrunk.values().filter(|one| one.shrunk.ended != Ended::Stopped).count() as u64;
+    let changed = shared.done.load(Ordering::Relaxed) - shrunk.len() as u64;
     let mut divided: Vec<Kept> = Vec::new();
     for (index, (finding, samples)) in groups.iter().enumerate() {
-        let own = (0..samples.len()).map(|sample| shrunk.remove(&(index, sample))).collect();
-        divided.extend(one_group(finding, samples, own));
-    }
-    for Kept { finding, .. } in divided.iter_mut().filter(|kept| kept.finding.shrunk.is_some()) {
-        finding.known = findings.knows(finding);
+        let own: Vec<Option<ShrunkSample>> =
+            (0..samples.len()).map(|sample| shrunk.remove(&(index, sample))).collect();
+        let legacy = own.iter().flatten().filter(|one| one.has_legacy_entry);
+        let legacy: Vec<Fingerprint> = legacy.map(|one| one.shrunk.fingerprints.1).collect();
+        let own = own.into_iter().map(|one| Some(one?.shrunk)).collect();
+        for mut kept in one_group(finding, samples, own) {
+            // A group that an earlier sweep has shrunk was compared with that sweep's baseline.
+            if finding.shrunk.is_none() && kept.finding.shrunk.is_some() {
+                let finding = &mut kept.finding;
+                let is_legacy = finding.fingerprint().is_some_and(|own| legacy.contains(&own));
+                finding.known = is_legacy || findings.knows(finding);
+            }
+            divided.push(kept);
+        }
     }
     divided.sort_by_key(|kept| rank(&kept.finding));
-    Divided { groups: divided, wanted: tasks.len() as u64, done }
+    Divided { groups: divided, wanted: tasks.len() as u64 - changed, done }
 }
 
 /// A group, and one of its runs.
@@ -113,11 +126,12 @@ fn tasks(groups: &[(Finding, Vec<Sample>)]) -> Vec<Task> {
 /// What the threads have in common.
 struct Shared<'a, 'b> {
     shrinker: &'a Shrinker<'b>,
+    known: &'a Known,
     groups: &'a [(Finding, Vec<Sample>)],
     tasks: &'a [Task],
     next: AtomicUsize,
     done: AtomicU64,
-    shrunk: Mutex<BTreeMap<Task, Shrunk>>,
+    shrunk: Mutex<BTreeMap<Task, ShrunkSample>>,
 }
 
 /// What one thread does.
@@ -127,14 +141,15 @@ fn work(shared: &Shared<'_, '_>, thread: usize) {
     while !outside.enough() {
         let index = shared.next.fetch_add(1, Ordering::Relaxed);
         let Some(task) = shared.tasks.get(index) else { break };
-        let plan = &shared.groups[task.0].1[task.1].repro.plan;
-        let Some(subject) = (shared.shrinker.subject)(plan) else { continue };
+        let sample = &shared.groups[task.0].1[task.1];
+        let Some(subject) = (shared.shrinker.subject)(&sample.repro.plan) else { continue };
         let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
             outside.run(subject, plan.clone(), reader, &mut watchdog)
         };
         let effort = Effort { stop: &|| outside.enough(), ..Effort::SHORT };
-        // One that no longer fails is not deterministic: found when its trace is written.
-        if let Ok(shrunk) = shrink(subject, plan, effort, &mut run, &mut |_, _, _| {}) {
+        let known = shared.known.fingerprints(&sample.finding);
+        // One that no longer fails has changed or is not deterministic; the caller finds out which.
+        if let Some(shrunk) = shrink_sample(subject, sample, &known, effort, &mut run) {
             lock(&shared.shrunk).insert(*task, shrunk);
         }
         shared.done.fetch_add(1, Ordering::Relaxed);

@@ -7,6 +7,7 @@ use super::Known;
 use crate::fingerprint::Fingerprint;
 use crate::repro::Repro;
 use crate::shrink::Size;
+use crate::symptom::lasting;
 use crate::{Judgement, Ran, Symptom};
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::FixedHasher;
@@ -114,6 +115,15 @@ impl Finding {
     #[must_use]
     pub fn is_news(&self) -> bool {
         self.judgement != Judgement::AsExpected && !self.known
+    }
+
+    /// Whether a run fails as the runs of this group did. A group that an earlier version or
+    /// earlier code has stored may lack the cause, or name another line in it.
+    #[must_use]
+    pub fn is_shown_by(&self, ran: &Ran) -> bool {
+        let Some(Symptom { signature, cause }) = ran.symptom() else { return false };
+        let is_same = |own: &str| cause.as_deref().map(lasting) == Some(lasting(own));
+        signature == self.signature && self.cause.as_deref().is_none_or(is_same)
     }
 
     fn key(&self, shape: Option<Fingerprint>) -> Key {
@@ -243,6 +253,11 @@ impl Findings {
         group.is_some_and(|sample| sample.finding.known) || self.known.covers(finding)
     }
 
+    /// The baseline.
+    pub(super) fn known(&self) -> &Known {
+        &self.known
+    }
+
     /// How many groups there are.
     #[must_use]
     pub fn count(&self) -> u64 {
@@ -301,14 +316,17 @@ pub(super) mod tests {
         }
     }
 
-    pub(crate) fn repro() -> Repro {
+    pub(crate) fn example_plan() -> Plan {
         let text =
             "format = 1\n[scenario]\nprotocol = \"p\"\nduration = \"1s\"\n[cluster]\nnodes = 1\n";
         let scenario = Document::parse("p.toml", text).and_then(|document| document.scenario());
         let scenario = scenario.expect("it is a scenario");
         let config = serde_json::Value::Null;
-        let plan = Plan::new("a/b", 1, scenario, config, Vec::new(), Vec::new());
-        Repro::noted(plan, Origin::default(), "p/r", "")
+        Plan::new("a/b", 1, scenario, config, Vec::new(), Vec::new())
+    }
+
+    pub(crate) fn repro() -> Repro {
+        Repro::noted(example_plan(), Origin::default(), "p/r", "")
     }
 
     #[test]

@@ -4,7 +4,9 @@
 //! all that was found, and the seeds that were in hand.
 
 use super::summary::{SUMMARY_VERSION, State, Summary};
-use crate::files::reason;
+use super::validate;
+use crate::files::{BYTE_ORDER_MARK, reason};
+use crate::json::Invalid;
 use crate::repro::{Repro, ReproError};
 use crate::threads::lock;
 use std::fmt;
@@ -38,12 +40,28 @@ pub struct Folder {
 #[derive(Debug)]
 pub struct FolderError {
     path: PathBuf,
+    /// Line and column.
+    position: Option<(usize, usize)>,
     reason: String,
+}
+
+impl FolderError {
+    fn new(path: &Path, reason: impl Into<String>) -> FolderError {
+        FolderError { path: path.to_path_buf(), position: None, reason: reason.into() }
+    }
+
+    fn in_text(path: &Path, error: ReproError) -> FolderError {
+        FolderError { position: error.place, ..FolderError::new(path, error.message) }
+    }
 }
 
 impl fmt::Display for FolderError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.path.display(), self.reason)
+        write!(f, "{}", self.path.display())?;
+        if let Some((line, column)) = self.position {
+            write!(f, ":{line}:{column}")?;
+        }
+        write!(f, ": {}", self.reason)
     }
 }
 
@@ -51,7 +69,7 @@ impl std::error::Error for FolderError {}
 
 fn failed(path: &Path) -> impl Fn(io::Error) -> FolderError {
     let path = path.to_path_buf();
-    move |error| FolderError { path: path.clone(), reason: reason(&error) }
+    move |error| FolderError::new(&path, reason(&error))
 }
 
 /// What a sweep has left in its folder.
@@ -85,8 +103,7 @@ impl Folder {
                 Ok(Folder { path: path.to_path_buf(), _lock: file, failed: Mutex::new(None) })
             }
             Err(TryLockError::WouldBlock) => {
-                let reason = "another sweep is writing to it".to_string();
-                Err(FolderError { path: path.to_path_buf(), reason })
+                Err(FolderError::new(path, "another sweep is writing to it"))
             }
             Err(TryLockError::Error(error)) => Err(failed(path)(error)),
         }
@@ -179,8 +196,10 @@ impl Folder {
     /// # Errors
     /// A file cannot be read, or is of another version.
     pub fn leftovers(&self) -> Result<Leftovers, FolderError> {
-        let summary = read_summary(&self.path)?;
-        let mut leftovers = Leftovers::default();
+        let killed =
+            SummaryFile::read(&self.path)?.filter(|file| file.summary.state == State::Running);
+        let remains = killed.map(|file| file.load(&self.path)).transpose()?;
+        let mut leftovers = Leftovers { remains, in_hand: Vec::new() };
         for name in names(&self.path)? {
             let place = self.place(&name);
             if name.ends_with(PART) {
@@ -192,9 +211,6 @@ impl Folder {
                 fs::remove_file(&place).map_err(failed(&place))?;
             }
         }
-        if let Some(summary) = summary.filter(|summary| summary.state == State::Running) {
-            leftovers.remains = Some(Remains { summary, repros: repros(&self.path)? });
-        }
         Ok(leftovers)
     }
 }
@@ -202,38 +218,65 @@ impl Folder {
 /// What a sweep has left in a folder.
 ///
 /// # Errors
-/// No sweep has written to it, or a file cannot be read or is of another version.
+/// No sweep has written to it, or a file is missing, unreadable, invalid or of another version.
 pub fn read_folder(path: &Path) -> Result<Remains, FolderError> {
-    let wrong = |reason: &str| FolderError { path: path.to_path_buf(), reason: reason.to_string() };
     if !path.is_dir() {
-        return Err(wrong("no such folder"));
+        return Err(FolderError::new(path, "no such folder"));
     }
-    let summary = read_summary(path)?
-        .ok_or_else(|| wrong("not the folder of a sweep: it has no summary.json"))?;
-    Ok(Remains { summary, repros: repros(path)? })
+    let Some(file) = SummaryFile::read(path)? else {
+        return Err(FolderError::new(path, "not the folder of a sweep: it has no summary.json"));
+    };
+    file.load(path)
 }
 
-fn read_summary(folder: &Path) -> Result<Option<Summary>, FolderError> {
-    let place = folder.join(SUMMARY);
-    let text = match fs::read_to_string(&place) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(failed(&place)(error)),
-    };
-    let wrong = |reason: String| FolderError { path: place.clone(), reason };
-    let value: serde_json::Value =
-        serde_json::from_str(&text).map_err(|error| wrong(format!("not JSON: {error}")))?;
-    match value["version"].as_u64() {
-        Some(version) if version == u64::from(SUMMARY_VERSION) => {}
-        Some(version) => {
-            let known = format!("this squall reads {SUMMARY_VERSION}");
-            return Err(wrong(format!("unsupported version {version}; {known}")));
-        }
-        None => return Err(wrong("not a summary: it has no `version`".to_string())),
+/// A summary that has been parsed but not validated.
+struct SummaryFile {
+    summary: Summary,
+    text: String,
+}
+
+impl SummaryFile {
+    fn read(folder: &Path) -> Result<Option<SummaryFile>, FolderError> {
+        let path = folder.join(SUMMARY);
+        let text = match read_text(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(failed(&path)(error)),
+        };
+        let summary = parse_summary(&text).map_err(|error| FolderError::in_text(&path, error))?;
+        Ok(Some(SummaryFile { summary, text }))
     }
-    // From the text: a value has no room for sums of many runs.
-    let summary = serde_json::from_str(&text);
-    summary.map(Some).map_err(|error| wrong(format!("not a summary: {error}")))
+
+    /// Reads the repros beside it, and checks that everything is consistent.
+    fn load(self, folder: &Path) -> Result<Remains, FolderError> {
+        let remains = Remains { summary: self.summary, repros: repros(folder)? };
+        validate::sweep(&remains).map_err(|Invalid { path, message }| FolderError {
+            position: Some(path.locate(&self.text)),
+            ..FolderError::new(&folder.join(SUMMARY), message)
+        })?;
+        Ok(remains)
+    }
+}
+
+fn parse_summary(text: &str) -> Result<Summary, ReproError> {
+    let value: serde_json::Value =
+        serde_json::from_str(text).map_err(|error| ReproError::of("not JSON", &error))?;
+    let problem = match value["version"].as_u64() {
+        Some(version) if version == u64::from(SUMMARY_VERSION) => {
+            // From the text: a `Value` cannot hold the 128-bit sums.
+            let summary = serde_json::from_str(text);
+            return summary.map_err(|error| ReproError::of("not a summary", &error));
+        }
+        Some(version) => {
+            format!("unsupported version {version}; this squall reads {SUMMARY_VERSION}")
+        }
+        None => "not a summary: it has no `version`".to_string(),
+    };
+    Err(ReproError::at("version", text, problem))
+}
+
+fn read_text(path: &Path) -> io::Result<String> {
+    Ok(fs::read_to_string(path)?.trim_start_matches(BYTE_ORDER_MARK).to_string())
 }
 
 /// The repros in a folder, each with the stem of its file.
@@ -249,10 +292,8 @@ fn repros(folder: &Path) -> Result<Vec<(String, Repro)>, FolderError> {
 }
 
 fn read_repro(place: &Path) -> Result<Repro, FolderError> {
-    let text = fs::read_to_string(place).map_err(failed(place))?;
-    let wrong =
-        |error: ReproError| FolderError { path: place.to_path_buf(), reason: error.to_string() };
-    Repro::parse(&text).map_err(wrong)
+    let text = read_text(place).map_err(failed(place))?;
+    Repro::parse(&text).map_err(|error| FolderError::in_text(place, error))
 }
 
 /// The names of the files in a folder, sorted.

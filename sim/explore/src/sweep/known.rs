@@ -32,14 +32,23 @@ impl Known {
     /// Whether a group is known. One that was not shrunk has every shape that it might have.
     #[must_use]
     pub fn covers(&self, finding: &Finding) -> bool {
+        let shape = finding.fingerprint();
+        let mut same = self.with_symptom_of(finding);
+        same.any(|known| shape.is_none() || known.fingerprint.is_none_or(|one| Some(one) == shape))
+    }
+
+    /// The fingerprints that are known for a group's scenario, signature and cause.
+    pub(super) fn fingerprints(&self, finding: &Finding) -> BTreeSet<Fingerprint> {
+        self.with_symptom_of(finding).filter_map(|known| known.fingerprint).collect()
+    }
+
+    fn with_symptom_of(&self, finding: &Finding) -> impl Iterator<Item = &KnownGroup> {
         let cause = finding.cause.as_deref().map(lasting);
-        let mut same = self.0.iter().filter(|known| {
+        self.0.iter().filter(move |known| {
             known.scenario == finding.scenario
                 && known.signature == finding.signature
                 && (known.cause.is_none() || known.cause.as_deref() == cause)
-        });
-        let shape = finding.fingerprint();
-        same.any(|known| shape.is_none() || known.fingerprint.is_none_or(|one| Some(one) == shape))
+        })
     }
 
     /// Adds a group, as it is.

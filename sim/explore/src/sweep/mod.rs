@@ -7,9 +7,11 @@ mod divide;
 mod findings;
 mod folder;
 mod known;
+mod sample;
 mod space;
 mod strategy;
 mod summary;
+mod validate;
 mod workers;
 
 pub use divide::{Divided, Kept, Shrinker, divide};
@@ -21,6 +23,8 @@ pub use strategy::{CrashPoints, Kind, Lesson, Point, Strategy};
 pub use summary::{LaneSummary, SUMMARY_VERSION, State, Summary, Swept};
 pub use workers::{Outside, Progress, Sweep, SweepError, sweep};
 
+#[cfg(test)]
+pub(crate) use findings::tests::example_plan;
 pub(crate) use strategy::States;
 
 use crate::repro::Origin;

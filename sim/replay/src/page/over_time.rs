@@ -139,7 +139,10 @@ fn drawn(chart: &Chart<'_>, stats: &Stats, strikes: &[Strike], simulated: u64) -
          height=\"{height}\" role=\"img\"><text x=\"4\" y=\"14\">{}</text>",
         escaped(chart.title)
     );
-    let x = |nanos: u64| LEFT as u64 + nanos.min(simulated) * WIDTH as u64 / simulated.max(1);
+    let x = |nanos: u64| {
+        let scaled = u128::from(nanos.min(simulated)) * WIDTH as u128;
+        LEFT as u64 + (scaled / u128::from(simulated.max(1))) as u64
+    };
     svg += &faults(strikes, &x);
     svg += &axes(stats, &x, &(chart.shown)(most), simulated);
     let window = stats.over_time.window.as_nanos().max(1);
@@ -154,7 +157,11 @@ fn drawn(chart: &Chart<'_>, stats: &Stats, strikes: &[Strike], simulated: u64) -
         for run in runs(line) {
             let point = |windows: usize, value: u64| {
                 let up = u128::from(value) * HEIGHT as u128 / u128::from(most);
-                format!("{},{}", x(window * windows as u64), (TOP + HEIGHT) as u128 - up)
+                format!(
+                    "{},{}",
+                    x(window.saturating_mul(windows as u64)),
+                    (TOP + HEIGHT) as u128 - up
+                )
             };
             let mut points: Vec<String> =
                 run.iter().map(|(at, value)| point(at + 1, *value)).collect();

@@ -1,0 +1,208 @@
+//! Matches the fingerprints that version 0.1.0 wrote into baselines.
+//!
+//! They hash the wording of that version, which is frozen here, and they describe the run that its
+//! shrinker arrived at. Today's shrinker may arrive at another run of the same failure, so a
+//! failure matches every fingerprint that differs from its own only by what depends on the shrinker:
+//!
+//! * The last step may be that of any run on the way from the original to the shrunk one. If the
+//!   violation was found after the run ended, the last step is arbitrary, and any step will do.
+//! * Beside a fault of another kind, a partition may be present or not: it only loses messages.
+//!
+//! All other kinds of fault, the signature and the panic message have to be the same.
+
+use super::{Fingerprint, faults_before, leading_letters, message_kind, without_numbers};
+use crate::past::{PastReader, Step, StepKind, step_kind};
+use crate::symptom::panic_message;
+use squall_engine::digest::FixedHasher;
+use squall_engine::event::{Event, EventKind};
+use squall_engine::plan::Plan;
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::sim::Violation;
+use std::collections::BTreeSet;
+use std::hash::Hasher;
+
+const PARTITION: &str = "partition";
+/// A partition that changes its shape.
+const TURNS: &str = "turns:";
+/// The first words of effects.
+const EFFECTS: &[&str] = &[
+    "", "begins", "believes", "cancels", "claim", "could", "reports", "sends", "sets", "synced",
+    "writes",
+];
+/// What stood before the message of a panic, without the names that have digits.
+const PANICS: &[&str] = &[
+    "a handler of panicked:",
+    "the protocol's side of panicked:",
+    "the protocol's side of operator panicked:",
+    "a monitor or model panicked:",
+    "the protocol panicked outside its handlers:",
+];
+
+/// A step as it was hashed: its kind, and `WORD ROLE`.
+type Label = (StepKind, String);
+
+/// What runs of one failure have shown.
+#[derive(Debug, Default)]
+pub(crate) struct Variants {
+    last_steps: BTreeSet<Option<Label>>,
+}
+
+impl Variants {
+    /// Adds a run that shows the failure.
+    pub(crate) fn add(&mut self, plan: &Plan, outcome: &Outcome, run: &PastReader) {
+        let Ending::Violated(violation) = &outcome.ending else { return };
+        match run.event_and_role(violation.event) {
+            Some((event, role)) => self.add_step(plan, event, role),
+            None => _ = self.last_steps.insert(None),
+        }
+        let ran_to_the_end = outcome.simulated.as_nanos() >= plan.scenario.duration.as_nanos();
+        if ran_to_the_end && violation.event.0 == outcome.events {
+            for (event, role) in run.events_and_roles() {
+                self.add_step(plan, event, role);
+                self.add_step(plan, event, "");
+            }
+        }
+    }
+
+    fn add_step(&mut self, plan: &Plan, event: &Event, role: &str) {
+        let label = |word| Some((step_kind(event), format!("{word} {role}")));
+        self.last_steps.extend(words(plan, event).into_iter().map(label));
+    }
+
+    /// The fingerprints that the failure may have had, given its shrunk run.
+    pub(crate) fn fingerprints(
+        &self,
+        plan: &Plan,
+        violation: &Violation,
+        run: &PastReader,
+    ) -> BTreeSet<Fingerprint> {
+        let panics: Vec<Option<String>> = match panic_message(violation) {
+            Some(message) => {
+                let sentence = |start| Some(without_numbers(&format!("{start} {message}")));
+                PANICS.iter().map(sentence).collect()
+            }
+            None => vec![None],
+        };
+        let signature = violation.signature();
+        let mut all = BTreeSet::new();
+        for faults in fault_sets(plan, violation, run) {
+            for last in &self.last_steps {
+                let of = |panic: &Option<String>| hash(&signature, &faults, last, panic.as_deref());
+                all.extend(panics.iter().map(of));
+            }
+        }
+        all
+    }
+}
+
+/// The labels of the faults of a run, and the same with and without a partition.
+fn fault_sets(plan: &Plan, violation: &Violation, run: &PastReader) -> Vec<BTreeSet<Label>> {
+    let label = |word: &str| (StepKind::Fault, format!("{word} "));
+    let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for (fault, event) in faults_before(plan, violation, run) {
+        let labels = words(plan, event).into_iter().map(label);
+        own.extend(labels.clone());
+        if fault.partition.is_none() {
+            others.extend(labels);
+        }
+    }
+    if own.is_empty() {
+        return vec![own];
+    }
+    let with = |words: &[&str]| -> BTreeSet<Label> {
+        others.iter().cloned().chain(words.iter().map(|word| label(word))).collect()
+    };
+    let mut sets = vec![own, with(&[PARTITION]), with(&[PARTITION, TURNS])];
+    if !others.is_empty() {
+        sets.push(others);
+    }
+    sets
+}
+
+/// The words that an event may have been labelled with.
+fn words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
+    let fault = |index: u32| plan.faults.get(index as usize);
+    // The second word of `NAME KIND …`, which is part of the name if that has a space.
+    let after_name = |index: u32, word: &'a str| {
+        fault(index).and_then(|fault| fault.name.split(' ').nth(1)).unwrap_or(word)
+    };
+    match event.kind {
+        EventKind::Deliver { .. } | EventKind::Lost { .. } | EventKind::Timer => {
+            vec![message_kind(event)]
+        }
+        EventKind::Invoke => vec![leading_letters(event.text.as_deref().unwrap_or_default())],
+        EventKind::Begin { fault: index } => {
+            vec![after_name(index, fault(index).map_or("", |fault| fault.kind().name()))]
+        }
+        EventKind::Turn { fault } => vec![after_name(fault, TURNS)],
+        EventKind::End { fault } => vec![after_name(fault, "ends"), "ends,"],
+        EventKind::Skip { fault: index } => {
+            vec![fault(index).map_or("", |fault| leading_letters(&fault.name))]
+        }
+        EventKind::Effect | EventKind::Idle => EFFECTS.to_vec(),
+        EventKind::Synced => vec!["", "its"],
+        EventKind::Session { .. } => vec!["session"],
+        EventKind::Resend { .. } => vec!["sends"],
+        EventKind::Operate => vec!["asks"],
+        EventKind::TimedOut => vec!["times"],
+        EventKind::Retry => vec!["again"],
+        EventKind::Start { .. }
+        | EventKind::Crash
+        | EventKind::Pause
+        | EventKind::Resume
+        | EventKind::Calm => vec![""],
+    }
+}
+
+/// The fingerprint of steps as they are worded.
+pub(super) fn of_steps(violation: &Violation, past: &[Step]) -> Fingerprint {
+    let label = |step: &Step| {
+        let word = match step.kind {
+            StepKind::Fault | StepKind::FaultEnd => step.text.split(' ').nth(1).unwrap_or_default(),
+            StepKind::Boot => "",
+            _ => leading_letters(&step.text),
+        };
+        (step.kind, format!("{word} {}", step.role.as_deref().unwrap_or_default()))
+    };
+    let faults = past.iter().filter(|step| step.kind == StepKind::Fault).map(label).collect();
+    let last = past.iter().find(|step| step.event == violation.event).map(label);
+    let panic = panic_message(violation).map(|_| without_numbers(&violation.sentence));
+    hash(&violation.signature(), &faults, &last, panic.as_deref())
+}
+
+fn hash(
+    signature: &str,
+    faults: &BTreeSet<Label>,
+    last: &Option<Label>,
+    panic: Option<&str>,
+) -> Fingerprint {
+    let mut hasher = FixedHasher::new();
+    hasher.write(signature.as_bytes());
+    for (kind, words) in faults.iter().chain(last) {
+        hasher.write_u64(number(*kind));
+        hasher.write(words.as_bytes());
+        hasher.write_u8(0);
+    }
+    if let Some(sentence) = panic {
+        hasher.write(sentence.as_bytes());
+    }
+    Fingerprint(hasher.finish())
+}
+
+/// The discriminant that a kind had.
+fn number(kind: StepKind) -> u64 {
+    match kind {
+        StepKind::Delivery => 0,
+        StepKind::Loss => 1,
+        StepKind::Timer => 2,
+        StepKind::Call => 3,
+        StepKind::Answer => 4,
+        StepKind::Fault => 5,
+        StepKind::FaultEnd => 6,
+        StepKind::Boot => 7,
+        StepKind::Crash => 8,
+        StepKind::Pause => 9,
+        StepKind::Resume => 10,
+        StepKind::Other => 11,
+    }
+}

@@ -1,0 +1,131 @@
+//! Paths to values in a JSON text, so that an error found after parsing can name its line.
+
+use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use std::fmt;
+
+/// The keys and list indices that lead to a value. Printed `groups[0].stem`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct JsonPath(Vec<String>);
+
+impl JsonPath {
+    /// Reads a printed path whose keys contain no dots or brackets.
+    pub(crate) fn parse(text: &str) -> JsonPath {
+        let segments = text.split(['.', '[', ']']).filter(|segment| !segment.is_empty());
+        JsonPath(segments.map(str::to_string).collect())
+    }
+
+    pub(crate) fn join(&self, segment: impl fmt::Display) -> JsonPath {
+        JsonPath(self.0.iter().cloned().chain([segment.to_string()]).collect())
+    }
+
+    pub(crate) fn segments(&self) -> &[String] {
+        &self.0
+    }
+
+    /// Line and column of the value in `text`, or of the nearest enclosing value if it is absent.
+    pub(crate) fn locate(&self, text: &str) -> (usize, usize) {
+        for length in (1..=self.0.len()).rev() {
+            let mut reader = serde_json::Deserializer::from_str(text);
+            // serde_json reports positions only in errors, so the search fails at its target.
+            if let Err(error) = Search(&self.0[..length]).deserialize(&mut reader)
+                && error.is_data()
+            {
+                return (error.line(), error.column());
+            }
+        }
+        (1, 1)
+    }
+}
+
+impl fmt::Display for JsonPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (depth, segment) in self.0.iter().enumerate() {
+            if segment.parse::<u64>().is_ok() {
+                write!(f, "[{segment}]")?;
+            } else {
+                write!(f, "{}{segment}", if depth == 0 { "" } else { "." })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A value that is well-typed but impossible.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Invalid {
+    pub(crate) path: JsonPath,
+    pub(crate) message: String,
+}
+
+impl Invalid {
+    pub(crate) fn new(
+        path: JsonPath,
+        expected: impl fmt::Display,
+        found: impl fmt::Display,
+    ) -> Invalid {
+        Invalid { message: format!("{path}: expected {expected}, found {found}"), path }
+    }
+}
+
+/// The rest of a path.
+struct Search<'a>(&'a [String]);
+
+impl<'de> DeserializeSeed<'de> for Search<'_> {
+    type Value = ();
+
+    fn deserialize<D: de::Deserializer<'de>>(self, reader: D) -> Result<(), D::Error> {
+        if self.0.is_empty() {
+            return Err(de::Error::custom("found"));
+        }
+        reader.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Search<'_> {
+    type Value = ();
+
+    // A scalar on the way is an error too, and is the nearest enclosing value.
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object or a list")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while let Some(key) = map.next_key::<String>()? {
+            if key == self.0[0] {
+                map.next_value_seed(Search(&self.0[1..]))?;
+            } else {
+                map.next_value::<IgnoredAny>()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
+        let wanted = self.0[0].parse::<usize>().ok();
+        for index in 0.. {
+            let has_more = if wanted == Some(index) {
+                list.next_element_seed(Search(&self.0[1..]))?.is_some()
+            } else {
+                list.next_element::<IgnoredAny>()?.is_some()
+            };
+            if !has_more {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::JsonPath;
+
+    #[test]
+    fn a_path_is_located_at_its_value_or_the_nearest_enclosing_one() {
+        let text = "{\n\"a\": [\n1,\n{\n\"b\": 2,\n\"c\": {\n}\n}\n],\n\"d\": 3\n}";
+        let line = |path: &str| JsonPath::parse(path).locate(text).0;
+        let paths = ["a", "a[0]", "a[1]", "a[1].b", "a[1].c", "d", "a[1].x", "a[7]", "d.e", "x"];
+        assert_eq!(paths.map(line), [2, 3, 4, 5, 6, 10, 4, 2, 10, 1]);
+        assert_eq!(JsonPath::parse("a[1].b").to_string(), "a[1].b");
+    }
+}

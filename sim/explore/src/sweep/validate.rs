@@ -1,0 +1,140 @@
+//! Checks that a sweep's summary is consistent, in itself and with the repros beside it.
+//!
+//! Merging adds up counts and takes its verdict from the groups, so a summary that has lost a group
+//! must not be read as one that passed.
+
+use super::{LaneSummary, Remains, State, Summary};
+use crate::json::{Invalid, JsonPath};
+use crate::{Judgement, Tally};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+/// The largest count: far beyond any sweep, and small enough to add up thousands of them.
+const COUNT_MAX: u64 = 1 << 50;
+/// The longest wall time, 36 years.
+const WALL_NS_MAX: u64 = 1 << 60;
+/// The last bucket of a distribution of 64-bit samples.
+const BUCKET_MAX: u64 = 3_775;
+
+pub(super) fn sweep(remains: &Remains) -> Result<(), Invalid> {
+    let summary = &remains.summary;
+    heading(summary)?;
+    for (index, lane) in summary.lanes.iter().enumerate() {
+        let path = JsonPath::parse("lanes").join(index).join("tally");
+        tally(&lane.tally, &path)?;
+        // A summary that was written during the sweep may be ahead of its groups.
+        if summary.state != State::Running {
+            failures_have_groups(summary, lane, &path)?;
+        }
+    }
+    groups(remains)
+}
+
+fn heading(summary: &Summary) -> Result<(), Invalid> {
+    let key = JsonPath::parse;
+    if summary.kind != "sweep" {
+        return Err(Invalid::new(key("kind"), "`sweep`", format!("`{}`", summary.kind)));
+    }
+    let (first, last) = (summary.swept.first_seed, summary.swept.last_seed);
+    if last < first {
+        return Err(Invalid::new(key("swept.last_seed"), format!("at least {first}"), last));
+    }
+    at_most(summary.runs, COUNT_MAX, key("runs"))?;
+    if summary.lanes.is_empty() {
+        return Err(Invalid::new(key("lanes"), "at least one scenario", "none"));
+    }
+    let Some(count) = summary.shards.first().map(|shard| shard.count()) else {
+        return Err(Invalid::new(key("shards"), "at least one shard", "none"));
+    };
+    let mut seen = BTreeSet::new();
+    for (index, shard) in summary.shards.iter().enumerate() {
+        if shard.count() != count || !seen.insert(shard) {
+            let expected = format!("another of {count} shards");
+            return Err(Invalid::new(key("shards").join(index), expected, shard));
+        }
+    }
+    Ok(())
+}
+
+fn tally(tally: &Tally, path: &JsonPath) -> Result<(), Invalid> {
+    at_most(tally.wall_ns, WALL_NS_MAX, path.join("wall_ns"))?;
+    let latency = &tally.latency;
+    at_most(latency.count(), COUNT_MAX, path.join("latency").join("count"))?;
+    if latency.min() > latency.max() || latency.mean() > latency.max() {
+        let expected = "`min` and the mean to be at most `max`";
+        return Err(Invalid::new(path.join("latency"), expected, "more"));
+    }
+    // As JSON, so that a new counter needs no line here. The sum may be too large for a `Value`.
+    let text = serde_json::to_string(tally).expect("a tally is plain data");
+    let mut value: Value = serde_json::from_str(&text).expect("it was just written");
+    for bucket in value["latency"]["buckets"].as_object().iter().flat_map(|all| all.keys()) {
+        let path = path.join("latency").join("buckets").join(bucket);
+        at_most(bucket.parse().unwrap_or(u64::MAX), BUCKET_MAX, path)?;
+    }
+    for time in ["/simulated_ns", "/wall_ns", "/latency/sum", "/latency/min", "/latency/max"] {
+        value.pointer_mut(time).map(Value::take);
+    }
+    counts(&value, path)?;
+
+    let failures = tally.failures.values();
+    let failed = failures.fold(0, |sum: u64, failures| sum.saturating_add(failures.runs));
+    if tally.passed.saturating_add(failed) != tally.runs {
+        let expected = format!("the sum of {} passed and {failed} failed runs", tally.passed);
+        return Err(Invalid::new(path.join("runs"), expected, tally.runs));
+    }
+    at_most(tally.as_expected, failed, path.join("as_expected"))
+}
+
+/// Checks every number in `value` as a count.
+fn counts(value: &Value, path: &JsonPath) -> Result<(), Invalid> {
+    match value {
+        Value::Object(fields) => {
+            fields.iter().try_for_each(|(key, value)| counts(value, &path.join(key)))
+        }
+        Value::Array(items) => {
+            let mut items = items.iter().enumerate();
+            items.try_for_each(|(index, value)| counts(value, &path.join(index)))
+        }
+        _ => value.as_u64().map_or(Ok(()), |count| at_most(count, COUNT_MAX, path.clone())),
+    }
+}
+
+fn failures_have_groups(
+    summary: &Summary,
+    lane: &LaneSummary,
+    path: &JsonPath,
+) -> Result<(), Invalid> {
+    for (symptom, failures) in &lane.tally.failures {
+        let wanted = (lane.scenario.as_str(), failures.signature(symptom), &failures.cause);
+        let mut groups = summary.groups.iter();
+        if !groups.any(|group| (&*group.scenario, &*group.signature, &group.cause) == wanted) {
+            let path = path.join("failures").join(symptom);
+            return Err(Invalid::new(path, "a group of these failures in `groups`", "none"));
+        }
+    }
+    Ok(())
+}
+
+fn groups(Remains { summary, repros }: &Remains) -> Result<(), Invalid> {
+    for (index, group) in summary.groups.iter().enumerate() {
+        let path = JsonPath::parse("groups").join(index);
+        at_most(group.runs, COUNT_MAX, path.join("runs"))?;
+        if matches!(group.judgement, Judgement::Passed | Judgement::NotCome) {
+            return Err(Invalid::new(path.join("judgement"), "a failure", "a run that passed"));
+        }
+        let stem = &group.stem;
+        // The groups of a killed sweep are rebuilt from whatever repros it had written.
+        if summary.state != State::Running && !repros.iter().any(|(other, _)| other == stem) {
+            let expected = format!("the repro {stem}.json beside this file");
+            return Err(Invalid::new(path.join("stem"), expected, "none"));
+        }
+    }
+    Ok(())
+}
+
+fn at_most(number: u64, limit: u64, path: JsonPath) -> Result<(), Invalid> {
+    if number > limit {
+        return Err(Invalid::new(path, format!("at most {limit}"), number));
+    }
+    Ok(())
+}

@@ -1,0 +1,248 @@
+//! Checks each line of a trace file against the header and the lines before it.
+//!
+//! The rest of this crate indexes by participant, fault and event, and subtracts times, without
+//! checking again.
+
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::{EventId, NodeId, Time};
+use squall_engine::plan::PLAN_VERSION;
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::scenario::Roster;
+use squall_engine::scenario::validate::PARTICIPANTS_MAX;
+use squall_engine::sim::{Progress, Stats};
+use squall_engine::trace::{Header, Line, Recorded};
+use std::fmt::Display;
+
+/// The longest duration that a scenario can state.
+const TIME_MAX: u64 = i64::MAX as u64;
+/// The largest count in a window of time: far beyond any run, and small enough to add up.
+const COUNT_MAX: u64 = 1 << 40;
+/// The longest name of a participant, in bytes. Names are used as column widths.
+const NAME_MAX: usize = 1_000;
+
+/// What is known of a trace so far.
+#[derive(Debug)]
+pub(crate) struct Validator {
+    nodes: usize,
+    clients: usize,
+    faults: usize,
+    last_event: EventId,
+    now: Time,
+    /// The event with which the last operation began; `None` before the first operation.
+    last_invoked: Option<EventId>,
+}
+
+impl Validator {
+    pub(crate) fn new(header: &Header) -> Result<Validator, String> {
+        let plan = &header.plan;
+        ensure(plan.version == PLAN_VERSION, "plan.version", PLAN_VERSION, plan.version)?;
+        let roster = Roster::new(&plan.cluster, &[]);
+        let participants = u64::from(roster.node_count()) + u64::from(roster.client_count());
+        let expected = format_args!("at most {PARTICIPANTS_MAX} nodes and clients");
+        ensure(participants <= PARTICIPANTS_MAX, "plan.cluster", expected, participants)?;
+        ensure(roster.founder_count() > 0, "plan.cluster", "at least one node", "none")?;
+        for (key, names, count) in [
+            ("nodes", &header.nodes, roster.node_count()),
+            ("clients", &header.clients, roster.client_count()),
+        ] {
+            let expected = format_args!("{count} names, as in the plan");
+            ensure(names.len() == count as usize, key, expected, names.len())?;
+            names.iter().try_for_each(|name| check_name(key, name))?;
+        }
+        for (index, fault) in plan.faults.iter().enumerate() {
+            let kinds = fault.kinds().len();
+            ensure(kinds == 1, format_args!("plan.faults[{index}]"), "one kind of fault", kinds)?;
+        }
+        Ok(Validator {
+            nodes: header.nodes.len(),
+            clients: header.clients.len(),
+            faults: plan.faults.len(),
+            last_event: EventId::BEGINNING,
+            now: Time::ZERO,
+            last_invoked: None,
+        })
+    }
+
+    /// Checks the next line. The error says what was expected.
+    pub(crate) fn check(&mut self, line: &Line) -> Result<(), String> {
+        match line {
+            // A second header is refused when the lines are gathered.
+            Line::Header(_) => Ok(()),
+            Line::Event(event) => self.event(event),
+            Line::View(shown) => {
+                self.is_last_event("view.event", shown.event)?;
+                self.node("view.node", shown.node)
+            }
+            Line::Sides(sides) => {
+                self.is_last_event("sides.event", sides.event)?;
+                sides.sides.iter().try_for_each(|(id, _)| self.participant("sides.sides", *id))
+            }
+            Line::Operation(operation) => self.operation(operation),
+            Line::Outcome(outcome) => self.outcome(outcome),
+        }
+    }
+
+    fn event(&mut self, event: &Event) -> Result<(), String> {
+        let next = EventId(self.last_event.0 + 1);
+        ensure(event.id == next, "event.id", next, event.id)?;
+        self.past_event("event.cause", event.cause)?;
+        time_between("event.at", event.at, self.now.as_nanos(), TIME_MAX)?;
+        (self.last_event, self.now) = (event.id, event.at);
+
+        let place = || event.place.ok_or("event.place: expected a participant, found null");
+        match event.kind {
+            EventKind::Start { .. }
+            | EventKind::Timer
+            | EventKind::Synced
+            | EventKind::Effect
+            | EventKind::Idle
+            | EventKind::Crash
+            | EventKind::Pause
+            | EventKind::Resume => return self.node("event.place", place()?),
+            EventKind::Begin { fault }
+            | EventKind::Turn { fault }
+            | EventKind::End { fault }
+            | EventKind::Skip { fault } => {
+                self.fault("event.kind.fault", fault)?;
+                return no_place(event);
+            }
+            EventKind::Calm => return no_place(event),
+            EventKind::Deliver { from, sent } => {
+                self.participant("event.kind.from", from)?;
+                time_between("event.kind.sent", sent, 0, event.at.as_nanos())?;
+            }
+            EventKind::Lost { from, to, .. } => {
+                self.participant("event.kind.from", from)?;
+                self.participant("event.kind.to", to)?;
+            }
+            EventKind::Session { peer, .. } => self.participant("event.kind.peer", peer)?,
+            EventKind::Resend { to } => self.participant("event.kind.to", to)?,
+            EventKind::Invoke | EventKind::TimedOut | EventKind::Retry | EventKind::Operate => {}
+        }
+        self.participant("event.place", place()?)
+    }
+
+    fn operation(&mut self, operation: &Recorded) -> Result<(), String> {
+        let process = &operation.process;
+        let numbers = process.strip_prefix('c').unwrap_or_default();
+        let is_process = numbers.splitn(2, '.').all(|number| number.parse::<u32>().is_ok());
+        ensure(is_process, "operation.process", "`c1` or `c1.2`", format_args!("`{process}`"))?;
+        check_name("operation.process", process)?;
+        let earliest = self.last_invoked.unwrap_or(EventId(1));
+        self.event_from("operation.invoked", operation.invoked, earliest)?;
+        self.last_invoked = Some(operation.invoked);
+        let ended = operation.ended.as_str();
+        let Some(completed) = operation.completed else {
+            let expected = "`unknown`, since `completed` is null";
+            return ensure(ended == "unknown", "operation.ended", expected, format!("`{ended}`"));
+        };
+        let is_complete = matches!(ended, "ok" | "failed");
+        ensure(is_complete, "operation.ended", "`ok` or `failed`", format_args!("`{ended}`"))?;
+        self.event_from("operation.completed", completed, operation.invoked)
+    }
+
+    fn outcome(&self, outcome: &Outcome) -> Result<(), String> {
+        // A run that broke off, by a panic outside its handlers, has lost its count.
+        let is_counted = outcome.events == self.last_event.0 || outcome.events == 0;
+        let expected = format_args!("{}, the number of events above", self.last_event.0);
+        ensure(is_counted, "outcome.events", expected, outcome.events)?;
+        time_between("outcome.simulated", outcome.simulated, 0, TIME_MAX)?;
+        if let Ending::Violated(violation) = &outcome.ending {
+            self.past_event("outcome.ending.violated.event", violation.event)?;
+            for witness in &violation.witnesses {
+                self.past_event("outcome.ending.violated.witnesses", *witness)?;
+            }
+        }
+        for standing in &outcome.standings {
+            if let Progress::Reached(event) = standing.progress {
+                self.past_event("outcome.standings.progress", event)?;
+            }
+        }
+        for strike in &outcome.strikes {
+            self.fault("outcome.strikes.number", strike.number)?;
+            self.past_event("outcome.strikes.event", strike.event)?;
+            if let Some(until) = strike.until {
+                time_between("outcome.strikes.until", until, strike.at.as_nanos(), u64::MAX)?;
+            }
+        }
+        check_stats(&outcome.stats)
+    }
+
+    fn node(&self, key: &str, id: NodeId) -> Result<(), String> {
+        let exists = !id.is_client() && id.index() < self.nodes;
+        ensure(exists, key, format_args!("a node from 0 to {}", self.nodes - 1), id.raw())
+    }
+
+    fn participant(&self, key: &str, id: NodeId) -> Result<(), String> {
+        if !id.is_client() {
+            return self.node(key, id);
+        }
+        // The operator comes after the last client.
+        let (first, last) = (NodeId::client(0).raw(), NodeId::client(self.clients as u32).raw());
+        ensure(id.raw() <= last, key, format_args!("a client from {first} to {last}"), id.raw())
+    }
+
+    fn fault(&self, key: &str, index: u32) -> Result<(), String> {
+        let expected = format_args!("the index of one of the plan's {} faults", self.faults);
+        ensure((index as usize) < self.faults, key, expected, index)
+    }
+
+    fn is_last_event(&self, key: &str, id: EventId) -> Result<(), String> {
+        let expected = format_args!("{}, the last event above", self.last_event);
+        ensure(id == self.last_event, key, expected, id)
+    }
+
+    fn past_event(&self, key: &str, id: EventId) -> Result<(), String> {
+        self.event_from(key, id, EventId::BEGINNING)
+    }
+
+    fn event_from(&self, key: &str, id: EventId, earliest: EventId) -> Result<(), String> {
+        let expected = format_args!("an event from {earliest} to {}", self.last_event);
+        ensure(earliest <= id && id <= self.last_event, key, expected, id)
+    }
+}
+
+fn no_place(event: &Event) -> Result<(), String> {
+    ensure(event.place.is_none(), "event.place", "null", "a participant")
+}
+
+fn check_name(key: &str, name: &str) -> Result<(), String> {
+    let expected = format_args!("a name of 1 to {NAME_MAX} bytes");
+    ensure((1..=NAME_MAX).contains(&name.len()), key, expected, name.len())
+}
+
+fn check_stats(stats: &Stats) -> Result<(), String> {
+    for phase in &stats.phases {
+        time_between("outcome.stats.phases.until", phase.until, phase.from.as_nanos(), u64::MAX)?;
+    }
+    let series = &stats.over_time;
+    let windows = series.called.len();
+    for (name, counts) in [
+        ("called", &series.called),
+        ("ok", &series.ok),
+        ("failed", &series.failed),
+        ("unknown", &series.unknown),
+    ] {
+        let key = format_args!("outcome.stats.over_time.{name}");
+        let expected = format_args!("{windows} windows, as in `called`");
+        ensure(counts.len() == windows, key, expected, counts.len())?;
+        let most = counts.iter().max().copied().unwrap_or(0);
+        ensure(most <= COUNT_MAX, key, format_args!("counts up to {COUNT_MAX}"), most)?;
+    }
+    Ok(())
+}
+
+fn time_between(key: &str, time: Time, earliest: u64, latest: u64) -> Result<(), String> {
+    let nanos = time.as_nanos();
+    let expected = format_args!("a time from {earliest} to {latest} ns");
+    ensure((earliest..=latest).contains(&nanos), key, expected, nanos)
+}
+
+fn ensure(
+    holds: bool,
+    key: impl Display,
+    expected: impl Display,
+    found: impl Display,
+) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(format!("{key}: expected {expected}, found {found}")) }
+}

@@ -1,0 +1,111 @@
+//! Seeded, structure-aware mutations of JSON documents.
+
+use serde_json::{Value, json};
+use squall_engine::stream::{Stream, StreamKind};
+
+/// Texts that are nearly right for some key.
+const TEXTS: [&str; 16] = [
+    "",
+    "0",
+    "18446744073709551615",
+    "18446744073709551616",
+    "n99",
+    "c99",
+    "c1.99999999999",
+    "0s",
+    "1ns",
+    "2000000h",
+    "5s..1s",
+    "101%",
+    "../x",
+    "passed",
+    "running",
+    "é\u{1b}[31m\n\u{fffe}",
+];
+
+pub(super) struct Mutator(Stream);
+
+impl Mutator {
+    pub(super) fn new(seed: u64) -> Mutator {
+        Mutator(Stream::named(seed, StreamKind::Fault, "mutation"))
+    }
+
+    pub(super) fn below(&mut self, bound: usize) -> usize {
+        self.0.below(bound as u64) as usize
+    }
+
+    pub(super) fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        &items[self.below(items.len())]
+    }
+
+    /// Changes one value anywhere in a document, and says how.
+    pub(super) fn mutate(&mut self, document: &mut Value) -> String {
+        let mut pointers = Vec::new();
+        collect_pointers(document, "", &mut pointers);
+        // An id or a name from elsewhere in the document is a likely mistake.
+        let other = document.pointer(self.pick(&pointers).as_str()).expect("it was listed").clone();
+        // Long lists would get nearly all mutations, so the key is drawn before the element.
+        let without_indices = |pointer: &String| pointer.replace(char::is_numeric, "");
+        let mut keys: Vec<String> = pointers.iter().map(without_indices).collect();
+        keys.sort();
+        keys.dedup();
+        let key = self.pick(&keys);
+        pointers.retain(|pointer| without_indices(pointer) == *key);
+        let pointer = self.pick(&pointers);
+        let value = document.pointer_mut(pointer).expect("it was listed");
+        match value {
+            _ if self.below(8) == 0 => *value = self.pick(&[Value::Null, other]).clone(),
+            Value::Null => *value = self.number(0),
+            Value::Bool(truth) => *truth = !*truth,
+            Value::Number(number) => *value = self.number(number.as_u64().unwrap_or(0)),
+            Value::String(_) if other.is_string() && self.below(2) == 0 => *value = other,
+            Value::String(text) => *text = (*self.pick(&TEXTS)).to_string(),
+            Value::Array(items) => _ = self.reorder(items),
+            Value::Object(fields) => {
+                let keys: Vec<String> = fields.keys().cloned().chain(["odd".into()]).collect();
+                let key = self.pick(&keys);
+                if fields.remove(key).is_none() {
+                    fields.insert(key.clone(), json!(1));
+                }
+            }
+        }
+        format!("{pointer} = {:.200}", value.to_string())
+    }
+
+    /// Removes, repeats or swaps items, and says how.
+    pub(super) fn reorder<T: Clone>(&mut self, items: &mut Vec<T>) -> String {
+        if items.is_empty() {
+            return "nothing".to_string();
+        }
+        let (one, other) = (self.below(items.len()), self.below(items.len()));
+        let action = *self.pick(&["remove", "repeat", "swap", "truncate"]);
+        match action {
+            "remove" => _ = items.remove(one),
+            "repeat" => items.insert(other, items[one].clone()),
+            "swap" => items.swap(one, other),
+            _ => items.truncate(one),
+        }
+        format!("{action} {one} ({other})")
+    }
+
+    fn number(&mut self, old: u64) -> Value {
+        let near = [0, 1, old.wrapping_sub(1), old.wrapping_add(1), old.wrapping_add(7), old / 2];
+        // Clients are numbered from 2^31.
+        let far = [1 << 31, (1 << 31) + 99, u32::MAX.into(), 1 << 40, i64::MAX as u64, u64::MAX];
+        let numbers = if self.below(2) == 0 { near } else { far };
+        json!(self.pick(&numbers))
+    }
+}
+
+fn collect_pointers(value: &Value, pointer: &str, all: &mut Vec<String>) {
+    all.push(pointer.to_string());
+    if let Value::Object(fields) = value {
+        for (key, value) in fields {
+            let key = key.replace('~', "~0").replace('/', "~1");
+            collect_pointers(value, &format!("{pointer}/{key}"), all);
+        }
+    }
+    for (index, value) in value.as_array().into_iter().flatten().enumerate() {
+        collect_pointers(value, &format!("{pointer}/{index}"), all);
+    }
+}
