@@ -556,7 +556,7 @@ impl Core {
         };
         if begins || self.owes_operation(client) {
             let earliest = match (&next, self.plan.workload.pace) {
-                (NextListed::None, Some(pace)) => {
+                (NextListed::None, Some(pace)) if self.now <= invoked_at + pace.low => {
                     invoked_at + self.clients.clients[client as usize].stream.span(pace)
                 }
                 _ => next.earliest(),
