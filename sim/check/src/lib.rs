@@ -7,6 +7,7 @@
 mod codec;
 pub mod command;
 mod delivery;
+mod final_read;
 mod fixed;
 pub mod format;
 mod history;
@@ -31,7 +32,9 @@ mod verify;
 mod watched;
 mod weaker;
 
-pub use codec::{Codec, CodecError, Decoded, FailMeans, Written, decode, encode};
+pub use codec::{
+    Codec, CodecError, Decoded, Encoded, FailMeans, Written, decode, encode, encode_json,
+};
 pub use delivery::Delivery;
 pub use history::{Completion, History, Operation, Process};
 pub use kafka::{

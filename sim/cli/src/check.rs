@@ -6,7 +6,7 @@ use crate::console::{Console, Folding};
 use crate::exit::{Exit, Stop};
 use crate::inputs::{how_to_make, near};
 use squall_check::command::{
-    self, Batch, CheckError, CheckOptions, LEVELS, MODELS, NilMeans, ORDERS, Promise, check_files,
+    self, Batch, CheckError, CheckOptions, LEVELS, MODELS, NilMeans, ORDERS, check_files,
     check_table, read_table,
 };
 use squall_check::format::{Datum, Format, FormatError};
@@ -60,14 +60,22 @@ fn options(arguments: &CheckArgs) -> Result<CheckOptions, Stop> {
     let levels: Vec<&str> = ORDERS.iter().chain(&LEVELS).copied().collect();
     let formats: Vec<&str> = Format::ALL.iter().map(|format| format.name()).collect();
     let level = match &arguments.level {
-        Some(name) if Promise::named(name).is_some() => Some(name.clone()),
+        Some(name) if command::is_level(name) => Some(name.clone()),
         name => known("level", name.as_ref(), &levels)?,
     };
+    let model = match arguments.model.as_deref().and_then(command::canonical_model) {
+        Some(name) => Some(name.to_string()),
+        None => known("model", arguments.model.as_ref(), &models)?,
+    };
+    let format = match arguments.format.as_ref() {
+        // elle-cli's name for it.
+        Some(name) if name == "json" => Some(Format::Elle),
+        name => known("format", name, &formats)?.and_then(|name| Format::named(&name)),
+    };
     Ok(CheckOptions {
-        model: known("model", arguments.model.as_ref(), &models)?,
+        model,
         level,
-        format: known("format", arguments.format.as_ref(), &formats)?
-            .and_then(|name| Format::named(&name)),
+        format,
         fail: arguments.fail.map(|word| match word {
             FailWord::DidNotHappen => FailMeans::DidNotHappen,
             FailWord::Mismatch => FailMeans::Mismatch,

@@ -1,4 +1,5 @@
-//! Registers and key-value stores in files: `read` or `get`, `write` or `put`, `append`, `cas`.
+//! Registers and key-value stores in files: `read` or `get`, `write` or `put`, `append`, `cas`,
+//! `delete`.
 
 use super::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown, wrong};
 use crate::fixed::FixedMap;
@@ -8,7 +9,7 @@ use std::sync::Arc;
 
 impl Codec for TextKv {
     const NAME: &'static str = "kv";
-    const ABOUT: &'static str = "read/get, write/put/set, append, cas [from to]; by key";
+    const ABOUT: &'static str = "read/get, write/put/set, append, cas [from to], delete; by key";
 
     const HAS_KEYS: bool = true;
 
@@ -25,6 +26,9 @@ impl Codec for TextKv {
                 let operation = TextKvOp::Put { key, value: held(value) };
                 (operation, complete(call, fail, None, written)?)
             }
+            _ if is_delete(call) => {
+                (TextKvOp::Put { key, value: None }, complete(call, fail, None, written)?)
+            }
             "append" => {
                 let text = held(value).unwrap_or_default();
                 (TextKvOp::Append { key, text }, complete(call, fail, None, written)?)
@@ -39,7 +43,7 @@ impl Codec for TextKv {
                 let refused = Some(TextKvAnswer::Swapped(false));
                 (operation, complete(call, fail, refused, swapped)?)
             }
-            _ => return unknown(call, "read, write, append, cas"),
+            _ => return unknown(call, "read, write, append, cas, delete"),
         }))
     }
 
@@ -61,6 +65,10 @@ impl Codec for TextKv {
         };
         Written { function, key, value, answer }
     }
+}
+
+pub(crate) fn is_delete(call: &Call) -> bool {
+    matches!(call.function.as_str(), "delete" | "del" | "remove")
 }
 
 /// The empty text is what a key holds that was never written.

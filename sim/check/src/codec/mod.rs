@@ -3,13 +3,15 @@
 //! The invariant: a call that a model does not understand is an error with its line and field,
 //! never left out.
 
+mod json;
 mod kafka;
 mod keyed;
 pub(crate) mod keys;
 pub(crate) mod names;
 mod plain;
 
-pub(crate) use keyed::forget_unknown_reads;
+pub use json::{Encoded, encode_json};
+pub(crate) use keyed::{forget_unknown_reads, is_delete};
 
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 use crate::history::{Completion, History, Operation};

@@ -9,6 +9,7 @@ use crate::models::{
     Log, LogAnswer, LogOp, MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, Semaphore,
     Set, SetAnswer, SetOp, UniqueIds,
 };
+use std::collections::BTreeSet;
 
 fn number(datum: &Datum) -> Result<u64, CodecError> {
     datum
@@ -71,7 +72,8 @@ impl<D: Discipline> Codec for Container<D> {
 
 impl Codec for Set {
     const NAME: &'static str = "set";
-    const ABOUT: &'static str = "add, remove, contains (answered by true or false)";
+    const ABOUT: &'static str =
+        "add, remove, contains (answered by true or false); with read: set-final";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let element = number(&call.value)?;
@@ -117,7 +119,11 @@ impl Codec for GrowingSet {
             ),
             "read" => (
                 GrowingSetOp::Read,
-                complete(call, fail, None, |value| Ok(GrowingSetAnswer::Members(numbers(value)?)))?,
+                complete(call, fail, None, |value| match value {
+                    // Clojure clients return nil for an empty collection.
+                    Datum::Nil => Ok(GrowingSetAnswer::Members(BTreeSet::new())),
+                    _ => numbers(value).map(GrowingSetAnswer::Members),
+                })?,
             ),
             _ => return unknown(call, "add, read"),
         }))

@@ -2,6 +2,7 @@
 //! about.
 
 use super::CheckError;
+use crate::codec::is_delete;
 use crate::format::{Call, Datum, Outcome, Recording};
 use crate::history::Process;
 
@@ -20,6 +21,41 @@ pub(super) fn writes(initial: &Datum, recording: &Recording) -> Vec<Call> {
     keys.sort();
     keys.dedup();
     keys.into_iter().map(|key| write(key, initial)).collect()
+}
+
+/// Rewrites the values of registers so that nil stands for the initial value, the only one that the
+/// checkers of weaker levels know. A nil in the file becomes a value like any other.
+pub(super) fn rebase_on_nil(initial: &Datum, recording: &mut Recording) -> Result<(), CheckError> {
+    for call in &mut recording.calls {
+        let initial = match initial {
+            Datum::Map(pairs) => {
+                pairs.iter().find(|pair| Some(&pair.0) == call.key.as_ref()).map(|pair| &pair.1)
+            }
+            _ => Some(initial),
+        };
+        let Some(initial) = initial else { continue };
+        let rebase = |value: &mut Datum| {
+            if value == initial {
+                *value = Datum::Nil;
+            } else if *value == Datum::Nil {
+                *value = Datum::Text(String::from("absent"));
+            }
+        };
+        if is_delete(call) {
+            (call.function, call.value) = (String::from("write"), Datum::Nil);
+        }
+        match (call.function.as_str(), &mut call.value, &mut call.outcome) {
+            ("append", ..) => return Err(only_linearizable()),
+            ("cas", Datum::List(values), _) => values.iter_mut().for_each(rebase),
+            ("read" | "get" | "r", _, Outcome::Ok { value, .. }) | (_, value, _) => rebase(value),
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn only_linearizable() -> CheckError {
+    let problem = "--initial works with --level only for registers that are not appended to";
+    CheckError::Option(String::from(problem))
 }
 
 /// One operation for each thing that is there at first, or for the only one.

@@ -8,23 +8,28 @@ mod drain;
 mod echo;
 mod erased;
 mod initial;
+mod isolation;
+mod long_fork;
 mod models;
+mod mutex;
 mod operations;
 mod promise;
+mod select;
 mod table;
 mod telling;
 mod transactions;
 
-pub use models::MODELS;
+pub use models::{MODELS, canonical_model};
 pub use promise::Promise;
 pub use table::{Batch, check_files, check_table, read_table};
 
 use crate::codec::FailMeans;
-use crate::format::{Datum, Format, FormatError, Outcome, Pairing, Recording, Transcript, read};
+use crate::format::{Datum, Format, FormatError, Outcome, Recording};
 use crate::page::page_of_words;
 use crate::txn::{Assume, Level};
 use crate::verdict::{Budget, Verdict};
 use operations::{Case, Found};
+use select::judge;
 use serde_json::json;
 use std::io::{self, Read, Write};
 use telling::{Listener, Telling};
@@ -241,141 +246,19 @@ pub const LEVELS: [&str; Level::ALL.len()] = {
     names
 };
 
+/// Whether `--level` takes this name: one of [`ORDERS`] or [`LEVELS`], one of Elle's consistency
+/// models, or several levels of transactions with commas between them.
+#[must_use]
+pub fn is_level(name: &str) -> bool {
+    Promise::named(name).is_some() || isolation::parse_levels(name).is_some()
+}
+
 /// Judges one file.
 ///
 /// # Errors
 /// If the file cannot be read, or the model or the level does not exist.
 pub fn judge_file(source: impl Read, options: &CheckOptions) -> Result<Judged, CheckError> {
     judge(source, options, &mut Telling::new(None))
-}
-
-fn judge(
-    source: impl Read,
-    options: &CheckOptions,
-    telling: &mut Telling<'_>,
-) -> Result<Judged, CheckError> {
-    let mut entries = read(source, options.format)?;
-    let format = entries.format();
-    let name = options.level.as_deref();
-    let (level, promise) = (name.and_then(Level::named), name.and_then(Promise::named));
-    let holds_transactions = match entries.peek()? {
-        Some(first) => match first_step(&first.value) {
-            Some("send" | "poll") => false,
-            // Jepsen's long-fork workload calls transactions by what they do.
-            Some("r" | "w" | "append") => true,
-            _ => first.function == "txn",
-        },
-        None => level.is_some() && promise.is_none(),
-    };
-    let is_multi_register = options.model.as_deref() == Some("multi-register");
-    let by_level = holds_transactions && (options.model.is_none() || is_multi_register);
-    let pairing = if by_level { Pairing::Lenient } else { Pairing::Strict };
-    let events = std::iter::from_fn(|| entries.next_event());
-    let transcript = Transcript::new(events, pairing, options.clock_error)?;
-    if options.clock_error > 0.0 && transcript.clock.is_none() {
-        let problem = "--clock-error needs an instant in every entry, such as `at` or `time`";
-        return Err(CheckError::Option(String::from(problem)));
-    }
-    telling.read_as = read_as(format, &transcript, by_level);
-    let unknown = |transactions| CheckError::UnknownLevel {
-        name: name.unwrap_or_default().to_owned(),
-        transactions,
-    };
-    if by_level {
-        // Registers that are read and written together are linearizable if the transactions are
-        // strictly serializable.
-        let level = match (name, level) {
-            (None, _) if is_multi_register => Some(Level::StrictSerializable),
-            (Some(_), None) => return Err(unknown(true)),
-            (_, level) => level,
-        };
-        return transactions::judge(transcript, format, level, options, telling);
-    }
-    let promise = match (name, promise) {
-        (Some(_), None) => return Err(unknown(false)),
-        (_, promise) => promise,
-    };
-    judge_operations(transcript, format, promise, options, telling)
-}
-
-/// What the first step of a transaction is called, if the value is such: `r`, `w`, `append`, or for
-/// Kafka `send` or `poll`.
-fn first_step(value: &Datum) -> Option<&str> {
-    value.list()?.first()?.list()?.first()?.text()
-}
-
-/// What the file was read as, and what put its entries in order.
-fn read_as(format: Format, transcript: &Transcript, by_level: bool) -> String {
-    let what = if by_level { "transaction" } else { "operation" };
-    let (all, pending) = (transcript.recording.calls.len(), transcript.recording.pending());
-    let order = match transcript.clock {
-        Some(clock) => format!("ordered by `{clock}`"),
-        None if format.has_realtime() => String::from("ordered by line"),
-        None => String::from("ordered within sessions"),
-    };
-    format!("read as {format}: {}, {} pending, {order}", counted(all, what), grouped(pending))
-}
-
-fn judge_operations(
-    transcript: Transcript,
-    format: Format,
-    promise: Option<Promise>,
-    options: &CheckOptions,
-    telling: &mut Telling<'_>,
-) -> Result<Judged, CheckError> {
-    let recording = &transcript.recording;
-    let model = match options.model.as_deref() {
-        Some(name) => {
-            models::named(name).ok_or_else(|| CheckError::UnknownModel(name.to_owned()))?
-        }
-        None => models::guess(recording)?,
-    };
-    let by_field = recording.calls.iter().any(|call| call.key.is_some());
-    let nil_is_unknown = match options.nil {
-        Some(nil) => nil == NilMeans::Unknown,
-        None => format.is_jepsens() && !by_field,
-    };
-    if model.has_own_promise() && !matches!(promise, None | Some(Promise::Linearizable)) {
-        let problem = format!("--level does not work with the model {}", model.name);
-        return Err(CheckError::Option(problem));
-    }
-    let mut prepared = model.prepare(transcript, nil_is_unknown)?;
-    for note in &prepared.notes {
-        telling.read_as += &format!("\n{note}");
-    }
-    let beginning = match &options.initial {
-        Some(initial) => model.beginning(initial, &mut prepared)?,
-        None => Vec::new(),
-    };
-    let is_settled = prepared.transcript.has_final_reads && options.initial.is_none();
-    let promise = promise.unwrap_or_else(|| match is_settled && model.may_converge() {
-        true => {
-            telling.read_as += "\nfinal reads are marked, and they alone are judged; \
-                                --level linearizable judges all";
-            Promise::Converged
-        }
-        false => Promise::default(),
-    });
-    let case = Case {
-        transcript: &prepared.transcript,
-        names: &prepared.names,
-        model,
-        promise,
-        fail: options.fail.unwrap_or_default(),
-        beginning: &beginning,
-        key: None,
-        other: None,
-        options,
-    };
-    let is_guessed = options.model.is_none() && prepared.names.is_empty();
-    let brief = CheckOptions { brief: true, verify: false, html: false, ..options.clone() };
-    let namesake = if is_guessed { model.namesake() } else { None };
-    let other = namesake.map(|model| Case { model, options: &brief, ..case });
-    let mut judged = judge_by_model(&Case { other: other.as_ref(), ..case }, telling);
-    if let Err(CheckError::Format(FormatError::Line { problem, .. })) = &mut judged {
-        *problem = case.spell(problem);
-    }
-    judged
 }
 
 /// Judges all of a history at once, or key by key if the model knows no keys.

@@ -3,8 +3,9 @@
 
 use super::echo::Echo;
 use super::initial;
+use super::mutex::Mutex;
 use super::operations::{
-    Case, Found, banked, delivering, partitioned_logs, plain, surviving, swift,
+    Case, Found, banked, delivering, final_read, partitioned_logs, plain, surviving, swift,
 };
 use super::telling::Telling;
 use super::{CheckError, Promise, drain};
@@ -65,15 +66,18 @@ const fn model(
     FileModel { name, about, kind, functions, judge }
 }
 
-const REGISTER: &[&str] = &["read", "get", "r", "write", "put", "set", "w", "append", "cas"];
+const REGISTER: &[&str] =
+    &["read", "get", "r", "write", "put", "set", "w", "append", "cas", "delete", "del", "remove"];
 
 const COUNTER: &[&str] = &["add", "inc", "increment", "read"];
+
+const SET_FINAL_ABOUT: &str = "add, read; only the last read is checked, as by Jepsen's `set`";
 
 const KAFKA: &[&str] =
     &["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"];
 
 /// All of them. Of those that fit, the first is taken where it says no more than the others.
-const FILE_MODELS: [FileModel; 25] = [
+const FILE_MODELS: [FileModel; 26] = [
     model("kv", TextKv::ABOUT, Kind::Registers, REGISTER, swift::<TextKv, TextKv>),
     model("register", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, TextKv>),
     model("cas-register", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, TextKv>),
@@ -94,6 +98,7 @@ const FILE_MODELS: [FileModel; 25] = [
         &["add", "read"],
         swift::<GrowingSet, GrowingSet>,
     ),
+    model("set-final", SET_FINAL_ABOUT, Kind::Survivors, &[], final_read),
     model("set-full", GrowingSet::ABOUT, Kind::Survivors, &["broadcast", "read"], surviving),
     model(
         "queue",
@@ -130,7 +135,7 @@ const FILE_MODELS: [FileModel; 25] = [
         &["acquire", "release", "lock", "unlock"],
         plain::<Lock>,
     ),
-    model("mutex", Lock::ABOUT, Kind::Elements("acquire"), &[], plain::<Lock>),
+    model("mutex", Mutex::ABOUT, Kind::Elements("acquire"), &[], plain::<Mutex>),
     model(
         "semaphore-2",
         Semaphore::<2>::ABOUT,
@@ -167,24 +172,62 @@ const FILE_MODELS: [FileModel; 25] = [
     model("bank-8x10", Bank::<8, 10>::ABOUT, Kind::Other, &[], plain::<Bank<8, 10>>),
 ];
 
+/// elle-cli's models of transactions.
+const TRANSACTION_MODELS: [(&str, &str); 3] = [
+    ("list-append", "txn of [:append key element] and [:r key elements]"),
+    ("rw-register", "txn of [:w key value] and [:r key value]"),
+    ("long-fork", "the same with one write per key; only long forks are checked"),
+];
+
 /// The models that can be named, and what their operations are called in files.
-pub const MODELS: [(&str, &str); FILE_MODELS.len()] = {
-    let mut models = [("", ""); FILE_MODELS.len()];
+pub const MODELS: [(&str, &str); FILE_MODELS.len() + TRANSACTION_MODELS.len()] = {
+    let mut models = [("", ""); FILE_MODELS.len() + TRANSACTION_MODELS.len()];
     let mut at = 0;
     while at < models.len() {
-        models[at] = (FILE_MODELS[at].name, FILE_MODELS[at].about);
+        models[at] = match at.checked_sub(FILE_MODELS.len()) {
+            None => (FILE_MODELS[at].name, FILE_MODELS[at].about),
+            Some(at) => TRANSACTION_MODELS[at],
+        };
         at += 1;
     }
     models
 };
 
-/// The model called `name`.
-pub(super) fn named(name: &str) -> Option<&'static FileModel> {
+/// The name in [`MODELS`] that `name` stands for. Early versions of elle-cli prefix a model with
+/// its origin, as in `elle-list-append`.
+#[must_use]
+pub fn canonical_model(name: &str) -> Option<&'static str> {
+    let prefixes = ["elle-", "jepsen-", "knossos-"];
+    let name = prefixes.iter().find_map(|prefix| name.strip_prefix(prefix)).unwrap_or(name);
+    MODELS.iter().map(|model| model.0).find(|known| *known == name)
+}
+
+pub(super) fn is_transactional(name: &str) -> bool {
+    TRANSACTION_MODELS.iter().any(|model| model.0 == name)
+}
+
+fn named(name: &str) -> Option<&'static FileModel> {
     FILE_MODELS.iter().find(|model| model.name == name)
 }
 
+/// The model of single operations that the user means by `name`, or without a name.
+pub(super) fn select(
+    name: Option<&str>,
+    recording: &Recording,
+) -> Result<&'static FileModel, CheckError> {
+    let Some(name) = name else { return guess(recording) };
+    // Jepsen's `set` is read as a whole, squall's element by element.
+    let is_jepsens_set =
+        name == "set" && recording.calls.iter().any(|call| call.function == "read");
+    let name = if is_jepsens_set { "set-final" } else { name };
+    named(name).ok_or_else(|| {
+        let problem = format!("the model {name} is for transactions, and this file has none");
+        CheckError::Option(problem)
+    })
+}
+
 /// The model that the operations belong to, if there is one alone.
-pub(super) fn guess(recording: &Recording) -> Result<&'static FileModel, CheckError> {
+fn guess(recording: &Recording) -> Result<&'static FileModel, CheckError> {
     let mut functions: Vec<&str> =
         recording.calls.iter().map(|call| call.function.as_str()).collect();
     functions.sort_unstable();
@@ -264,11 +307,25 @@ impl FileModel {
         if self.name == "queue" { named("priority-queue") } else { None }
     }
 
+    /// A more permissive model with the same operations, to suggest if it holds.
+    pub(super) fn relaxed(&self) -> Option<&'static FileModel> {
+        if self.name == "lock" { named("mutex") } else { None }
+    }
+
+    /// Why its verdict can be undecided, if that is not a matter of the budget.
+    pub(super) fn undecided_because(&self) -> Option<&'static str> {
+        match self.name {
+            "set-final" => Some("no read began after the last acknowledged add"),
+            "set-full" => Some("no element was read after it had been added"),
+            _ => None,
+        }
+    }
+
     /// What services often promise instead, and how to ask for that.
     pub(super) fn weaker_promise(&self) -> Option<&'static str> {
         match self.name {
             "queue" => Some("nothing is lost, in whatever order it comes: --model total-queue"),
-            "lock" => Some("two may hold it at a time: --model semaphore-2"),
+            "lock" | "mutex" => Some("two may hold it at a time: --model semaphore-2"),
             _ if self.may_converge() => Some("all agree in the end: --level converged"),
             _ => None,
         }

@@ -7,7 +7,8 @@ use super::{CheckError, CheckOptions, Promise, Said, counted, grouped, judge_by_
 use crate::codec::names::Names;
 use crate::codec::{Codec, FailMeans, decode};
 use crate::delivery::Delivery;
-use crate::format::{Call, FormatError, Place, Recording, Transcript};
+use crate::final_read::check_final_read;
+use crate::format::{Call, ClientNames, FormatError, Place, Recording, Transcript};
 use crate::history::History;
 use crate::kafka::{Kafka, kafka};
 use crate::linear::{Explanation, Linearizability};
@@ -24,13 +25,14 @@ use crate::verify::{
     Flaw, Weaker, verify_converged, verify_links, verify_order, verify_sequential,
     verify_sequential_window, verify_weaker, verify_window,
 };
-use crate::weaker::{causal, converged, keeps, pram};
+use crate::weaker::{causal, converged, converged_since, keeps, pram};
 use serde_json::{Value, json};
 
 /// A history of operations, and how it is to be judged.
 pub(super) struct Case<'c> {
     pub(super) transcript: &'c Transcript,
     pub(super) names: &'c Names,
+    pub(super) clients: &'c ClientNames,
     pub(super) model: &'static FileModel,
     pub(super) promise: Promise,
     pub(super) fail: FailMeans,
@@ -41,6 +43,10 @@ pub(super) struct Case<'c> {
     /// All of the history by another model that its operations may mean as well, if the user named
     /// none.
     pub(super) other: Option<&'c Case<'c>>,
+    /// All of the history by a more permissive model, which is suggested if it holds.
+    pub(super) relaxed: Option<&'c Case<'c>>,
+    /// The position from which reads have to agree, if the file states one.
+    pub(super) settled: Option<u64>,
     pub(super) options: &'c CheckOptions,
 }
 
@@ -158,6 +164,13 @@ pub(super) fn surviving(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Fo
     Ok(found)
 }
 
+/// Checks the last read of a set.
+pub(super) fn final_read(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
+    let history = decode::<GrowingSet>(&case.transcript.recording, case.fail)?;
+    let proof = case.options.verify.then(|| NO_PROOF.to_owned());
+    case.tell(&erased::<GrowingSet>(&history), check_final_read(&history), proof, telling)
+}
+
 /// Makes of a recording the history that it is to the model.
 type Erase<'e> = dyn Fn(&Recording) -> Result<History<Asked, Told>, FormatError> + 'e;
 
@@ -227,9 +240,7 @@ impl Case<'_> {
     ) -> Result<Found, CheckError> {
         let options = self.options;
         if !self.beginning.is_empty() {
-            let problem =
-                String::from("--initial works with linearizability alone, not with --level");
-            return Err(CheckError::Option(problem));
+            return Err(super::initial::only_linearizable());
         }
         let verdict = match self.promise {
             Promise::Linearizable | Promise::Sequential => {
@@ -238,9 +249,16 @@ impl Case<'_> {
             Promise::Causal => causal::<Erased>(history),
             Promise::Pram => pram::<Erased>(history),
             Promise::Session(guarantee) => keeps::<Erased>(history, guarantee),
-            Promise::Converged => converged::<Erased>(history),
+            Promise::Converged => match self.settled {
+                Some(settled) => converged_since::<Erased>(history, settled),
+                None => converged::<Erased>(history),
+            },
         };
-        let proof = options.verify.then(|| prove(history, &verdict, self.promise));
+        let proof = options.verify.then(|| match (self.promise, self.settled) {
+            // The verifier assumes that every read after the last write has to agree.
+            (Promise::Converged, Some(_)) => NO_PROOF.to_owned(),
+            _ => prove(history, &verdict, self.promise),
+        });
         self.tell(history, verdict, proof, telling)
     }
 
@@ -290,11 +308,12 @@ impl Case<'_> {
         match verdict {
             Verdict::Ok(_) if self.key.is_some() => String::new(),
             Verdict::Ok(_) => format!("{promise} as {model}\n"),
-            Verdict::Undecided => format!(
-                "undecided whether {promise} as {model}{of}: {} steps were not enough; give it \
-                 more with --budget\n",
-                grouped(self.options.budget.0 as usize)
-            ),
+            Verdict::Undecided => {
+                let steps = grouped(self.options.budget.0 as usize);
+                let budget = format!("{steps} steps were not enough; give it more with --budget");
+                let because = self.model.undecided_because().unwrap_or(&budget);
+                format!("undecided whether {promise} as {model}{of}: {because}\n")
+            }
             Verdict::Violated(evidence) => {
                 let (reason, sentence) = (evidence.reason, self.sentence(evidence));
                 format!("not {promise} as {model}{of}: {reason}: {sentence}\n")
@@ -313,7 +332,7 @@ impl Case<'_> {
 
     /// Words about the history with the names that the file has, on one line.
     pub(super) fn spell(&self, words: &str) -> String {
-        printable(&self.names.spell(words)).into_owned()
+        printable(&self.clients.restore(&self.names.spell(words))).into_owned()
     }
 
     /// Where an operation stands in the file.
@@ -342,7 +361,7 @@ impl Case<'_> {
         let row = |&index: &OperationIndex| {
             let operation = &history.operations[index.get()];
             Row {
-                process: operation.process.to_string(),
+                process: self.spell(&operation.process.to_string()),
                 places: self.places(index),
                 operation: self.spell(&operation.operation.to_string()),
                 answer: operation.answer().map(|answer| self.spell(&answer.to_string())),
@@ -393,6 +412,15 @@ impl Case<'_> {
     fn hint(&self, found: &Found) -> String {
         if !self.wants_one_order() {
             return String::new();
+        }
+        if let Some(relaxed) = self.relaxed
+            && judge_by_model(relaxed, &mut Telling::new(None)).is_ok_and(|it| it.said == Said::Ok)
+        {
+            let name = relaxed.model.name;
+            return format!(
+                "it is linearizable if any process may release the lock, as in Knossos: --model \
+                 {name}\n"
+            );
         }
         // What a single operation was told depends on nothing but the first state.
         if found.window.len() == 1 && self.beginning.is_empty() && self.model.has_beginning() {
@@ -451,6 +479,10 @@ impl Case<'_> {
         let mut shown = json!(evidence);
         if let Some(sentence) = &sentence {
             shown["sentence"] = json!(sentence);
+        }
+        let refusals = shown.get_mut("refusals").and_then(Value::as_array_mut);
+        for refusal in refusals.into_iter().flatten() {
+            *refusal = json!(refusal.as_str().map(|words| self.spell(words)));
         }
         let mut explanation = json!(found.explanation);
         if let Some(found) = &found.explanation {
@@ -550,7 +582,7 @@ fn rows(window: &[Row]) -> String {
 }
 
 /// What the small verifier says where there is nothing for it to look at.
-const NO_PROOF: &str = "there is none to verify";
+pub(super) const NO_PROOF: &str = "there is none to verify";
 
 /// What the small verifier says.
 fn accepted(result: Result<(), Flaw>) -> String {

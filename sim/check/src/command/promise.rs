@@ -43,7 +43,8 @@ impl Promise {
     /// The promise called `name`, here or in a scenario.
     #[must_use]
     pub fn named(name: &str) -> Option<Promise> {
-        let name = if name == "convergent" { "converged" } else { name };
+        let name = name.trim_start_matches(':').to_lowercase();
+        let name = if name == "convergent" { "converged" } else { &name };
         Promise::ALL.iter().find(|entry| entry.0 == name).map(|entry| entry.1)
     }
 }

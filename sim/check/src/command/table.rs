@@ -2,7 +2,7 @@
 //!
 //! The invariant: every file is judged or reported; none is skipped.
 
-use super::{CheckError, CheckOptions, Judged, NilMeans, Promise, Said, judge_file};
+use super::{CheckError, CheckOptions, Judged, NilMeans, Said, judge_file};
 use crate::codec::FailMeans;
 use crate::format::{FormatError, plain_text};
 use crate::txn::Level;
@@ -367,9 +367,7 @@ fn row(record: &Record, names: &[String], is_awdits: bool) -> Result<Row, CheckE
             Some(Level::StrongSessionMonotonicAtomicView.name().to_owned())
         }
         Some("read-atomic") if is_awdits => Some(Level::StrongSessionReadAtomic.name().to_owned()),
-        Some(name) if Level::named(name).is_some() || Promise::named(name).is_some() => {
-            Some(name.to_owned())
-        }
+        Some(name) if super::is_level(name) => Some(name.to_owned()),
         Some(name) => return Err(error("level", &format!("no level is called `{name}`"))),
     };
     Ok(row)

@@ -1,8 +1,9 @@
 //! Transactions judged by isolation levels, and what is said of them.
 
+use super::isolation::Required;
 use super::telling::Telling;
-use super::{CheckError, CheckOptions, Judged, Said, grouped, initial};
-use crate::format::{Call, Datum, Format, Outcome, Place, Transcript};
+use super::{CheckError, CheckOptions, Judged, Said, grouped, initial, long_fork};
+use crate::format::{Call, ClientNames, Datum, Format, FormatError, Outcome, Place, Transcript};
 use crate::txn::{
     Anomaly, AnomalyFlaw, AnomalyKind, Assume, Level, LevelVerdict, OrderFlaw, Report,
     Transactions, TxnName, TxnOutcome, Versions, ambiguity, analyze_with_versions, transactions,
@@ -18,28 +19,39 @@ struct Case<'c> {
     history: Transactions,
     versions: Versions,
     places: Vec<[Place; 2]>,
-    level: Option<Level>,
+    clients: &'c ClientNames,
+    /// The levels that have to hold; if there is none, all have to.
+    required: Vec<Required>,
+    has_lists: bool,
     options: &'c CheckOptions,
 }
 
-/// Judges the transactions of a file by `level`, or finds the strongest that holds.
+/// Judges the transactions of a file by the `required` levels, or finds the strongest that holds.
 pub(super) fn judge(
     mut transcript: Transcript,
     format: Format,
-    level: Option<Level>,
+    clients: &ClientNames,
+    required: Vec<Required>,
     options: &CheckOptions,
     telling: &mut Telling<'_>,
 ) -> Result<Judged, CheckError> {
     transcript.recording.calls.iter_mut().for_each(rename);
+    let model = options.model.as_deref();
+    check_steps_fit(model, &transcript.recording.calls)?;
+    if model == Some(long_fork::NAME) && required.is_empty() {
+        // Reports malformed transactions, which the search for forks would skip.
+        transactions(&transcript.recording, format)?;
+        return long_fork::check(&transcript.recording, clients, options, telling);
+    }
+    let has_lists = transcript.recording.calls.iter().any(appends);
     let mut places: Vec<[Place; 2]> =
         (0..transcript.recording.calls.len()).map(|call| transcript.places(call)).collect();
     if let Some(initial) = &options.initial {
-        let has_lists = transcript.recording.calls.iter().any(appends);
         transcript.recording.calls.insert(0, initial::transaction(initial, has_lists)?);
         places.insert(0, [Place::default(); 2]);
     }
     let mut history = transactions(&transcript.recording, format)?;
-    name(&mut history, &places);
+    name(&mut history, &places, clients);
     let operations = transcript.recording.calls.len();
     let is_committed = |call: &Call| call.line > 0 && matches!(call.outcome, Outcome::Ok { .. });
     let answered = transcript.recording.calls.iter().filter(|call| is_committed(call)).count();
@@ -50,14 +62,15 @@ pub(super) fn judge(
     let versions = versions
         .transpose()
         .map_err(|problem| CheckError::Option(format!("--versions: {problem}")))?;
-    let case = Case { history, versions: versions.unwrap_or_default(), places, level, options };
+    let versions = versions.unwrap_or_default();
+    let case = Case { history, versions, places, clients, required, has_lists, options };
     case.judge(operations, answered, telling)
 }
 
 /// Calls a transaction and its steps as Elle does: Knossos' multi-register says `read` and `write`
 /// for `r` and `w`, Jepsen's long-fork workload `read` or `write` for `txn`.
 fn rename(call: &mut Call) {
-    if super::first_step(&call.value).is_some() {
+    if call.value.first_step().is_some() {
         call.function = String::from("txn");
     }
     let shorten = |value: &mut Datum| {
@@ -76,15 +89,31 @@ fn rename(call: &mut Call) {
     }
 }
 
+/// Refuses a model of registers for a history of lists, and the reverse.
+fn check_steps_fit(model: Option<&str>, calls: &[Call]) -> Result<(), FormatError> {
+    let (model, foreign, instead) = match model {
+        Some(model @ "list-append") => (model, "w", "rw-register"),
+        Some(model @ ("rw-register" | long_fork::NAME)) => (model, "append", "list-append"),
+        _ => return Ok(()),
+    };
+    let Some(call) = calls.iter().find(|call| has_step(call, foreign)) else { return Ok(()) };
+    let problem = format!("the model {model} has no `{foreign}`; use --model {instead}");
+    Err(FormatError::field(call.line, "value", problem))
+}
+
 fn appends(call: &Call) -> bool {
-    let is_append =
-        |op: &Datum| matches!(op.list(), Some([name, ..]) if name.text() == Some("append"));
-    call.value.list().is_some_and(|ops| ops.iter().any(is_append))
+    has_step(call, "append")
+}
+
+fn has_step(call: &Call, function: &str) -> bool {
+    let is_it = |op: &Datum| matches!(op.list(), Some([name, ..]) if name.text() == Some(function));
+    call.value.list().is_some_and(|ops| ops.iter().any(is_it))
 }
 
 /// Gives transactions the names that sentences have for them, if their lines do not say all.
-fn name(history: &mut Transactions, places: &[[Place; 2]]) {
-    if places.iter().all(|[began, _]| began.line > 0 && began.index.is_none()) {
+fn name(history: &mut Transactions, places: &[[Place; 2]], clients: &ClientNames) {
+    if clients.is_empty() && places.iter().all(|[began, _]| began.line > 0 && began.index.is_none())
+    {
         return;
     }
     let names = (1..).zip(history.txns.iter().zip(places)).map(|(number, (txn, [began, _]))| {
@@ -94,7 +123,7 @@ fn name(history: &mut Transactions, places: &[[Place; 2]]) {
         };
         let full = match began.line {
             0 => short.clone(),
-            _ => format!("{short} ({}, {began})", txn.process),
+            _ => format!("{short} ({}, {began})", clients.restore(&txn.process.to_string())),
         };
         TxnName { full, short }
     });
@@ -111,12 +140,8 @@ impl Case<'_> {
         let options = self.options;
         let (history, assume) = (&self.history, options.assume);
         let report = analyze_with_versions(history, &self.versions, assume, options.budget);
-        let said = match self.verdict(&report) {
-            LevelVerdict::Ok => Said::Ok,
-            LevelVerdict::Violated => Said::Violated,
-            LevelVerdict::Undecided => Said::Undecided,
-        };
-        telling.say(&self.headline(&report, said))?;
+        let said = Said::from(self.verdict(&report));
+        telling.say(&self.headline(&report))?;
         telling.say(&self.details(&report))?;
         let proof = options.verify.then(|| match self.versions.is_empty() {
             true => prove(history, assume, &report),
@@ -128,18 +153,24 @@ impl Case<'_> {
         }
         let data = self.data(&report, said, proof.as_deref());
         let page = options.html.then(|| {
-            crate::page::page_of_transactions(&self.history, &report, self.level, &self.places)
+            let level = match self.required[..] {
+                [Required::Own(level)] => Some(level),
+                _ => None,
+            };
+            crate::page::page_of_transactions(history, &report, level, &self.places, self.clients)
         });
         let (read_as, text) = (telling.read_as.clone(), telling.text.clone());
         Ok(Judged { said, read_as, operations, answered, text, data, page })
     }
 
-    /// Whether the level holds, or all of them.
+    /// Whether the required levels hold.
     fn verdict(&self, report: &Report) -> LevelVerdict {
-        if let Some(level) = self.level {
-            return report.at(level);
-        }
-        let has = |wanted| report.levels.iter().any(|(_, verdict)| *verdict == wanted);
+        let verdicts: Vec<LevelVerdict> = if self.required.is_empty() {
+            report.levels.iter().map(|(_, verdict)| *verdict).collect()
+        } else {
+            self.required.iter().map(|level| level.verdict(report, self.has_lists)).collect()
+        };
+        let has = |wanted| verdicts.contains(&wanted);
         match (has(LevelVerdict::Violated), has(LevelVerdict::Undecided)) {
             (true, _) => LevelVerdict::Violated,
             (false, true) => LevelVerdict::Undecided,
@@ -148,10 +179,13 @@ impl Case<'_> {
     }
 
     /// The verdict in a line.
-    fn headline(&self, report: &Report, said: Said) -> String {
-        let level =
-            self.level.map_or_else(String::new, |level| format!("{level}: {}\n", said.name()));
-        format!("{level}strongest level that holds: {}\n", names(report.strongest()))
+    fn headline(&self, report: &Report) -> String {
+        let mut text = String::new();
+        for level in &self.required {
+            let said = Said::from(level.verdict(report, self.has_lists));
+            text += &format!("{}: {}\n", level.name(), said.name());
+        }
+        format!("{text}strongest level that holds: {}\n", names(report.strongest()))
     }
 
     /// What rules out the levels that do not hold.
@@ -225,17 +259,28 @@ impl Case<'_> {
             json!({ "level": level, "commits": commits, "snapshots": snapshots })
         });
         let strongest: Vec<&str> = report.strongest().into_iter().map(Level::name).collect();
+        let required: Vec<&str> = self.required.iter().map(|level| level.name()).collect();
         json!({
             "version": 1,
             "kind": "check",
             "verdict": said.name(),
-            "level": self.level.map(Level::name),
+            "level": (!required.is_empty()).then(|| required.join(",")),
             "strongest": strongest,
             "levels": levels.collect::<Map<String, Value>>(),
             "anomalies": anomalies.collect::<Vec<Value>>(),
             "orders": orders.collect::<Vec<Value>>(),
             "proof": proof,
         })
+    }
+}
+
+impl From<LevelVerdict> for Said {
+    fn from(verdict: LevelVerdict) -> Said {
+        match verdict {
+            LevelVerdict::Ok => Said::Ok,
+            LevelVerdict::Violated => Said::Violated,
+            LevelVerdict::Undecided => Said::Undecided,
+        }
     }
 }
 

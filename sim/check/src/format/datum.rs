@@ -75,6 +75,12 @@ impl Datum {
         }
     }
 
+    /// What the first step is called, if this is a transaction: `r`, `w`, `append`, or for Kafka
+    /// `send` or `poll`.
+    pub(crate) fn first_step(&self) -> Option<&str> {
+        self.list()?.first()?.list()?.first()?.text()
+    }
+
     /// The number, if it is one and not negative.
     #[must_use]
     pub fn number(&self) -> Option<u64> {

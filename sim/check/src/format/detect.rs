@@ -10,7 +10,7 @@ pub enum Format {
     Squall,
     /// Jepsen's EDN.
     Edn,
-    /// The lines of Jepsen's `jepsen.log` and `history.txt`.
+    /// The lines of Jepsen's console output, `jepsen.log` and `history.txt`.
     JepsenLog,
     /// Porcupine's operations or events as JSON, and the key-value layout of its tests.
     PorcupineKv,
@@ -83,7 +83,8 @@ impl Format {
                 false => Format::Edn,
             });
         }
-        if text.lines().take(LINES_MAX).any(log::is_entry) {
+        let is_jepsens = |line: &str| log::is_entry(line) || log::is_logged_by_jepsen(line);
+        if text.lines().take(LINES_MAX).any(is_jepsens) {
             return Some(Format::JepsenLog);
         }
         let word = first.split([' ', '\t', '(']).next()?;

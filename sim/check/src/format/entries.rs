@@ -1,7 +1,7 @@
 //! The entries of a file, one after another. No more of it is held than the entry at hand.
 
-use super::event::{Askers, Event, Fields};
-use super::{Entry, Format, FormatError, awdit, detect, forms, log};
+use super::event::{Askers, Event, Field, Fields};
+use super::{CheckSettings, ClientNames, Entry, Format, FormatError, awdit, detect, forms, log};
 use flate2::bufread::MultiGzDecoder;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Cursor, Read};
@@ -21,6 +21,7 @@ pub struct Entries<'s> {
     ready: VecDeque<Event>,
     /// Whose the entries were that did not say all of it.
     askers: Askers,
+    settings: Option<CheckSettings>,
     ended: bool,
 }
 
@@ -58,7 +59,8 @@ pub fn read<'s>(
             Layout::Forms(forms::Forms::new(source, detect::is_json(&head)))
         }
     };
-    Ok(Entries { format, layout, ready: VecDeque::new(), askers: Askers::default(), ended: false })
+    let (ready, askers) = (VecDeque::new(), Askers::default());
+    Ok(Entries { format, layout, ready, askers, settings: None, ended: false })
 }
 
 type Source<'s> = Box<dyn BufRead + 's>;
@@ -123,6 +125,16 @@ impl Entries<'_> {
         Ok(self.ready.front().map(|event| &event.entry))
     }
 
+    /// The settings that the entries read so far have stated.
+    pub(crate) fn settings(&self) -> Option<&CheckSettings> {
+        self.settings.as_ref()
+    }
+
+    /// The names of the clients in the entries read so far.
+    pub(crate) fn client_names(&self) -> &ClientNames {
+        &self.askers.names
+    }
+
     /// The next entry with its number and instant.
     pub(crate) fn next_event(&mut self) -> Option<Result<Event, FormatError>> {
         if let Err(error) = self.fill() {
@@ -157,10 +169,18 @@ impl Entries<'_> {
             },
             Layout::Forms(forms) => {
                 let mut fields = Fields::default();
-                match forms.next(&mut fields)? {
-                    Some(line) => fields.events(line, &mut self.askers, ready)?,
-                    None => self.ended = true,
+                let Some(line) = forms.next(&mut fields)? else {
+                    self.ended = true;
+                    return Ok(());
+                };
+                if let Some(settings) = fields.take(Field::Settings) {
+                    if self.settings.is_some() {
+                        let problem = "a second exported run begins here; check each by itself";
+                        return Err(FormatError::line(line, problem));
+                    }
+                    self.settings = Some(CheckSettings::parse(&settings, line)?);
                 }
+                fields.events(line, &mut self.askers, ready)?;
             }
         }
         Ok(())

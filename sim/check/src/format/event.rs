@@ -1,9 +1,9 @@
 //! From the fields of an entry, whatever their names and spelling, to what the entry says.
 
-use super::{Datum, Entry, EntryKind, FormatError, NEMESIS};
+use super::instant::Instant;
+use super::{ClientNames, Datum, Entry, EntryKind, FormatError};
 use crate::history::Process;
 use std::collections::VecDeque;
-use std::fmt;
 
 /// An entry with its number and its instant, if the file gives it such.
 #[derive(Clone, Debug)]
@@ -21,47 +21,6 @@ impl From<Entry> for Event {
     }
 }
 
-/// When something happened by the clock that a file has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Instant {
-    /// In billionths of whatever the file counts.
-    billionths: i128,
-    /// The field that tells it.
-    pub(crate) field: &'static str,
-}
-
-const BILLION: i128 = 1_000_000_000;
-
-impl Instant {
-    /// The instant so many of the file's units later.
-    pub(crate) fn after(self, units: f64) -> Instant {
-        Instant { billionths: self.billionths + (units * BILLION as f64) as i128, ..self }
-    }
-
-    /// The instant that a field tells.
-    fn told(datum: &Datum, field: &'static str, line: u64) -> Result<Instant, FormatError> {
-        let billionths = match datum {
-            Datum::Number(number) => Some(i128::from(*number) * BILLION),
-            Datum::Word(word) => word.parse().ok().map(|at: f64| (at * BILLION as f64) as i128),
-            _ => None,
-        };
-        let Some(billionths) = billionths else {
-            let problem = format!("{datum} is no instant; write a number");
-            return Err(FormatError::field(line, field, problem));
-        };
-        Ok(Instant { billionths, field })
-    }
-}
-
-impl fmt::Display for Instant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.billionths % BILLION {
-            0 => write!(f, "{}", self.billionths / BILLION),
-            _ => write!(f, "{}", self.billionths as f64 / BILLION as f64),
-        }
-    }
-}
-
 /// A field that means something here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Field {
@@ -74,6 +33,11 @@ pub(super) enum Field {
     Time,
     At,
     Final,
+    // Those of an exported run: how to check it, the client behind a process number, and the answer
+    // behind a `fail`.
+    Settings,
+    Session,
+    Answer,
     // Those of Porcupine's `Operation`, which is an invocation and its completion in one.
     Client,
     Input,
@@ -97,6 +61,9 @@ impl Field {
             b"time" => Field::Time,
             b"at" => Field::At,
             b"final?" => Field::Final,
+            b"squall/check" => Field::Settings,
+            b"squall/client" => Field::Session,
+            b"squall/answer" => Field::Answer,
             b"ClientId" | b"clientId" | b"client_id" => Field::Client,
             b"Input" | b"input" => Field::Input,
             b"Output" | b"output" => Field::Output,
@@ -114,6 +81,9 @@ impl Field {
 pub(super) struct Askers {
     /// How many entries came from nobody in particular.
     strangers: u32,
+    /// Who invoked the transaction without a `process` that has not completed yet.
+    anonymous: Option<Process>,
+    pub(super) names: ClientNames,
     /// Operations of Porcupine's events that have not returned: their numbers, who asked, and for
     /// what. A client that is busy asks on another lane.
     open: Vec<(i64, Process, String)>,
@@ -124,6 +94,19 @@ impl Askers {
     fn stranger(&mut self) -> Process {
         self.strangers += 1;
         Process::of_client(self.strangers - 1)
+    }
+
+    /// The process of a transaction that names none. A completion belongs to the invocation before
+    /// it; `None` if two invocations overlap, since their completions cannot be told apart.
+    fn anonymous(&mut self, kind: EntryKind) -> Option<Process> {
+        match (kind, self.anonymous.take()) {
+            (EntryKind::Invoke, Some(_)) => None,
+            (EntryKind::Invoke, None) => {
+                self.anonymous = Some(self.stranger());
+                self.anonymous
+            }
+            (_, open) => open.or_else(|| Some(self.stranger())),
+        }
     }
 
     /// The first lane of a client on which nothing is open.
@@ -144,7 +127,7 @@ impl Fields {
         self.0[field as usize] = Some(value);
     }
 
-    fn take(&mut self, field: Field) -> Option<Datum> {
+    pub(super) fn take(&mut self, field: Field) -> Option<Datum> {
         self.0[field as usize].take()
     }
 
@@ -157,7 +140,9 @@ impl Fields {
         ready: &mut VecDeque<Event>,
     ) -> Result<(), FormatError> {
         if self.0[Field::Input as usize].is_some() && self.0[Field::Call as usize].is_some() {
-            return self.operation(line).map(|both| ready.extend(both.into_iter().flatten()));
+            let both = self.operation(line, askers)?;
+            ready.extend(both.into_iter().flatten());
+            return Ok(());
         }
         if self.0[Field::Kind as usize].is_some() && self.0[Field::Id as usize].is_some() {
             return self.half(line, askers).map(|half| ready.extend(half));
@@ -170,7 +155,10 @@ impl Fields {
                 return Err(FormatError::field(line, "type", problem));
             }
         };
-        let value = self.take(Field::Value).unwrap_or(Datum::Nil);
+        let (kind, value) = match self.take(Field::Answer) {
+            Some(answer) if kind == EntryKind::Fail => (EntryKind::Ok, answer),
+            _ => (kind, self.take(Field::Value).unwrap_or(Datum::Nil)),
+        };
         let function = match self.take(Field::Function) {
             Some(Datum::Text(function)) => function,
             // Elle leaves it out where all is transactions.
@@ -184,16 +172,19 @@ impl Fields {
                 return Err(FormatError::field(line, "f", problem));
             }
         };
-        let process = match self.take(Field::Process) {
-            // So it does with processes, where nothing but completions is written.
-            None | Some(Datum::Nil) if function == "txn" && kind != EntryKind::Invoke => {
+        let missing = || {
+            FormatError::field(line, "process", "is missing; write who asks, as a number or a name")
+        };
+        let process = match self.take(Field::Session).or(self.take(Field::Process)) {
+            // So it does with processes.
+            None if is_transaction(&function, &value) => {
+                Some(askers.anonymous(kind).ok_or_else(missing)?)
+            }
+            Some(Datum::Nil) if function == "txn" && kind != EntryKind::Invoke => {
                 Some(askers.stranger())
             }
-            None => {
-                let problem = "is missing; write who asks, as a number";
-                return Err(FormatError::field(line, "process", problem));
-            }
-            Some(process) => client(&process, "process", line)?,
+            None => return Err(missing()),
+            Some(process) => askers.names.resolve(&process, "process", line)?,
         };
         let Some(process) = process else { return Ok(()) };
         let key = self.take(Field::Key);
@@ -202,8 +193,8 @@ impl Fields {
             _ => None,
         };
         let instant = match (self.take(Field::At), self.take(Field::Time)) {
-            (Some(at), _) if at != Datum::Nil => Some(Instant::told(&at, "at", line)?),
-            (_, Some(time)) if time != Datum::Nil => Some(Instant::told(&time, "time", line)?),
+            (Some(at), _) if at != Datum::Nil => Some(Instant::parse(&at, "at", line)?),
+            (_, Some(time)) if time != Datum::Nil => Some(Instant::parse(&time, "time", line)?),
             _ => None,
         };
         let is_final = self.take(Field::Final) == Some(Datum::Bool(true));
@@ -213,17 +204,21 @@ impl Fields {
     }
 
     /// An operation as Porcupine has it: with its input and output, its call and its return.
-    fn operation(&mut self, line: u64) -> Result<[Option<Event>; 2], FormatError> {
+    fn operation(
+        &mut self,
+        line: u64,
+        askers: &mut Askers,
+    ) -> Result<[Option<Event>; 2], FormatError> {
         let mut field = |field| self.take(field).unwrap_or(Datum::Nil);
         let process = match field(Field::Client) {
             Datum::Nil => Some(Process::of_client(0)),
-            client_id => client(&client_id, "ClientId", line)?,
+            client_id => askers.names.resolve(&client_id, "ClientId", line)?,
         };
         let Some(process) = process else { return Ok([None, None]) };
         let (input, output) = (field(Field::Input), field(Field::Output));
         let (call, returned) = (field(Field::Call), field(Field::Return));
         let function = asked_for(&input, "Input", line)?;
-        let called = Instant::told(&call, "Call", line)?;
+        let called = Instant::parse(&call, "Call", line)?;
         let key = member(&input, "key").cloned();
         let value = member(&input, "value").cloned().unwrap_or(Datum::Nil);
         let event = |kind, value, instant| {
@@ -235,7 +230,7 @@ impl Fields {
         if returned == Datum::Nil {
             return Ok([asked, None]);
         }
-        let returned = Instant::told(&returned, "Return", line)?;
+        let returned = Instant::parse(&returned, "Return", line)?;
         Ok([asked, event(EntryKind::Ok, told(output), returned)])
     }
 
@@ -251,7 +246,7 @@ impl Fields {
             (Datum::Bool(false), None) => {
                 let process = match field(Field::Client) {
                     Datum::Nil => Some(Process::of_client(0)),
-                    client_id => client(&client_id, "ClientId", line)?,
+                    client_id => askers.names.resolve(&client_id, "ClientId", line)?,
                 };
                 let Some(process) = process.map(|process| askers.free_lane(process)) else {
                     return Ok(None);
@@ -278,6 +273,11 @@ impl Fields {
         };
         Ok(Some(entry.into()))
     }
+}
+
+/// Whether an entry is a transaction; Jepsen's long-fork workload calls them `read` and `write`.
+fn is_transaction(function: &str, value: &Datum) -> bool {
+    function == "txn" || matches!(value.first_step(), Some("r" | "w" | "append"))
 }
 
 /// The name of the operation that an input of Porcupine's asks for.
@@ -313,26 +313,6 @@ fn operation_name(op: &Datum) -> Option<String> {
         }
         _ => None,
     }
-}
-
-/// The client that a field names: a number, `c1`, or `c1.2` for its second thread; none if it is
-/// the nemesis or nobody.
-fn client(named: &Datum, field: &'static str, line: u64) -> Result<Option<Process>, FormatError> {
-    let found = match named {
-        Datum::Nil => return Ok(None),
-        Datum::Number(number) => u32::try_from(*number).ok().map(Process::of_client),
-        Datum::Text(name) if name == NEMESIS => return Ok(None),
-        Datum::Text(name) => name.strip_prefix('c').and_then(|numbers| {
-            let (client, lane) = numbers.split_once('.').unwrap_or((numbers, "1"));
-            let lane = lane.parse().ok().filter(|lane| *lane > 0)?;
-            Some(Process { client: client.parse().ok()?, lane })
-        }),
-        _ => None,
-    };
-    found.map(Some).ok_or_else(|| {
-        let problem = format!("{named} is no client; write a number, or c1, or c1.2");
-        FormatError::field(line, field, problem)
-    })
 }
 
 /// The kind called `word`.

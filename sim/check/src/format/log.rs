@@ -1,14 +1,13 @@
-//! Jepsen's own lines, as it writes them into `jepsen.log` and `history.txt`: process, type,
-//! function and value, with blanks or tabs between them.
+//! Jepsen's own lines, as it writes them to the console, `jepsen.log` and `history.txt`: process,
+//! type, function and value, with blanks or tabs between them.
 
 use super::event::{Event, kind};
 use super::forms::first_form;
 use super::{Entry, FormatError};
 use crate::history::Process;
 
-/// What a line of `jepsen.log` has before the entry: today's, and that of 2014, which Porcupine's
-/// tests read.
-const PREFIXES: [&str; 2] = ["jepsen.util: ", "jepsen.util - "];
+/// The loggers of operations, in older and newer versions of Jepsen.
+const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
 /// The entry of a line; none for a line of somebody else, or about a process that is no client.
 pub(super) fn event(text: &str, line: u64) -> Result<Option<Event>, FormatError> {
@@ -31,9 +30,17 @@ pub(super) fn is_entry(text: &str) -> bool {
     split_entry(text).is_some()
 }
 
+/// Whether Jepsen logged a line. Setting up a cluster can take thousands before the first entry.
+pub(super) fn is_logged_by_jepsen(text: &str) -> bool {
+    text.contains("INFO") && text.contains("jepsen.")
+}
+
 /// The process of an entry, a number or a keyword, and what follows it, another keyword.
 fn split_entry(text: &str) -> Option<(&str, &str)> {
-    let entry = PREFIXES.iter().find_map(|prefix| Some(text.split_once(prefix)?.1));
+    let after_logger = LOGGERS.iter().find_map(|logger| Some(text.split_once(logger)?.1));
+    // A colon follows the logger in `jepsen.log`, a dash in logs of 2014, nothing on the console.
+    let entry = after_logger.map(|rest| rest.strip_prefix(':').unwrap_or(rest).trim_start());
+    let entry = entry.map(|rest| rest.strip_prefix('-').unwrap_or(rest));
     let (process, rest) = next_word(entry.unwrap_or(text));
     let is_process = process.starts_with(|first: char| first == ':' || first.is_ascii_digit());
     (is_process && rest.trim_start().starts_with(':')).then_some((process, rest))

@@ -4,22 +4,28 @@
 //! that are no part of a history in that layout (log lines of others, a nemesis's entries).
 
 mod awdit;
+mod clients;
 mod datum;
 mod detect;
 mod entries;
 mod event;
 mod forms;
+mod instant;
 mod log;
 mod pair;
+mod settings;
+mod timestamp;
 mod write;
 
+pub(crate) use clients::ClientNames;
 pub use datum::Datum;
 pub use detect::Format;
 pub(crate) use entries::plain_text;
 pub use entries::{Entries, read};
 pub use pair::{Call, Outcome, Recording, pair};
 pub(crate) use pair::{Pairing, Place, Transcript};
-pub use write::{write_edn, write_json_lines};
+pub use settings::CheckSettings;
+pub use write::{write_edn, write_edn_with_settings, write_json_lines};
 
 use crate::history::Process;
 use crate::text::printable;

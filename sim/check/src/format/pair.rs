@@ -1,6 +1,7 @@
 //! Entries made into calls: each invocation with what came of it.
 
-use super::event::{Event, Instant};
+use super::event::Event;
+use super::instant::Instant;
 use super::{Datum, Entry, EntryKind, FormatError};
 use crate::fixed::FixedMap;
 use crate::history::Process;
@@ -138,6 +139,8 @@ struct Pairs {
     waiting: FixedMap<Process, usize>,
     /// The last completion of each process.
     returned: FixedMap<Process, usize>,
+    /// The first instant of the file, and its line.
+    first_instant: Option<(Instant, u64)>,
     has_final_reads: bool,
 }
 
@@ -156,6 +159,7 @@ impl Transcript {
             marks: Vec::new(),
             waiting: FixedMap::default(),
             returned: FixedMap::default(),
+            first_instant: None,
             has_final_reads: false,
         };
         for event in events {
@@ -167,6 +171,14 @@ impl Transcript {
     /// Where the invocation of a call stands, and where its completion.
     pub(crate) fn places(&self, call: usize) -> [Place; 2] {
         self.places[call]
+    }
+
+    /// The position of the first call that the file numbers `index` or higher; beyond all
+    /// positions if there is none.
+    pub(crate) fn position_of_index(&self, index: u64) -> u64 {
+        let is_reached = |place: &Place| place.index.is_some_and(|own| own.unsigned_abs() >= index);
+        let first = self.places.iter().position(|[began, _]| is_reached(began));
+        first.map_or(u64::MAX, |call| self.recording.calls[call].invoked)
     }
 
     /// The calls on each key, if there are keys, by the order in which these appear.
@@ -232,6 +244,7 @@ impl Pairs {
             (false, Some(call), _) => call,
             (true, ..) | (false, None, Pairing::Lenient) => self.calls.len(),
         };
+        self.check_notation(instant, line)?;
         self.check_instant(instant, is_invocation, process, call, line)?;
         self.marks.push(Mark { place: Place { line, index }, instant, is_invocation });
         let begin = |function, value| {
@@ -264,6 +277,19 @@ impl Pairs {
         Ok(())
     }
 
+    fn check_notation(&mut self, instant: Option<Instant>, line: u64) -> Result<(), FormatError> {
+        let Some(now) = instant else { return Ok(()) };
+        let (first, first_line) = *self.first_instant.get_or_insert((now, line));
+        if now.notation == first.notation {
+            return Ok(());
+        }
+        let problem = format!(
+            "it is {}, but line {first_line} has {}; write all times in the same way",
+            now.notation, first.notation
+        );
+        Err(FormatError::field(line, now.field, problem))
+    }
+
     /// A process is answered no earlier than it asks, and asks no earlier than it was answered.
     fn check_instant(
         &self,
@@ -288,7 +314,7 @@ impl Pairs {
                 let did = if is_invocation { "was answered" } else { "asked" };
                 let before = mark.place.line;
                 let problem =
-                    format!("{now} is before {then}, when {process} {did} (line {before})");
+                    format!("{} when {process} {did} (line {before})", now.describe_before(then));
                 Err(FormatError::field(line, now.field, problem))
             }
             _ => Ok(()),

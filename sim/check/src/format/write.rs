@@ -4,7 +4,7 @@
 //! operation whose outcome nobody knows has an `info` before its next invocation; in EDN it goes on
 //! under another number, as Knossos and Elle expect.
 
-use super::{Call, Datum, EntryKind, Outcome, Recording};
+use super::{Call, CheckSettings, Datum, EntryKind, Outcome, Recording, settings};
 use crate::fixed::FixedMap;
 use crate::history::Process;
 use serde_json::{Map, Value, json};
@@ -36,6 +36,34 @@ pub fn write_json_lines(recording: &Recording, out: &mut dyn Write) -> io::Resul
 /// # Errors
 /// If `out` refuses.
 pub fn write_edn(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
+    write_edn_entries(recording, None, out)
+}
+
+/// As [`write_edn`], with extra fields for what Jepsen's format cannot say. `squall check` reads
+/// them and other tools ignore them.
+///
+/// | field | meaning |
+/// |---|---|
+/// | `:squall/check` | in the first entry: the settings |
+/// | `:squall/client` | the client, where the process number differs from it |
+/// | `:squall/answer` | this `:fail` is an answer of `false`: a mismatch, or a refused lock |
+///
+/// # Errors
+/// If `out` refuses.
+pub fn write_edn_with_settings(
+    recording: &Recording,
+    settings: &CheckSettings,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    write_edn_entries(recording, Some(settings), out)
+}
+
+fn write_edn_entries(
+    recording: &Recording,
+    mut settings: Option<&CheckSettings>,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let is_annotated = settings.is_some();
     let number =
         |process: Process| u64::from(process.client) + 1_000_000 * u64::from(process.lane - 1);
     let mut numbers: FixedMap<Process, u64> = FixedMap::default();
@@ -43,18 +71,42 @@ pub fn write_edn(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
     for entry in entries(recording) {
         let process = entry.call.process;
         let current = numbers.entry(process).or_insert_with(|| number(process));
-        let kind = name(entry.kind);
+        let is_failure = is_annotated && is_refusal(&entry);
+        let (kind, value) = if is_failure {
+            (EntryKind::Fail, &entry.call.value)
+        } else {
+            (entry.kind, entry.value)
+        };
+        let kind = name(kind);
         write!(out, "{{:process {current}, :type :{kind}, :f :{}", entry.call.function)?;
         if let Some(key) = &entry.call.key {
             write!(out, ", :key {key}")?;
         }
-        writeln!(out, ", :value {}, :index {}}}", entry.value, entry.at)?;
+        write!(out, ", :value {value}, :index {}", entry.at)?;
+        if is_failure {
+            write!(out, ", :squall/answer {}", entry.value)?;
+        }
+        if is_annotated && *current != u64::from(process.client) {
+            write!(out, ", :squall/client \"{process}\"")?;
+        }
+        if let Some(settings) = settings.take() {
+            write!(out, ", :{} {}", settings::FIELD, settings.to_datum())?;
+        }
+        writeln!(out, "}}")?;
         if entry.kind == EntryKind::Info {
             *current = free;
             free += 1;
         }
     }
     Ok(())
+}
+
+/// Whether an answer says that the operation had no effect. Knossos would take it for a success.
+fn is_refusal(entry: &Line<'_>) -> bool {
+    let answer = entry.value.list().and_then(<[Datum]>::last).unwrap_or(entry.value);
+    entry.kind == EntryKind::Ok
+        && *answer == Datum::Bool(false)
+        && matches!(entry.call.function.as_str(), "cas" | "acquire" | "release" | "transfer")
 }
 
 struct Line<'r> {

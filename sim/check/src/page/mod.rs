@@ -135,7 +135,7 @@ pub(crate) fn page_from<M: Model>(
         let index = OperationIndex(id as u32);
         Bar {
             id,
-            process: operation.process.to_string(),
+            process: (speech.spell)(&operation.process.to_string()),
             from: operation.invoked,
             to,
             place: (speech.place)(index),

@@ -2,7 +2,7 @@
 //! the level.
 
 use super::{Bar, Ending, Picture, shown};
-use crate::format::Place;
+use crate::format::{ClientNames, Place};
 use crate::txn::{Level, LevelVerdict, Report, Transactions, Txn, TxnOp, TxnOutcome};
 
 /// The page of transactions and what was found in them; `level` is what was asked about.
@@ -11,6 +11,7 @@ pub(crate) fn page_of_transactions(
     report: &Report,
     level: Option<Level>,
     places: &[[Place; 2]],
+    clients: &ClientNames,
 ) -> String {
     let names = |levels: Vec<Level>| match levels.is_empty() {
         true => String::from("none"),
@@ -50,7 +51,8 @@ pub(crate) fn page_of_transactions(
             (TxnOutcome::Aborted, _) => (Some(txn.invoked), Ending::Failed),
             (TxnOutcome::Unknown, _) => (None, Ending::Open),
         };
-        let (process, place) = (txn.process.to_string(), places[at][0].to_string());
+        let (process, place) =
+            (clients.restore(&txn.process.to_string()), places[at][0].to_string());
         let label = format!("T{} {}", at + 1, steps(history, txn));
         let (from, is_bad, point) = (txn.invoked, window.contains(&(at as u32)), points[at]);
         Bar { id: at, process, from, to, place, label, ending, is_bad, point }

@@ -205,7 +205,8 @@ fn instants_order_entries_where_all_have_one() {
         ),
         (
             at(["\"noon\"", "2", "7", "8", "3", "4"]),
-            "line 1: field `at`: \"noon\" is no instant; write a number",
+            "line 1: field `at`: \"noon\" is not a time; write a number, or an ISO 8601 \
+             timestamp such as 2026-01-31T10:00:00.5Z",
         ),
     ] {
         assert_eq!(told(text.as_bytes(), &CheckOptions::default()), format!("exit {want}"));
@@ -564,7 +565,7 @@ fn mistakes_are_named_by_line_and_field() {
         ),
         (
             "{\"at\":1, \"type\": \"invoke\", \"f\": \"read\"}\n",
-            "line 1: field `process`: is missing; write who asks, as a number",
+            "line 1: field `process`: is missing; write who asks, as a number or a name",
         ),
         ("{\"at\":1,\n", "line 2: the file ends in the middle of what begins on line 1"),
         ("{\"at\":\"\\ud800\"}", "line 1: `\\ud800` is half a character"),
@@ -575,8 +576,8 @@ fn mistakes_are_named_by_line_and_field() {
         ("r 1\n", "line 1: expected `r key value` or `w key value`"),
         ("w(1,2)\n", "line 1: expected `w(key,value,session,transaction)`, or the same with r"),
         (
-            r#"{"at":1,"process":"alice","type":"invoke","f":"read"}"#,
-            "line 1: field `process`: \"alice\" is no client; write a number, or c1, or c1.2",
+            r#"{"at":1,"process":-1,"type":"invoke","f":"read"}"#,
+            "line 1: field `process`: -1 is not a client; write a number from 0, or a name",
         ),
         (
             r#"{"index":0,"process":0,"type":"ok","f":"txn","value":[["append","x"]]}"#,

@@ -4,6 +4,8 @@ mod agreement;
 mod anomalies;
 mod brute;
 mod commit_orders;
+mod dialects;
+mod exports;
 mod files;
 mod grown;
 mod levels;

@@ -1,0 +1,76 @@
+//! Jepsen's `set` checker: the last read contains every acknowledged element, and nothing that
+//! nobody tried to add. Earlier reads are not checked.
+
+use crate::history::History;
+use crate::models::{GrowingSet, GrowingSetAnswer, GrowingSetOp};
+use crate::said::spoken;
+use crate::sentence::Sentence;
+use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
+use std::collections::BTreeSet;
+
+/// Checks the read that completed last.
+///
+/// Undecided if there is none, or if it misses only elements that were acknowledged after it began:
+/// Jepsen assumes that all additions are over by then, and would count those as lost.
+pub(crate) fn check_final_read(history: &History<GrowingSetOp, GrowingSetAnswer>) -> Verdict {
+    let operations = || (0..).map(OperationIndex).zip(&history.operations);
+    let reads = operations().filter_map(|(index, read)| match read.answer()? {
+        GrowingSetAnswer::Members(members) => Some((index, read, members)),
+        GrowingSetAnswer::Added => None,
+    });
+    let Some((read_index, read, members)) = reads.max_by_key(|(_, read, _)| read.completed())
+    else {
+        return Verdict::Undecided;
+    };
+    let (mut attempted, mut lost, mut is_early) = (BTreeSet::new(), Vec::new(), false);
+    for (index, add) in operations() {
+        let GrowingSetOp::Add(element) = add.operation else { continue };
+        attempted.insert(element);
+        match add.completed() {
+            _ if members.contains(&element) => {}
+            Some(at) if at < read.invoked => lost.push((index, element)),
+            Some(_) => is_early = true,
+            None => {}
+        }
+    }
+    let describe = |index| spoken::<GrowingSet>(history, index);
+    if let Some(&(add, element)) = lost.first() {
+        let mut sentence = format!(
+            "{element} was added by {} and is lost: the final read, {}, missed it.",
+            describe(add),
+            describe(read_index)
+        );
+        if lost.len() > 1 {
+            sentence += &format!(" {} elements are lost in all.", lost.len());
+        }
+        return violation("element-lost", sentence, read_index, Some(add));
+    }
+    if let Some(element) = members.difference(&attempted).next() {
+        let read = describe(read_index);
+        let sentence = format!("the final read, {read}, contains {element}, which nobody added.");
+        return violation("unexpected-element", sentence, read_index, None);
+    }
+    if is_early {
+        return Verdict::Undecided;
+    }
+    Verdict::Ok(Order { parts: vec![PartOrder { part: None, operations: vec![read_index] }] })
+}
+
+fn violation(
+    reason: &'static str,
+    sentence: String,
+    read: OperationIndex,
+    add: Option<OperationIndex>,
+) -> Verdict {
+    Verdict::Violated(Evidence {
+        reason,
+        part: None,
+        window: add.into_iter().chain([read]).collect(),
+        unexplained: read,
+        contradicted_by: add,
+        links: Vec::new(),
+        refusals: Vec::new(),
+        cut_short: false,
+        sentence: Sentence::new(sentence),
+    })
+}

@@ -1,0 +1,86 @@
+//! The clients of a file, which may be numbered or named.
+//!
+//! Checkers identify a client by its number, so each name gets one from a reserved range, and
+//! [`ClientNames::restore`] puts the names back into their messages.
+
+use super::{Datum, FormatError, NEMESIS};
+use crate::fixed::Interner;
+use crate::history::Process;
+use crate::text::printable;
+
+/// The number of the first named client. It is not round, so that data rarely looks like it.
+const FIRST: u32 = 4_123_456_000;
+
+/// The names of a file's clients, in order of first appearance.
+#[derive(Default)]
+pub(crate) struct ClientNames(Interner<String>);
+
+impl ClientNames {
+    /// The client that a field names: a number, `c1`, `c1.2` for its second thread, or any other
+    /// name. `None` for the nemesis and for nil.
+    pub(super) fn resolve(
+        &mut self,
+        datum: &Datum,
+        field: &'static str,
+        line: u64,
+    ) -> Result<Option<Process>, FormatError> {
+        let process = match datum {
+            Datum::Nil => return Ok(None),
+            Datum::Number(number @ 0..) => match u32::try_from(*number) {
+                Ok(client) if client < FIRST => Process::of_client(client),
+                _ => self.intern(&number.to_string()),
+            },
+            Datum::Text(name) | Datum::Word(name) if !name.trim().is_empty() => {
+                let name = name.trim();
+                if name.trim_start_matches(':').eq_ignore_ascii_case(NEMESIS) {
+                    return Ok(None);
+                }
+                parse_lane(name).unwrap_or_else(|| self.intern(name))
+            }
+            _ => {
+                let problem = format!("{datum} is not a client; write a number from 0, or a name");
+                return Err(FormatError::field(line, field, problem));
+            }
+        };
+        Ok(Some(process))
+    }
+
+    fn intern(&mut self, name: &str) -> Process {
+        Process::of_client(FIRST + self.0.intern(name.to_owned()))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.len() == 0
+    }
+
+    /// Replaces the numbers of named clients in a message, with or without their `c`, by the names.
+    pub(crate) fn restore(&self, message: &str) -> String {
+        let mut restored = String::with_capacity(message.len());
+        let mut rest = message;
+        while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
+            let end = start + rest[start..].bytes().take_while(u8::is_ascii_digit).count();
+            match self.name(&rest[start..end]) {
+                Some(name) => {
+                    restored += rest[..start].strip_suffix('c').unwrap_or(&rest[..start]);
+                    restored += &printable(name);
+                }
+                None => restored += &rest[..end],
+            }
+            rest = &rest[end..];
+        }
+        restored + rest
+    }
+
+    fn name(&self, digits: &str) -> Option<&str> {
+        let id = digits.parse::<u32>().ok()?.checked_sub(FIRST)?;
+        ((id as usize) < self.0.len()).then(|| self.0.get(id).as_str())
+    }
+}
+
+/// Parses squall's own `c1` or `c1.2`.
+fn parse_lane(name: &str) -> Option<Process> {
+    let numbers = name.strip_prefix('c')?;
+    let (client, lane) = numbers.split_once('.').unwrap_or((numbers, "1"));
+    let client = client.parse().ok().filter(|client| *client < FIRST)?;
+    Some(Process { client, lane: lane.parse().ok().filter(|lane| *lane > 0)? })
+}

@@ -1,0 +1,88 @@
+//! The time of an entry: a number in the file's own unit, or a timestamp.
+
+use super::{Datum, FormatError, timestamp};
+use std::fmt;
+
+/// When something happened by the clock that a file has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Instant {
+    /// In billionths of the file's unit, which for timestamps is the second.
+    billionths: i128,
+    /// The field that it was read from.
+    pub(crate) field: &'static str,
+    pub(super) notation: Notation,
+}
+
+/// How an instant was written. Instants in different notations are not comparable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Notation {
+    Number,
+    ZonedTimestamp,
+    LocalTimestamp,
+}
+
+const BILLION: i128 = 1_000_000_000;
+
+impl Instant {
+    /// The instant so many of the file's units later.
+    pub(crate) fn after(self, units: f64) -> Instant {
+        let billionths = self.billionths.saturating_add((units * BILLION as f64) as i128);
+        Instant { billionths, ..self }
+    }
+
+    /// Parses the value of a field.
+    pub(super) fn parse(
+        datum: &Datum,
+        field: &'static str,
+        line: u64,
+    ) -> Result<Instant, FormatError> {
+        let parsed = match datum {
+            Datum::Number(number) => Some((i128::from(*number) * BILLION, Notation::Number)),
+            Datum::Word(text) | Datum::Text(text) => parse_text(text),
+            _ => None,
+        };
+        let Some((billionths, notation)) = parsed else {
+            let problem = format!(
+                "{datum} is not a time; write a number, or an ISO 8601 timestamp such as \
+                 2026-01-31T10:00:00.5Z"
+            );
+            return Err(FormatError::field(line, field, problem));
+        };
+        Ok(Instant { billionths, field, notation })
+    }
+
+    /// Says that this instant precedes `later`: `5 is before 7,` or `it is 2 s before`.
+    pub(super) fn describe_before(self, later: Instant) -> String {
+        if self.notation == Notation::Number {
+            return format!("{} is before {},", units(self.billionths), units(later.billionths));
+        }
+        format!("it is {} s before", units(later.billionths - self.billionths))
+    }
+}
+
+fn parse_text(text: &str) -> Option<(i128, Notation)> {
+    if let Ok(number) = text.parse::<f64>() {
+        return number.is_finite().then_some(((number * BILLION as f64) as i128, Notation::Number));
+    }
+    let parsed = timestamp::parse(text)?;
+    let notation =
+        if parsed.has_zone { Notation::ZonedTimestamp } else { Notation::LocalTimestamp };
+    Some((parsed.nanos, notation))
+}
+
+fn units(billionths: i128) -> String {
+    match billionths % BILLION {
+        0 => (billionths / BILLION).to_string(),
+        _ => (billionths as f64 / BILLION as f64).to_string(),
+    }
+}
+
+impl fmt::Display for Notation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Notation::Number => "a number",
+            Notation::ZonedTimestamp => "a timestamp with a time zone",
+            Notation::LocalTimestamp => "a timestamp without a time zone",
+        })
+    }
+}

@@ -1,0 +1,62 @@
+//! How a history is to be checked, as an exported run states it in its first entry.
+
+use super::{Datum, FormatError};
+
+/// The field that holds the settings. Jepsen, Knossos and Elle ignore fields that they do not know.
+pub(super) const FIELD: &str = "squall/check";
+
+/// Defaults for the options of `squall check`, stored in a history. In a history that has them, a
+/// read of nil means that there was no value.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CheckSettings {
+    /// The default of `--model`.
+    pub model: Option<String>,
+    /// The default of `--level`.
+    pub level: Option<String>,
+    /// The default of `--initial`.
+    pub initial: Option<Datum>,
+    /// The default of `--budget`.
+    pub budget: Option<u64>,
+    /// For convergence: only reads invoked at this `:index` or later have to agree.
+    pub settled: Option<u64>,
+}
+
+impl CheckSettings {
+    pub(super) fn to_datum(&self) -> Datum {
+        let fields = [
+            ("model", self.model.clone().map(Datum::Word)),
+            ("level", self.level.clone().map(Datum::Word)),
+            ("initial", self.initial.clone()),
+            ("budget", self.budget.map(|steps| Datum::from(steps.min(i64::MAX as u64)))),
+            ("settled", self.settled.map(Datum::from)),
+        ];
+        let pair = |(name, value): (&str, Option<Datum>)| Some((Datum::Word(name.into()), value?));
+        Datum::Map(fields.into_iter().filter_map(pair).collect())
+    }
+
+    pub(super) fn parse(datum: &Datum, line: u64) -> Result<CheckSettings, FormatError> {
+        let error = |problem: String| FormatError::field(line, FIELD, problem);
+        let Datum::Map(pairs) = datum else {
+            return Err(error(format!("expected a map such as {{:model :kv}}, found {datum}")));
+        };
+        let mut settings = CheckSettings::default();
+        for (name, value) in pairs {
+            let expected = |what| error(format!("expected {what} for {name}, found {value}"));
+            let text = || value.text().map(str::to_owned).ok_or_else(|| expected("a name"));
+            let number = || value.number().ok_or_else(|| expected("a whole number"));
+            match name.text() {
+                Some("model") => settings.model = Some(text()?),
+                Some("level") => settings.level = Some(text()?),
+                Some("initial") => settings.initial = Some(value.clone()),
+                Some("budget") => settings.budget = Some(number()?),
+                Some("settled") => settings.settled = Some(number()?),
+                _ => {
+                    let known = "model, level, initial, budget, settled";
+                    return Err(error(format!("unknown setting {name}; there are {known}")));
+                }
+            }
+        }
+        Ok(settings)
+    }
+}
