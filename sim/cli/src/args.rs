@@ -323,6 +323,10 @@ pub(crate) struct ExportArgs {
     /// violation or the end.
     #[arg(long, value_name = "N")]
     pub(crate) at: Option<u64>,
+    /// Write the history (jepsen-edn) even if `squall check` would not give the run's verdict on
+    /// it.
+    #[arg(long)]
+    pub(crate) unchecked: bool,
 }
 
 /// The formats of other tools.
@@ -354,7 +358,7 @@ pub(crate) struct CheckArgs {
     pub(crate) model: Option<String>,
     /// The consistency level to check; by default `linearizable`, or for transactions the strongest
     /// level that holds.
-    #[arg(long, value_name = "LEVEL")]
+    #[arg(long, value_name = "LEVEL", alias = "consistency-models")]
     pub(crate) level: Option<String>,
     /// The file format; detected by default.
     #[arg(long, value_name = "FORMAT")]
@@ -369,7 +373,8 @@ pub(crate) struct CheckArgs {
     /// What reading nil after a write means; `unknown` by default in Jepsen's files.
     #[arg(long, value_name = "MEANING")]
     pub(crate) nil: Option<NilWord>,
-    /// The maximum error of the clocks that `at` or `time` come from, in the unit of the file.
+    /// The maximum error of the clocks that `at` or `time` come from, in the unit of the file;
+    /// for timestamps, in seconds.
     #[arg(long, value_name = "NUMBER", default_value_t = 0.0)]
     pub(crate) clock_error: f64,
     /// What to assume about the registers of transactions.
@@ -436,7 +441,8 @@ fn after_check() -> String {
     format!(
         "Models, and the names of their operations in files:\n{}\n\
          Levels for single operations: {}.\n\n\
-         Levels for transactions: {}.\n\n\
+         Levels for transactions: {}. Elle's names work too, and several levels with commas \
+         between them.\n\n\
          Formats: {}.\n\n\
          The table for --verdicts is a CSV file with the columns `file` and `verdict` (or \
          `valid`), and optionally `model` and `level` (or `consistency_model`). Without a header, \

@@ -24,6 +24,9 @@ pub(crate) fn export(
     console: &mut Console<'_>,
 ) -> Result<Exit, Stop> {
     let Opened { recording, .. } = open(catalogue, &options.source, console)?;
+    if options.unchecked && options.format != FormatWord::JepsenEdn {
+        return Err(Stop::Words("--unchecked applies only to --format jepsen-edn".to_string()));
+    }
     let at = match options.at {
         Some(at) => event(&recording, at)?,
         None => recording.violation().map_or(recording.last(), |violation| violation.event),
@@ -32,11 +35,38 @@ pub(crate) fn export(
         FormatWord::Jsonl => Format::JsonLines,
         FormatWord::Shiviz => Format::Shiviz,
         FormatWord::Perfetto => Format::Perfetto,
-        FormatWord::JepsenEdn => Format::JepsenEdn,
+        FormatWord::JepsenEdn => return export_history(catalogue, &recording, options, console),
         FormatWord::Mermaid => Format::Mermaid,
         FormatWord::Dot => Format::Dot,
     };
     squall_replay::export(&recording, format, at, console.out)?;
+    Ok(Exit::Fine)
+}
+
+fn export_history(
+    catalogue: &Catalogue,
+    recording: &Recording,
+    options: &ExportArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, Stop> {
+    let protocol = &recording.header.plan.scenario.protocol;
+    let facts = catalogue.subject(protocol).map(|subject| subject.facts());
+    let caveat = recording.history_caveat();
+    if options.unchecked {
+        recording.write_history(facts.as_ref(), console.out)?;
+    } else {
+        let edn = recording.checked_history(facts.as_ref()).map_err(|reason| {
+            let caveat = caveat.as_ref().map(|it| format!(" (also, {it})")).unwrap_or_default();
+            Stop::Words(format!(
+                "jepsen-edn cannot express this model of `{protocol}`: {reason}{caveat}; \
+                 --unchecked writes the operations anyway"
+            ))
+        })?;
+        console.out.write_all(&edn)?;
+    }
+    if let Some(caveat) = caveat {
+        console.remark(&format!("note: {caveat}"));
+    }
     Ok(Exit::Fine)
 }
 

@@ -170,6 +170,14 @@ pub(crate) fn quiet_begins(heading: &Heading) -> Span {
     heading.duration.saturating_sub(quarter(heading.calm) + quarter(heading.calm))
 }
 
+impl Plan {
+    /// The time from which reads have to agree, in a plan that checks convergence.
+    #[must_use]
+    pub fn settled_from(&self) -> Option<Span> {
+        settled(self)
+    }
+}
+
 /// From when on readers have to agree, if the plan says it.
 pub(crate) fn settled(plan: &Plan) -> Option<Span> {
     plan.workload.phases.iter().find(|phase| phase.name == SETTLED).map(|phase| phase.at)

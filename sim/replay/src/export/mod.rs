@@ -42,7 +42,7 @@ pub fn export(
         Format::JsonLines => json_lines(recording, out),
         Format::Shiviz => shiviz::write(recording, at, out),
         Format::Perfetto => perfetto::write(recording, out),
-        Format::JepsenEdn => edn::write(recording, out),
+        Format::JepsenEdn => recording.write_history(None, out),
         Format::Mermaid => graph::mermaid(recording, at, out),
         Format::Dot => graph::dot(recording, at, out),
     }

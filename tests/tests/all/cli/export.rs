@@ -1,6 +1,8 @@
 //! Exports and the page: what other tools read, and that ours reads its own back.
 
-use super::desk::{Folder, say, squall};
+mod round_trip;
+
+use super::desk::{Folder, squall};
 use serde_json::Value;
 
 fn exported(format: &str, run: &str) -> String {
@@ -10,36 +12,6 @@ fn exported(format: &str, run: &str) -> String {
 }
 
 const STALE: &str = "office/bugs/stale --seed 4";
-
-#[test]
-fn the_history_is_read_back_and_judged_as_in_the_run() {
-    let folder = Folder::new("edn");
-    for (run, exit) in [(STALE, 1), ("office/quiet --seed 4", 0)] {
-        let path = folder.with("history.edn", exported("jepsen-edn", run));
-        let said = squall(&format!("check {path} --model kv"));
-        assert_eq!(said.exit, exit, "{run}: {}{}", said.out, said.err);
-    }
-}
-
-/// Transactions are exported as such, and `squall check` judges them as the run did.
-#[test]
-fn a_history_of_transactions_is_read_back_and_judged_by_level() {
-    let folder = Folder::new("transactions");
-    let catalogue = squall_scenarios::catalogue();
-    let runs = [
-        ("two-phase-commit/bugs/read-locks-released-early --seed 0", "serializable", 1),
-        ("two-phase-commit/steady --seed 0", "strict-serializable", 0),
-        ("percolator/write-skew --seed 0", "serializable", 1),
-        ("percolator/write-skew --seed 0", "snapshot-isolation", 0),
-    ];
-    for (run, level, exit) in runs {
-        let said = say(&catalogue, &format!("export {run} --format jepsen-edn"));
-        assert_eq!((said.exit, said.err.as_str()), (0, ""));
-        let path = folder.with("history.edn", said.out);
-        let said = squall(&format!("check {path} --level {level}"));
-        assert_eq!(said.exit, exit, "{run}: {}{}", said.out, said.err);
-    }
-}
 
 #[test]
 fn perfetto_gets_a_track_for_each_and_flows_that_end() {
@@ -167,27 +139,4 @@ fn only_values_and_sentences_of_the_page_may_break_within_words() {
     let want = "#state td:last-child, .story td:last-child { overflow-wrap: anywhere; }";
     assert_eq!(breaking.collect::<Vec<_>>(), [want]);
     assert!(page.contains(".story td:last-child { min-width: 16rem; }"));
-}
-
-/// Knossos takes whatever is `:ok` for done, and reads keys from the values.
-#[test]
-fn keys_and_refusals_are_written_as_knossos_reads_them() {
-    let folder = Folder::new("knossos");
-    let text = "format = 1\n[scenario]\nprotocol = \"raft\"\nduration = \"3s\"\n[cluster]\n\
-                nodes = 1\nclients = 2\n[workload]\noperations = 40\nkeys = KEYS\n\
-                mix = { write = 1, read = 1, cas = 2 }\n";
-    let catalogue = squall_scenarios::catalogue();
-    for (keys, begins) in [("1", ":value 1"), ("2", ":value [1 ")] {
-        let path = folder.with("run.toml", text.replace("KEYS", keys));
-        let said = say(&catalogue, &format!("export {path} --seed 1 --format jepsen-edn"));
-        assert_eq!((said.exit, said.err.as_str()), (0, ""));
-        let of = |kind: &'static str| said.out.lines().filter(move |line| line.contains(kind));
-        assert!(of(":f :cas").any(|line| line.contains(":type :fail")), "{}", said.out);
-        assert!(of(":f :cas").all(|line| !line.contains("true") && !line.contains("false")));
-        assert!(of(":f :write").any(|line| line.contains(begins)), "{}", said.out);
-        assert!(!said.out.contains(":key"), "{}", said.out);
-        let path = folder.with("history.edn", &said.out);
-        let judged = squall(&format!("check {path} --model kv"));
-        assert_eq!(judged.exit, 0, "{}{}\n{}", judged.out, judged.err, said.out);
-    }
 }

@@ -1,0 +1,186 @@
+//! The clients' history in Jepsen's EDN, for Knossos, Elle and `squall check`.
+//!
+//! A compare-and-set that found another value is a `:fail`, and if there are several keys, each
+//! value is `[key value]`. The first entry states the model and the level that the run checked.
+
+mod round_trip;
+mod untyped;
+
+use crate::recording::Recording;
+use round_trip::{Caveat, Inexpressible};
+use serde_json::Value;
+use squall_check::format::{self, Call, CheckSettings, Datum, Outcome, write_edn_with_settings};
+use squall_check::txn::Level;
+use squall_check::{Budget, Completion, History, Operation, Process, encode_json};
+use squall_engine::ids::Time;
+use squall_engine::scenario::facts::Facts;
+use squall_engine::scenario::tables::{Consistency, Isolation};
+use squall_engine::trace::{Plain, Recorded};
+use std::error::Error;
+use std::fmt::Display;
+use std::io::{self, Write};
+
+impl Recording {
+    /// The clients' history as EDN, on which `squall check` gives the run's verdict. `facts` are
+    /// those of the run's protocol, if it is available.
+    ///
+    /// # Errors
+    /// `squall check` would give another verdict, or has no model for the operations.
+    pub fn checked_history(&self, facts: Option<&Facts>) -> Result<Vec<u8>, impl Error + use<>> {
+        round_trip::export_checked(self, facts)
+    }
+
+    /// A note for the user if the run's verdict is not about the clients' history.
+    #[must_use]
+    pub fn history_caveat(&self) -> Option<impl Display + use<>> {
+        Caveat::of(self)
+    }
+
+    /// Writes the clients' history as EDN, whatever `squall check` would say about it. Operations
+    /// that belong to none of its models are written under their own names.
+    ///
+    /// # Errors
+    /// The output refuses, or the recording names a process that cannot exist.
+    pub fn write_history(&self, facts: Option<&Facts>, out: &mut dyn Write) -> io::Result<()> {
+        let history = json_history(self).map_err(|process| {
+            io::Error::new(io::ErrorKind::InvalidData, Inexpressible::Process(process))
+        })?;
+        match Export::new(self, facts, &history) {
+            Some(export) => export.write(out),
+            None => format::write_edn(&with_keys_in_values(untyped::calls(&history)), out),
+        }
+    }
+}
+
+/// A history in terms of a model of `squall check`.
+struct Export {
+    calls: format::Recording,
+    settings: CheckSettings,
+    /// Whether that model is known to be equivalent to the run's.
+    is_equivalent: bool,
+}
+
+impl Export {
+    /// `None` if no model has the operations.
+    fn new(
+        recording: &Recording,
+        facts: Option<&Facts>,
+        history: &History<Value, Value>,
+    ) -> Option<Export> {
+        let plan = &recording.header.plan;
+        // A trace does not store its protocol's default, but a violation names it.
+        let violated = recording.violation().and_then(|it| Consistency::named(&it.property));
+        let default = facts.and_then(|facts| facts.consistencies.first().copied());
+        let consistency = violated.or(plan.checks.consistency).or(default);
+        let isolation = plan.checks.isolation.or(facts.and_then(|facts| facts.isolation));
+        let has_steps = recording.operations.iter().any(|it| !it.transaction.is_empty());
+        let mut export = if has_steps {
+            let calls = history.operations.iter().zip(&recording.operations).map(transaction);
+            let mut settings = CheckSettings::default();
+            settings.level = isolation_level(consistency, isolation).map(|it| it.name().to_owned());
+            let calls = format::Recording { calls: calls.collect() };
+            Export { calls, settings, is_equivalent: true }
+        } else {
+            let encoded = encode_json(facts.map_or("", |facts| facts.model), history)?;
+            let mut settings = encoded.settings;
+            let checked = consistency.filter(|consistency| *consistency != Consistency::None);
+            settings.level = checked.map(|consistency| consistency.name().to_owned());
+            settings.settled = first_settled_call(recording);
+            let calls = with_keys_in_values(encoded.recording.calls);
+            Export { calls, settings, is_equivalent: encoded.is_equivalent }
+        };
+        if plan.limits.check > Budget::default().0 {
+            export.settings.budget = Some(plan.limits.check);
+        }
+        Some(export)
+    }
+
+    fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        write_edn_with_settings(&self.calls, &self.settings, out)
+    }
+}
+
+/// The stronger of a run's two checks of transactions.
+fn isolation_level(
+    consistency: Option<Consistency>,
+    isolation: Option<Isolation>,
+) -> Option<Level> {
+    match (consistency, isolation) {
+        (Some(Consistency::Linearizable), _)
+        | (_, Some(Isolation::At(Level::StrictSerializable))) => Some(Level::StrictSerializable),
+        (Some(Consistency::Sequential), _) => Some(Level::StrongSessionSerializable),
+        (_, Some(Isolation::At(level))) => Some(level),
+        (_, Some(Isolation::None) | None) => None,
+    }
+}
+
+/// The event from which reads have to agree; after the last one if the run ended before that time.
+fn first_settled_call(recording: &Recording) -> Option<u64> {
+    let settled = Time::ZERO + recording.header.plan.settled_from()?;
+    Some(recording.before(settled) as u64 + 1)
+}
+
+/// The history of a recording. The error is a process that is not called `c1` or `c1.2`.
+fn json_history(recording: &Recording) -> Result<History<Value, Value>, String> {
+    let operations = recording.operations.iter().map(|recorded| {
+        let process = parse_process(&recorded.process).ok_or_else(|| recorded.process.clone())?;
+        let completion = match (recorded.completed, recorded.ended.as_str()) {
+            (Some(at), "ok") => {
+                let answer = recorded.told.as_ref().map_or(Value::Null, Plain::value);
+                Completion::Ok { at: at.0, answer }
+            }
+            (Some(at), _) => Completion::Failed { at: at.0 },
+            (None, _) => Completion::Unknown,
+        };
+        let (invoked, operation) = (recorded.invoked.0, recorded.call.value());
+        Ok(Operation { process, invoked, operation, completion })
+    });
+    Ok(History { operations: operations.collect::<Result<_, String>>()? })
+}
+
+fn parse_process(text: &str) -> Option<Process> {
+    let (client, lane) = text.split_once('.').unwrap_or((text, "1"));
+    let lane = lane.parse().ok().filter(|lane| *lane > 0)?;
+    Some(Process { client: client.strip_prefix('c')?.parse().ok()?, lane })
+}
+
+/// A transaction, as Elle reads it: `txn` with a list of `[f key value]`.
+fn transaction((operation, recorded): (&Operation<Value, Value>, &Recorded)) -> Call {
+    let steps = |answered| {
+        Datum::List(recorded.transaction.iter().map(|step| step.written(answered)).collect())
+    };
+    let outcome = match operation.completion {
+        Completion::Ok { at, .. } => Outcome::Ok { at, value: steps(true) },
+        Completion::Failed { at } => Outcome::Fail { at, value: steps(false) },
+        Completion::Unknown => Outcome::Unknown,
+    };
+    let Operation { process, invoked, .. } = *operation;
+    let function = "txn".to_string();
+    Call { line: 0, process, invoked, function, key: None, value: steps(false), outcome }
+}
+
+/// Follows Jepsen's conventions: a completion without a result repeats the argument, and if there
+/// are several keys, each value is `[key value]`.
+fn with_keys_in_values(mut calls: Vec<Call>) -> format::Recording {
+    let first = calls.iter().find_map(|call| call.key.clone());
+    let has_several_keys = calls.iter().any(|call| call.key.is_some() && call.key != first);
+    for call in &mut calls {
+        let key = call.key.take().filter(|_| has_several_keys);
+        let key =
+            key.map(|key| key.text().and_then(|it| it.parse().ok()).map_or(key, Datum::Number));
+        let keyed = |value: &Datum| match &key {
+            Some(key) => Datum::List(vec![key.clone(), value.clone()]),
+            None => value.clone(),
+        };
+        call.value = keyed(&call.value);
+        match &mut call.outcome {
+            Outcome::Ok { value: value @ Datum::Bool(true), .. } if call.function == "cas" => {
+                *value = call.value.clone();
+            }
+            Outcome::Ok { value, .. } => *value = keyed(value),
+            Outcome::Fail { value, .. } => *value = call.value.clone(),
+            Outcome::Unknown => {}
+        }
+    }
+    format::Recording { calls }
+}

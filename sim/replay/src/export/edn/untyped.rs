@@ -1,0 +1,73 @@
+//! Operations that belong to no model of `squall check`, written under the names that their JSON
+//! has.
+
+use serde_json::Value;
+use squall_check::format::{Call, Datum, Outcome};
+use squall_check::{Completion, History, Operation};
+
+pub(super) fn calls(history: &History<Value, Value>) -> Vec<Call> {
+    history.operations.iter().map(call).collect()
+}
+
+fn call(operation: &Operation<Value, Value>) -> Call {
+    let (function, key, value) = asked(&operation.operation);
+    let outcome = match operation.completion {
+        Completion::Ok { at, ref answer } => match (function.as_str(), answered(answer, &value)) {
+            ("cas", Datum::Bool(false)) => Outcome::Fail { at, value: value.clone() },
+            (_, value) => Outcome::Ok { at, value },
+        },
+        Completion::Failed { at } => Outcome::Fail { at, value: value.clone() },
+        Completion::Unknown => Outcome::Unknown,
+    };
+    let Operation { process, invoked, .. } = *operation;
+    Call { line: 0, process, invoked, function, key, value, outcome }
+}
+
+/// The name, the key and the rest of what was asked: `{"write": {"key": 0, "value": 5}}`.
+fn asked(call: &Value) -> (String, Option<Datum>, Datum) {
+    let (name, rest) = match call {
+        Value::String(name) => return (name.clone(), None, Datum::Nil),
+        Value::Object(fields) if fields.len() == 1 => {
+            fields.iter().next().expect("there is one field")
+        }
+        other => return ("do".to_string(), None, datum(other)),
+    };
+    let Value::Object(fields) = rest else { return (name.clone(), None, datum(rest)) };
+    let key = fields.get("key").map(datum);
+    let mut rest: Vec<Datum> =
+        fields.iter().filter(|(name, _)| *name != "key").map(|(_, value)| datum(value)).collect();
+    let value = match rest.len() {
+        0 => Datum::Nil,
+        1 => rest.remove(0),
+        _ => Datum::List(rest),
+    };
+    (name.clone(), key, value)
+}
+
+/// What was told; a bare word such as `written` repeats what was asked, as Jepsen does.
+fn answered(told: &Value, asked: &Datum) -> Datum {
+    match told {
+        Value::String(_) => asked.clone(),
+        Value::Object(fields) if fields.len() == 1 => {
+            fields.values().next().map_or(Datum::Nil, datum)
+        }
+        other => datum(other),
+    }
+}
+
+fn datum(value: &Value) -> Datum {
+    match value {
+        Value::Null => Datum::Nil,
+        Value::Bool(truth) => Datum::Bool(*truth),
+        Value::Number(number) => match number.as_i64() {
+            Some(number) => Datum::Number(number),
+            None => Datum::Text(number.to_string()),
+        },
+        Value::String(text) => Datum::Text(text.clone()),
+        Value::Array(items) => Datum::List(items.iter().map(datum).collect()),
+        Value::Object(fields) => {
+            let pair = |(name, value): (&String, &Value)| (Datum::Word(name.clone()), datum(value));
+            Datum::Map(fields.iter().map(pair).collect())
+        }
+    }
+}
