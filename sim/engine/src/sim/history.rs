@@ -2,6 +2,7 @@
 //! operations are transactions.
 
 use super::Sim;
+use super::cause::{Cause, Undecided};
 use super::clients::Call;
 use super::core::Core;
 use crate::consistency::settled;
@@ -22,8 +23,8 @@ use std::cell::RefCell;
 const NAMED_MAX: usize = 4;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Checks the clients' history. Returns a sentence if something of it could not be decided.
-    pub(super) fn judge_history(&mut self) -> Option<String> {
+    /// Checks the clients' history. Returns the first check that could not decide.
+    pub(super) fn judge_history(&mut self) -> Option<Undecided> {
         let checks = &self.core.plan.checks;
         let consistency = checks.consistency.unwrap_or(P::CONSISTENCY);
         let isolation = checks.isolation.unwrap_or(P::ISOLATION);
@@ -32,7 +33,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let verdict = consistency.judge::<P::Model>(self.history(), budget, settled);
         let undecided = self.core.judged_consistency(consistency, verdict, budget);
         let undecided = match self.core.violation {
-            None => undecided.or(self.judge_past()),
+            None => {
+                undecided.or(self.judge_past().map(|sentence| Undecided { sentence, cause: None }))
+            }
             Some(_) => undecided,
         };
         if !<P::Model as Model>::TRANSACTIONS || self.core.violation.is_some() {
@@ -55,13 +58,14 @@ impl Core {
         consistency: Consistency,
         verdict: Option<Verdict>,
         budget: Budget,
-    ) -> Option<String> {
+    ) -> Option<Undecided> {
         match verdict? {
             Verdict::Ok(_) => None,
-            Verdict::Undecided => Some(format!(
-                "the history could not be judged in {} steps of the checker",
-                budget.0
-            )),
+            Verdict::Undecided => {
+                let sentence =
+                    format!("the history could not be judged in {} steps of the checker", budget.0);
+                Some(Undecided { sentence, cause: Some(Cause::Consistency) })
+            }
             Verdict::Violated(evidence) => {
                 self.inconsistent(consistency, &evidence);
                 None
@@ -74,7 +78,7 @@ impl Core {
         history: &Transactions,
         level: Level,
         budget: Budget,
-    ) -> Option<String> {
+    ) -> Option<Undecided> {
         let judgement = judge(history, level, Assume::default(), budget);
         match (judgement.verdict, judgement.against.first()) {
             (LevelVerdict::Violated, Some(anomaly)) => {
@@ -85,11 +89,12 @@ impl Core {
             (LevelVerdict::Ok, _) => None,
             (LevelVerdict::Undecided | LevelVerdict::Violated, _) => {
                 let reason = ambiguity(history).map_or(String::new(), |why| format!(": {why}"));
-                Some(format!(
+                let sentence = format!(
                     "whether the history is {level} could not be judged in {} steps of the \
                      checker{reason}",
                     budget.0
-                ))
+                );
+                Some(Undecided { sentence, cause: Some(Cause::Isolation(level)) })
             }
         }
     }

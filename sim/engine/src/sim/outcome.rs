@@ -1,6 +1,6 @@
 //! What comes of a run that is over: what is judged at its end, and the outcome.
 
-use super::cause::Cause;
+use super::cause::{Cause, Undecided};
 use super::core::Core;
 use super::{Overflow, Sim, bounds};
 use crate::decider::Decider;
@@ -18,8 +18,7 @@ use std::any::Any;
 /// What is known at the end of a run beside its violation.
 #[derive(Default)]
 pub(crate) struct Judgement {
-    /// What could not be decided, in a sentence.
-    undecided: Option<String>,
+    undecided: Option<Undecided>,
     /// Measures whose bounds had nothing to judge.
     unsampled: Vec<String>,
 }
@@ -124,7 +123,9 @@ impl Core {
             (None, Some(overflow), _) => {
                 (Ending::OutOfSteps(self.reached(overflow)), Some(Cause::Limit(overflow)))
             }
-            (None, None, Some(sentence)) => (Ending::Undecided(sentence), None),
+            (None, None, Some(Undecided { sentence, cause })) => {
+                (Ending::Undecided(sentence), cause)
+            }
             (None, None, None) => (Ending::Passed, None),
         };
         let counted_until = end.min(Time::ZERO + self.plan.scenario.duration);

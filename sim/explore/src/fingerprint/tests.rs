@@ -10,7 +10,7 @@ use squall_engine::scenario::Document;
 use squall_engine::trace::{Reader, Scene};
 use squall_engine::view::View;
 
-const FAULTS: [&str; 3] = ["partition", "crash", "clock"];
+const FAULTS: [&str; 3] = ["partition", "crash", "pause"];
 
 /// A run of some faults and one more event, which shows the violation.
 #[derive(Clone)]
@@ -79,7 +79,9 @@ impl Scene for Example {
 
 fn plan() -> Plan {
     let text = "format = 1\n[scenario]\nprotocol = \"p\"\nduration = \"1s\"\n[cluster]\nnodes = 3\n\
-                [[faults]]\npartition = {}\n[[faults]]\ncrash = {}\n[[faults]]\nclock = {}\n";
+                [[faults]]\nat = \"1ms\"\npartition = { isolate = \"n1\" }\n\
+                [[faults]]\nat = \"1ms\"\nnodes = \"n1\"\ncrash = { down = \"1ms\" }\n\
+                [[faults]]\nat = \"1ms\"\nnodes = \"n1\"\npause = {}\n";
     let scenario = Document::parse("p.toml", text).and_then(|document| document.scenario());
     let scenario = scenario.expect("it is a scenario");
     Plan::new("p", 1, scenario, serde_json::Value::Null, Vec::new(), Vec::new())
@@ -191,8 +193,8 @@ fn an_old_fingerprint_does_not_match_other_kinds_of_fault() {
     assert!(matches(&["crash"], &["crash", "partition"]));
     assert!(matches(&["crash", "partition"], &["crash"]));
     assert!(!matches(&["partition"], &["crash"]));
-    assert!(!matches(&["partition"], &["clock", "partition"]));
-    assert!(!matches(&["clock", "crash"], &["crash"]));
+    assert!(!matches(&["partition"], &["pause", "partition"]));
+    assert!(!matches(&["pause", "crash"], &["crash"]));
     assert!(!matches(&[], &["partition"]));
     assert!(!matches(&["partition"], &[]));
 }

@@ -8,6 +8,9 @@ use crate::scenario::fault::{Fault, FaultKind};
 use crate::scenario::target::Word;
 use crate::scenario::tree::steps;
 
+/// The largest number in TOML. Points before and after a step are numbered up to twice that.
+const STEP_MAX: u64 = i64::MAX as u64;
+
 impl Check<'_> {
     pub(super) fn faults(&self) -> Result<(), ScenarioError> {
         for (index, fault) in self.scenario.faults.iter().enumerate() {
@@ -131,9 +134,9 @@ impl Check<'_> {
     }
 
     fn step(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
-        let key = match (fault.step, fault.after_step) {
-            (Some(_), _) => "step",
-            (None, Some(_)) => "after_step",
+        let (key, step) = match (fault.step, fault.after_step) {
+            (Some(step), _) => ("step", step),
+            (None, Some(step)) => ("after_step", step),
             (None, None) => {
                 return match fault.of {
                     None => Ok(()),
@@ -144,6 +147,10 @@ impl Check<'_> {
                 };
             }
         };
+        if step > STEP_MAX {
+            let message = format!("`{key}` must be at most {STEP_MAX}");
+            return self.wrong(&steps!["faults", index, key], message);
+        }
         if let Some(name) = &fault.of {
             if self.roster.find(name).is_some_and(|node| !node.is_client()) {
                 return Ok(());
