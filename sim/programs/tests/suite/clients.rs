@@ -62,6 +62,7 @@ fn a_client_program_reaches_an_isolated_server_and_reads_stale_values() {
     assert_eq!(report["outcome"]["ending"]["violated"]["property"], "linearizable");
     assert!(successes(&report, "c1") > 15);
     let as_nodes = text.replace("clients = 2", "clients = 2\nclient_kind = ''");
+    let as_nodes = format!("{as_nodes}\n[checks]\nfinal_reads = false\nrecovers_within = false");
     assert_eq!(successes(&run_ok("isolated", 1, &as_nodes), "c1"), 0);
 }
 

@@ -1,18 +1,10 @@
 //! The checks at the end of a run: final reads, readiness after a restart, and recovery.
 
-use super::ran;
+use super::{compiled, run_ok};
 use serde_json::Value;
-use std::path::Path;
-use std::process::Command;
 use std::sync::LazyLock;
 
-static STORE: LazyLock<String> = LazyLock::new(|| {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/flawed_store.c");
-    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join("flawed-store");
-    let built = Command::new("cc").arg(source).arg("-o").arg(&program).status();
-    assert!(built.expect("there is a C compiler").success());
-    program.to_string_lossy().into_owned()
-});
+static STORE: LazyLock<String> = LazyLock::new(|| compiled("suite/flawed_store.c"));
 
 const CRASH: &str = "at = '5s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
 
@@ -57,7 +49,7 @@ impl Case {
 }
 
 fn outcome(name: &str, scenario: &str) -> Value {
-    ran(name, 1, scenario).expect("this machine can run programs")["outcome"].take()
+    run_ok(name, 1, scenario)["outcome"].take()
 }
 
 /// `passed`, or the violated property; with the reason, unless the history checker chose it.
@@ -120,6 +112,14 @@ fn recovery_after_a_short_calm_passes_unless_progress_is_required() {
     }
     let strict = Case { checks: "progress_within = '2s'", ..late };
     assert_eq!(strict.verdict("recovers"), "serves/not-recovered");
+}
+
+#[test]
+fn writes_that_never_succeeded_have_a_reason_of_their_own() {
+    let workload = "mix = { read = 1 }
+        phases = [{ name = 'writes', at = '10s', for = '5s', mix = { write = 1 } }]";
+    let case = Case { flaw: "'read-only'", workload, ..HEALTHY };
+    assert_eq!(case.verdict("never-served"), "serves/never-served");
 }
 
 #[test]

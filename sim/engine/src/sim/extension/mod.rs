@@ -84,11 +84,12 @@ impl Core {
         });
     }
 
-    /// Whether half or more of the nodes of some kind are down for good. No cluster is expected to
-    /// be available then.
+    /// Whether half or more of the servers of some kind are down for good. No cluster is expected
+    /// to be available then.
     fn has_lost_quorum(&self) -> bool {
         (0..self.roster.kinds().count()).any(|kind| {
-            let lost = self.roster.members(kind).filter(|node| self.is_lost(*node)).count();
+            let lost = self.roster.members(kind).filter(|node| self.is_lost(*node));
+            let lost = lost.filter(|node| !self.roster.is_client_program(*node)).count();
             lost > 0 && 2 * lost >= self.roster.members(kind).len()
         })
     }

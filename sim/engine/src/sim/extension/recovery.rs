@@ -88,7 +88,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 self.probe(&probes, class.template, limit, observe)
             };
             if let Some(outage) = outage {
-                self.core.not_recovered(name, since, outage, (probes.last_error)());
+                self.core.not_recovered((name, &class), since, outage, (probes.last_error)());
                 if self.core.extension.failure.as_ref().is_some_and(|it| it.property == SERVES) {
                     return;
                 }
@@ -157,9 +157,15 @@ struct Outage {
 }
 
 impl Core {
-    fn not_recovered(&mut self, class: &str, since: Time, outage: Outage, error: Option<String>) {
+    fn not_recovered(
+        &mut self,
+        (name, class): (&str, &Class),
+        since: Time,
+        outage: Outage,
+        error: Option<String>,
+    ) {
         let sentence = format!(
-            "no {class} succeeded after the faults, from {since} ms on: {}{}{}",
+            "no {name} succeeded after the faults, from {since} ms on: {}{}{}",
             outage.sentence,
             error.map(|error| format!("; the last error: {error}")).unwrap_or_default(),
             self.lost_nodes()
@@ -169,7 +175,9 @@ impl Core {
         }
         self.watch.mark_failed(SERVES);
         let sentence = format!("{sentence}; `checks.recovers_within = false` turns this check off");
-        let breach = Breach::new("not-recovered", sentence).witnessed(outage.witness);
+        // Two reasons, so that shrinking cannot trade one for the other by removing the faults.
+        let reason = if class.ever_succeeded { "not-recovered" } else { "never-served" };
+        let breach = Breach::new(reason, sentence).witnessed(outage.witness);
         self.fail_extension(SERVES, breach);
     }
 }

@@ -139,7 +139,7 @@ fn every_key_of_a_fault_is_described() {
 
 /// The tables and their keys.
 const TABLES: Expect = expect![[r#"
-    budget: cut down wiped
+    budget: at_least cut down wiped
     chaos: chance clock clog crash degrade disk hold lag membership partition pause restart slow swarm wipe
     chaos.chance: enabled every for points taken
     chaos.clock: drift every for jump offset strobe
@@ -162,7 +162,7 @@ const TABLES: Expect = expect![[r#"
     chaos.restart: config down every
     chaos.slow: cpu disk every for
     chaos.wipe: down every
-    checks: always consistency eventually isolation progress_within roles served_within sometimes
+    checks: always consistency eventually final_reads isolation progress_within recovers_within roles served_within sometimes wait_for_ready
     checks.roles: for max min
     clocks: drift offset
     cluster: clients first nodes spares zones
