@@ -44,6 +44,7 @@ const PAGES: &[Page] = pages! {
     "protocols": "nodes, messages and clients"
     "time-and-disk": "disks, clocks and links"
     "checks": "models and properties"
+    "vacuity": "runs that pass without testing anything"
     "failures": "read a failing test"
     "determinism": "keep runs reproducible"
     "tasks" + service: "nodes as async tasks"
@@ -51,6 +52,7 @@ const PAGES: &[Page] = pages! {
     "programs": "etcd, Redis or your own server"
     "maelstrom": "programs written for Maelstrom"
     "coming-from": "squall for users of turmoil, madsim, TigerBeetle, Jepsen, Maelstrom, stateright and Porcupine"
+    "upgrading": "changed defaults, and how to get the old behaviour"
     "limits": "what squall cannot find"
     "glossary": "what squall's terms mean"
 };

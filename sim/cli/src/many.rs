@@ -11,7 +11,10 @@ use crate::run::{again, again_many, announce};
 use crate::strayed::Strayed;
 use crate::tally;
 use crate::words::{count, one_line, quoted, shortened};
+use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
+use squall_engine::subject::{PlanError, Subject};
+use squall_engine::trace::Reader;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
     Finding, Findings, Kind, Lane, Outside, Shard, Space, Sweep, Task, sweep,
@@ -225,6 +228,19 @@ impl Outside for OneByOne<'_> {
 
     fn watchdog(&self, _: usize) -> Watchdog {
         watchdog(self.patience)
+    }
+
+    fn run(
+        &self,
+        subject: &dyn Subject,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+        watchdog: &mut Watchdog,
+    ) -> Result<Ran, PlanError> {
+        let mut executor = Executor::new(subject, self.clock, watchdog);
+        // `run` refuses `config.keep` for a range with more than one seed.
+        executor.keep_next_run();
+        executor.search(plan, reader)
     }
 
     fn ended(&self, task: Task, ran: &Ran) {

@@ -26,7 +26,7 @@ use squall_explore::repro::{Origin, Repro};
 use squall_explore::story::{Story, Teller};
 use squall_explore::trace_file::TraceFile;
 use squall_explore::watch::Watchdog;
-use squall_explore::{Executor, Ran, Readers};
+use squall_explore::{Executor, Ran, Readers, Tally};
 use std::ops::RangeInclusive;
 
 /// Runs what the arguments say.
@@ -62,6 +62,9 @@ pub(crate) fn run(
     let sets: Vec<String> = options.sets.iter().cloned().chain(kept).collect();
     let chosen = inputs::chosen(catalogue, &options.scenarios, &sets)?;
     let several = chosen.len() > 1;
+    if !matches!(seeds, Wanted::Many(_)) {
+        chosen.iter().for_each(|chosen| warn_of_obstructed_chaos(chosen, console));
+    }
     let alone = match &seeds {
         Wanted::Many(_) => None,
         Wanted::One(seed) if !several => Some(*seed),
@@ -95,6 +98,13 @@ pub(crate) fn run(
         exit = exit.worse(many::many_seeds(lane, &range, options, console)?);
     }
     Ok(exit)
+}
+
+/// A single run is never vacuous, but `[chaos]` that no seed would inject is worth a warning.
+fn warn_of_obstructed_chaos(chosen: &Chosen<'_>, console: &mut Console<'_>) {
+    for gap in Tally::of(&chosen.planner).coverage.gaps(true) {
+        console.remark(&format!("squall: warning: {}: {}", chosen.called, gap.sentence()));
+    }
 }
 
 /// Refuses options that are about a single run.

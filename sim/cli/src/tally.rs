@@ -3,18 +3,19 @@
 use crate::console::Paint;
 use crate::exit::Exit;
 use crate::json::{VERSION, distribution};
-use crate::verdict::{ended, happened, row};
+use crate::verdict::{ended, happened, paragraph, row};
 use crate::words::{count, number, span};
 use serde_json::{Value, json};
+use squall_engine::scenario::Waiver;
 use squall_explore::coverage::Seen;
-use squall_explore::{Failures, Judgement, Missing, Tally};
+use squall_explore::{Failures, Gap, Judgement, Missing, Tally};
 
 /// How many kinds of failure get a command of their own.
 const EXAMPLES: usize = 3;
 
 /// The exit code of many runs of one scenario.
 pub(crate) fn exit(tally: &Tally) -> Exit {
-    let lacking = tally.not_come() || !tally.vacuous().is_empty();
+    let lacking = tally.not_come() || tally.is_vacuous();
     let lacking = if lacking { Exit::Violated } else { Exit::Fine };
     let failures = tally.failures.values().map(|failures| Exit::from(failures.judgement));
     failures.fold(lacking, Exit::worse)
@@ -42,10 +43,19 @@ pub(crate) fn lines(tally: &Tally, paint: Paint) -> Vec<String> {
             lines.extend(row(label, &items, paint));
         }
     }
+    lines.extend(gaps(tally, paint));
     if !tally.failures.is_empty() || exit(tally) != Exit::Fine {
         lines.push(String::new());
     }
     lines
+}
+
+/// A row for each thing that the runs did not exercise.
+pub(crate) fn gaps(tally: &Tally, paint: Paint) -> Vec<String> {
+    let lines = |gap: &Gap| {
+        paragraph(if gap.is_vacuous { "vacuous" } else { "warning" }, &gap.sentence(), paint)
+    };
+    tally.gaps().iter().flat_map(lines).collect()
 }
 
 fn verdict(tally: &Tally, paint: Paint) -> String {
@@ -69,7 +79,7 @@ fn verdict(tally: &Tally, paint: Paint) -> String {
             let head = paint.bad("the expected violation did not occur");
             format!("{head}: {seeds}{took}")
         }
-        _ => format!("{}: {seeds}{took}", paint.bad("passed, but something was never reached")),
+        _ => format!("{}: {seeds}{took}", paint.bad("passed, but vacuous")),
     }
 }
 
@@ -104,6 +114,15 @@ pub(crate) fn seen(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
     ]
 }
 
+/// What the runs did not exercise, as a list of objects.
+pub(crate) fn gaps_json(tally: &Tally) -> Value {
+    let object = |gap: &Gap| {
+        let rule = gap.waiver.map(Waiver::name);
+        json!({ "vacuous": gap.is_vacuous, "rule": rule, "problem": gap.problem, "fix": gap.fix })
+    };
+    tally.gaps().iter().map(object).collect()
+}
+
 /// The summary as an object.
 pub(crate) fn json(tally: &Tally, called: &str, (first, last): (u64, u64)) -> Value {
     let violated: Vec<Value> = tally
@@ -122,7 +141,9 @@ pub(crate) fn json(tally: &Tally, called: &str, (first, last): (u64, u64)) -> Va
     let coverage = &tally.coverage;
     let reached: serde_json::Map<String, Value> =
         coverage.reached.iter().map(|(name, seen)| (name.clone(), seen.runs.into())).collect();
-    let vacuous: Vec<String> = tally.vacuous().iter().map(Missing::to_string).collect();
+    let gaps = tally.gaps();
+    let vacuous: Vec<&String> =
+        gaps.iter().filter(|gap| gap.is_vacuous).map(|gap| &gap.label).collect();
     let [ok, unknown, failed] = tally.operations;
     json!({
         "version": VERSION,
@@ -135,6 +156,7 @@ pub(crate) fn json(tally: &Tally, called: &str, (first, last): (u64, u64)) -> Va
         "violated": violated,
         "reached": reached,
         "vacuous": vacuous,
+        "gaps": gaps_json(tally),
         "operations": {
             "ok": ok,
             "unknown": unknown,

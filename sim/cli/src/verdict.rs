@@ -8,7 +8,7 @@ use squall_engine::chance::Chances;
 use squall_engine::measure::Distribution;
 use squall_engine::monitor::Form;
 use squall_engine::plan::Plan;
-use squall_engine::run::Ending;
+use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::facts::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
@@ -16,6 +16,7 @@ use squall_engine::sim::{
 };
 use squall_engine::subject::Subject;
 use squall_explore::story::Story;
+use squall_explore::text::wrapped;
 use squall_explore::{Judgement, Ran};
 use std::collections::BTreeMap;
 
@@ -200,7 +201,15 @@ fn phases(stats: &Stats, paint: Paint) -> Vec<String> {
 
 /// A row, wrapped below its first item.
 pub(crate) fn row(label: &str, items: &[String], paint: Paint) -> Vec<String> {
-    let lines = wrapped_list(items, paint.width() - LABEL - 2);
+    labelled(label, &wrapped_list(items, paint.width() - LABEL - 2), paint)
+}
+
+/// A row of running text.
+pub(crate) fn paragraph(label: &str, text: &str, paint: Paint) -> Vec<String> {
+    labelled(label, &wrapped(text, paint.room().saturating_sub(LABEL + 2)), paint)
+}
+
+fn labelled(label: &str, lines: &[String], paint: Paint) -> Vec<String> {
     let label = |index: usize| if index == 0 { label } else { "" };
     let line = |(index, line): (usize, &String)| {
         let label = format!("{:<LABEL$}", label(index));
@@ -248,7 +257,7 @@ pub(crate) fn ended([ok, unknown, failed]: [u64; 3], latency: &Distribution) -> 
 fn faults(ran: &Ran) -> Vec<String> {
     match ran.plan.faults.is_empty() {
         true => Vec::new(),
-        false => struck(&ran.report.outcome.strikes),
+        false => struck(&ran.report.outcome),
     }
 }
 
@@ -368,19 +377,23 @@ const APART: usize = 3;
 
 /// `partition n1 | n2, n3 from 640 ms to 1.2 s`, or `12 partitions`, and `2 skipped` with the
 /// reason: items of a list.
-fn struck(strikes: &[Strike]) -> Vec<String> {
-    let struck: Vec<&Strike> = strikes.iter().filter(|strike| strike.skipped.is_none()).collect();
+fn struck(outcome: &Outcome) -> Vec<String> {
+    let (struck, others): (Vec<&Strike>, Vec<&Strike>) =
+        outcome.strikes.iter().partition(|strike| outcome.why_not_injected(strike).is_none());
     let mut items = match struck.len() {
         0 => vec!["none occurred".to_string()],
         1..=APART => struck.iter().map(|strike| one(strike)).collect(),
         _ => by_kind(&struck),
     };
-    let mut skipped: BTreeMap<&str, u64> = BTreeMap::new();
-    for why in strikes.iter().filter_map(|strike| strike.skipped.as_deref()) {
-        *skipped.entry(why).or_default() += 1;
+    let mut reasons: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    for strike in others {
+        let what = if strike.skipped.is_some() { "skipped" } else { "without effect" };
+        *reasons
+            .entry((what, outcome.why_not_injected(strike).unwrap_or_default()))
+            .or_default() += 1;
     }
-    for (why, times) in skipped {
-        let told = format!("{} skipped ({why})", number(times));
+    for ((what, why), times) in reasons {
+        let told = format!("{} {what} ({why})", number(times));
         items.extend(told.split(", ").map(str::to_string));
     }
     items

@@ -4,8 +4,10 @@
 //! order, or in parts that are merged, gives the same.
 
 use crate::Ran;
+use crate::vacuity::Exercised;
 use serde::{Deserialize, Serialize};
 use squall_engine::monitor::Form;
+use squall_engine::plan::Intent;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Progress;
 use std::collections::BTreeMap;
@@ -38,6 +40,10 @@ pub struct Coverage {
     pub chances: BTreeMap<String, [u64; 2]>,
     /// How many operations of clients took effect; absent: there are no clients.
     pub answered: Option<u64>,
+    /// What the scenario sets out to exercise, and how much of it ran. Absent unless the coverage
+    /// was made by [`Coverage::of`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exercised: Option<Exercised>,
 }
 
 /// In how many runs something was seen, and whether the scenario asks for it.
@@ -111,10 +117,19 @@ impl fmt::Display for Missing {
 }
 
 impl Coverage {
+    /// No runs yet, of a scenario with this intent.
+    #[must_use]
+    pub fn of(intent: Intent) -> Coverage {
+        Coverage { exercised: Some(Exercised::new(intent)), ..Coverage::default() }
+    }
+
     /// Adds a run.
     pub fn add(&mut self, ran: &Ran) {
         let (plan, outcome) = (&ran.plan, &ran.report.outcome);
         self.runs += 1;
+        if let Some(exercised) = &mut self.exercised {
+            exercised.add(ran);
+        }
         for standing in &outcome.standings {
             let name = || standing.name.clone();
             match standing.form {
@@ -135,15 +150,16 @@ impl Coverage {
             *self.sampled.entry(name.clone()).or_default() += u64::from(sampled);
         }
         for strike in &outcome.strikes {
+            let why_not = outcome.why_not_injected(strike);
             let struck = self.kinds.entry(strike.kind.clone()).or_default();
-            *struck += u64::from(strike.skipped.is_none());
-            if let Some(why) = &strike.skipped {
+            *struck += u64::from(why_not.is_none());
+            if let Some(why) = why_not {
                 note(&mut self.skipped, &strike.kind, why);
             }
             if !is_numbered(&strike.fault) {
                 let struck = self.faults.entry(strike.fault.clone()).or_default();
-                *struck += u64::from(strike.skipped.is_none());
-                if let Some(why) = &strike.skipped {
+                *struck += u64::from(why_not.is_none());
+                if let Some(why) = why_not {
                     note(&mut self.skipped, &strike.fault, why);
                 }
             }
@@ -172,6 +188,15 @@ impl Coverage {
     /// Adds the runs of another coverage of the same scenario.
     pub fn merge(&mut self, other: &Coverage) {
         self.runs += other.runs;
+        match (&mut self.exercised, &other.exercised) {
+            (Some(mine), Some(others)) => mine.merge(others),
+            // Runs that an older version counted must not be judged by the counts of the rest.
+            (Some(_), None) if other.runs > 0 => self.exercised = None,
+            (None, Some(others)) if self.runs == other.runs => {
+                self.exercised = Some(others.clone())
+            }
+            _ => {}
+        }
         for (mine, others) in
             [(&mut self.reached, &other.reached), (&mut self.triggers, &other.triggers)]
         {
@@ -228,7 +253,8 @@ impl Coverage {
         never
     }
 
-    /// What the scenario asks for, and no run has shown; nothing if there was but one run.
+    /// What the scenario names, and no run has shown; nothing if there was but one run.
+    /// [`Coverage::gaps`] has these and more, without those that are waived.
     #[must_use]
     pub fn vacuous(&self) -> Vec<Missing> {
         if self.runs < 2 {
@@ -267,7 +293,7 @@ fn is_numbered(name: &str) -> bool {
 }
 
 /// Notes why a fault, or one of a kind, was skipped.
-fn note(skipped: &mut BTreeMap<String, String>, name: &str, why: &str) {
+pub(crate) fn note(skipped: &mut BTreeMap<String, String>, name: &str, why: &str) {
     let known = skipped.entry(name.to_string()).or_insert_with(|| why.to_string());
     if why < known.as_str() {
         *known = why.to_string();

@@ -114,14 +114,13 @@ impl<'a> Executor<'a> {
         |plan, reader| self.search(plan.clone(), reader)
     }
 
-    /// Runs a plan and returns the operations that its clients issued and the fate of each message.
-    /// There are none if the protocol panicked outside its handlers.
+    /// Runs a plan, and also returns the operations that its clients issued and the fate of each
+    /// message. There are none if the protocol panicked outside its handlers.
     ///
     /// # Errors
     /// See [`Executor`].
-    pub fn decisions(&mut self, plan: &Plan) -> Result<Option<Decisions>, PlanError> {
-        let options = RunOptions::default().with_decisions().without_history();
-        Ok(self.run_plan(plan.clone(), options)?.1)
+    pub fn record(&mut self, plan: Plan) -> Result<(Ran, Option<Decisions>), PlanError> {
+        self.run_plan(plan, RunOptions::default().with_decisions().without_history())
     }
 
     /// Runs a plan and makes a repro of it.

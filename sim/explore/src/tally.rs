@@ -2,9 +2,11 @@
 //!
 //! The invariant: adding runs in any order, or in parts that are merged, gives the same sums.
 
-use crate::{Coverage, Judgement, Missing, Ran};
+use crate::{Coverage, Gap, Judgement, Missing, Ran};
 use serde::{Deserialize, Serialize};
 use squall_engine::measure::Distribution;
+use squall_engine::plan::Intent;
+use squall_engine::subject::Planner;
 use std::collections::BTreeMap;
 
 /// Sums over runs.
@@ -61,6 +63,12 @@ impl Failures {
 }
 
 impl Tally {
+    /// No runs yet, of a planner's scenario.
+    #[must_use]
+    pub fn of(planner: &Planner<'_>) -> Tally {
+        Tally { coverage: Coverage::of(Intent::of(planner)), ..Tally::default() }
+    }
+
     /// Adds a run.
     pub fn add(&mut self, ran: &Ran) {
         let outcome = &ran.report.outcome;
@@ -111,8 +119,26 @@ impl Tally {
         }
     }
 
-    /// What the runs were asked for and none of them brought. Where a violation is expected, it is
-    /// what was asked for.
+    /// What the runs did not exercise: see [`Coverage::gaps`]. Where a violation is expected, that
+    /// is all that is required, and the gaps are warnings about why it may not have come.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<Gap> {
+        if self.runs == 0 || self.as_expected > 0 {
+            return Vec::new();
+        }
+        let mut gaps = self.coverage.gaps(self.passed == self.runs);
+        gaps.iter_mut().for_each(|gap| gap.is_vacuous &= !self.expects);
+        gaps
+    }
+
+    /// Whether one of the [gaps](Tally::gaps) fails the runs.
+    #[must_use]
+    pub fn is_vacuous(&self) -> bool {
+        self.gaps().iter().any(|gap| gap.is_vacuous)
+    }
+
+    /// The part of [`Tally::gaps`] that the scenario names.
+    #[doc(hidden)]
     #[must_use]
     pub fn vacuous(&self) -> Vec<Missing> {
         if self.expects { Vec::new() } else { self.coverage.vacuous() }

@@ -47,6 +47,7 @@ pages! {
     protocols "protocols"
     time_and_disk "time-and-disk"
     checks "checks"
+    vacuity "vacuity"
     failures "failures"
     determinism "determinism"
     tasks "tasks" + service
@@ -54,6 +55,7 @@ pages! {
     programs "programs"
     maelstrom "maelstrom"
     coming_from "coming-from"
+    upgrading "upgrading"
     limits "limits"
     glossary "glossary"
 }

@@ -61,7 +61,7 @@ pub(super) fn exit(summary: &Summary) -> Exit {
 
 /// Whether the runs of a lane did not bring what they were to bring.
 pub(super) fn lacks(lane: &LaneSummary) -> bool {
-    lane.tally.runs > 0 && (lane.tally.not_come() || !lane.tally.vacuous().is_empty())
+    lane.tally.runs > 0 && (lane.tally.not_come() || lane.tally.is_vacuous())
 }
 
 /// Writes the traces of the `traced` groups, then the reports and the summary. Returns whether
@@ -113,6 +113,7 @@ fn coverage(summary: &Summary) -> Value {
             "cell": lane.cell,
             "seen": lane.tally.coverage,
             "never": never,
+            "gaps": crate::tally::gaps_json(&lane.tally),
         })
     };
     json!({

@@ -25,6 +25,18 @@ pub(super) fn tell(summary: &Summary, out: &str, console: &mut Console<'_>) -> R
     for lane in missing() {
         console.remark(&not_come(lane, root.as_deref()));
     }
+    let gaps = || {
+        summary
+            .lanes
+            .iter()
+            .flat_map(|lane| lane.tally.gaps().into_iter().map(move |gap| (lane, gap)))
+    };
+    for (lane, gap) in gaps() {
+        let (level, title) =
+            if gap.is_vacuous { ("error", "vacuous") } else { ("warning", "not tested") };
+        let message = data(&format!("{}: {}", lane.scenario, gap.sentence()));
+        console.remark(&format!("::{level} title={title}::{message}"));
+    }
     let Some(path) = (console.environment)("GITHUB_STEP_SUMMARY") else { return Ok(()) };
     let mut text = format!("### squall: {} runs, {} groups\n\n", summary.runs, news().count());
     if news().next().is_some() {
@@ -44,6 +56,9 @@ pub(super) fn tell(summary: &Summary, out: &str, console: &mut Console<'_>) -> R
     for lane in missing() {
         let (name, runs) = (plain(&lane.scenario), lane.tally.runs);
         text.push_str(&format!("\n{name}: the expected violation did not occur in {runs} runs.\n"));
+    }
+    for (lane, gap) in gaps().filter(|(_, gap)| gap.is_vacuous) {
+        text.push_str(&format!("\n{}: vacuous: {}.\n", plain(&lane.scenario), plain(&gap.problem)));
     }
     let file = OpenOptions::new().append(true).create(true).open(&path);
     let written = file.and_then(|mut file| file.write_all(text.as_bytes()));

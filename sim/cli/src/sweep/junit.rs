@@ -6,7 +6,7 @@
 use super::files::lacks;
 use squall_check::markup::escaped;
 use squall_explore::sweep::{Finding, LaneSummary, Summary};
-use squall_explore::{Failures, Judgement, Missing};
+use squall_explore::{Failures, Gap, Judgement};
 use std::fmt::Write;
 
 /// What a reader counts.
@@ -83,7 +83,7 @@ fn cases(summary: &Summary, lane: &LaneSummary) -> Vec<Case> {
     if lacks(lane) {
         let missing: Vec<String> = match lane.tally.not_come() {
             true => vec!["the expected violation did not occur".to_string()],
-            false => lane.tally.vacuous().iter().map(Missing::sentence).collect(),
+            false => lane.tally.gaps().iter().map(Gap::sentence).collect(),
         };
         let told = ["vacuous".to_string(), missing.join("; "), runs(lane.tally.runs)];
         cases.push(Case { name: name.clone(), seconds: 0.0, kind: Kind::Failure, told });

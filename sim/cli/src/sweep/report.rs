@@ -43,7 +43,12 @@ pub(super) fn report(
         [lane] => rows(&lane.tally, paint),
         lanes => {
             let width = lanes.iter().map(|lane| name(lane).chars().count()).max().unwrap_or(0);
-            lanes.iter().map(|lane| lane_line(lane, width, paint)).collect()
+            let lines = |lane: &LaneSummary| {
+                let gaps =
+                    tally::gaps(&lane.tally, paint).into_iter().map(|line| format!("  {line}"));
+                std::iter::once(lane_line(lane, width, paint)).chain(gaps)
+            };
+            lanes.iter().flat_map(lines).collect()
         }
     });
     lines.extend(unshrunk(summary));
@@ -77,7 +82,7 @@ fn verdict(summary: &Summary, paint: Paint) -> String {
             let head = paint.bad(&format!("the expected violation did not occur{of}"));
             format!("{head}: {all}")
         }
-        _ => format!("{}: {all}", paint.bad("passed, but something was never reached")),
+        _ => format!("{}: {all}", paint.bad("passed, but vacuous")),
     };
     match summary.state {
         State::Interrupted => format!("{}, {head}", paint.odd("interrupted")),
@@ -143,6 +148,7 @@ fn rows(tally: &Tally, paint: Paint) -> Vec<String> {
     let rows = tally::seen(tally).into_iter().filter(|(_, items)| !items.is_empty());
     std::iter::once(String::new())
         .chain(rows.flat_map(|(label, items)| row(label, &items, paint)))
+        .chain(tally::gaps(tally, paint))
         .collect()
 }
 
@@ -170,7 +176,7 @@ fn lane_line(lane: &LaneSummary, width: usize, paint: Paint) -> String {
         () if tally.runs == 0 => paint.odd("not run"),
         () if failed > 0 => paint.bad(&format!("{} failed", number(failed))),
         () if tally.not_come() => paint.bad("the expected violation did not occur"),
-        () if lacks(lane) => paint.bad("something was never reached"),
+        () if lacks(lane) => paint.bad("vacuous"),
         () if tally.as_expected > 0 => {
             paint.good(&format!("VIOLATED as expected in {}", number(tally.as_expected)))
         }
@@ -259,9 +265,13 @@ fn summary_json(summary: &Summary, telling: &Telling<'_>) -> Value {
     let sum = |part: fn(&Tally) -> u64| -> u64 {
         summary.lanes.iter().map(|lane| part(&lane.tally)).fold(0, u64::saturating_add)
     };
+    let gaps = summary.lanes.iter().filter(|lane| !lane.tally.gaps().is_empty());
+    let gaps: serde_json::Map<String, Value> =
+        gaps.map(|lane| (name(lane), tally::gaps_json(&lane.tally))).collect();
     json!({
         "version": VERSION,
         "kind": "sweep",
+        "gaps": gaps,
         "state": summary.state,
         "first_seed": summary.swept.first_seed.to_string(),
         "last_seed": summary.swept.last_seed.to_string(),

@@ -2,9 +2,11 @@
 //!
 //! The invariant: a run is a function of the protocol and the plan; nothing else decides.
 
+mod intent;
 mod operations;
 mod planner;
 
+pub use intent::{Intent, Obstacle, OperationKind};
 pub(crate) use operations::trim;
 pub use planner::Planner;
 

@@ -320,6 +320,11 @@ impl Document {
         }
     }
 
+    /// Whether the document has a value at `steps`.
+    pub(crate) fn has(&self, steps: &[Step]) -> bool {
+        self.root.at(steps).is_some()
+    }
+
     /// The text at `steps`, if there is one.
     pub(crate) fn text_at(&self, steps: &[Step]) -> Option<&str> {
         self.root.at(steps).and_then(Value::as_text)

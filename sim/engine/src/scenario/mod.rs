@@ -18,6 +18,7 @@ mod read;
 pub(crate) mod tree;
 mod trigger;
 mod vary;
+mod waiver;
 
 pub use document::{CELLS_MAX, Cell, Document};
 pub use error::{Position, ScenarioError};
@@ -26,6 +27,7 @@ pub use roster::Roster;
 pub use tables::Scenario;
 pub use validate::validate;
 pub(crate) use validate::validate_plan;
+pub use waiver::Waiver;
 
 /// Faults as data: what the storm does, when, to whom and for how long.
 pub mod fault {

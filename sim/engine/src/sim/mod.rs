@@ -37,7 +37,9 @@ pub(crate) use outcome::Judgement;
 pub use oversights::Oversight;
 pub use pending::Pending;
 pub use sends::Sent;
-pub use stats::{Brief, InPhase, Made, OverTime, PhaseStats, Reported, Stats, Sums, Tally, Track};
+pub use stats::{
+    Brief, InPhase, KindStats, Made, OverTime, PhaseStats, Reported, Stats, Sums, Tally, Track,
+};
 pub use watch::{Progress, Standing, Violation};
 
 use self::core::Core;

@@ -6,6 +6,7 @@
 
 mod aim;
 mod budget;
+mod effect;
 mod operator;
 #[cfg(test)]
 mod paper;
@@ -122,6 +123,9 @@ pub struct Strike {
     pub whom: String,
     /// Why it was skipped.
     pub skipped: Option<String>,
+    /// Why it changed nothing, although it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_effect: Option<String>,
 }
 
 impl FaultState {
@@ -402,6 +406,8 @@ impl Storm {
         let state = &mut self.faults[number as usize];
         // Drawn before what the strike itself draws, which depends on the nodes' disks.
         let lasts = fault.length().map(|range| state.timing.span(range));
+        self.strikes[state.strike].no_effect =
+            effect::why_none(&fault, &aim, lasts, system).map(String::from);
         pinned.set_length(lasts.map(SpanRange::exactly));
         self.pinned.push(pinned);
         let end = lasts.map(|lasts| system.now() + lasts);
@@ -482,6 +488,7 @@ impl Storm {
             until: None,
             whom,
             skipped,
+            no_effect: None,
         });
     }
 

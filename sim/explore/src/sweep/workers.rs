@@ -120,8 +120,9 @@ pub fn sweep(
     look: &mut dyn FnMut(&dyn Fn() -> Progress),
 ) -> Result<Progress, SweepError> {
     let jobs = sweep.jobs.max(1);
+    let tallies: Vec<Tally> = sweep.lanes.iter().map(|lane| Tally::of(&lane.planner)).collect();
     let part = |thread| Part {
-        tallies: Mutex::new(vec![Tally::default(); sweep.lanes.len()]),
+        tallies: Mutex::new(tallies.clone()),
         lessons: Mutex::new(Vec::new()),
         watchdog: Mutex::new(outside.watchdog(thread)),
     };

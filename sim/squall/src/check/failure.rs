@@ -6,7 +6,7 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::sim::Oversight;
 use squall_explore::determinism::Difference;
-use squall_explore::{Missing, Ran};
+use squall_explore::{Gap, Ran};
 use std::fmt;
 
 /// What is said of a protocol whose runs are not functions of their plans.
@@ -96,20 +96,19 @@ impl Failure {
         failure
     }
 
-    /// The runs passed, but reached too little; the first of them begins with these events.
-    pub(super) fn vacuous(
-        first: &Ran,
-        beginning: Vec<String>,
-        seeds: usize,
-        missing: &[Missing],
-    ) -> Failure {
-        let (name, seed) = (&first.plan.name, first.plan.seed);
-        let mut failure = Failure::misused(format!("{name}: vacuous: {seeds} seeds passed, but"));
-        failure.lines.extend(missing.iter().map(Missing::sentence));
-        failure.story = vec![format!("  seed {seed} begins with:"), String::new()];
-        failure.story.extend(beginning);
-        failure.rows.push(again(seed));
+    /// The runs, such as `20 seeds`, passed without testing enough.
+    pub(super) fn vacuous(name: &str, runs: &str, gaps: &[Gap]) -> Failure {
+        let mut failure = Failure::misused(format!("{name}: vacuous: {runs} passed, but"));
+        failure.lines.extend(gaps.iter().map(Gap::sentence));
         failure
+    }
+
+    /// Adds the first events of a seed.
+    pub(super) fn beginning_with(mut self, seed: u64, events: Vec<String>) -> Failure {
+        self.story = vec![format!("  seed {seed} begins with:"), String::new()];
+        self.story.extend(events);
+        self.rows.push(again(seed));
+        self
     }
 
     /// A run passed, but the protocol's code did something that is hardly intended.

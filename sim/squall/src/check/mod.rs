@@ -8,6 +8,7 @@ mod regressions;
 mod runs;
 #[cfg(feature = "proptest")]
 pub mod strategies;
+mod vacuity;
 
 use failure::{Failure, Unfound};
 use regressions::Regressions;
@@ -16,8 +17,8 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
 use squall_engine::sim::Violation;
 use squall_engine::subject::{Of, Planner, Subject};
+use squall_explore::Ran;
 use squall_explore::repro::Origin;
-use squall_explore::{Coverage, Ran};
 use std::path::{Path, PathBuf};
 
 /// Begins a test of the protocol `P`: add a scenario and seeds, and say what is expected.
@@ -49,7 +50,7 @@ const RERUN_EVERY: u32 = 32;
 /// A protocol, a scenario and seeds, and what a test expects of them: see [`check()`].
 ///
 /// The environment can choose other seeds: `SQUALL_SEED=7` runs that one alone,
-/// `SQUALL_SEEDS=0..10000` runs those. `SQUALL_JOBS=4` runs four at once.
+/// `SQUALL_SEEDS=0..10000` runs those after the saved ones. `SQUALL_JOBS=4` runs four at once.
 #[derive(Clone)]
 #[must_use = "nothing runs before `holds`, `finds` or `outcomes`"]
 pub struct Check {
@@ -113,7 +114,8 @@ impl Check {
     }
 
     /// Allows a likely mistake that otherwise fails the test: `message-to-nobody`,
-    /// `timer-unhandled` or `answers-unheard`.
+    /// `timer-unhandled` or `answers-unheard`. Also waives a rule against vacuous tests, such as
+    /// `no-faults`, as `checks.allow` does.
     pub fn allow(mut self, mistake: &str) -> Check {
         self.allowed.push(mistake.to_string());
         self
@@ -160,9 +162,10 @@ impl Check {
     /// Seeds that failed before run first.
     ///
     /// # Panics
-    /// If a run breaks a property, reaches a limit or cannot be decided; if no run reaches a point
-    /// of `checks.sometimes`; if the scenario is wrong or there are no seeds. The message says
-    /// what is wrong and how to run that seed again.
+    /// If a run breaks a property, reaches a limit or cannot be decided; if the runs are
+    /// vacuous, for example because no fault took effect or no run reached a point of
+    /// `checks.sometimes`; if the scenario is wrong or there are no seeds. The message says what is
+    /// wrong and how to run that seed again.
     #[track_caller]
     pub fn holds(self) {
         if let Err(failure) = self.try_holds() {
@@ -221,16 +224,19 @@ impl Check {
     fn try_holds(self) -> Result<(), Failure> {
         let ready = self.ready()?;
         let seeds = ready.regressions_first()?;
-        let mut coverage = Coverage::default();
+        let mut coverage = vacuity::coverage(&ready.planner, &ready.allowed);
         let mut runs = 0;
         runs::each(&ready.planner, &seeds, ready.jobs, |ran| {
-            coverage.add(&ran);
+            // Saved seeds do not make a set of a single seed.
+            if ready.seeds.len() > 1 || ready.seeds == [ran.plan.seed] {
+                coverage.add(&ran);
+            }
             ready.check_determinism(&ran, runs)?;
             runs += 1;
             ready.check_passed(&ran)
         })?;
-        let missing = coverage.vacuous();
-        if missing.is_empty() {
+        let gaps = vacuity::judge(ready.name(), &coverage);
+        if gaps.is_empty() {
             // Shown by `cargo test -- --nocapture`.
             let never: Vec<String> = coverage.never().iter().map(ToString::to_string).collect();
             if !never.is_empty() {
@@ -241,8 +247,8 @@ impl Check {
         let first =
             runs::one(&ready.planner, seeds[0], &mut runs::executor(ready.planner.subject()))?;
         let beginning = evidence::beginning(ready.planner.subject(), &first);
-        let failure = Failure::vacuous(&first, beginning, seeds.len(), &missing);
-        Err(ready.with_evidence(&first, failure))
+        let failure = Failure::vacuous(&first.plan.name, &format!("{} seeds", seeds.len()), &gaps);
+        Err(ready.with_evidence(&first, failure.beginning_with(seeds[0], beginning)))
     }
 
     fn try_finds(self, property: &str) -> Result<Vec<u64>, Failure> {
@@ -307,7 +313,6 @@ impl Check {
     fn ready(self) -> Result<Ready, Failure> {
         let (planner, source) = (self.planner()?, self.source()?);
         let wanted = environment::wanted_seeds()?;
-        let overridden = wanted.is_some();
         let seeds = wanted.unwrap_or_else(|| self.seeds.clone());
         if seeds.is_empty() {
             return Err(Failure::misused("no seeds: add `.seeds(0..500)` or `.seed(7)`"));
@@ -319,7 +324,6 @@ impl Check {
         Ok(Ready {
             planner,
             seeds,
-            overridden,
             regressions: Regressions::new(folder, &name, &self.settings),
             settings: self.settings,
             jobs: environment::jobs()?,
@@ -410,8 +414,6 @@ fn compare(violation: &Violation, wanted: &str) -> Found {
 struct Ready {
     planner: Planner<'static>,
     seeds: Vec<u64>,
-    /// Whether the environment has chosen the seeds.
-    overridden: bool,
     settings: Vec<String>,
     regressions: Regressions,
     jobs: usize,
@@ -458,9 +460,10 @@ impl Ready {
         self.planner.document().name()
     }
 
-    /// The seeds that failed before, then all others.
+    /// The seeds that failed before, then all others. `SQUALL_SEED` runs alone, because it is how a
+    /// failure is reproduced.
     fn regressions_first(&self) -> Result<Vec<u64>, Failure> {
-        if self.overridden {
+        if environment::variable(environment::SEED).is_some() {
             return Ok(self.seeds.clone());
         }
         let saved = self.regressions.seeds()?;

@@ -233,7 +233,7 @@ fn a_required_trigger_that_was_never_pulled_is_vacuous() {
               trace   TARGET/squall/squall/check-a_required_trigger_that_was_never_pulled_is_vacuous-0.trace
               watch   squall replay TARGET/squall/squall/check-a_required_trigger_that_was_never_pulled_is_vacuous-0.trace"#]],
     );
-    waits(false).holds();
+    waits(false).allow("no-faults").holds();
 }
 
 #[test]

@@ -10,3 +10,4 @@ mod service;
 #[cfg(feature = "proptest")]
 mod strategies;
 mod tasks;
+mod vacuity;

@@ -1,6 +1,6 @@
 //! Many runs: seeds, patterns, and what was never reached.
 
-use super::desk::{check, squall};
+use super::desk::{Folder, check, squall};
 use expect_test::expect_file;
 
 #[test]
@@ -48,4 +48,22 @@ fn json_has_an_object_a_run_and_one_that_sums_up() {
     assert_eq!(kinds, ["run", "run", "summary"]);
     assert_eq!(lines[2]["vacuous"], serde_json::json!(["promoted"]));
     assert_eq!((said.exit, lines[2]["exit"].as_u64()), (1, Some(1)));
+}
+
+#[test]
+fn chaos_without_room_is_vacuous_over_seeds_and_a_warning_for_one() {
+    let folder = Folder::new("vacuous-chaos");
+    let wipes = r#"office/quiet --set chaos.wipe={every="100ms",down="10ms"}"#;
+    let fix =
+        "`chaos.wipe` never took effect: the budget has no room for it; set `budget.wiped = 1`";
+    let sweep = format!("sweep --out {}", folder.path().display());
+    for command in ["run", &sweep] {
+        let said = squall(&format!("{command} {wipes} --seeds 4"));
+        assert!(said.exit == 1 && said.out.contains(&format!("vacuous     {fix}")), "{}", said.out);
+        let waived =
+            squall(&format!(r#"{command} {wipes} --seeds 4 --set checks.allow=["no-faults"]"#));
+        assert!(waived.exit == 0 && !waived.out.contains(fix), "{}", waived.out);
+    }
+    let one = squall(&format!("run {wipes} --seed 4"));
+    assert!(one.exit == 0 && one.err.contains(fix), "{}", one.err);
 }

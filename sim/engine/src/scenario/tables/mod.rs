@@ -20,6 +20,7 @@ pub(crate) use time_limit::is_on;
 use super::bound::Bound;
 use super::budget::Budget;
 use super::fault::Fault;
+use super::waiver::Waiver;
 use crate::units::{DriftRange, NonZeroSpan, OffsetRange, Rate, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -363,6 +364,9 @@ pub struct Checks {
     /// How many nodes may have a role at once, for each role.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub roles: BTreeMap<String, RoleBounds>,
+    /// The rules against vacuous tests that do not apply to this scenario.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow: Vec<Waiver>,
 }
 
 /// `[checks.roles]`: how many nodes have a role, as they report it themselves. Other numbers are

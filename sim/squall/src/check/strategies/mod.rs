@@ -25,7 +25,10 @@
 //! [`Check::faults`] and [`Check::workloads`] draw one part of a plan, for [`Case::with_faults`]
 //! and [`Case::with_workload`].
 
-use super::{Check, runs};
+mod census;
+
+use super::{Check, runs, vacuity};
+use census::Site;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::{TestCaseError, TestRunner};
 use squall_engine::plan::{Plan, PlannedOperation};
@@ -33,14 +36,16 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::fault::Fault;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::{Span, SpanRange};
+use squall_explore::Coverage;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::panic::Location;
 use std::rc::Rc;
 
 impl Check {
     /// A strategy of whole plans: what the scenario's chaos and clients do under some seed. It
     /// shrinks them by leaving out faults and operations and by making faults shorter. The seeds
-    /// of the check play no part.
+    /// of the check play no part. If all cases hold, they fail as vacuous where as many seeds would.
     ///
     /// # Panics
     /// If the scenario is wrong.
@@ -83,7 +88,10 @@ impl Check {
 
     #[track_caller]
     fn strategy(self, parts: Parts) -> Plans {
-        Plans { planner: Rc::new(self.planner_or_panic()), parts }
+        let allowed = self.allowed.clone();
+        let planner = Rc::new(self.planner_or_panic());
+        let coverage = Rc::new(vacuity::coverage(&planner, &allowed));
+        Plans { planner, parts, coverage, site: Location::caller() }
     }
 
     #[track_caller]
@@ -94,7 +102,7 @@ impl Check {
 
 fn case(planner: &Planner<'static>, seed: u64) -> Result<Case, String> {
     let plan = planner.plan(seed).map_err(|error| error.to_string())?;
-    Ok(Case { subject: planner.subject(), plan })
+    Ok(Case { subject: planner.subject(), plan, site: None })
 }
 
 /// A plan, and how to run it.
@@ -102,6 +110,8 @@ fn case(planner: &Planner<'static>, seed: u64) -> Result<Case, String> {
 pub struct Case {
     subject: &'static dyn Subject,
     plan: Plan,
+    /// The strategy that drew it, unless the test has changed it since.
+    site: Option<Site>,
 }
 
 impl Case {
@@ -115,6 +125,7 @@ impl Case {
     #[must_use]
     pub fn with_faults(mut self, faults: Vec<Fault>) -> Case {
         self.plan.faults = faults;
+        self.site = None;
         self
     }
 
@@ -122,6 +133,7 @@ impl Case {
     #[must_use]
     pub fn with_workload(mut self, operations: Vec<Vec<PlannedOperation>>) -> Case {
         self.plan.operations = Some(operations);
+        self.site = None;
         self
     }
 
@@ -144,7 +156,11 @@ impl Case {
     /// If a property was broken, a limit reached or nothing decided. A plan that makes no sense is
     /// rejected.
     pub fn holds(&self) -> Result<(), TestCaseError> {
-        match self.outcome()?.ending {
+        let ending = self.outcome()?.ending;
+        if let Some(site) = self.site {
+            census::asserted(site, ending == Ending::Passed);
+        }
+        match ending {
             Ending::Passed => Ok(()),
             Ending::Violated(violation) => Err(TestCaseError::fail(format!(
                 "{} violated at event {}: {}",
@@ -187,6 +203,9 @@ struct Parts {
 pub struct Plans {
     planner: Rc<Planner<'static>>,
     parts: Parts,
+    /// The coverage of no runs.
+    coverage: Rc<Coverage>,
+    site: Site,
 }
 
 impl fmt::Debug for Plans {
@@ -204,9 +223,19 @@ impl Strategy for Plans {
         let mut case = case(&self.planner, seed)?;
         if self.parts.operations {
             // What the clients go on to ask is known when they have asked it.
-            let decisions = runs::executor(case.subject).decisions(&case.plan);
-            let decisions = decisions.map_err(|error| error.to_string())?;
+            let recorded = runs::executor(case.subject).record(case.plan.clone());
+            let (ran, decisions) = recorded.map_err(|error| error.to_string())?;
             case.plan.operations = decisions.map(|decisions| decisions.operations);
+            case.site = Some(self.site);
+            let mut coverage = Coverage::clone(&self.coverage);
+            coverage.add(&ran);
+            let run = (&coverage, ran.report.outcome.ending == Ending::Passed);
+            // An error would only make proptest draw again.
+            if let Err(failure) =
+                census::drawn(self.site, &ran.plan.name, run, runner.config().cases)
+            {
+                panic!("{failure}");
+            }
         }
         Ok(Tree::of(case, self.parts))
     }

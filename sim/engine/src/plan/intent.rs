@@ -1,0 +1,141 @@
+//! What a scenario sets out to exercise. Its plans do not say: a plan has no trace of the faults
+//! that `[chaos]` asks for and cannot draw.
+
+use super::Planner;
+use crate::scenario::budget::DRAWN;
+use crate::scenario::fault::Fault;
+use crate::scenario::tables::{Consistency, Isolation, Scenario};
+use crate::scenario::tree::steps;
+use crate::scenario::{Facts, Waiver};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A kind of `[chaos]` that this many seeds do not draw is taken to be obstructed.
+const PROBE_SEEDS: u64 = 16;
+
+/// The faults and the workload that a scenario asks for, in any of its variations.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Intent {
+    /// The faults, by their [source](Intent::source_of), each with what keeps it out of every plan.
+    pub faults: BTreeMap<String, Option<Obstacle>>,
+    /// The model's kinds of operation, in the order of their numbers.
+    pub operations: Vec<OperationKind>,
+    /// Whether the clients' history is checked, but `[cluster]` does not mention clients.
+    pub omits_clients: bool,
+    /// `checks.allow`.
+    pub waivers: BTreeSet<Waiver>,
+}
+
+/// Why `[chaos]` draws no fault of a kind.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Obstacle {
+    /// The budget has no room. It would have with these keys set to 1.
+    Budget(Vec<String>),
+    /// `every` is too long for the storm.
+    Interval,
+    /// The storm has no length.
+    NoStorm,
+    /// The cluster has no node that it may affect.
+    Cluster,
+}
+
+/// A kind of operation in `workload.mix`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct OperationKind {
+    /// Its key in the mix.
+    pub name: String,
+    /// Whether the model lists it among its reads.
+    pub is_read: bool,
+}
+
+impl Intent {
+    /// The intent of a planner's scenario.
+    #[must_use]
+    pub fn of(planner: &Planner<'_>) -> Intent {
+        let (document, subject) = (planner.document(), planner.subject());
+        let facts = subject.facts();
+        let kinds = facts.operations.iter().map(|kind| OperationKind {
+            name: kind.name.to_string(),
+            is_read: facts.reads.contains(&kind.name),
+        });
+        let mut intent =
+            Intent { operations: kinds.collect(), omits_clients: true, ..Intent::default() };
+        // The planner has validated all of these.
+        let variations = document.variations().unwrap_or_default();
+        for document in std::iter::once(document).chain(&variations) {
+            let Ok((scenario, _)) = subject.typed(document) else { continue };
+            intent.waivers.extend(&scenario.checks.allow);
+            intent.omits_clients &= checks_history(&scenario, &facts)
+                && scenario.cluster.clients == 0
+                && !document.has(&steps!["cluster", "clients"]);
+            for fault in &scenario.faults {
+                intent.faults.insert(fault.name.clone(), None);
+            }
+            for (kind, _) in scenario.chaos.rates() {
+                let source = intent.faults.entry(chaos_source(kind));
+                source.or_insert_with(|| obstacle(planner, &scenario, kind));
+            }
+        }
+        intent
+    }
+
+    /// What in the scenario asks for a fault: `chaos.crash` for one that is drawn, else its name.
+    #[must_use]
+    pub fn source_of(fault: &Fault) -> String {
+        if fault.name.starts_with(DRAWN) {
+            chaos_source(fault.kind().name())
+        } else {
+            fault.name.clone()
+        }
+    }
+}
+
+fn chaos_source(kind: &str) -> String {
+    format!("chaos.{kind}")
+}
+
+fn checks_history(scenario: &Scenario, facts: &Facts) -> bool {
+    let consistency = scenario.checks.consistency.or(facts.consistencies.first().copied());
+    let isolation = scenario.checks.isolation.or(facts.isolation);
+    consistency.is_some_and(|level| level != Consistency::None)
+        || isolation.is_some_and(|level| level != Isolation::None)
+}
+
+/// Finds the obstacle by trying each remedy, so that the one which is suggested is known to work.
+fn obstacle(planner: &Planner<'_>, scenario: &Scenario, kind: &str) -> Option<Obstacle> {
+    let source = chaos_source(kind);
+    let draws = |planner: &Planner<'_>| {
+        let mut plans = (0..PROBE_SEEDS).filter_map(|seed| planner.plan(seed).ok());
+        plans.any(|plan| plan.faults.iter().any(|fault| Intent::source_of(fault) == source))
+    };
+    let draws_with = |settings: &[String]| {
+        let mut document = planner.document().clone();
+        let mut settings = settings.iter().map(String::as_str).chain(["chaos.swarm=false"]);
+        settings.all(|setting| document.set(setting).is_ok())
+            && Planner::new(planner.subject(), document).is_ok_and(|planner| draws(&planner))
+    };
+    if draws(planner) || draws_with(&[]) {
+        return None;
+    }
+    let storm = scenario.scenario.duration.saturating_sub(scenario.scenario.calm);
+    if storm.as_nanos() == 0 {
+        return Some(Obstacle::NoStorm);
+    }
+    if draws_with(&[format!("{source}.every={}ns", storm.as_nanos().div_ceil(10))]) {
+        return Some(Obstacle::Interval);
+    }
+    let remedies: [&[&str]; 4] = [&["down"], &["cut"], &["wiped"], &["down", "wiped"]];
+    let works = |keys: &&[&str]| {
+        draws_with(&keys.iter().map(|key| format!("budget.{key}=1")).collect::<Vec<_>>())
+    };
+    Some(match remedies.into_iter().find(works) {
+        Some(keys) => Obstacle::Budget(keys.iter().map(ToString::to_string).collect()),
+        None => Obstacle::Cluster,
+    })
+}

@@ -1,0 +1,72 @@
+//! `checks.allow`: the rules against vacuous tests that a scenario may waive.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A rule that fails or warns about a set of runs which tested less than its scenario suggests.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Waiver {
+    /// The scenario has faults, and none of them takes effect.
+    NoFaults,
+    /// Some of the scenario's faults never take effect.
+    UnusedFaults,
+    /// The history of the clients is the only thing checked, and `cluster.clients` is omitted.
+    NoClients,
+    /// No operation succeeds.
+    NoOperations,
+    /// No read succeeds.
+    NoReads,
+    /// No write succeeds.
+    NoWrites,
+    /// One kind of operation never succeeds.
+    FailingOperations,
+    /// All operations end before the first fault.
+    IdleClients,
+    /// A property is never checked.
+    UncheckedProperties,
+    /// A measure has a bound, but no samples.
+    NoSamples,
+}
+
+impl Waiver {
+    /// All rules.
+    pub const ALL: &[Waiver] = &[
+        Waiver::NoFaults,
+        Waiver::UnusedFaults,
+        Waiver::NoClients,
+        Waiver::NoOperations,
+        Waiver::NoReads,
+        Waiver::NoWrites,
+        Waiver::FailingOperations,
+        Waiver::IdleClients,
+        Waiver::UncheckedProperties,
+        Waiver::NoSamples,
+    ];
+
+    /// Its name in `checks.allow`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Waiver::NoFaults => "no-faults",
+            Waiver::UnusedFaults => "unused-faults",
+            Waiver::NoClients => "no-clients",
+            Waiver::NoOperations => "no-operations",
+            Waiver::NoReads => "no-reads",
+            Waiver::NoWrites => "no-writes",
+            Waiver::FailingOperations => "failing-operations",
+            Waiver::IdleClients => "idle-clients",
+            Waiver::UncheckedProperties => "unchecked-properties",
+            Waiver::NoSamples => "no-samples",
+        }
+    }
+
+    /// The rule with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Waiver> {
+        Waiver::ALL.iter().copied().find(|rule| rule.name() == name)
+    }
+}

@@ -1,0 +1,64 @@
+//! Recognises faults that begin but change nothing, so that they are not counted as injected.
+//! They keep their events, and with that the run keeps its digest.
+
+use super::{Aim, Strike, System};
+use crate::ids::NodeId;
+use crate::network::Cut;
+use crate::run::Outcome;
+use crate::scenario::fault::{Fault, FaultKind, Shape};
+use crate::units::Span;
+
+/// Why a fault that is about to begin will have no effect, if that is certain.
+pub(super) fn why_none(
+    fault: &Fault,
+    aim: &Aim,
+    lasts: Option<Span>,
+    system: &dyn System,
+) -> Option<&'static str> {
+    let none = |test: &dyn Fn(NodeId) -> bool| !aim.chosen().iter().any(|node| test(*node));
+    let is_member = |node: NodeId| node.is_client() || system.is_member(node);
+    let is_up = |node: NodeId| node.is_client() || system.is_up(node);
+    match (fault.kind(), aim) {
+        (FaultKind::Join(_) | FaultKind::Membership(_), _) => None,
+        (_, Aim::Nodes(_)) if none(&is_member) => Some("its nodes are not in the cluster"),
+        (FaultKind::Crash(crash), _) => {
+            (!crash.for_good && none(&is_up)).then_some("its nodes are already down")
+        }
+        (FaultKind::Pause(_), _) if none(&is_up) => Some("its nodes are already down"),
+        // These do something at once, however soon they end.
+        (
+            FaultKind::Wipe(_) | FaultKind::Restart(_) | FaultKind::Clock(_) | FaultKind::Disk(_),
+            _,
+        ) => None,
+        _ if lasts == Some(Span::ZERO) => Some("it lasts no time"),
+        (FaultKind::Partition(partition), Aim::Cut { cut, pool, .. }) => {
+            let moves = matches!(partition.shape, Some(Shape::Rolling | Shape::Swizzle));
+            let cuts_later = moves && pool.len() > 1;
+            (!cuts_later && !cuts_a_link(cut, system)).then_some("it cuts no link")
+        }
+        _ => None,
+    }
+}
+
+/// Whether a cut blocks a link between two members, or between a member and a client.
+fn cuts_a_link(cut: &Cut, system: &dyn System) -> bool {
+    let roster = system.roster();
+    let members = || roster.nodes().filter(|node| system.is_member(*node));
+    members().any(|node| {
+        let one = roster.place(node);
+        let mut others = members().chain(roster.clients()).map(|other| roster.place(other));
+        others.any(|other| other != one && (cut.blocks(one, other) || cut.blocks(other, one)))
+    })
+}
+
+impl Outcome {
+    /// Why one of this run's [`Outcome::strikes`] does not count as an injected fault: it was
+    /// skipped, or it had no effect.
+    #[must_use]
+    pub fn why_not_injected<'a>(&self, strike: &'a Strike) -> Option<&'a str> {
+        let why = strike.skipped.as_deref().or(strike.no_effect.as_deref());
+        let is_unused =
+            strike.kind == "chance" && self.chances.iter().all(|point| point.taken == 0);
+        why.or(is_unused.then_some("no fault point was taken"))
+    }
+}

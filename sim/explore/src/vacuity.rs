@@ -1,0 +1,266 @@
+//! Compares what a set of runs did with what its scenario set out to exercise. Runs that pass
+//! without testing anything are vacuous; runs that test less than they seem to get a warning.
+
+use crate::coverage::{Coverage, Missing, note};
+use crate::ran::Ran;
+use serde::{Deserialize, Serialize};
+use squall_engine::monitor::Form;
+use squall_engine::plan::{Intent, Obstacle, OperationKind};
+use squall_engine::scenario::Waiver;
+use squall_engine::sim::KindStats;
+use std::collections::BTreeMap;
+
+/// Something that a set of runs did not exercise.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Gap {
+    /// Whether it fails the runs. Otherwise it is a warning.
+    pub is_vacuous: bool,
+    /// What did not happen, in a few words, for lists and JSON.
+    pub label: String,
+    /// What did not happen and why, in a sentence.
+    pub problem: String,
+    /// The change to the scenario that closes the gap, if one is known.
+    pub fix: Option<String>,
+    /// The rule that the scenario can waive.
+    pub waiver: Option<Waiver>,
+}
+
+impl Gap {
+    fn new(waiver: Waiver, is_vacuous: bool, label: &str, problem: String) -> Gap {
+        Gap { is_vacuous, label: label.to_string(), problem, fix: None, waiver: Some(waiver) }
+    }
+
+    fn with_fix(self, fix: impl Into<Option<String>>) -> Gap {
+        Gap { fix: fix.into(), ..self }
+    }
+
+    fn of_missing(missing: &Missing) -> Gap {
+        let (fix, waiver) = match missing {
+            Missing::Point(_) => {
+                (Some("run more seeds, or remove it from `checks.sometimes`"), None)
+            }
+            Missing::Trigger(_) => {
+                (Some("run more seeds, or set `required = false` in `when`"), None)
+            }
+            Missing::Look(_) => (None, Some(Waiver::UncheckedProperties)),
+            Missing::Sample(_) => (None, Some(Waiver::NoSamples)),
+            Missing::Operation => (None, Some(Waiver::NoOperations)),
+            Missing::Strike(..) | Missing::Fault(..) | Missing::Chance(_) | Missing::Taken(_) => {
+                (None, None)
+            }
+        };
+        let (label, problem) = (missing.to_string(), missing.sentence());
+        Gap { is_vacuous: true, label, problem, fix: fix.map(String::from), waiver }
+    }
+
+    /// The problem, and the lines that fix or waive it.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let fix = self.fix.iter().map(|fix| format!("; {fix}"));
+        let waiver = self.waiver.iter().map(|rule| {
+            format!("; if this is intended, add `allow = [\"{}\"]` to `[checks]`", rule.name())
+        });
+        fix.chain(waiver).fold(self.problem.clone(), |sentence, more| sentence + &more)
+    }
+}
+
+/// A scenario's intent, and the counts that show whether its runs carried it out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Exercised {
+    /// What the scenario asks for.
+    pub intent: Intent,
+    /// By [source](Intent::source_of): how many faults took effect.
+    injected: BTreeMap<String, u64>,
+    /// By source: why a fault did not. Of several reasons, the first in the alphabet.
+    reasons: BTreeMap<String, String>,
+    /// By the index of the kind of operation.
+    operations: Vec<KindStats>,
+    /// Runs in which a client was still busy when the first fault took effect, or later.
+    runs_busy_during_faults: u64,
+    /// Whether anything other than the history was checked.
+    has_other_checks: bool,
+}
+
+impl Exercised {
+    pub(crate) fn new(intent: Intent) -> Exercised {
+        Exercised { intent, ..Exercised::default() }
+    }
+
+    pub(crate) fn add(&mut self, ran: &Ran) {
+        let (plan, outcome) = (&ran.plan, &ran.report.outcome);
+        let mut first_fault = None;
+        for strike in &outcome.strikes {
+            let Some(fault) = plan.faults.get(strike.number as usize) else { continue };
+            let source = Intent::source_of(fault);
+            if let Some(why) = outcome.why_not_injected(strike) {
+                note(&mut self.reasons, &source, why);
+            } else {
+                *self.injected.entry(source).or_default() += 1;
+                first_fault.get_or_insert(strike.at);
+            }
+        }
+        for name in &outcome.unfired {
+            note(&mut self.reasons, name, "its trigger never fired");
+        }
+        let stats = &outcome.stats;
+        self.add_operations(&stats.kinds);
+        let is_busy = |at| stats.last_operation_end >= at || stats.called > stats.operations();
+        self.runs_busy_during_faults += u64::from(first_fault.is_some_and(is_busy));
+        self.has_other_checks |= !plan.checks.sometimes.is_empty()
+            || plan.measures.values().any(|bounds| !bounds.report)
+            || outcome.standings.iter().any(|standing| standing.form != Form::Sometimes);
+    }
+
+    fn add_operations(&mut self, more: &[KindStats]) {
+        if self.operations.len() < more.len() {
+            self.operations.resize(more.len(), KindStats::default());
+        }
+        for (sum, more) in self.operations.iter_mut().zip(more) {
+            sum.called += more.called;
+            sum.ok += more.ok;
+            sum.read_only += more.read_only;
+        }
+    }
+
+    /// Adds other runs of the same scenario.
+    pub(crate) fn merge(&mut self, other: &Exercised) {
+        for (source, count) in &other.injected {
+            *self.injected.entry(source.clone()).or_default() += count;
+        }
+        for (source, why) in &other.reasons {
+            note(&mut self.reasons, source, why);
+        }
+        self.add_operations(&other.operations);
+        self.runs_busy_during_faults += other.runs_busy_during_faults;
+        self.has_other_checks |= other.has_other_checks;
+        // The intents differ where proptest draws the settings.
+        for (source, obstacle) in &other.intent.faults {
+            self.intent.faults.entry(source.clone()).or_insert_with(|| obstacle.clone());
+        }
+        self.intent.omits_clients &= other.intent.omits_clients;
+    }
+
+    /// `only_obstructed` leaves out the faults that another seed may inject, and `is_listed` those
+    /// that have a gap already.
+    fn fault_gaps(&self, only_obstructed: bool, is_listed: impl Fn(&str) -> bool) -> Vec<Gap> {
+        let is_vacuous = self.injected.is_empty() && !only_obstructed;
+        let waiver = if is_vacuous { Waiver::NoFaults } else { Waiver::UnusedFaults };
+        let mut gaps = Vec::new();
+        for (source, obstacle) in &self.intent.faults {
+            let may_come = only_obstructed && obstacle.is_none();
+            if self.injected.contains_key(source) || may_come || is_listed(source) {
+                continue;
+            }
+            let (why, fix) = match (self.reasons.get(source), obstacle) {
+                (Some(why), _) => (why.as_str(), None),
+                (None, Some(obstacle)) => explain(obstacle),
+                (None, None) => ("no run came to it", None),
+            };
+            let problem = format!("`{source}` never took effect: {why}");
+            let label = format!("{source} took effect");
+            gaps.push(Gap::new(waiver, is_vacuous, &label, problem).with_fix(fix));
+        }
+        gaps
+    }
+
+    fn operation_gaps(&self) -> Vec<Gap> {
+        let kinds = &self.intent.operations;
+        let has_reads = kinds.iter().any(|kind| kind.is_read);
+        // A write that changes nothing, such as a compare-and-set that is refused, tests no write.
+        let successes = |(kind, stats): &(&OperationKind, &KindStats)| {
+            if has_reads && !kind.is_read { stats.ok - stats.read_only } else { stats.ok }
+        };
+        let mut gaps = Vec::new();
+        for (is_read, noun, waiver) in
+            [(true, "read", Waiver::NoReads), (false, "write", Waiver::NoWrites)]
+        {
+            let class = kinds.iter().zip(&self.operations);
+            let class = class.filter(|(kind, stats)| kind.is_read == is_read && stats.called > 0);
+            let (failing, working): (Vec<_>, Vec<_>) = class.partition(|kind| successes(kind) == 0);
+            if has_reads && working.is_empty() && !failing.is_empty() {
+                let called: u64 = failing.iter().map(|(_, stats)| stats.called).sum();
+                let problem = format!("no {noun} succeeded, of {called} that clients called");
+                gaps.push(Gap::new(waiver, true, &format!("a {noun} succeeded"), problem));
+                continue;
+            }
+            for (OperationKind { name, .. }, KindStats { called, .. }) in failing {
+                let problem = format!("no `{name}` succeeded, of {called} that clients called");
+                let label = format!("{name} succeeded");
+                // Where the model does not say which kinds are reads, any may be the only one.
+                gaps.push(Gap::new(Waiver::FailingOperations, !has_reads, &label, problem));
+            }
+        }
+        gaps
+    }
+
+    fn workload_gaps(&self, answered: Option<u64>) -> Vec<Gap> {
+        let Some(answered) = answered else {
+            if !self.intent.omits_clients || self.has_other_checks {
+                return Vec::new();
+            }
+            let problem = "only the clients' history is checked, and there are no clients";
+            let gap = Gap::new(Waiver::NoClients, true, "a client ran", problem.to_string());
+            return vec![gap.with_fix("add `clients = 2` to `[cluster]`".to_string())];
+        };
+        // `Missing::Operation` covers a workload in which nothing succeeds.
+        let mut gaps = if answered > 0 { self.operation_gaps() } else { Vec::new() };
+        if answered > 0 && !self.injected.is_empty() && self.runs_busy_during_faults == 0 {
+            let problem = "all operations ended before the first fault".to_string();
+            let gap = Gap::new(Waiver::IdleClients, false, "an operation met a fault", problem);
+            gaps.push(gap.with_fix("remove or raise `workload.operations`".to_string()));
+        }
+        gaps
+    }
+}
+
+/// The reason and the fix.
+fn explain(obstacle: &Obstacle) -> (&'static str, Option<String>) {
+    let (why, fix) = match obstacle {
+        Obstacle::Budget(keys) => {
+            let settings: Vec<String> =
+                keys.iter().map(|key| format!("`budget.{key} = 1`")).collect();
+            return (
+                "the budget has no room for it",
+                Some(format!("set {}", settings.join(" and "))),
+            );
+        }
+        Obstacle::Interval => ("it is too rare for a storm of this length", "shorten its `every`"),
+        Obstacle::NoStorm => ("the whole run is calm", "shorten `scenario.calm`"),
+        _ => (
+            "it finds no node that it may affect (most kinds of chaos keep to a minority)",
+            "add nodes, or list the faults under `[[faults]]`",
+        ),
+    };
+    (why, Some(fix.to_string()))
+}
+
+impl Coverage {
+    /// What the runs did not exercise and the scenario does not waive, vacuous gaps first. A single
+    /// run is never vacuous: it only gets warnings about faults that no seed would inject.
+    ///
+    /// `all_passed` says whether every run passed. Runs that fail end early, and have found
+    /// something, so only what the scenario names explicitly is then required of them.
+    #[must_use]
+    pub fn gaps(&self, all_passed: bool) -> Vec<Gap> {
+        let missing = self.vacuous();
+        let mut gaps: Vec<Gap> = missing.iter().map(Gap::of_missing).collect();
+        let Some(exercised) = &self.exercised else { return gaps };
+        let is_judged = self.runs > 1 && all_passed;
+        let is_listed = |source: &str| missing.contains(&Missing::Trigger(source.to_string()));
+        gaps.extend(exercised.fault_gaps(!is_judged, is_listed));
+        if is_judged {
+            gaps.extend(exercised.workload_gaps(self.answered));
+        }
+        let waivers = &exercised.intent.waivers;
+        let is_waived = |rule| {
+            waivers.contains(&rule)
+                || (rule == Waiver::UnusedFaults && waivers.contains(&Waiver::NoFaults))
+        };
+        gaps.retain(|gap| !gap.waiver.is_some_and(is_waived));
+        gaps.sort_by_key(|gap| !gap.is_vacuous);
+        gaps
+    }
+}

@@ -1,0 +1,268 @@
+//! A broken protocol must not pass because its scenario never tested it.
+
+use squall::Check;
+use squall::check_histories::Serve;
+use squall::prelude::*;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::Command;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum Bug {
+    #[default]
+    None,
+    ForgetsOnRestart,
+    IgnoresReads,
+    RefusesReads,
+    IgnoresWrites,
+    IgnoresCas,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+struct Config {
+    /// What the store does wrong.
+    bug: Bug,
+}
+
+#[derive(Clone, Debug, Hash)]
+enum Message {
+    Request(Request<Kv>),
+    Response(Reply<Kv>),
+}
+
+/// A key-value store on the first node.
+struct Store {
+    bug: Bug,
+    state: <Kv as Model>::State,
+}
+
+impl Node for Store {
+    type Message = Message;
+    type Timer = Never;
+
+    fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        if self.bug != Bug::ForgetsOnRestart {
+            self.state = cx.disk().slot("state").read().unwrap_or_else(Kv::initial);
+        }
+    }
+
+    fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
+        let Message::Request(request) = message else { return };
+        let response = match (request.operation(), self.bug) {
+            (KvOp::Read { .. }, Bug::IgnoresReads)
+            | (KvOp::Write { .. } | KvOp::Cas { .. }, Bug::IgnoresWrites)
+            | (KvOp::Cas { .. }, Bug::IgnoresCas) => return,
+            (KvOp::Read { .. }, Bug::RefusesReads) => request.failed(),
+            (operation, _) => request.reply(Kv::serve(&mut self.state, operation)),
+        };
+        cx.disk().slot("state").write(&self.state);
+        cx.disk().sync();
+        cx.send(from, Message::Response(response));
+    }
+}
+
+struct Single;
+
+impl Protocol for Single {
+    type Config = Config;
+    type Node = Store;
+    type Model = Kv;
+    const NAME: &'static str = "single";
+    const ROLES: &'static [&'static str] = &["leader"];
+    const MARKS: &'static [&'static str] = &["rare"];
+
+    fn node(config: &Config, _: Boot) -> Store {
+        Store { bug: config.bug, state: Kv::initial() }
+    }
+
+    fn ask(request: Request<Kv>, _: &Cluster<'_>) -> (NodeId, Message) {
+        (NodeId::node(0), Message::Request(request))
+    }
+
+    fn answer(message: Message) -> Option<Reply<Kv>> {
+        if let Message::Response(response) = message { Some(response) } else { None }
+    }
+}
+
+const CRASHES: &str = "[chaos]\ncrash = { every = '300ms', down = '50ms' }";
+
+/// Three nodes and two clients with a bug, for three seconds.
+fn store(bug: &str, tables: &str) -> Check {
+    let text = format!(
+        "[scenario]\nduration = '3s'\ncalm = '1s'\n[cluster]\nnodes = 3\nclients = 2\n\
+         [network]\nlatency = '5ms'\n{tables}"
+    );
+    let regressions = concat!(env!("CARGO_TARGET_TMPDIR"), "/vacuity");
+    let check = squall::check::<Single>().scenario(&text).named("single").regressions(regressions);
+    check.set(&format!("config.bug={bug}")).set("workload.timeout=100ms")
+}
+
+fn panic_message(test: impl FnOnce()) -> String {
+    let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("the test fails");
+    *panic.downcast::<String>().expect("its message is formatted")
+}
+
+/// The seeds are vacuous for this reason, unless `rule` is waived. One seed alone never is.
+#[track_caller]
+fn assert_vacuous(check: &Check, reason: &str, rule: &str) {
+    let message = panic_message(|| check.clone().seeds(0..6).holds());
+    assert!(message.starts_with("single: vacuous: 6 seeds passed, but\n"), "{message}");
+    assert!(message.contains(reason), "{message}");
+    assert!(message.contains(&format!("add `allow = [\"{rule}\"]` to `[checks]`")), "{message}");
+    check.clone().set(&format!("checks.allow=['{rule}']")).seeds(0..6).holds();
+    check.clone().allow(rule).seeds(0..6).holds();
+    check.clone().seed(0).holds();
+}
+
+#[test]
+fn crashes_that_the_budget_excludes_are_vacuous() {
+    for nodes in [1, 2] {
+        let check = store("forgets-on-restart", CRASHES).set(&format!("cluster.nodes={nodes}"));
+        let reason = "`chaos.crash` never took effect: the budget has no room for it; \
+                      set `budget.down = 1`";
+        assert_vacuous(&check, reason, "no-faults");
+        check.set("budget.down=1").seeds(0..6).finds("linearizable");
+    }
+}
+
+#[test]
+fn wipes_without_a_budget_are_vacuous() {
+    let check = store("none", "[chaos]\nwipe = { every = '300ms', down = '50ms' }");
+    assert_vacuous(&check, "set `budget.wiped = 1`", "no-faults");
+    check.set("budget.wiped=1").seeds(0..20).finds("linearizable");
+}
+
+#[test]
+fn faults_that_never_take_effect_are_vacuous() {
+    let crash = "crash = { down = '50ms' }";
+    let listed = |keys: &str| format!("[[faults]]\nname = 'it'\n{keys}");
+    let trigger = "when = { nodes = 'n1', point = 'after-sync', file = 'sate' }";
+    for (tables, reason) in [
+        (listed(&format!("at = '1s'\nnodes = 'leader'\n{crash}")), "no node is in that role"),
+        (listed(&format!("{trigger}\nnodes = 'n1'\n{crash}")), "its trigger never fired"),
+        (listed(&format!("step = 1000000\nnodes = 'n1'\n{crash}")), "no run came to it"),
+        (listed("at = '1s'\nfor = '0s'\nnodes = 'n1'\npause = {}"), "it lasts no time"),
+        ("[chaos]\ncrash = { every = '100h', down = '1s' }".to_string(), "shorten its `every`"),
+    ] {
+        assert_vacuous(&store("forgets-on-restart", &tables), reason, "no-faults");
+    }
+    let alone = |tables: &str| store("forgets-on-restart", tables).set("cluster.nodes=1");
+    let isolated = alone(&listed("at = '1s'\npartition = { isolate = 'n1', clients = 'both' }"));
+    assert_vacuous(&isolated, "it cuts no link", "no-faults");
+    let pauses = alone("[chaos]\npause = { every = '300ms', for = '50ms' }");
+    assert_vacuous(&pauses, "keep to a minority", "no-faults");
+}
+
+#[test]
+fn omitted_clients_are_vacuous_if_only_the_model_is_checked() {
+    let check = squall::check::<Single>().scenario("[cluster]\nnodes = 3").named("single");
+    assert_vacuous(&check, "add `clients = 2` to `[cluster]`", "no-clients");
+    check.clone().set("cluster.clients=0").seeds(0..6).holds();
+    check.set("checks.roles.leader={ max = 1 }").seeds(0..6).holds();
+}
+
+#[test]
+fn reads_or_writes_that_never_succeed_are_vacuous() {
+    assert_vacuous(&store("ignores-reads", ""), "no read succeeded", "no-reads");
+    assert_vacuous(&store("refuses-reads", ""), "no read succeeded", "no-reads");
+    assert_vacuous(&store("ignores-writes", ""), "no write succeeded", "no-writes");
+    store("ignores-writes", "[workload]\nmix = { read = 1 }").seeds(0..6).holds();
+    store("ignores-reads", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
+}
+
+/// These hold. `warnings_are_printed_although_output_is_captured` reads what they print.
+#[test]
+fn partial_gaps_only_warn() {
+    let unused = "[[faults]]\nname = 'idle'\nat = '1s'\nnodes = 'leader'\ncrash = {}";
+    store("none", &format!("{CRASHES}\n{unused}")).seeds(0..6).holds();
+    store("ignores-cas", "[workload]\nmix = { read = 1, write = 1, cas = 1 }").seeds(0..6).holds();
+    let late = "[workload]\noperations = 20\n[[faults]]\nat = '1s'\nnodes = 'n1'\ncrash = {}";
+    store("forgets-on-restart", late).seeds(0..6).holds();
+    store("forgets-on-restart", late).allow("idle-clients").seeds(0..6).holds();
+    store("none", CRASHES).seeds(0..6).holds();
+}
+
+/// Runs one test of this module in a process of its own: its success, and all that it prints.
+fn run_test(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
+    let mut command = Command::new(std::env::current_exe().expect("a test knows its binary"));
+    command.args([&format!("vacuity::{name}"), "--exact"]).envs(variables.iter().copied());
+    let output = command.env_remove("RUST_TEST_NOCAPTURE").output().expect("it starts");
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(printed.contains("running 1 test"), "{printed}");
+    (output.status.success(), printed)
+}
+
+#[test]
+fn warnings_are_printed_although_output_is_captured() {
+    let (passed, printed) = run_test("partial_gaps_only_warn", &[]);
+    assert!(passed, "{printed}");
+    assert_eq!(printed.matches("squall: warning: ").count(), 3, "{printed}");
+    for warning in [
+        "`idle` never took effect: no node is in that role",
+        "no `cas` succeeded",
+        "all operations ended before the first fault",
+    ] {
+        assert!(printed.contains(warning), "{printed}");
+    }
+}
+
+/// Seed 900 is saved, and so is run first. `saved_seeds_run_with_squall_seeds` repeats this.
+#[test]
+fn a_saved_seed_runs_first() {
+    let name = format!("saved-{}", std::process::id());
+    let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let check = store("forgets-on-restart", CRASHES).regressions(&directory);
+    let settings = "--set config.bug=forgets-on-restart --set workload.timeout=100ms";
+    std::fs::create_dir_all(&directory).expect("the target directory is writable");
+    std::fs::write(directory.join("single.txt"), format!("900 {settings}\n")).expect("it is ours");
+    let message = panic_message(|| check.seeds(0..6).holds());
+    std::fs::remove_dir_all(&directory).expect("it is ours");
+    assert!(message.starts_with("single: linearizable violated in seed 900\n"), "{message}");
+}
+
+#[test]
+fn saved_seeds_run_with_squall_seeds() {
+    let (passed, printed) = run_test("a_saved_seed_runs_first", &[("SQUALL_SEEDS", "1..3")]);
+    assert!(passed, "{printed}");
+}
+
+#[cfg(feature = "proptest")]
+mod cases {
+    use super::{CRASHES, panic_message, store};
+    use proptest::strategy::Strategy;
+    use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+    use squall::strategies::Case;
+
+    fn assert_holds(strategy: &impl Strategy<Value = Case>) {
+        let config = Config { cases: 6, failure_persistence: None, ..Config::default() };
+        let generator = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
+        let result = TestRunner::new_with_rng(config, generator).run(strategy, |case| case.holds());
+        assert!(result.is_ok(), "{result:?}");
+    }
+
+    #[test]
+    fn plans_are_vacuous_where_seeds_are() {
+        for (check, reason) in [
+            (store("ignores-reads", ""), "no read succeeded"),
+            (store("ignores-reads", "[workload]\nmix = { read = 1 }"), "no operation succeeded"),
+            (store("none", "[checks]\nsometimes = ['rare']"), "`rare` was never reached"),
+            (store("none", CRASHES).set("cluster.nodes=1"), "`chaos.crash` never took effect"),
+        ] {
+            let message = panic_message(|| assert_holds(&check.plans()));
+            assert!(message.starts_with("single: vacuous: 6 cases passed"), "{message}");
+            assert!(message.contains(reason), "{message}");
+        }
+        assert_holds(&store("none", CRASHES).plans());
+        assert_holds(&store("ignores-reads", "").allow("no-reads").plans());
+    }
+
+    #[test]
+    fn cases_with_drawn_settings_are_judged_together() {
+        let plans =
+            |nodes: u32| store("none", CRASHES).set(&format!("cluster.nodes={nodes}")).plans();
+        assert_holds(&(2..5_u32).prop_flat_map(plans));
+        let message = panic_message(|| assert_holds(&(1..3_u32).prop_flat_map(plans)));
+        assert!(message.contains("`chaos.crash` never took effect"), "{message}");
+    }
+}
