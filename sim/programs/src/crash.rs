@@ -110,7 +110,7 @@ fn severity(line: &str) -> Option<Severity> {
     }
 }
 
-/// Whether a line starts with the class of an exception (Python, Java, Node) or ends with it (Ruby).
+/// Whether a line starts with an exception's class (Python, Java, Node) or ends with it (Ruby).
 fn names_exception(line: &str) -> bool {
     let is_class = |word: &str| word.ends_with("Error") || word.ends_with("Exception");
     let first = line.split(':').next().unwrap_or_default();

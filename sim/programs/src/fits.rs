@@ -31,7 +31,8 @@ fn client_kind(scenario: &Scenario, config: &Config) -> Option<String> {
     let kind = scenario.cluster.client_kind.as_deref().filter(|kind| !kind.is_empty())?;
     if config.client != Client::Lines || config.asked() != Some(kind) {
         return Some(format!(
-            "`cluster.client_kind` is `{kind}`, which needs `client = \"lines\"` and `asks = \"{kind}\"`"
+            "`cluster.client_kind` is `{kind}`, which needs `client = \"lines\"` and \
+             `asks = \"{kind}\"`"
         ));
     }
     (config.programs.len() == 1)

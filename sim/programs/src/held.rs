@@ -284,8 +284,8 @@ impl Held {
         self.record_failure(cx, "ended", &format!("{how}{when}; {output}"), cause);
     }
 
-    /// The program gave a client a response that cannot be parsed. This stops the run, which is then
-    /// reported as an error and not as a violation.
+    /// The program gave a client a response that cannot be parsed. This stops the run, which is
+    /// then reported as an error and not as a violation.
     pub(crate) fn malformed<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,

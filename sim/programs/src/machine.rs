@@ -311,7 +311,7 @@ pub(crate) fn installed(program: &str) -> Result<(), PlanError> {
         }
         if has_crlf_shebang(&place) {
             return Err(PlanError(format!(
-                "{program}:1: the `#!` line ends with CRLF, which Linux cannot run; save the file with LF"
+                "{program}:1: the `#!` line ends with CRLF, which Linux cannot run; use LF"
             )));
         }
         return Ok(());

@@ -6,6 +6,7 @@ use crate::machine::Run;
 use crate::maelstrom::Stage;
 use serde_json::Value;
 use squall::engine::plan::Plan;
+use squall::engine::run::Ending;
 use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::{Document, Facts, Scenario, ScenarioError};
 use squall::engine::sim::Oversight;
@@ -98,7 +99,13 @@ impl<P: Holds> Subject for Machine<P> {
         let _begun = Run::begin(plan, &P::programs(&config), P::stage(plan, &config))?;
         let held = Run::current();
         let mut output = self.0.run_with(plan, options)?;
+        if let Some(problem) = held.malformed.take() {
+            return Err(PlanError(format!("{}, seed {}: {problem}", plan.name, plan.seed)));
+        }
         let outcome = &mut output.report.outcome;
+        if matches!(&outcome.ending, Ending::Violated(violation) if violation.property == "runs") {
+            outcome.cause = held.cause.take();
+        }
         outcome.reproducible = held.doubts().is_empty();
         let doubt = |sentence: String| Oversight {
             reason: "not-repeatable".to_string(),

@@ -7,7 +7,8 @@ use std::sync::LazyLock;
 fn violation(name: &str, config: &str) -> Value {
     let protocol = if config.contains("workload") { "maelstrom" } else { "programs" };
     let text = format!(
-        "format = 1\n[scenario]\nprotocol = '{protocol}'\nduration = '5s'\n[cluster]\nnodes = 1\n{config}"
+        "format = 1\n[scenario]\nprotocol = '{protocol}'\nduration = '5s'
+        [cluster]\nnodes = 1\n{config}"
     );
     let mut outcome = run_ok(name, 1, &text)["outcome"].take();
     let mut violation = outcome["ending"]["violated"].take();
