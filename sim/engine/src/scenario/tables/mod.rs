@@ -230,8 +230,8 @@ pub struct Workload {
     /// ended.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub one_at_a_time: bool,
-    /// With `closed` arrivals: the least time between the starts of two operations of a client.
-    /// Default: none; 1 ms to 10 ms for client programs.
+    /// With `closed` arrivals: if an operation takes no longer than the low end, the time from its
+    /// start to that of the next. Default: none; 1 ms to 10 ms for client programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pace: Option<SpanRange>,
     /// How many keys the operations use, for models that have keys.
