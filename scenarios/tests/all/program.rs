@@ -1,5 +1,7 @@
 //! A program of somebody's own, from the first command to the first verdict.
 
+mod keep;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};

@@ -1,0 +1,97 @@
+//! `--keep` holds the run that was asked for, and a run leaves nothing in the temporary directory.
+
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
+use std::fs;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// A folder with `it.toml`, whose node writes to `data` and then runs a script.
+struct Folder(PathBuf);
+
+impl Folder {
+    fn new(name: &str, script: &str) -> Folder {
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("keep-{name}"));
+        let _ = fs::remove_dir_all(&path);
+        fs::create_dir_all(path.join("tmp")).expect("a scratch folder can be made");
+        let scenario = format!(
+            "format = 1
+            [scenario]
+            protocol = 'programs'
+            duration = '3s'
+            [cluster]
+            nodes = 1
+            [config]
+            keep = 'kept'
+            [config.programs.node]
+            command = ['sh', '-c', 'echo written >data; echo began; sleep 1; {script}']"
+        );
+        fs::write(path.join("it.toml"), scenario).expect("a file can be written");
+        Folder(path)
+    }
+
+    fn squall(&self, words: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
+        command.args(words.split(' ')).current_dir(&self.0).env("TMPDIR", self.0.join("tmp"));
+        command
+    }
+
+    /// Runs a command, checks its exit code, and returns its standard output.
+    fn run(&self, words: &str, code: i32) -> String {
+        let output = self.squall(words).output().expect("squall starts");
+        assert_eq!(output.status.code(), Some(code), "{words}: {output:?}");
+        self.assert_no_temporary_files();
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    fn assert_no_temporary_files(&self) {
+        assert_eq!(fs::read_dir(self.0.join("tmp")).expect("it exists").count(), 0);
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.0.join(name)).unwrap_or_default()
+    }
+}
+
+#[test]
+fn only_the_requested_run_writes_to_the_folder() {
+    let folder = Folder::new("reruns", "exit 2");
+    folder.run("run it.toml --seed 1 --check-determinism", 1);
+    assert_eq!(folder.read("kept/n1/data"), "written\n");
+    fs::write(folder.0.join("kept/n1/data"), "untouched").expect("a file can be written");
+    folder.run("shrink it.toml --seed 1 --out small.json", 0);
+    folder.run("run small.json", 1);
+    folder.run("explain small.json", 0);
+    folder.run("sweep it.toml --seeds 2 --jobs 1", 1);
+    folder.run("run it.toml --seeds 2", 2);
+    folder.run("run small.json --keep other", 1);
+    assert_eq!(folder.read("kept/n1/data"), "untouched");
+    assert_eq!(folder.read("other/n1/data"), "written\n");
+    folder.run("run it.toml --seeds 1..2", 1);
+    assert_eq!(folder.read("kept/n1/data"), "written\n");
+}
+
+#[test]
+fn a_run_that_hangs_is_kept_with_its_events() {
+    let folder = Folder::new("hang", "while :; do :; done");
+    let events = folder.run("run it.toml --seed 1 --events --handler-timeout 3s", 4);
+    assert!(events.contains("prints began"), "{events}");
+    assert_eq!(folder.read("kept/n1/data"), "written\n");
+}
+
+#[test]
+fn a_run_that_is_interrupted_is_kept() {
+    let folder = Folder::new("interrupt", "while :; do :; done");
+    let mut command = folder.squall("run it.toml --seed 1");
+    let mut run = command.process_group(0).stdout(Stdio::null()).spawn().expect("squall starts");
+    while !folder.read("kept/said.jsonl").contains("began") {
+        assert_eq!(run.try_wait().expect("it is our child"), None);
+        std::thread::yield_now();
+    }
+    killpg(Pid::from_raw(run.id() as i32), Signal::SIGINT).expect("it is our child");
+    assert_eq!(run.wait().expect("it is our child").signal(), Some(Signal::SIGINT as i32));
+    assert_eq!(folder.read("kept/n1/data"), "written\n");
+    assert_eq!(folder.read("kept/printed/n1"), "began\n");
+    folder.assert_no_temporary_files();
+}
