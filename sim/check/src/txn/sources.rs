@@ -16,6 +16,12 @@ use super::{Assume, Transactions, TxnOutcome, certain, few, serial};
 use crate::verdict::Budget;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Up to this many transactions, the analysis of each choice also searches for orders of commits.
+const SMALL_MAX: usize = 8;
+
+/// The steps that such a search may take.
+const ORDER_STEPS: u64 = 4_000;
+
 /// Says which repeated value makes it uncertain whose write a read observed, if one does. This is
 /// a likely reason for a level to be [`LevelVerdict::Undecided`].
 #[must_use]
@@ -61,8 +67,9 @@ pub(super) fn report(
     search.branch();
     let mut report = search.report;
     report.anomalies.sort_by_key(|anomaly| anomaly.kind);
-    let order = |level| Some(TxnOrder { level, ..report.order(level)?.clone() });
-    report.orders = report.strongest().into_iter().filter_map(order).collect();
+    let strongest = report.strongest();
+    report.orders.retain(|order| strongest.contains(&order.level));
+    report.orders.sort_by_key(|order| order.level);
     report
 }
 
@@ -112,8 +119,13 @@ impl Search<'_> {
         self.report.anomalies.extend(anomalies);
     }
 
-    fn add_order(&mut self, order: TxnOrder) {
-        if self.report.order(order.level).is_none() {
+    fn add_order(&mut self, mut order: TxnOrder) {
+        // A resolved history omits lists that contradict the longest, so it can keep a level that
+        // they break. They break every level but read uncommitted.
+        if self.report.at(order.level) == LevelVerdict::Violated {
+            (order.level, order.snapshots) = (Level::ReadUncommitted, Vec::new());
+        }
+        if self.report.at(order.level) == LevelVerdict::Undecided {
             self.decide(LevelVerdict::Ok, |level| order.level.covers(level));
             self.report.orders.push(order);
         }
@@ -123,10 +135,11 @@ impl Search<'_> {
     fn analyze(&mut self, choices: &Choices) -> Report {
         let (history, versions) = self.repeats.resolve(choices);
         let pairs = history.txns.len().min(APART_MAX).pow(2);
-        let orders = if few::present(&history).len() <= few::FEW_MAX { 4_000 } else { 0 };
-        let cost = 16 * self.repeats.history.size() + pairs / 8 + orders;
-        self.left = self.left.saturating_sub(cost as u64);
-        report_distinct(&history, &versions, (self.asked, self.assume), Budget(0))
+        let is_small = few::present(&history).len() <= SMALL_MAX;
+        let orders = if is_small { ORDER_STEPS } else { 0 };
+        let cost = 16 * self.repeats.history.size() + pairs / 8;
+        self.left = self.left.saturating_sub(cost as u64 + orders);
+        report_distinct(&history, &versions, (self.asked, self.assume), Budget(orders))
     }
 
     /// Accepts the levels that a choice for every slot keeps.
@@ -175,10 +188,10 @@ impl Search<'_> {
             path.iter().for_each(|&(slot, source)| choices[slot] = Some(source));
             let guessed = guess(self.repeats, &choices);
             let full = self.try_choices(&guessed);
-            // A level that the analysis leaves open for one choice cannot be refuted for all.
-            let is_open = |level: Level| full.at(level) == LevelVerdict::Undecided;
-            refutations.retain(|level, _| !(levels.contains(level) && is_open(*level)));
-            levels.retain(|level| full.at(*level) == LevelVerdict::Violated);
+            // A level that one choice does not break cannot be refuted for all.
+            let is_broken = |level: &Level| full.at(*level) == LevelVerdict::Violated;
+            refutations.retain(|level, _| !levels.contains(level) || is_broken(level));
+            levels.retain(is_broken);
             if levels.is_empty() {
                 continue;
             }

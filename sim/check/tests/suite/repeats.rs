@@ -120,7 +120,17 @@ const STALE: &str = "0 ok [:w :x 1]; 0 ok [:w :x 1]; 0 ok [:w :x 2]; 0 ok [:r :x
 #[test]
 fn a_level_that_every_writer_breaks_is_violated() {
     let options = CheckOptions { level: Some("causal".to_string()), ..Default::default() };
-    expect![[r#""#]].assert_eq(&output(STALE, options));
+    expect![[r#"
+        causal: violated
+        strongest level that holds: strong-session-monotonic-atomic-view, serializable
+        not strong-session-read-atomic: not-strong-session-read-atomic: T1 (c0, line 1), T2 (c0, line 3), T3 (c0, line 5), T4 (c0, line 7): whichever write each read observed, strong-session-read-atomic is violated by fractured-read-process (1 is written to x 2 times).
+          T1: x:=1
+          T2: x:=1
+          T3: x:=2
+          T4: x=1
+        anomalies: not-strong-session-read-atomic (1), not-strict-serializable (1)
+        proof: accepted, of 2 anomalies and an order for strong-session-monotonic-atomic-view, serializable
+    "#]].assert_eq(&output(STALE, options));
 }
 
 #[test]

@@ -370,6 +370,11 @@ impl<'t> Court<'t> {
                             .any(|(_, txn)| lists(txn, key).any(|list| follows(list, key)))
                     })
             }
+            AnomalyKind::LostUpdate if self.history.has_lists() => {
+                let others = updated_lists(second);
+                found.txns[0] != found.txns[found.txns.len() - 1]
+                    && updated_lists(first).iter().any(|read| others.contains(read))
+            }
             AnomalyKind::LostUpdate => {
                 let updates = |txn: &Txn, read: &Read| {
                     writes(txn).any(|write| write.1 == read.1 && write.0 > read.0)
@@ -389,6 +394,15 @@ impl<'t> Court<'t> {
             _ => false,
         }
     }
+}
+
+/// The reads of lists that a transaction appended to afterwards, and not before.
+fn updated_lists(txn: &Txn) -> Vec<&TxnOp> {
+    let is_update = |&(index, op): &(usize, &TxnOp)| {
+        let TxnOp::List { key, values: Some(_) } = op else { return false };
+        writes(txn).find(|write| write.1 == *key).is_some_and(|first| first.0 > index)
+    };
+    txn.ops.iter().enumerate().filter(is_update).map(|(_, op)| op).collect()
 }
 
 fn reads_duplicate(txn: &Txn) -> bool {

@@ -28,10 +28,7 @@ pub(super) fn anomaly(
             return Court { history: &history.with_nil_reads(), assume }.verify(found);
         }
         AnomalyKind::LostUpdate if history.has_lists() => {
-            let [one, other] = found.txns[..] else { return Err(AnomalyFlaw::Bare) };
-            let [first, second] = [one, other].map(|id| updated_lists(&history.txns[id as usize]));
-            let is_shown = one != other && first.iter().any(|read| second.contains(read));
-            return is_shown.then_some(()).ok_or(AnomalyFlaw::Unfounded);
+            return Court { history, assume }.verify(found);
         }
         _ if found.cycle.is_empty() && lacks_source(repeats, found) => return Ok(()),
         _ => {}
@@ -52,15 +49,6 @@ pub(super) fn anomaly(
         Err(_) if !Level::ReadUncommitted.forbids(found.kind) => shown_by(repeats.forced()),
         verdict => verdict,
     }
-}
-
-/// The reads of lists that a transaction appended to afterwards, and not before.
-fn updated_lists(txn: &Txn) -> Vec<&TxnOp> {
-    let is_update = |&(index, op): &(usize, &TxnOp)| {
-        let TxnOp::List { key, values: Some(_) } = op else { return false };
-        writes(txn).find(|write| write.1 == *key).is_some_and(|first| first.0 > index)
-    };
-    txn.ops.iter().enumerate().filter(is_update).map(|(_, op)| op).collect()
 }
 
 /// The edge with the distinct values that justify it, if there are such.
