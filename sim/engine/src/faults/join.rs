@@ -22,7 +22,8 @@ impl Kind for Join {
         for word in table.fault().words() {
             let is_spare = match table.meaning(word) {
                 Some(Word::Spare) => true,
-                Some(Word::Name(id)) => table.roster().is_spare(id),
+                // `spare` may have meant a node that was removed, and a pinned plan names it.
+                Some(Word::Name(id)) => table.roster().is_spare(id) || table.is_planned(),
                 _ => false,
             };
             if !is_spare {

@@ -173,7 +173,7 @@ pub(crate) trait Kind {
             Whom::Links(ends) => ends.aim(fault, search),
             Whom::Nodes | Whom::Own(_) => {
                 let words = fault.nodes.as_ref().map_or(&[][..], Target::words);
-                search.nodes(words).map(Aim::Nodes)
+                search.members(words, self.takes_clients()).map(Aim::Nodes)
             }
         }
     }

@@ -266,8 +266,8 @@ impl Kind for Partition {
         if let Some(target) = &self.isolate {
             table.check_target(&steps!["isolate"], target)?;
             return match self.clients {
-                ClientSide::Both => check_somebody_left(table, target),
-                ClientSide::Stay | ClientSide::Follow => Ok(()),
+                ClientSide::Both if !table.is_planned() => check_somebody_left(table, target),
+                ClientSide::Both | ClientSide::Stay | ClientSide::Follow => Ok(()),
             };
         }
         if !self.one_way.is_empty() {

@@ -69,10 +69,19 @@ impl Search<'_> {
         &mut self,
         words: impl IntoIterator<Item = &'w String>,
     ) -> Option<Vec<NodeId>> {
+        self.members(words, false)
+    }
+
+    /// As [`Search::nodes`]. With `clients`, `$name` also means the clients that it is bound to.
+    pub(crate) fn members<'w>(
+        &mut self,
+        words: impl IntoIterator<Item = &'w String>,
+        clients: bool,
+    ) -> Option<Vec<NodeId>> {
         let system = self.system;
         let spare = system.roster().nodes().find(|node| !system.is_member(*node));
         let pool = |node| system.is_member(node) && !system.roster().is_client_program(node);
-        self.among(words, &pool, spare)
+        self.find(words, &pool, spare, clients)
     }
 
     /// As [`Search::nodes`], with the clients and client programs of the zones that are named.
@@ -81,7 +90,7 @@ impl Search<'_> {
         words: impl IntoIterator<Item = &'w String>,
     ) -> Option<Vec<NodeId>> {
         let words: Vec<&String> = words.into_iter().collect();
-        let mut found = self.nodes(words.iter().copied())?;
+        let mut found = self.members(words.iter().copied(), true)?;
         let roster = self.system.roster();
         for word in words {
             if let Some(zone) = roster.zones().iter().position(|zone| zone == word) {
@@ -102,6 +111,16 @@ impl Search<'_> {
         pool: &dyn Fn(NodeId) -> bool,
         spare: Option<NodeId>,
     ) -> Option<Vec<NodeId>> {
+        self.find(words, pool, spare, false)
+    }
+
+    fn find<'w>(
+        &mut self,
+        words: impl IntoIterator<Item = &'w String>,
+        pool: &dyn Fn(NodeId) -> bool,
+        spare: Option<NodeId>,
+        clients: bool,
+    ) -> Option<Vec<NodeId>> {
         let roster = self.system.roster();
         let (mut found, mut draws) = (Vec::new(), Vec::new());
         for word in words {
@@ -113,7 +132,10 @@ impl Search<'_> {
                 Word::All => roster.nodes().filter(|node| pool(*node)).collect(),
                 Word::Spare => spare.into_iter().collect(),
                 Word::Others => Vec::new(),
-                Word::Bound(name) => self.bound.get(name).cloned().unwrap_or_default(),
+                Word::Bound(name) => {
+                    let bound = self.bound.get(name).into_iter().flatten().copied();
+                    bound.filter(|id| clients || !id.is_client()).collect()
+                }
                 Word::It => self.it.into_iter().collect(),
                 Word::Name(id) => vec![id],
                 Word::Kind(kind) => roster.members_of(kind)?.collect(),

@@ -45,7 +45,7 @@ impl Storm {
         };
         // Skipped faults are no part of a pinned plan, and neither are their events.
         let counted =
-            |event: EventId| event.0 - self.skips.partition_point(|skip| *skip < event) as u64;
+            |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;
         let it = || state.it.map(|it| system.roster().name(it)).or_else(|| fault.of.clone());
         match state.place {
             Place::Between => {
@@ -71,14 +71,15 @@ impl Storm {
             }
             Aim::Nodes(_) | Aim::Cut { .. } | Aim::Links { .. } => {}
         }
+        let clients = matches!(aim, Aim::Links { .. });
         for target in targets(&mut pinned) {
-            self.resolve(system, state.it, target);
+            self.resolve(system, state.it, clients, target);
         }
         pinned
     }
 
     /// Replaces `it` and `$name` with node names: a pinned plan has no triggers and no bindings.
-    fn resolve(&self, system: &dyn System, it: Option<NodeId>, target: &mut Target) {
+    fn resolve(&self, system: &dyn System, it: Option<NodeId>, clients: bool, target: &mut Target) {
         let mut words = Vec::new();
         for word in target.words() {
             let nodes = match Word::parse(word, system.roster(), system.roles()) {
@@ -89,7 +90,8 @@ impl Storm {
                     continue;
                 }
             };
-            words.extend(nodes.iter().map(|node| system.roster().name(*node)));
+            let nodes = nodes.iter().filter(|id| clients || !id.is_client());
+            words.extend(nodes.map(|node| system.roster().name(*node)));
         }
         if words != target.words() {
             *target = Target::Many(words);

@@ -38,6 +38,11 @@ impl<'a> TableCheck<'a> {
         &self.check.roster
     }
 
+    /// Whether the fault belongs to a plan, where `[chaos]` or pinning may have written it.
+    pub(crate) fn is_planned(&self) -> bool {
+        self.check.drawn_too
+    }
+
     fn index(&self) -> usize {
         self.fault.expect("only the table of a fault says whom it strikes")
     }
