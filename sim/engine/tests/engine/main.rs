@@ -13,6 +13,7 @@ mod chances;
 mod clients;
 mod clocks;
 mod disk;
+mod drawn;
 mod faults;
 mod glances;
 mod interface;

@@ -1,0 +1,225 @@
+//! Random scenarios over every kind of fault: each is refused as bad input or runs without a panic,
+//! and its pinned plan is valid and repeats the run.
+//!
+//! `SQUALL_SCENARIOS=100000` draws more than the default.
+
+mod grammar;
+
+use crate::script::{Actor, Config, On, Script};
+use grammar::{Grammar, chaos_kinds, shape_name};
+use squall_engine::ids::NodeId;
+use squall_engine::monitor::Properties;
+use squall_engine::node::Node;
+use squall_engine::plan::Plan;
+use squall_engine::protocol::{Boot, Cluster, Protocol, Reply, Request};
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::scenario::Document;
+use squall_engine::scenario::fault::{Fault, Shape};
+use squall_engine::subject::{Of, Planner, Report, RunOptions, Subject};
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+type Message = <Actor as Node>::Message;
+
+/// The scriptable protocol with two kinds of nodes.
+struct TwoKinds;
+
+impl Protocol for TwoKinds {
+    const NAME: &'static str = Script::NAME;
+    const KINDS: &'static [&'static str] = &["n", "m"];
+    const ROLES: &'static [&'static str] = Script::ROLES;
+    const MARKS: &'static [&'static str] = Script::MARKS;
+    const CHANCES: &'static [&'static str] = Script::CHANCES;
+    type Config = Config;
+    type Node = Actor;
+    type Model = <Script as Protocol>::Model;
+
+    fn node(config: &Config, boot: Boot) -> Actor {
+        Script::node(config, boot)
+    }
+
+    fn ask(request: Request<Self::Model>, cluster: &Cluster<'_>) -> (NodeId, Message) {
+        (cluster.any(), Message::Ask(request))
+    }
+
+    fn answer(message: Message) -> Option<Reply<Self::Model>> {
+        Script::answer(message)
+    }
+
+    fn properties(_: &Config) -> Properties<Self> {
+        Properties::none()
+    }
+}
+
+/// What went wrong with a scenario.
+struct Failure {
+    /// Failures of one class most likely have one cause.
+    class: String,
+    detail: String,
+}
+
+fn failure(what: &str, detail: impl ToString) -> Failure {
+    let detail = detail.to_string();
+    let words = detail.split(' ').filter(|word| word.chars().all(char::is_alphabetic));
+    Failure { class: format!("{what}: {}", words.collect::<Vec<_>>().join(" ")), detail }
+}
+
+fn run(subject: &dyn Subject, plan: &Plan, name: &str) -> Result<Report, Failure> {
+    subject
+        .check(name, plan)
+        .map_err(|error| failure(&format!("invalid {name}"), error.message))?;
+    let output = subject.run_with(plan, RunOptions::default().without_history());
+    let report = output.map_err(|error| failure(&format!("invalid {name}"), error))?.report;
+    match &report.outcome.ending {
+        Ending::Violated(it) if it.property == "panic" => Err(failure("panic", &it.sentence)),
+        _ => Ok(report),
+    }
+}
+
+/// The verdict without its event numbers, which count the skipped faults that a pinned plan lacks.
+fn verdict(outcome: &Outcome) -> String {
+    match &outcome.ending {
+        Ending::Violated(violation) => violation.signature(),
+        other => format!("{other:?}"),
+    }
+}
+
+/// Returns the kinds and shapes that took effect, or `None` if the scenario is refused.
+fn check(subject: &dyn Subject, text: &str, seed: u64) -> Result<Option<Vec<String>>, Failure> {
+    let document = Document::parse("drawn.toml", text);
+    let planner = document.and_then(|document| Planner::new(subject, document));
+    let Ok((plan, planner)) = planner.and_then(|it| Ok((it.plan(seed)?, it))) else {
+        return Ok(None);
+    };
+    let Report { outcome, faults, .. } = run(subject, &plan, "plan")?;
+    let json = serde_json::to_string(&plan.pinned(faults)).expect("a plan is plain data");
+    let pinned = serde_json::from_str(&json).map_err(|it| failure("unreadable pinned plan", it))?;
+    let again = run(subject, &pinned, "pinned plan")?.outcome;
+    if verdict(&again) != verdict(&outcome) {
+        let verdicts = format!("{} became {}", verdict(&outcome), verdict(&again));
+        return Err(failure("pinning changes the verdict", verdicts));
+    }
+    // Skipped faults count towards the event limit, so a pinned run gets further before it stops.
+    let is_cut_off = matches!(outcome.ending, Ending::OutOfSteps(_));
+    if again.digest != outcome.digest && !is_cut_off {
+        let strikes = outcome.strikes.iter().map(|it| it.kind.as_str()).collect::<BTreeSet<_>>();
+        return Err(failure("pinning changes the digest", format!("{strikes:?}")));
+    }
+    let scenario = planner.document().scenario().expect("the scenario was accepted");
+    let mut effects = Vec::new();
+    for strike in outcome.strikes.iter().filter(|strike| strike.skipped.is_none()) {
+        let (table, shape) = match scenario.faults.get(strike.number as usize) {
+            Some(fault) => ("faults", fault.partition.as_ref().and_then(|cut| cut.shape)),
+            None => {
+                let shapes = scenario.chaos.partition.as_ref().map(|chaos| &chaos.shapes);
+                ("chaos", shapes.and_then(|shapes| shapes.first().copied()))
+            }
+        };
+        effects.push(format!("{table}.{}", strike.kind));
+        if let Some(shape) = shape
+            && strike.kind == "partition"
+        {
+            effects.push(format!("{table}.partition {}", shape_name(shape)));
+        }
+    }
+    Ok(Some(effects))
+}
+
+fn check_without_panic(
+    subject: &dyn Subject,
+    text: &str,
+    seed: u64,
+) -> Result<Option<Vec<String>>, Failure> {
+    catch_unwind(AssertUnwindSafe(|| check(subject, text, seed))).unwrap_or_else(|panic| {
+        let message = panic.downcast_ref::<String>().map(String::as_str);
+        Err(failure("panic", message.or(panic.downcast_ref::<&str>().copied()).unwrap_or("")))
+    })
+}
+
+/// Removes every line without which the scenario fails in the same way.
+fn shrink(subject: &dyn Subject, text: &str, seed: u64, class: &str) -> String {
+    let mut lines: Vec<&str> = text.lines().collect();
+    for index in (0..lines.len()).rev() {
+        let line = lines.remove(index);
+        let result = check_without_panic(subject, &lines.join("\n"), seed);
+        if line.starts_with("limits") || !result.is_err_and(|failure| failure.class == class) {
+            lines.insert(index, line);
+        }
+    }
+    lines.join("\n")
+}
+
+fn expected_effects() -> BTreeSet<String> {
+    let faults = Fault::KINDS.iter().map(|kind| format!("faults.{kind}"));
+    let chaos = chaos_kinds().into_iter().map(|kind| format!("chaos.{kind}"));
+    let shapes = ["faults", "chaos"].into_iter().flat_map(|table| {
+        Shape::ALL.map(|shape| format!("{table}.partition {}", shape_name(shape)))
+    });
+    faults.chain(chaos).chain(shapes).collect()
+}
+
+#[expect(clippy::disallowed_methods, reason = "the variable asks for a longer test")]
+fn scenario_count() -> u64 {
+    std::env::var("SQUALL_SCENARIOS")
+        .map_or(2000, |text| text.parse().expect("SQUALL_SCENARIOS is a number"))
+}
+
+#[test]
+fn random_scenarios_run_or_are_refused() {
+    let subjects: [(&str, &dyn Subject); 3] = [
+        ("datagrams", &Of::<On<false>>::new()),
+        ("streams", &Of::<On<true>>::new()),
+        ("two kinds", &Of::<TwoKinds>::new()),
+    ];
+    let (grammar, count) = (Grammar::new(), scenario_count());
+    let (mut ran, mut missing) = (0, expected_effects());
+    let mut failures: BTreeMap<String, String> = BTreeMap::new();
+    for seed in 0..count {
+        let (name, subject) = subjects[seed as usize % subjects.len()];
+        let text = grammar.scenario(seed, name == "two kinds");
+        match check_without_panic(subject, &text, seed) {
+            Ok(None) => {}
+            Ok(Some(effects)) => {
+                ran += 1;
+                missing.retain(|effect| !effects.contains(effect));
+            }
+            Err(Failure { class, detail }) => {
+                failures.entry(class).or_insert_with_key(|class| {
+                    let text = shrink(subject, &text, seed, class);
+                    format!("== {class}\n{detail}\nseed {seed}, on {name}:\n{text}\n")
+                });
+            }
+        }
+    }
+    println!("{ran} of {count} scenarios ran");
+    assert!(failures.is_empty(), "\n{}", failures.into_values().collect::<String>());
+    assert!(ran * 2 > count, "only {ran} of {count} scenarios ran");
+    assert!(ran < count, "no scenario was refused");
+    assert!(missing.is_empty(), "these never took effect: {missing:?}");
+}
+
+#[test]
+fn a_bound_client_does_not_stand_for_the_node_with_its_number() {
+    let script = r#"
+        set cluster.clients=1
+        fault { at = "1ms", bind = "ends", lag = { from = ["c1", "n2"], by = "1ms" } }
+        fault { at = "2ms", nodes = "$ends", crash = {} }
+    "#;
+    let transcript = crate::script::run(script).transcript;
+    let crashes: Vec<&str> = transcript.lines().filter(|line| line.ends_with("crashes")).collect();
+    assert_eq!(crashes, ["2 n2 crashes"]);
+}
+
+#[test]
+fn a_bridge_cuts_links_when_the_budget_covers_every_node() {
+    let script = r#"
+        set chaos.partition={ every = "100ms", for = "50ms", shapes = ["bridge"] }
+        set budget.cut=3
+    "#;
+    let strikes = crate::script::run(script).outcome.strikes;
+    assert!(!strikes.is_empty());
+    for strike in strikes {
+        let sides: Vec<usize> = strike.whom.split('|').map(|it| it.split(',').count()).collect();
+        assert_eq!(sides, [2, 2], "{strike:?}");
+    }
+}
