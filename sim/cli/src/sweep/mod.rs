@@ -91,8 +91,7 @@ pub(crate) fn sweep(
     let (clock, interrupted) = (console.clock, console.interrupted);
     let patience = wanted.patience;
     let machine = Machine { folder: &folder, clock, interrupted, deadline, patience };
-    let findings = Findings::beside(known.clone());
-    let findings = taken_up(catalogue, &leftovers, findings, &machine, console)?;
+    let findings = taken_up(catalogue, &leftovers, known.clone(), &machine, console)?;
     let (sets, stop_after) = (options.sets.clone(), options.stop_after);
     let sweep = Sweep { lanes, space, jobs, sets, stop_after, findings };
     let swept = Swept {
@@ -266,15 +265,15 @@ fn announce(
     Ok(())
 }
 
-/// What a sweep into the same folder had found when it was killed, run again; `findings` are those
-/// that are known.
+/// What a sweep into the same folder had found when it was killed, run again.
 fn taken_up(
     catalogue: &Catalogue,
     leftovers: &Leftovers,
-    mut findings: Findings,
+    known: Known,
     machine: &Machine<'_>,
     console: &mut Console<'_>,
 ) -> Result<Findings, Stop> {
+    let mut findings = Findings::beside(known);
     for run in &leftovers.in_hand {
         console
             .remark(&format!("squall: an earlier sweep into this folder was killed during {run}"));

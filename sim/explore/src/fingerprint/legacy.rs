@@ -2,7 +2,7 @@
 //!
 //! They hash the wording of that version, which is frozen here, and they describe the run that its
 //! shrinker arrived at. Today's shrinker may arrive at another run of the same failure, so a
-//! failure matches every fingerprint that differs from its own only by what depends on the shrinker:
+//! failure matches every fingerprint that differs from its own only in what the shrinker decides:
 //!
 //! * The last step may be that of any run on the way from the original to the shrunk one. If the
 //!   violation was found after the run ended, the last step is arbitrary, and any step will do.

@@ -49,22 +49,28 @@ fn what_is_no_repro_is_refused() {
     let good = squall(&format!("run office/storm --seed 4 --pin {path}"));
     assert_eq!(good.exit, 0);
     let text = std::fs::read_to_string(&path).expect("the repro was written");
-    let check = |text: &str, want: &str| {
+    let error_of = |text: &str| {
         let path = folder.with("wrong.json", text);
         let said = squall(&format!("run {path}"));
         assert_eq!((said.exit, said.out.as_str()), (2, ""), "{}", said.err);
         let told = said.err.trim_end().replace(&format!("squall: {path}"), "FILE");
-        assert_eq!(told.replace(&path, "FILE"), want);
+        told.replace(&path, "FILE")
+    };
+    let check = |text: &str, want: &str| assert_eq!(error_of(text), want);
+    // `damaged.rs` checks the positions of errors in plans.
+    let check_plan = |text: &str, want: &str| {
+        let error = error_of(text);
+        assert!(error.starts_with("FILE:") && error.ends_with(want), "{error}");
     };
     check("nonsense", "FILE:1:2: not JSON: expected ident");
-    check("{}", "FILE: not a repro: it has no `version`");
-    check("{\"version\": true}", "FILE: not a repro: `version` is not a number");
-    check("{\"version\": 9}", "FILE: unsupported version 9; this squall reads 2");
+    check("{}", "FILE:1:1: not a repro: it has no `version`");
+    check("{\"version\": true}", "FILE:1:12: not a repro: `version` is not a number");
+    check("{\"version\": 9}", "FILE:1:12: unsupported version 9; this squall reads 2");
     check("{\"version\": 2}", "FILE:1:14: not a repro: missing field `squall`");
-    check(&text.replace("\"n2\"", "\"n9\""), "FILE: no node is called `n9`; there are n1..n3");
-    check(
+    check_plan(&text.replace("\"n2\"", "\"n9\""), ": no node is called `n9`; there are n1..n3");
+    check_plan(
         &text.replace("\"office\"", "\"zoo\""),
-        "FILE: this program has no protocol `zoo`; in the crate of that protocol, use \
+        ": this program has no protocol `zoo`; in the crate of that protocol, use \
          `cargo run --features cli --` instead of `squall`",
     );
     let said = |arguments: &str| squall(arguments).err.trim_end().to_string();
