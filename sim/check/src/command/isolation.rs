@@ -22,8 +22,8 @@ pub(super) struct ElleModel {
     forbids: &'static [AnomalyKind],
     /// Stronger levels: if one of them holds, so does this.
     implied_by: &'static [Level],
-    /// Whether `forbids` is its whole definition. Reads of lists reveal the version order, so for
-    /// them the absence of these cycles is enough.
+    /// Whether `forbids` is its whole definition. Reads of lists of distinct elements reveal the
+    /// version order, so for them the absence of these cycles is enough.
     is_defined_by_cycles: bool,
 }
 
@@ -134,7 +134,7 @@ impl Required {
         }
     }
 
-    pub(super) fn verdict(self, report: &Report, has_lists: bool) -> LevelVerdict {
+    pub(super) fn verdict(self, report: &Report, is_traceable: bool) -> LevelVerdict {
         let model = match self {
             Required::Own(level) => return report.at(level),
             Required::Elle(model) => model,
@@ -147,7 +147,7 @@ impl Required {
             return LevelVerdict::Violated;
         }
         match report.at(model.implies) {
-            LevelVerdict::Ok if !(model.is_defined_by_cycles && has_lists) => {
+            LevelVerdict::Ok if !(model.is_defined_by_cycles && is_traceable) => {
                 LevelVerdict::Undecided
             }
             verdict => verdict,

@@ -22,7 +22,8 @@ struct Case<'c> {
     clients: &'c ClientNames,
     /// The levels that have to hold; if there is none, all have to.
     required: Vec<Required>,
-    has_lists: bool,
+    /// Whether all dependencies follow from the reads, as for lists of distinct elements.
+    is_traceable: bool,
     options: &'c CheckOptions,
 }
 
@@ -63,7 +64,8 @@ pub(super) fn judge(
         .transpose()
         .map_err(|problem| CheckError::Option(format!("--versions: {problem}")))?;
     let versions = versions.unwrap_or_default();
-    let case = Case { history, versions, places, clients, required, has_lists, options };
+    let is_traceable = has_lists && ambiguity(&history).is_none();
+    let case = Case { history, versions, places, clients, required, is_traceable, options };
     case.judge(operations, answered, telling)
 }
 
@@ -168,7 +170,7 @@ impl Case<'_> {
         let verdicts: Vec<LevelVerdict> = if self.required.is_empty() {
             report.levels.iter().map(|(_, verdict)| *verdict).collect()
         } else {
-            self.required.iter().map(|level| level.verdict(report, self.has_lists)).collect()
+            self.required.iter().map(|level| level.verdict(report, self.is_traceable)).collect()
         };
         let has = |wanted| verdicts.contains(&wanted);
         match (has(LevelVerdict::Violated), has(LevelVerdict::Undecided)) {
@@ -182,7 +184,7 @@ impl Case<'_> {
     fn headline(&self, report: &Report) -> String {
         let mut text = String::new();
         for level in &self.required {
-            let said = Said::from(level.verdict(report, self.has_lists));
+            let said = Said::from(level.verdict(report, self.is_traceable));
             text += &format!("{}: {}\n", level.name(), said.name());
         }
         format!("{text}strongest level that holds: {}\n", names(report.strongest()))

@@ -216,8 +216,11 @@ fn elles_consistency_models_are_levels() {
         "1 | txn | [[:r :x nil] [:r :y nil]] | [[:r :x []] [:r :y [1]]]",
         "2 | txn | [[:r :x nil]] | [[:r :x [1]]]",
     ]);
+    // Repeated elements hide dependencies, so the absence of a cycle proves nothing.
+    let repeated = stale.clone() + &edn(&["3 | txn | [[:append :x 1]] | [[:append :x 1]]"]);
     for (history, level, verdict) in [
-        (&stale[..], "strong-snapshot-isolation", Said::Violated),
+        (&repeated[..], "strong-read-committed", Said::Undecided),
+        (&stale, "strong-snapshot-isolation", Said::Violated),
         (&stale, "strong-read-committed", Said::Ok),
         (&stale, "pl-3", Said::Ok),
         (&stale, ":serializable,strong-serializable", Said::Violated),
