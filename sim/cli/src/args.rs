@@ -5,6 +5,7 @@ use crate::exit::Stop;
 use crate::inputs;
 use crate::new::NewArgs;
 use crate::sweep::{MergeArgs, SweepArgs};
+use crate::words::quoted;
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
@@ -211,14 +212,26 @@ impl LimitArgs {
     pub(crate) fn patience(&self) -> Result<Duration, Stop> {
         inputs::duration("--handler-timeout", &self.handler_timeout)
     }
+
+    /// These options for a printed command, each after a space.
+    pub(crate) fn flags(&self) -> String {
+        let isolate = self.isolation.flag();
+        if self.handler_timeout == LimitArgs::USUAL {
+            return isolate.to_string();
+        }
+        format!("{isolate} --handler-timeout {}", quoted(&self.handler_timeout))
+    }
 }
 
-/// For how long something is looked for.
+/// How much time and how many cores a command may use that runs many plans.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct LastsArgs {
+pub(crate) struct SearchArgs {
     /// Stop after this long, with what has been found so far.
     #[arg(long = "for", value_name = "TIME")]
     pub(crate) lasts: Option<String>,
+    /// The number of parallel runs; by default one per core. The result does not depend on it.
+    #[arg(long, value_name = "N")]
+    pub(crate) jobs: Option<usize>,
 }
 
 /// Whether runs share this process.
@@ -227,6 +240,13 @@ pub(crate) struct IsolationArgs {
     /// Run the protocol in a new process each time, if it has global state or may abort.
     #[arg(long)]
     pub(crate) isolate: bool,
+}
+
+impl IsolationArgs {
+    /// This option for a printed command, after a space.
+    pub(crate) fn flag(&self) -> &'static str {
+        if self.isolate { " --isolate" } else { "" }
+    }
 }
 
 /// A failing run: a repro, or a scenario and a seed.
@@ -306,6 +326,8 @@ pub(crate) struct ReportArgs {
     /// Show the run as it is; by default, one that was not shrunk is shrunk first.
     #[arg(long)]
     pub(crate) no_shrink: bool,
+    #[command(flatten)]
+    pub(crate) search: SearchArgs,
     /// Write the report to this file; by default it is named after the run.
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<String>,

@@ -1,21 +1,20 @@
 //! `squall explain`: what led to a violation, what it needs, when it became inevitable, and the
-//! closest run that passes. `--json` prints the [`Explanation`] with its `kind`.
+//! closest run that passes. `--json` prints the [`Explanation`] with its `kind`, the
+//! settings that shrinking `changed`, and whether it is `complete`.
 
-use crate::args::{FailureArgs, LastsArgs, LimitArgs};
+use crate::args::{FailureArgs, LimitArgs, SearchArgs};
 use crate::catalogue::Catalogue;
 use crate::console::{Console, Paint};
 use crate::exit::{Exit, Stop};
 use crate::repro_file::planner;
-use crate::shrink::{Given, Limits, given, shrunk_first};
+use crate::shrink::{Given, Limits, given, shrunk_first, summary};
 use crate::space_time::diagram;
 use crate::verdict::heading;
 use crate::words::{count, one_line, shortened, wrapped_list};
 use squall_engine::plan::Plan;
-use squall_engine::subject::{PlanError, Planner, Subject};
-use squall_explore::execute;
+use squall_engine::subject::{Planner, Subject};
 use squall_explore::explain::{
-    Explanation, Ingredient, IngredientKind, Moment, Nearest, Scope, Without,
-    explain as explain_run,
+    Explanation, Ingredient, IngredientKind, Moment, Nearest, Options, Scope, Without, explain_with,
 };
 use squall_explore::past::Step;
 use squall_explore::shrink::ShrinkError;
@@ -27,7 +26,7 @@ pub(crate) struct ExplainArgs {
     #[command(flatten)]
     pub(crate) failure: FailureArgs,
     #[command(flatten)]
-    pub(crate) lasts: LastsArgs,
+    pub(crate) search: SearchArgs,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Explain the run as it is; by default, one that was not shrunk is shrunk first.
@@ -43,59 +42,65 @@ pub(crate) fn explain(
     options: &ExplainArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, Stop> {
-    let mut limits = Limits::of(&options.limit, &options.lasts, console)?;
-    let Given { subject, plan, origin, called } =
-        given(catalogue, &options.failure, console, &mut limits)?;
+    let limits = Limits::of(&options.search, options.limit.patience()?, console)?;
+    let Given { subject, mut plan, origin, called } =
+        given(catalogue, &options.failure, console, limits)?;
     if !options.json {
         console.title(&heading(&called, &plan))?;
     }
-    let (plan, shrunk) = match options.no_shrink {
-        true => (plan, None),
-        false => limits.halved(console, |console, limits| {
-            shrunk_first(subject, plan, &origin, console, limits)
-        })?,
-    };
-    if let Some(shrunk) = shrunk.filter(|_| !options.json) {
-        console.line(&shrunk)?;
+    let mut changed = Vec::new();
+    if !options.no_shrink
+        && let Some(shrunk) = shrunk_first(subject, &plan, &origin, console, limits)?
+    {
+        if !options.json {
+            console.line(&summary(&shrunk, console.paint).join("\n"))?;
+        }
+        (plan, changed) = (shrunk.plan, shrunk.changed);
     }
     let planner = planner(subject, &origin);
     let given = (subject, &plan, planner.as_ref());
-    let found = explained(given, Scope::Whole, &called, console, &mut limits)?;
+    let found = explained(given, Scope::Whole, &called, console, limits)?;
+    let late = limits.stop(console)();
     if options.json {
         let mut object = serde_json::to_value(&found).expect("an explanation is plain data");
         object["kind"] = "explain".into();
+        object["changed"] = serde_json::json!(changed);
+        object["complete"] = (!late).into();
         console.line(&object.to_string())?;
-        return Ok(Exit::Fine);
+    } else {
+        for line in page(&found, late, console.paint) {
+            console.line(&line)?;
+        }
     }
-    let late = limits.is_over((console.clock)());
-    for line in page(&found, late, console.paint) {
-        console.line(&line)?;
-    }
-    if late {
-        console.flush()?;
-        console.remark("squall: time ran out before everything was tried");
-    }
-    Ok(Exit::Fine)
+    console.flush()?;
+    Ok(exit_after_search(late, console))
 }
 
-/// Explains with a line of progress. Once the time is up, nothing more is run.
+/// Says so if a search was cut short, and returns the exit code.
+pub(crate) fn exit_after_search(late: bool, console: &mut Console<'_>) -> Exit {
+    if (console.interrupted)() {
+        return Exit::Interrupted;
+    }
+    if late {
+        console.remark("squall: time ran out before everything was tried");
+    }
+    Exit::Fine
+}
+
+/// Explains with a line of progress. Once the time is up, only the plan itself is run.
 pub(crate) fn explained(
     (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
     scope: Scope,
     called: &str,
     console: &mut Console<'_>,
-    limits: &mut Limits,
+    limits: Limits,
 ) -> Result<Explanation, Stop> {
-    let clock = console.clock;
-    let (mut shown, mut runs) = (Duration::ZERO, 0);
-    let mut run = |plan: &Plan, reader: Option<&mut dyn squall_engine::trace::Reader>| {
-        runs += 1;
-        // The first is the run that is explained.
-        if runs > 1 && limits.is_over(clock()) {
-            return Err(PlanError("the time is up".to_string()));
-        }
-        execute(subject, plan.clone(), reader, clock, &mut limits.watchdog)
-    };
+    let (stop, many) = (limits.stop(console), limits.parallel(subject, console));
+    let mut options = Options::from(scope);
+    (options.stop, options.many) = (&stop, many.as_deref());
+    let mut executor = limits.executor(subject, console);
+    let mut run = executor.runner();
+    let (clock, mut shown) = (console.clock, Duration::ZERO);
     let mut progress = |what: &str, done: u64, of: u64| {
         let now = clock();
         if now.saturating_sub(shown) > Duration::from_millis(100) {
@@ -103,7 +108,7 @@ pub(crate) fn explained(
             console.progress(&format!("{what} · {done} of {of}"));
         }
     };
-    let found = explain_run(subject, plan, planner, scope, &mut run, &mut progress);
+    let found = explain_with(subject, plan, planner, options, &mut run, &mut progress);
     console.progress("");
     found.map_err(|error| match error {
         ShrinkError::Plan(error) => error.into(),

@@ -5,6 +5,7 @@
 
 use crate::catalogue::Catalogue;
 use crate::exit::Stop;
+use crate::words::quoted_path;
 use glob::{MatchOptions, Pattern};
 use squall_engine::scenario::Document;
 use squall_engine::scenario::error::nearest;
@@ -157,7 +158,7 @@ pub(crate) fn how_to_make(path: &str) -> String {
         Some("edn") => "squall export NAME --seed N --format jepsen-edn >",
         _ => return String::new(),
     };
-    format!("; `{command} {path}` writes one")
+    format!("; `{command} {}` writes one", quoted_path(path))
 }
 
 /// The names of the scenarios that a pattern stands for: at least one.

@@ -29,6 +29,7 @@ mod new;
 mod new_program;
 mod program;
 mod replay;
+mod report;
 mod repro_file;
 mod run;
 mod shrink;
@@ -50,6 +51,7 @@ pub use exit::Exit;
 use args::{Command, Parsed};
 use console::Paint;
 use exit::Stop;
+use squall_explore::panics::{catch_internal, caught};
 use std::ffi::OsString;
 
 /// Runs one command: `args` begin with the name of the program.
@@ -64,7 +66,11 @@ pub fn run_command(
     let done = match args::parse(args) {
         Parsed::Command(color, command) => {
             console.paint = Paint::new(color, console);
-            dispatch(catalogue, &command, console)
+            catch_internal(|| dispatch(catalogue, &command, console)).unwrap_or_else(|error| {
+                console.progress("");
+                console.remark(&format!("squall: {error}"));
+                Ok(Exit::Internal)
+            })
         }
         Parsed::Words(words) => console.say(&words).map(|()| Exit::Fine),
         Parsed::Guide(page) => guide::guide(page.as_deref(), console),
@@ -106,7 +112,7 @@ fn dispatch(
         Command::Merge(options) => sweep::merge(catalogue, options, console),
         Command::Replay(options) => replay::replay(catalogue, options, console),
         Command::Bench(options) => bench::bench(catalogue, options, console),
-        Command::Report(options) => export::report(catalogue, options, console),
+        Command::Report(options) => report::report(catalogue, options, console),
         Command::Export(options) => export::export(catalogue, options, console),
         Command::Worker { compare } => worker::work(catalogue, *compare, console),
         Command::Check(options) => check::check(options, console),
@@ -123,10 +129,10 @@ fn dispatch(
 pub fn main(catalogue: &Catalogue) -> std::process::ExitCode {
     let run =
         || console::of_process(|console| run_command(catalogue, std::env::args_os(), console));
-    match squall_explore::panics::caught(run) {
-        Ok(exit) => exit.into(),
-        Err(panicked) if panicked.is_of_squall() => {
-            eprintln!("squall: internal error: this is a bug in squall, not in your protocol");
+    match caught(|| catch_internal(run)) {
+        Ok(Ok(exit)) => exit.into(),
+        Ok(Err(error)) => {
+            eprintln!("squall: {error}");
             Exit::Internal.into()
         }
         Err(panicked) => {

@@ -6,13 +6,13 @@ use crate::console::Console;
 use crate::exit::{Exit, Stop};
 use crate::repro_file::planner;
 use crate::what_if::Workbench;
-use crate::words::quoted;
+use crate::words::{quoted, quoted_path};
 use crate::{console, export, inputs, repro_file};
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
-use squall_explore::execute;
-use squall_explore::files::cannot_read;
-use squall_explore::repro::Origin;
+use squall_explore::Executor;
+use squall_explore::files::{self, cannot_read};
+use squall_explore::repro::{Origin, Repro};
 use squall_explore::watch::{PATIENCE, Watchdog};
 use squall_replay::{Depth, Look, Options, Recording, Runner, SMALLEST, Session, Taker, View};
 use std::fs::File;
@@ -56,10 +56,18 @@ pub(crate) fn replay(
         origin,
         planner: planner.as_ref(),
         program: console.program.clone(),
+        flags: options.source.isolation.flag(),
         clock: console.clock,
     });
     let runner = bench.as_mut().map(|bench| bench as &mut dyn Runner);
+    let source = match runner {
+        Some(_) => None,
+        None => source_of_trace(catalogue, &options.source.source, &recording.header.plan),
+    };
     let mut session = Session::new(recording, view, runner);
+    if let Some(source) = source {
+        session.suggest_command(format!("{} replay {source}", console.program));
+    }
     for key in keys {
         let reply = session.press(key, size.1.saturating_sub(14).max(4));
         session.perform(reply);
@@ -87,7 +95,7 @@ pub(crate) fn open<'a>(
     console: &mut Console<'_>,
 ) -> Result<Opened<'a>, Stop> {
     let called = source.source.as_str();
-    let words = quoted(called);
+    let words = format!("{}{}", quoted_path(called), source.isolation.flag());
     let alone = called.ends_with(".trace") || called.ends_with(repro_file::END);
     if alone && (source.seed.is_some() || !source.sets.is_empty()) {
         let message = format!("{called} already fixes the run: leave out --seed and --set");
@@ -128,6 +136,28 @@ pub(crate) fn open<'a>(
     Ok(Opened { recording, words, code: Some((subject, origin)) })
 }
 
+/// The repro that was written with a trace, if it is still beside it: its path and its origin.
+pub(crate) fn repro_beside(trace: &str, plan: &Plan) -> Option<(String, Origin)> {
+    let path = format!("{}{}", trace.strip_suffix(".trace")?, repro_file::END);
+    let repro = Repro::parse(&files::read(Path::new(&path)).ok()?).ok()?;
+    (repro.plan == *plan).then_some((path, repro.origin))
+}
+
+/// The arguments that open the run of a trace with its code. Scenario and seed give another run if
+/// the trace was shrunk or made with `--set`.
+fn source_of_trace(catalogue: &Catalogue, trace: &str, plan: &Plan) -> Option<String> {
+    catalogue.subject(&plan.scenario.protocol)?;
+    if let Some((path, _)) = repro_beside(trace, plan) {
+        return Some(quoted_path(&path));
+    }
+    let gives_plan = |name: &String| {
+        let chosen = inputs::chosen(catalogue, std::slice::from_ref(name), &[]).unwrap_or_default();
+        chosen.first().is_some_and(|one| one.planner.plan(plan.seed).as_ref().ok() == Some(plan))
+    };
+    let name = [plan.name.clone(), format!("{}.toml", plan.name)].into_iter().find(gives_plan)?;
+    Some(format!("{} --seed {}", quoted_path(&name), plan.seed))
+}
+
 fn trace(path: &str) -> Result<Recording, Stop> {
     let unreadable =
         |error| Stop::Words(cannot_read(Path::new(path), &error) + &inputs::how_to_make(path));
@@ -142,7 +172,7 @@ pub(crate) fn record(
     clock: &dyn Fn() -> Duration,
 ) -> Result<Recording, Stop> {
     let mut taker = Taker::new(&plan, &subject.facts().kinds);
-    let ran = execute(subject, plan, Some(&mut taker), clock, &mut watchdog())?;
+    let ran = Executor::new(subject, clock, watchdog()).run(plan, Some(&mut taker))?;
     taker.finish(ran.report).map_err(Stop::Words)
 }
 

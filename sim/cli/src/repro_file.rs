@@ -13,8 +13,7 @@ use squall_engine::scenario::Document;
 use squall_engine::subject::{PlanError, Planner, Report, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::repro::{Origin, Parting, Repro, ReproError, TrailReader};
-use squall_explore::watch::Watchdog;
-use squall_explore::{Executor, Ran, files};
+use squall_explore::{Ran, files};
 use std::path::Path;
 
 /// How a repro's file ends.
@@ -104,17 +103,6 @@ pub(crate) fn tell_instead(path: &str, origin: &Origin, console: &mut Console<'_
         "squall: {path}: this run has changed and passes; taking the original one, seed {seed} of \
          {scenario}"
     ));
-}
-
-/// Runs a plan and makes a repro of it.
-pub(crate) fn record(
-    subject: &dyn Subject,
-    plan: Plan,
-    origin: Origin,
-    console: &Console<'_>,
-    watchdog: &mut Watchdog,
-) -> Result<Repro, Stop> {
-    Ok(Executor::new(subject, console.clock, watchdog).record_repro(plan, origin)?)
 }
 
 /// Writes a repro, whole or not at all.

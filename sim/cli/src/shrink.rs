@@ -2,7 +2,7 @@
 //!
 //! The invariant: the repro that is written was run once more, and failed in the same way.
 
-use crate::args::{FailureArgs, LastsArgs, LimitArgs};
+use crate::args::{FailureArgs, LimitArgs, SearchArgs};
 use crate::catalogue::Catalogue;
 use crate::console::{Console, Paint, watchdog};
 use crate::exit::{Exit, Stop};
@@ -10,16 +10,15 @@ use crate::inputs;
 use crate::repro_file;
 use crate::sweep::cores;
 use crate::verdict::heading;
-use crate::words::{count, number, quoted, span};
+use crate::words::{count, number, quoted_path, span, wrapped_list};
 use serde_json::json;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::{
-    Effort, Ended, Run, ShrinkError, Shrunk, Size, shrink as make_smaller,
+    Effort, Ended, Run, RunMany, SettingChange, ShrinkError, Shrunk, Size, shrink as make_smaller,
 };
-use squall_explore::watch::{PATIENCE, Watchdog};
-use squall_explore::{Crew, execute};
+use squall_explore::{Crew, Executor};
 use std::path::Path;
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<String>,
     #[command(flatten)]
-    pub(crate) lasts: LastsArgs,
+    pub(crate) search: SearchArgs,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Print JSON: one object on one line.
@@ -44,48 +43,68 @@ pub(crate) struct ShrinkArgs {
 const AFTER: &str = "\
 With --json, the object has \"version\": 1, \"kind\": \"shrink\" and signature, fingerprint, before
 and after (each with events, faults, operations, nodes, clients, messages, simulated_ns), runs,
-wall_ns, complete, repro.";
+wall_ns, complete, changed (a list of settings, each with key, before, after), repro.";
 
-/// What keeps a command that runs many plans from taking for ever.
+/// No search runs more plans than this at once, so more threads would only be idle.
+const JOBS_MAX: usize = 64;
+
+/// The time and the cores that a command may use that runs many plans.
+#[derive(Clone, Copy)]
 pub(crate) struct Limits {
-    pub(crate) watchdog: Watchdog,
-    /// When no more is begun, by the clock of the console.
+    handler_timeout: Duration,
+    /// When no further run starts, by the clock of the console.
     deadline: Option<Duration>,
+    jobs: usize,
 }
 
 impl Limits {
-    /// What the user has set.
+    /// What the user has set. The time counts from now.
     pub(crate) fn of(
-        limit: &LimitArgs,
-        LastsArgs { lasts }: &LastsArgs,
+        search: &SearchArgs,
+        handler_timeout: Duration,
         console: &Console<'_>,
     ) -> Result<Limits, Stop> {
-        let lasts = lasts.as_deref().map(|text| inputs::duration("--for", text)).transpose()?;
-        let deadline = lasts.map(|lasts| (console.clock)().saturating_add(lasts));
-        Ok(Limits { watchdog: watchdog(limit.patience()?), deadline })
+        let lasts = search.lasts.as_deref().map(|text| inputs::duration("--for", text));
+        let deadline = lasts.transpose()?.map(|lasts| (console.clock)().saturating_add(lasts));
+        let jobs = search.jobs.unwrap_or_else(cores).min(JOBS_MAX);
+        if jobs == 0 {
+            return Err(Stop::Words("--jobs 0: must be at least 1".to_string()));
+        }
+        Ok(Limits { handler_timeout, deadline, jobs })
     }
 
-    /// The limits where the user can set none.
-    pub(crate) fn usual() -> Limits {
-        Limits { watchdog: watchdog(PATIENCE), deadline: None }
+    /// The same with half of the time that is left.
+    pub(crate) fn halved(self, console: &Console<'_>) -> Limits {
+        let now = (console.clock)();
+        Limits { deadline: self.deadline.map(|end| now + end.saturating_sub(now) / 2), ..self }
     }
 
-    /// Does something that half of the time is for.
-    pub(crate) fn halved<'c, T>(
-        &mut self,
-        console: &mut Console<'c>,
-        work: impl FnOnce(&mut Console<'c>, &mut Limits) -> T,
-    ) -> T {
-        let (now, whole) = ((console.clock)(), self.deadline);
-        self.deadline = whole.map(|whole| now + whole.saturating_sub(now) / 2);
-        let done = work(console, self);
-        self.deadline = whole;
-        done
+    /// A function that says whether the time is up or the user has interrupted the command.
+    pub(crate) fn stop<'c>(self, console: &Console<'c>) -> impl Fn() -> bool + Sync + use<'c> {
+        let (clock, interrupted) = (console.clock, console.interrupted);
+        move || interrupted() || self.deadline.is_some_and(|deadline| clock() >= deadline)
     }
 
-    /// Whether the time is up at an instant.
-    pub(crate) fn is_over(&self, now: Duration) -> bool {
-        self.deadline.is_some_and(|deadline| now >= deadline)
+    pub(crate) fn executor<'a, 'c: 'a>(
+        self,
+        subject: &'a dyn Subject,
+        console: &Console<'c>,
+    ) -> Executor<'a> {
+        Executor::new(subject, console.clock, watchdog(self.handler_timeout))
+    }
+
+    /// A function that runs plans in parallel; `None` for one job.
+    pub(crate) fn parallel<'a, 'c: 'a>(
+        self,
+        subject: &'a dyn Subject,
+        console: &Console<'c>,
+    ) -> Option<Box<RunMany<'a>>> {
+        if self.jobs == 1 {
+            return None;
+        }
+        let watchdogs = (0..self.jobs).map(|_| watchdog(self.handler_timeout)).collect();
+        let (crew, stop) = (Crew::new(subject, console.clock, watchdogs), self.stop(console));
+        Some(Box::new(move |plans| crew.run_until(plans, &stop)))
     }
 }
 
@@ -103,7 +122,7 @@ pub(crate) fn given<'a>(
     catalogue: &'a Catalogue,
     arguments: &FailureArgs,
     console: &mut Console<'_>,
-    limits: &mut Limits,
+    limits: Limits,
 ) -> Result<Given<'a>, Stop> {
     let FailureArgs { what, seed, sets } = arguments;
     let called = what.clone();
@@ -114,8 +133,7 @@ pub(crate) fn given<'a>(
             return Err(Stop::Words(message));
         }
         let (subject, repro) = repro_file::read(catalogue, what)?;
-        let (clock, watchdog) = (console.clock, &mut limits.watchdog);
-        let ran = execute(subject, repro.plan.clone(), None, clock, watchdog)?;
+        let ran = limits.executor(subject, console).search(repro.plan.clone(), None)?;
         let plan = match repro_file::instead(subject, &repro, &ran.report.outcome) {
             Some(original) => {
                 repro_file::tell_instead(what, &repro.origin, console);
@@ -153,18 +171,18 @@ pub(crate) fn shrink(
     options: &ShrinkArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, Stop> {
-    let mut limits = Limits::of(&options.limit, &options.lasts, console)?;
+    let limits = Limits::of(&options.search, options.limit.patience()?, console)?;
     if let Some(path) = &options.out {
         repro_file::check_path("--out", path)?;
     }
     let Given { subject, plan, origin, called } =
-        given(catalogue, &options.failure, console, &mut limits)?;
+        given(catalogue, &options.failure, console, limits)?;
     let path = options.out.clone().unwrap_or_else(|| beside(&called, &origin));
     if !options.json {
         console.title(&heading(&called, &plan))?;
     }
     let begun = (console.clock)();
-    let shrunk = smaller(subject, &plan, &origin, Effort::FULL, console, &mut limits);
+    let shrunk = smaller(subject, &plan, &origin, Effort::FULL, console, limits);
     let shrunk = shrunk.map_err(|error| match error {
         ShrinkError::Plan(error) => error.into(),
         ShrinkError::Nothing(ending) => {
@@ -172,8 +190,7 @@ pub(crate) fn shrink(
         }
     })?;
     let wall = (console.clock)().saturating_sub(begun);
-    let watchdog = &mut limits.watchdog;
-    let repro = repro_file::record(subject, shrunk.plan.clone(), origin, console, watchdog)?;
+    let repro = limits.executor(subject, console).record_repro(shrunk.plan.clone(), origin)?;
     if repro.signature.as_ref() != Some(&shrunk.signature) {
         console.remark(&diverged(&shrunk.signature, repro.signature.as_deref()));
         if !options.limit.isolation.isolate {
@@ -194,6 +211,7 @@ pub(crate) fn shrink(
             "runs": shrunk.runs,
             "wall_ns": wall_ns,
             "complete": shrunk.ended == Ended::Complete,
+            "changed": shrunk.changed,
             "repro": path,
         });
         console.line(&object.to_string())?;
@@ -202,15 +220,36 @@ pub(crate) fn shrink(
             console.line(&line)?;
         }
         console.line("")?;
-        for (name, verb) in [("again", "run"), ("watch", "replay"), ("why", "explain")] {
-            let name = console.paint.name(&format!("{name:<8}"));
-            let program = &console.program;
-            console.line(&format!("{name}{program} {verb} {}", quoted(&path)))?;
+        for line in commands(&path, &options.limit, console) {
+            console.line(&line)?;
         }
     }
     console.flush()?;
     console.remark(&format!("repro written to {path}"));
     Ok(if (console.interrupted)() { Exit::Interrupted } else { Exit::Fine })
+}
+
+/// What to do next with a repro.
+fn commands(path: &str, limit: &LimitArgs, console: &Console<'_>) -> [String; 3] {
+    let (all, path) = (limit.flags(), quoted_path(path));
+    let commands = [
+        ("again", "run", all.as_str()),
+        ("watch", "replay", limit.isolation.flag()),
+        ("why", "explain", all.as_str()),
+    ];
+    commands.map(|(name, verb, flags)| {
+        let name = console.paint.name(&format!("{name:<8}"));
+        format!("{name}{} {verb} {path}{flags}", console.program)
+    })
+}
+
+/// The settings that shrinking changed, wrapped and indented; no line if there are none.
+pub(crate) fn changed_lines(changed: &[SettingChange], indent: usize, paint: Paint) -> Vec<String> {
+    let mut items: Vec<String> = changed.iter().map(ToString::to_string).collect();
+    let Some(first) = items.first_mut() else { return Vec::new() };
+    first.insert_str(0, "changed: ");
+    let lines = wrapped_list(&items, paint.width().saturating_sub(indent));
+    lines.into_iter().map(|line| format!("{:indent$}{line}", "")).collect()
 }
 
 /// Why a repro is not written: its run breaks something else each time.
@@ -222,27 +261,34 @@ fn diverged(first: &str, second: Option<&str>) -> String {
     )
 }
 
-/// A run as it is to be looked at: shrunk, unless it is already, or breaks no promise. Returns how
-/// far it was shrunk as well, in words.
+/// Shrinks a run that is to be looked at, in half of the time. `None` if it was shrunk before, or
+/// breaks no promise.
 pub(crate) fn shrunk_first(
     subject: &dyn Subject,
-    plan: Plan,
+    plan: &Plan,
     origin: &Origin,
     console: &mut Console<'_>,
-    limits: &mut Limits,
-) -> Result<(Plan, Option<String>), Stop> {
+    limits: Limits,
+) -> Result<Option<Shrunk>, Stop> {
     // Shrinking writes out the operations before all else.
-    if plan.operations.is_some() {
-        return Ok((plan, None));
+    if plan.operations.is_some() || limits.stop(console)() {
+        return Ok(None);
     }
-    match smaller(subject, &plan, origin, Effort::SHORT, console, limits) {
-        Ok(Shrunk { plan, before, after, .. }) => {
-            let (before, after) = (number(before.events), count(after.events, "event"));
-            Ok((plan, Some(format!("shrunk from {before} to {after}"))))
-        }
-        Err(ShrinkError::Nothing(_)) => Ok((plan, None)),
+    let limits = limits.halved(console);
+    match smaller(subject, plan, origin, Effort::SHORT, console, limits) {
+        Ok(shrunk) => Ok(Some(shrunk)),
+        Err(ShrinkError::Nothing(_)) => Ok(None),
         Err(ShrinkError::Plan(error)) => Err(error.into()),
     }
+}
+
+/// How far a run was shrunk, and which settings that changed.
+pub(crate) fn summary(shrunk: &Shrunk, paint: Paint) -> Vec<String> {
+    let (before, after) = (number(shrunk.before.events), count(shrunk.after.events, "event"));
+    let rest = if shrunk.ended == Ended::Stopped { "; stopped, may not be minimal" } else { "" };
+    let mut lines = vec![format!("shrunk from {before} to {after}{rest}")];
+    lines.extend(changed_lines(&shrunk.changed, 0, paint));
+    lines
 }
 
 /// Shrinks with a line of progress.
@@ -252,18 +298,13 @@ fn smaller(
     origin: &Origin,
     effort: Effort<'_>,
     console: &mut Console<'_>,
-    Limits { watchdog, deadline }: &mut Limits,
+    limits: Limits,
 ) -> Result<Shrunk, ShrinkError> {
-    let (clock, interrupted) = (console.clock, console.interrupted);
-    let stop = || interrupted() || deadline.is_some_and(|deadline| clock() >= deadline);
-    let dogs = (0..cores()).map(|_| crate::console::watchdog(watchdog.patience()));
-    let crew = Crew::new(subject, clock, dogs.collect());
-    let many = |plans: &[Plan]| crew.run(plans);
-    let effort = Effort { stop: &stop, many: Some(&many), ..effort };
-    let mut shown = Duration::ZERO;
-    let mut run = |plan: &Plan, reader: Option<&mut dyn squall_engine::trace::Reader>| {
-        execute(subject, plan.clone(), reader, clock, watchdog)
-    };
+    let (stop, many) = (limits.stop(console), limits.parallel(subject, console));
+    let effort = Effort { stop: &stop, many: many.as_deref(), ..effort };
+    let mut executor = limits.executor(subject, console);
+    let mut run = executor.runner();
+    let (clock, mut shown) = (console.clock, Duration::ZERO);
     let mut progress = |what: &str, runs: u64, best: &Plan| {
         let now = clock();
         if now.saturating_sub(shown) > Duration::from_millis(100) {
@@ -278,7 +319,7 @@ fn smaller(
             ));
         }
     };
-    let unpinned = unpinned(subject, plan, origin, &mut run);
+    let unpinned = if stop() { None } else { unpinned(subject, plan, origin, &mut run) };
     let plan = unpinned.as_ref().unwrap_or(plan);
     let shrunk = make_smaller(subject, plan, effort, &mut run, &mut progress);
     console.progress("");
@@ -341,6 +382,7 @@ fn table(shrunk: &Shrunk, wall_ns: u64, paint: Paint) -> Vec<String> {
         Ended::Stopped => "; stopped, may not be minimal",
     };
     lines.push(String::new());
+    lines.extend(changed_lines(&shrunk.changed, 2, paint));
     lines.push(format!("  {took}{rest}"));
     let (first, last) = shrunk.fingerprints;
     let changed = if first == last { String::new() } else { format!(", was {first}") };

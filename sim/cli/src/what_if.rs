@@ -40,6 +40,8 @@ pub(crate) struct Workbench<'a> {
     pub(crate) origin: Origin,
     pub(crate) planner: Option<&'a Planner<'a>>,
     pub(crate) program: String,
+    /// What a printed command ends with.
+    pub(crate) flags: &'static str,
     pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
 }
 
@@ -131,7 +133,7 @@ impl Runner for Workbench<'_> {
         let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
         repro_file::write(&path, &repro).map_err(words)?;
-        let command = format!("{} replay {}", self.program, quoted(&path));
+        let command = format!("{} replay {}{}", self.program, quoted(&path), self.flags);
         Ok(Saved { path, command })
     }
 }

@@ -2,7 +2,9 @@
 
 use squall_engine::measure::Distribution;
 
-pub(crate) use squall_explore::text::{one_line, shortened, wrapped, wrapped_list};
+pub(crate) use squall_explore::text::{
+    one_line, quoted, quoted_path, shortened, wrapped, wrapped_list,
+};
 
 /// The width that lines of prose are wrapped to.
 pub(crate) const WIDTH: usize = 100;
@@ -80,15 +82,6 @@ pub(crate) fn spread(samples: &Distribution, time: bool) -> Option<String> {
     Some(format!("p50 {}, p99 {}, max {}", shown(middle), shown(high), shown(most)))
 }
 
-/// A word as a shell reads it back.
-pub(crate) fn quoted(word: &str) -> String {
-    let plain = |letter: char| letter.is_alphanumeric() || "-_./=:,+%@".contains(letter);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_string(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,5 +121,6 @@ mod tests {
         assert_eq!(quoted("a b"), "'a b'");
         assert_eq!(quoted("it's"), r"'it'\''s'");
         assert_eq!(quoted(""), "''");
+        assert_eq!(quoted_path("-a b.json"), "'./-a b.json'");
     }
 }

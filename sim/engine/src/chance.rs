@@ -4,6 +4,7 @@
 //! stream of its own.
 
 use crate::decider::Decider;
+use crate::misuse::blame_protocol;
 use crate::stream::{Stream, StreamKind, name_id};
 use crate::units::Ratio;
 use serde::{Deserialize, Serialize};
@@ -62,7 +63,7 @@ impl Points {
     pub(crate) fn ask(&self, name: &str, armed: &[Armed]) -> bool {
         let index = self.0.iter().position(|point| point.name == name);
         let index = index.unwrap_or_else(|| {
-            panic!("the protocol does not declare `{name}` in CHANCES");
+            blame_protocol(|| panic!("the protocol does not declare `{name}` in CHANCES"))
         });
         let point = &self.0[index];
         point.reached.set(point.reached.get() + 1);

@@ -16,6 +16,8 @@ pub mod host;
 pub mod ids;
 pub mod latency;
 pub mod measure;
+#[doc(hidden)]
+pub mod misuse;
 pub mod monitor;
 pub mod network;
 pub mod node;

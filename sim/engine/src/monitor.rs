@@ -5,6 +5,7 @@
 
 use crate::disk::Disk;
 use crate::ids::{EventId, NodeId, Time};
+use crate::misuse::blame_protocol;
 use crate::protocol::Protocol;
 use crate::scenario::facts::PropertyFact;
 use squall_check::{History, Model};
@@ -310,7 +311,8 @@ impl<P: Protocol> Properties<P> {
         mut self,
         hindrance: impl Fn(&dyn World<P>) -> String + 'static,
     ) -> Properties<P> {
-        let last = self.list.last_mut().expect("it follows the property it speaks of");
+        let last = self.list.last_mut();
+        let last = blame_protocol(|| last.expect("it follows the property it speaks of"));
         last.hindrance = Some(Box::new(hindrance));
         self
     }

@@ -12,6 +12,7 @@ use crate::decider::Decider;
 use crate::derived::Derived;
 use crate::host::MessageOf;
 use crate::ids::{NodeId, WallTime};
+use crate::misuse::blame_protocol;
 use crate::monitor::{HistoryOf, Properties};
 use crate::network::NetworkModel;
 use crate::node::{Node, Peers};
@@ -517,7 +518,7 @@ impl Cluster<'_> {
     #[must_use]
     pub fn any_of(&self, kind: &str) -> NodeId {
         let members = self.membership.members(kind);
-        assert!(!members.is_empty(), "the cluster has no `{kind}`");
+        blame_protocol(|| assert!(!members.is_empty(), "the cluster has no `{kind}`"));
         members[self.below(members.len() as u32) as usize]
     }
 

@@ -4,6 +4,7 @@
 //! from one never moves another. Ranges, shuffles and distributions are computed here from raw
 //! 32-bit words with integers only, and pinned by tests.
 
+use crate::misuse::blame_protocol;
 use crate::units::{DriftRange, FactorRange, OffsetRange, Span, SpanRange};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -137,7 +138,7 @@ impl Stream {
     /// A span in the range, both ends included, to the nanosecond. Always two words.
     #[inline]
     pub fn span(&mut self, range: SpanRange) -> Span {
-        let width = u128::from(range.high.as_nanos() - range.low.as_nanos()) + 1;
+        let width = u128::from(blame_protocol(|| range.high.as_nanos() - range.low.as_nanos())) + 1;
         range.low + Span::nanos(((u128::from(self.long()) * width) >> 64) as u64)
     }
 
@@ -155,7 +156,7 @@ impl Stream {
 
     /// A factor in the range, both ends included, in thousandths. One word.
     pub fn factor(&mut self, range: FactorRange) -> u32 {
-        range.low + self.below(u64::from(range.high - range.low) + 1) as u32
+        range.low + self.below(u64::from(blame_protocol(|| range.high - range.low)) + 1) as u32
     }
 
     /// An exponential span with this mean, by table; see [`crate::latency`]. Two words.

@@ -5,6 +5,7 @@ use crate::digest::Digest;
 use crate::event::Event;
 use crate::host::Host;
 use crate::ids::{EventId, NodeId};
+use crate::misuse::blame_protocol;
 use crate::monitor::Properties;
 pub use crate::plan::Planner;
 use crate::plan::{Override, Plan, PlannedOperation};
@@ -178,6 +179,20 @@ pub trait Subject: Send + Sync {
     /// The first thing that is wrong.
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError>;
 
+    /// [`Subject::check`], and the protocol's own rules for a scenario, such as
+    /// [`Protocol::check_config`]. Shrinking keeps to them, but a stored repro need not.
+    ///
+    /// # Errors
+    /// The first thing that is wrong.
+    fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        self.check(name, plan)
+    }
+
+    /// The keys of `[config]` that shrinking may change: see [`Protocol::SHRINKABLE`].
+    fn shrinkable_keys(&self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Runs a plan.
     ///
     /// # Errors
@@ -329,7 +344,7 @@ impl<P: Protocol> Subject for Of<P> {
         let schema = enforced_schema::<P>();
         let check = |config: &P::Config, steps: &[Step]| {
             if let Some(schema) = &schema {
-                let value = serde_json::to_value(config).expect("a configuration is plain data");
+                let value = config_value(config);
                 ranges::check(schema, &value).map_err(|error| {
                     document.error(&[steps, &error.steps].concat(), error.message)
                 })?;
@@ -341,7 +356,8 @@ impl<P: Protocol> Subject for Of<P> {
         for steps in overrides(&scenario) {
             check(&document.config_with(&steps)?, &steps)?;
         }
-        let config = serde_json::to_value(config).expect("a configuration is plain data");
+        let config = config_value(&config);
+        check_shrinkable(document, self, &config)?;
         Ok((scenario, config))
     }
 
@@ -357,6 +373,20 @@ impl<P: Protocol> Subject for Of<P> {
             message,
             help: None,
         })
+    }
+
+    fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        self.check(name, plan)?;
+        let (document, roster) =
+            (Document::without_text(name), Roster::new(&plan.cluster, P::KINDS));
+        let steps = steps!["config"];
+        let config = config_of::<P>(plan).map_err(|error| document.error(&steps, error.0))?;
+        let checked = P::check_config(&config).and_then(|()| P::check_cluster(&config, &roster));
+        check_config(&document, &steps, checked)
+    }
+
+    fn shrinkable_keys(&self) -> &'static [&'static str] {
+        P::SHRINKABLE
     }
 
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
@@ -384,7 +414,7 @@ impl<P: Protocol> Subject for Of<P> {
     forward_to_run_with!();
 
     fn default_config(&self) -> Value {
-        serde_json::to_value(P::Config::default()).expect("a configuration is plain data")
+        config_value(&P::Config::default())
     }
 
     fn schema(&self) -> Value {
@@ -406,6 +436,28 @@ fn begun<P: Protocol>(plan: &Plan) -> Result<Sim<P>, PlanError> {
 /// The same plan: copied here, it is not in each protocol's crate.
 fn copied(plan: &Plan) -> Plan {
     plan.clone()
+}
+
+fn config_value(config: &impl Serialize) -> Value {
+    let value = serde_json::to_value(config);
+    blame_protocol(|| value.expect("a configuration is plain data"))
+}
+
+/// That the keys which a protocol declares shrinkable exist.
+fn check_shrinkable(
+    document: &Document,
+    subject: &dyn Subject,
+    config: &Value,
+) -> Result<(), ScenarioError> {
+    // The schema takes long to make, and is needed only for a key that is not serialised.
+    let exists = |key: &str| {
+        config.get(key).is_some() || subject.config_keys().keys.iter().any(|doc| doc.name == key)
+    };
+    let Some(key) = subject.shrinkable_keys().iter().find(|key| !exists(key)) else {
+        return Ok(());
+    };
+    let message = format!("the protocol lists `{key}` in SHRINKABLE, but [config] has no such key");
+    Err(document.error(&steps!["scenario", "protocol"], message))
 }
 
 fn config_of<P: Protocol>(plan: &Plan) -> Result<P::Config, PlanError> {

@@ -4,6 +4,7 @@
 use crate::digest::Digest;
 use crate::event::{Event, EventKind};
 use crate::ids::{EventId, NodeId};
+use crate::misuse::blame_protocol;
 use crate::plan::Plan;
 use crate::run::Outcome;
 use crate::scenario::roster::Roster;
@@ -117,7 +118,8 @@ pub struct Plain(Box<str>);
 impl Plain {
     /// An operation or an answer.
     pub(crate) fn of(data: &impl Serialize) -> Plain {
-        let text = serde_json::to_string(data).expect("operations and answers are plain data");
+        let text = serde_json::to_string(data);
+        let text = blame_protocol(|| text.expect("operations and answers are plain data"));
         Plain(text.into_boxed_str())
     }
 

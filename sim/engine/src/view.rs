@@ -1,6 +1,7 @@
 //! What a node shows of its state: a role and named fields. A view is made only when somebody
 //! looks.
 
+use crate::misuse::blame_protocol;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt::{self, Write};
@@ -49,7 +50,8 @@ impl View {
             self.fields.reserve(FIELDS);
             self.text.reserve(LETTERS);
         }
-        write!(self.text, "{value}").expect("writing to a string succeeds");
+        let written = write!(self.text, "{value}");
+        blame_protocol(|| written.expect("writing to a string succeeds"));
         let end = u32::try_from(self.text.len()).expect("what a node shows is shorter than 4 GiB");
         self.fields.push((name, end));
     }

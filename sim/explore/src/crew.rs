@@ -30,7 +30,19 @@ impl<'a> Crew<'a> {
 
     /// Runs plans and returns what came of each, in order.
     pub fn run(&self, plans: &[Plan]) -> Vec<Result<Ran, PlanError>> {
+        self.run_until(plans, &|| false)
+    }
+
+    /// As [`Crew::run`], but starts no run once `stop` returns true. The rest give an error.
+    pub fn run_until(
+        &self,
+        plans: &[Plan],
+        stop: &(dyn Fn() -> bool + Sync),
+    ) -> Vec<Result<Ran, PlanError>> {
         in_order(self.threads, plans.len(), &|index| {
+            if stop() {
+                return Err(PlanError("stopped before the run began".to_string()));
+            }
             let watchdog = lock(&self.watchdogs).pop();
             let mut watchdog = watchdog.expect("there is one for each thread");
             let plan = plans[index].clone();

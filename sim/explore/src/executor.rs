@@ -25,6 +25,7 @@ pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, Plan
 ///
 /// Every method that runs a plan returns an error if the plan does not fit the protocol, or if the
 /// protocol panics while a reader formats a node or a message. Neither says anything about the run.
+/// A bug in squall is neither an error nor a violation: it unwinds as a [`panics::InternalError`].
 pub struct Executor<'a> {
     subject: &'a dyn Subject,
     clock: &'a dyn Fn() -> Duration,
@@ -165,8 +166,9 @@ impl<'a> Executor<'a> {
         let options = options.with_reader(guard.as_mut().map(|guard| guard as &mut dyn Reader));
 
         let started = (self.clock)();
-        let (output, panicked) = panics::quietly(|| self.subject.run_with(&plan, options));
+        let guarded = panics::guard_run(&plan, || self.subject.run_with(&plan, options));
         watchdog.end();
+        let (output, panicked) = guarded.unwrap_or_else(|error| error.raise());
         let wall = (self.clock)().saturating_sub(started);
         let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
 
@@ -194,6 +196,14 @@ impl fmt::Debug for Executor<'_> {
         let protocol = self.subject.facts().protocol;
         f.debug_struct("Executor").field("protocol", &protocol).finish_non_exhaustive()
     }
+}
+
+/// [`Executor::decisions`] without a watchdog, for a plan whose run has been seen to end.
+pub(crate) fn decisions_of_rerun(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
+    let options = RunOptions::default().with_decisions().without_history();
+    let guarded = panics::guard_run(plan, || subject.run_with(plan, options));
+    let (output, _) = guarded.unwrap_or_else(|error| error.raise());
+    output?.ok()?.decisions
 }
 
 /// Several readers of one run.

@@ -5,7 +5,7 @@
 //! nothing of one run is left when the next begins.
 
 use crate::capture::Capture;
-use crate::panics;
+use crate::panics::{self, InternalError};
 use crate::watch::Watchdog;
 use crate::worker::{Lost, ask};
 use crate::{Executor, Ran};
@@ -48,7 +48,13 @@ pub struct Asked {
 
 /// What it answers.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Answer(Result<Response, String>);
+pub struct Answer(Result<Response, Failure>);
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Failure {
+    Plan(String),
+    Internal(InternalError),
+}
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Response {
@@ -73,18 +79,25 @@ impl Isolated {
 /// Runs what a process was asked to run.
 #[must_use]
 pub fn answered(subject: &dyn Subject, asked: Asked, watchdog: &mut Watchdog) -> Answer {
+    Answer(match panics::catch_internal(|| respond(subject, asked, watchdog)) {
+        Ok(response) => response.map_err(|error| Failure::Plan(error.0)),
+        Err(error) => Err(Failure::Internal(error)),
+    })
+}
+
+fn respond(
+    subject: &dyn Subject,
+    asked: Asked,
+    watchdog: &mut Watchdog,
+) -> Result<Response, PlanError> {
     let mut capture = asked.capture.then(Capture::new);
     let mut options = RunOptions::default();
     options.reader = capture.as_mut().map(|capture| capture as &mut dyn Reader);
     options.history = asked.history;
     options.decisions = asked.decisions;
-    Answer(match Executor::untimed(subject, watchdog).run_with(asked.plan, options) {
-        Ok((ran, decisions)) => {
-            let output = RunOutput::new(ran.report, decisions);
-            Ok(Response { output, panicked_at: ran.panicked_at, capture })
-        }
-        Err(error) => Err(error.0),
-    })
+    let (ran, decisions) = Executor::untimed(subject, watchdog).run_with(asked.plan, options)?;
+    let output = RunOutput::new(ran.report, decisions);
+    Ok(Response { output, panicked_at: ran.panicked_at, capture })
 }
 
 impl Subject for Isolated {
@@ -108,6 +121,14 @@ impl Subject for Isolated {
         self.subject.check(name, plan)
     }
 
+    fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        self.subject.check_as_scenario(name, plan)
+    }
+
+    fn shrinkable_keys(&self) -> &'static [&'static str] {
+        self.subject.shrinkable_keys()
+    }
+
     /// A process that ends in the middle is a violation, and a handler that does not return leaves
     /// the run undecided.
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
@@ -124,7 +145,9 @@ impl Subject for Isolated {
         let lost =
             |ran: Ran| Ok(RunOutput::new(ran.report, asked.decisions.then(Default::default)));
         let response = match (self.start)().and_then(|mut command| ask(&asked, &mut command)) {
-            Ok(Answer(response)) => response.map_err(PlanError)?,
+            Ok(Answer(Ok(response))) => response,
+            Ok(Answer(Err(Failure::Plan(message)))) => return Err(PlanError(message)),
+            Ok(Answer(Err(Failure::Internal(error)))) => panics::forward(error),
             Err(Lost::Stuck(why)) => return lost(Ran::lost(plan.clone(), Ending::Undecided(why))),
             Err(Lost::Ended(why)) => {
                 return lost(Ran::broken_off(plan.clone(), "process", "ended", why));

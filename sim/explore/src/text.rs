@@ -68,6 +68,23 @@ fn wrapped_pieces(pieces: impl Iterator<Item = String>, width: usize) -> Vec<Str
     lines
 }
 
+/// Quotes a word for a POSIX shell, if it needs it.
+#[must_use]
+pub fn quoted(word: &str) -> String {
+    let plain = |letter: char| letter.is_alphanumeric() || "-_./=:,+%@".contains(letter);
+    if !word.is_empty() && word.chars().all(plain) {
+        word.to_string()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
+/// A path as the argument of a command: quoted, and never taken for an option.
+#[must_use]
+pub fn quoted_path(path: &str) -> String {
+    if path.starts_with('-') { quoted(&format!("./{path}")) } else { quoted(path) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

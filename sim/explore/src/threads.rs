@@ -1,5 +1,6 @@
 //! Work on several threads of this machine.
 
+use crate::panics::{InternalError, catch_internal};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -12,12 +13,13 @@ const TICK: Duration = Duration::from_millis(100);
 /// the calling thread calls `look` ten times a second.
 #[expect(clippy::disallowed_methods, reason = "each run stays on one thread")]
 pub(crate) fn on_each(threads: usize, work: &(dyn Fn(usize) + Sync), look: &mut dyn FnMut()) {
+    let failed = OnceLock::new();
     std::thread::scope(|scope| {
         let (working, done) = channel::<()>();
         for thread in 0..threads {
-            let working = working.clone();
+            let (working, failed) = (working.clone(), &failed);
             scope.spawn(move || {
-                work(thread);
+                keep_internal_error(failed, || work(thread));
                 drop(working);
             });
         }
@@ -26,6 +28,16 @@ pub(crate) fn on_each(threads: usize, work: &(dyn Fn(usize) + Sync), look: &mut 
             look();
         }
     });
+    if let Some(error) = failed.into_inner() {
+        error.raise();
+    }
+}
+
+/// A scope would replace a worker's panic by one of its own, without the scenario and the seed.
+fn keep_internal_error(failed: &OnceLock<InternalError>, work: impl FnOnce()) {
+    if let Err(error) = catch_internal(work) {
+        failed.get_or_init(|| error);
+    }
 }
 
 /// Calls `work` for every index below `count`, on several threads with the calling one among them,
@@ -38,11 +50,14 @@ pub(crate) fn in_order<T: Send + Sync>(
 ) -> Vec<T> {
     let next = AtomicUsize::new(0);
     let results: Vec<OnceLock<T>> = (0..count).map(|_| OnceLock::new()).collect();
+    let failed = OnceLock::new();
     let take = || {
-        loop {
+        while failed.get().is_none() {
             let index = next.fetch_add(1, Ordering::Relaxed);
             let Some(result) = results.get(index) else { return };
-            result.get_or_init(|| work(index));
+            keep_internal_error(&failed, || {
+                result.get_or_init(|| work(index));
+            });
         }
     };
     std::thread::scope(|scope| {
@@ -51,6 +66,9 @@ pub(crate) fn in_order<T: Send + Sync>(
         }
         take();
     });
+    if let Some(error) = failed.into_inner() {
+        error.raise();
+    }
     results.into_iter().filter_map(OnceLock::into_inner).collect()
 }
 

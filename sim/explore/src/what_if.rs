@@ -3,9 +3,9 @@
 //! The invariant: until the message that is named was sent, or until that event, a run of the new
 //! plan is the run of the old one.
 
+use crate::executor::decisions_of_rerun;
 use crate::explain::anew::{drawn_anew, storm};
 use crate::explain::need::{arrival, with_fate};
-use crate::panics::decisions;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use squall_engine::plan::{NamedFate, Plan};
@@ -49,7 +49,7 @@ pub fn message(
             "messages after #{after} are random in this run, so none can be changed"
         ));
     }
-    let sends = decisions(subject, plan).map(|decided| decided.sends).unwrap_or_default();
+    let sends = decisions_of_rerun(subject, plan).map(|decided| decided.sends).unwrap_or_default();
     let sent = sent(&sends, event, (from, to));
     let sent = sent.ok_or_else(|| format!("cannot find how {} was sent", event.id))?;
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);

@@ -7,6 +7,8 @@ use crate::maelstrom::Stage;
 use serde_json::Value;
 use squall::engine::plan::Plan;
 use squall::engine::run::Ending;
+use squall::engine::scenario::Roster;
+use squall::engine::scenario::facts::PANIC;
 use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::{Document, Facts, Scenario, ScenarioError};
 use squall::engine::sim::Oversight;
@@ -89,7 +91,25 @@ impl<P: Holds> Subject for Machine<P> {
     }
 
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
-        self.0.check(name, plan)
+        self.0.check(name, plan)?;
+        let config = serde_json::from_value(plan.config.clone()).expect("it has been checked");
+        let programs = P::programs(&config).programs;
+        let runs = |kind: &&str| programs.get(*kind).is_some_and(|it| !it.command.is_empty());
+        let roster = Roster::new(&plan.cluster, &[]);
+        let Some(kind) = roster.kinds().find(|kind| !runs(kind)) else { return Ok(()) };
+        let message = format!("plan.config: the nodes of the kind `{kind}` have no command");
+        Err(ScenarioError { name: name.to_string(), position: None, message, help: None })
+    }
+
+    fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        self.0.check_as_scenario(name, plan)?;
+        let config = serde_json::from_value(plan.config.clone()).expect("it has been checked");
+        let Some(message) = P::misfit(&plan.as_scenario(), &config) else { return Ok(()) };
+        Err(ScenarioError { name: name.to_string(), position: None, message, help: None })
+    }
+
+    fn shrinkable_keys(&self) -> &'static [&'static str] {
+        self.0.shrinkable_keys()
     }
 
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
@@ -105,6 +125,10 @@ impl<P: Holds> Subject for Machine<P> {
         let outcome = &mut output.report.outcome;
         if matches!(&outcome.ending, Ending::Violated(violation) if violation.property == "runs") {
             outcome.cause = held.cause.take();
+        }
+        // All Rust code in this run is squall's, also where the panic is located in a library.
+        if let Ending::Violated(violation) = &outcome.ending {
+            assert!(violation.property != PANIC.name, "{}", violation.sentence);
         }
         outcome.reproducible = held.doubts().is_empty();
         let doubt = |sentence: String| Oversight {

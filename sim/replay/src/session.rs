@@ -14,6 +14,8 @@ pub struct Session<'a> {
     runs: Vec<Opened>,
     here: usize,
     runner: Option<&'a mut dyn Runner>,
+    /// Opens the first run with a runner.
+    command: Option<String>,
 }
 
 /// A run, and where somebody stands in it.
@@ -40,7 +42,18 @@ impl<'a> Session<'a> {
         runner: Option<&'a mut dyn Runner>,
     ) -> Session<'a> {
         let recording = Rc::new(recording);
-        Session { runs: vec![Opened { recording, view, parent: 0, saved: None }], here: 0, runner }
+        Session {
+            runs: vec![Opened { recording, view, parent: 0, saved: None }],
+            here: 0,
+            runner,
+            command: None,
+        }
+    }
+
+    /// Sets the command that is suggested when a key needs the protocol's code, and there is no
+    /// runner.
+    pub fn suggest_command(&mut self, command: String) {
+        self.command = Some(command);
     }
 
     /// The run that is looked at.
@@ -97,7 +110,8 @@ impl<'a> Session<'a> {
         let Opened { recording, view, .. } = &self.runs[self.here];
         let at = view.cursor;
         let Some(runner) = &mut self.runner else {
-            return self.remark(needs_binary(&self.runs[self.here].recording, at));
+            let remark = needs_binary(recording, self.command.as_deref(), at);
+            return self.remark(remark);
         };
         match runner.what_if(recording, at, change) {
             Ok(tried) => self.open(tried),
@@ -149,7 +163,7 @@ impl<'a> Session<'a> {
         }
         let Opened { recording, view, .. } = &self.runs[self.here];
         let Some(runner) = &mut self.runner else {
-            return Err(needs_binary(recording, view.cursor));
+            return Err(needs_binary(recording, self.command.as_deref(), view.cursor));
         };
         let saved = runner.save(recording, view.cursor)?;
         self.runs[self.here].view.command.clone_from(&saved.command);

@@ -100,11 +100,13 @@ pub(crate) fn node(recording: &Recording, at: EventId) -> Option<NodeId> {
     event.place.filter(is_node).or(from.filter(is_node))
 }
 
-/// What to say of a bare trace.
-pub(crate) fn needs_binary(recording: &Recording, at: EventId) -> String {
-    let plan = &recording.header.plan;
-    format!(
-        "a trace cannot run code; with squall {} and protocol {}: squall replay {} --seed {} --at {}",
-        recording.header.squall, plan.scenario.protocol, plan.name, plan.seed, at.0
-    )
+/// What to say of a bare trace. `command` opens the same run with its code.
+pub(crate) fn needs_binary(recording: &Recording, command: Option<&str>, at: EventId) -> String {
+    let header = &recording.header;
+    let what = match command {
+        Some(command) => format!("{command} --at {}", at.0),
+        None => "replay its repro or scenario".to_string(),
+    };
+    let (version, protocol) = (&header.squall, &header.plan.scenario.protocol);
+    format!("a trace cannot run code; with squall {version} and protocol {protocol}: {what}")
 }

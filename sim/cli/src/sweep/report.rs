@@ -4,6 +4,7 @@ use super::files::{exit, lacks};
 use crate::console::{Console, Paint};
 use crate::exit::{Exit, Stop};
 use crate::json::VERSION;
+use crate::shrink::changed_lines;
 use crate::tally;
 use crate::verdict::row;
 use crate::words::{count, number, quoted, span};
@@ -112,6 +113,9 @@ fn told(index: usize, group: &Finding, paint: Paint) -> Vec<String> {
     let mut lines = vec![format!("{:>3}  {signature}{note} · {place} · {runs}", index + 1)];
     lines.extend(paint.sentence(&group.sentence, 5));
     lines.push(format!("     {}", paint.faint(&shortest(group))));
+    if let Some(shrunk) = &group.shrunk {
+        lines.extend(changed_lines(&shrunk.changed, 5, paint).iter().map(|line| paint.faint(line)));
+    }
     lines
 }
 

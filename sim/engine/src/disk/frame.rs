@@ -4,6 +4,7 @@
 //! spoilt does not look torn, but for a chance of 2^-32.
 
 use super::{Bytes, SECTOR};
+use crate::misuse::blame_protocol;
 use crc32fast::Hasher;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
@@ -65,8 +66,8 @@ impl Flavor for Payload<'_> {
 /// If the value cannot be serialised: a bug in its type.
 pub(super) fn unsealed(value: &impl Serialize) -> Bytes {
     let mut bytes = blank();
-    postcard::serialize_with_flavor(value, Payload(&mut bytes))
-        .expect("what is kept on disk serialises");
+    let written = postcard::serialize_with_flavor(value, Payload(&mut bytes));
+    blame_protocol(|| written.expect("what is kept on disk serialises"));
     bytes
 }
 

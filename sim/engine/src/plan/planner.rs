@@ -3,6 +3,7 @@
 use super::Plan;
 use crate::chaos;
 use crate::consistency::quieten;
+use crate::misuse::blame_planner;
 use crate::scenario::facts::Facts;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::Scenario;
@@ -66,9 +67,9 @@ impl<'a> Planner<'a> {
             *limit = limit.resolved(&scenario.workload);
         }
         let roster = Roster::new(&scenario.cluster, &self.facts.kinds);
-        let storm = chaos::storm(&scenario, &roster, seed);
         let name = self.document.name();
         let name = name.strip_suffix(".toml").unwrap_or(name);
+        let storm = blame_planner(name, seed, || chaos::storm(&scenario, &roster, seed));
         Ok(Plan::new(name, seed, scenario, config, storm, varied))
     }
 }

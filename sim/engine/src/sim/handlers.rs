@@ -9,6 +9,7 @@ use crate::disk::Synced;
 use crate::event::EventKind;
 use crate::host::{Host, Input, MessageOf, TimerOf};
 use crate::ids::{EventId, NodeId};
+use crate::misuse::blame_protocol;
 use crate::monitor::Breach;
 use crate::network::Loss;
 use crate::node::Node;
@@ -335,6 +336,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 #[cold]
 fn debugged(value: &dyn Debug) -> Box<str> {
     let mut text = String::with_capacity(96); // else it is moved again and again
-    write!(text, "{value:?}").expect("writing to a string succeeds");
+    let written = write!(text, "{value:?}");
+    blame_protocol(|| written.expect("writing to a string succeeds"));
     text.as_str().into() // to cut off what is spare would leave memory in pieces
 }

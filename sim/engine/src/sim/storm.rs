@@ -10,6 +10,7 @@ use crate::effect::{Effect, PlainEffect};
 use crate::event::EventKind;
 use crate::host::{Host, Input, MessageOf, TimerOf};
 use crate::ids::{EventId, NodeId, Time};
+use crate::misuse::blame_protocol;
 use crate::monitor::Moment;
 use crate::network::Network;
 use crate::node::{Node, Session};
@@ -395,7 +396,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         self.core.running = Some(id);
         let message = P::reconfigure(change);
         self.core.running = None;
-        let message = message.expect("a protocol with MEMBERSHIP has a message for every change");
+        let message = blame_protocol(|| {
+            message.expect("a protocol with MEMBERSHIP has a message for every change")
+        });
         let event = self.core.request_event(change, to, cause);
         self.post(id, to, message, event);
     }

@@ -9,6 +9,7 @@ use crate::decider::Decider;
 use crate::disk::Disk;
 use crate::host::Host;
 use crate::ids::{EventId, NodeId, Time};
+use crate::misuse::blame_protocol;
 use crate::monitor::{
     Added, AtEnd, Breach, Form, Gauge, Measuring, Moment, News, Opinion, Past, Properties,
     Property, Watcher, World,
@@ -99,9 +100,9 @@ impl Watched {
 
     fn reach_mark(&mut self, name: &str, event: EventId) {
         let mark = self.marks.iter_mut().find(|(mark, _)| *mark == name);
-        let Some((_, reached)) = mark else {
-            panic!("the protocol does not declare `{name}` in MARKS");
-        };
+        let (_, reached) = mark.unwrap_or_else(|| {
+            blame_protocol(|| panic!("the protocol does not declare `{name}` in MARKS"))
+        });
         reached.get_or_insert(event);
     }
 
@@ -304,7 +305,7 @@ impl<P: Protocol, H: Host<P>> World<P> for Seen<'_, P, H> {
     }
 
     fn disk(&self, node: NodeId) -> &Disk {
-        &self.nodes[node.index()].seat.disk
+        blame_protocol(|| &self.nodes[node.index()].seat.disk)
     }
 }
 

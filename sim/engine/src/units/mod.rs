@@ -11,6 +11,7 @@ pub use factor::{FactorRange, ONCE, stretched};
 pub use limits::NonZeroSpan;
 pub(crate) use limits::not_zero;
 
+use crate::misuse::blame_caller;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::borrow::Cow;
@@ -83,8 +84,9 @@ impl AddAssign for Span {
 impl Sub for Span {
     type Output = Span;
     #[inline]
+    #[track_caller]
     fn sub(self, other: Span) -> Span {
-        Span(self.0 - other.0)
+        blame_caller(|| Span(self.0 - other.0))
     }
 }
 
@@ -97,8 +99,9 @@ impl Mul<u64> for Span {
 
 impl Div<u64> for Span {
     type Output = Span;
+    #[track_caller]
     fn div(self, divisor: u64) -> Span {
-        Span(self.0 / divisor)
+        blame_caller(|| Span(self.0 / divisor))
     }
 }
 
@@ -189,8 +192,9 @@ impl SpanRange {
 
     /// The span in the range, both ends included, that a raw word draws.
     #[must_use]
+    #[track_caller]
     pub fn at(self, word: u32) -> Span {
-        let width = u128::from(self.high.0 - self.low.0 + 1);
+        let width = u128::from(blame_caller(|| self.high.0 - self.low.0)) + 1;
         Span(self.low.0 + ((u128::from(word) * width) >> 32) as u64)
     }
 

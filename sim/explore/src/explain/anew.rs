@@ -84,14 +84,18 @@ impl Explaining<'_, '_> {
     /// How many draws fail after an event; nothing if none could be run.
     fn moment(&mut self, event: u64, storms: &[Vec<Fault>]) -> Option<Moment> {
         let at = self.past.line(EventId(event)).map_or(Time::ZERO, |(at, _)| at);
-        let (mut failing, mut runs) = (0, 0);
-        let events = self.report.outcome.events;
+        let outcome = &self.report.outcome;
+        let events = outcome.events;
         let draws = if self.subject.cost(events) > events { FEW_DRAWS } else { DRAWS };
-        for seed in 0..draws {
-            let (outcome, storm) = (&self.report.outcome, storms.get(seed as usize));
+        let draw = |seed: u64| {
+            let storm = storms.get(seed as usize);
             let mut plan = drawn_anew(self.subject, self.plan, outcome, (event, at), seed, storm);
-            plan.limits.events = plan.limits.events.min(outcome.events * 4 + 20_000);
-            let Ok(ran) = (self.run)(&plan, None) else { continue };
+            plan.limits.events = plan.limits.events.min(events * 4 + 20_000);
+            plan
+        };
+        let plans: Vec<Plan> = (0..draws).map(draw).collect();
+        let (mut failing, mut runs) = (0, 0);
+        for ran in self.run_all(&plans).into_iter().flatten() {
             runs += 1;
             failing += u32::from(ran.symptom().as_ref() == Some(&self.symptom));
         }

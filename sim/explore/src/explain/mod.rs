@@ -9,18 +9,19 @@ pub use anew::{Jump, Moment};
 pub use nearest::{Line, Nearest};
 pub use need::{Ingredient, IngredientKind, Without};
 
-use crate::Symptom;
+use crate::executor::decisions_of_rerun;
 use crate::fingerprint::Fingerprint;
-use crate::panics::decisions;
 use crate::past::{PastReader, Step, StepKind};
-use crate::shrink::{Run, ShrinkError};
+use crate::shrink::{Run, RunMany, ShrinkError};
+use crate::{Ran, Symptom, panics};
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::EventId;
 use squall_engine::plan::{NamedFate, Override, Plan};
 use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
 use squall_engine::sim::Violation;
-use squall_engine::subject::{Planner, Report, Subject};
+use squall_engine::subject::{Decisions, Planner, Report, Subject};
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -67,6 +68,25 @@ pub enum Scope {
     Whole,
 }
 
+/// How an explanation is made.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Options<'a> {
+    /// How much is to be found out.
+    pub scope: Scope,
+    /// Once this returns true no further run starts, and the explanation is incomplete.
+    pub stop: &'a dyn Fn() -> bool,
+    /// Runs independent plans in parallel. The explanation is the same without it.
+    pub many: Option<&'a RunMany<'a>>,
+}
+
+impl From<Scope> for Options<'_> {
+    /// One run at a time, without a time limit.
+    fn from(scope: Scope) -> Self {
+        Options { scope, stop: &|| false, many: None }
+    }
+}
+
 /// Tells of progress: what is being done, and how far that is.
 pub type Progress<'a> = dyn FnMut(&str, u64, u64) + 'a;
 
@@ -78,6 +98,9 @@ struct Explaining<'a, 'b> {
     violation: Violation,
     symptom: Symptom,
     past: PastReader,
+    options: Options<'a>,
+    /// Those of the plan, recorded when first needed.
+    decisions: OnceCell<Option<Decisions>>,
     run: &'a mut Run<'b>,
     progress: &'a mut Progress<'b>,
 }
@@ -95,6 +118,33 @@ pub fn explain<'b>(
     run: &mut Run<'b>,
     progress: &mut Progress<'b>,
 ) -> Result<Explanation, ShrinkError> {
+    explain_with(subject, plan, planner, scope.into(), run, progress)
+}
+
+/// As [`explain`], in parallel or with a time limit.
+///
+/// # Errors
+/// As [`explain`].
+pub fn explain_with<'b>(
+    subject: &dyn Subject,
+    plan: &Plan,
+    planner: Option<&Planner<'_>>,
+    options: Options<'_>,
+    run: &mut Run<'b>,
+    progress: &mut Progress<'b>,
+) -> Result<Explanation, ShrinkError> {
+    panics::with_context(plan, || explanation(subject, plan, planner, options, run, progress))
+}
+
+fn explanation<'b>(
+    subject: &dyn Subject,
+    plan: &Plan,
+    planner: Option<&Planner<'_>>,
+    options: Options<'_>,
+    run: &mut Run<'b>,
+    progress: &mut Progress<'b>,
+) -> Result<Explanation, ShrinkError> {
+    let scope = options.scope;
     let mut past = PastReader::default();
     let ran = run(plan, Some(&mut past)).map_err(ShrinkError::Plan)?;
     let (symptom, report) = (ran.symptom(), ran.report);
@@ -103,11 +153,21 @@ pub fn explain<'b>(
         let ending = crate::judgement::ending_word(&report.outcome.ending);
         return Err(ShrinkError::Nothing(ending.to_string()));
     };
-    let fingerprint = Fingerprint::of(&violation, &past.past(&violation));
+    let fingerprint = Fingerprint::of_run(plan, &violation, &past);
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
     let participants = roster.nodes().chain(roster.clients()).map(|id| roster.name(id)).collect();
-    let mut explaining =
-        Explaining { subject, plan, report, violation, symptom, past, run, progress };
+    let mut explaining = Explaining {
+        subject,
+        plan,
+        report,
+        violation,
+        symptom,
+        past,
+        options,
+        decisions: OnceCell::new(),
+        run,
+        progress,
+    };
     let moments = match scope {
         Scope::Story => Vec::new(),
         Scope::Curve | Scope::Whole => explaining.moments(planner),
@@ -136,6 +196,28 @@ pub fn explain<'b>(
 }
 
 impl Explaining<'_, '_> {
+    fn is_stopped(&self) -> bool {
+        (self.options.stop)()
+    }
+
+    /// Runs independent plans. `None` for one that was not run or does not fit the protocol.
+    fn run_all(&mut self, plans: &[Plan]) -> Vec<Option<Ran>> {
+        match self.options.many {
+            Some(many) if !self.is_stopped() => many(plans).into_iter().map(Result::ok).collect(),
+            _ => plans.iter().map(|plan| self.run_one(plan)).collect(),
+        }
+    }
+
+    fn run_one(&mut self, plan: &Plan) -> Option<Ran> {
+        if self.is_stopped() { None } else { (self.run)(plan, None).ok() }
+    }
+
+    fn decisions(&self) -> Option<&Decisions> {
+        let record =
+            || if self.is_stopped() { None } else { decisions_of_rerun(self.subject, self.plan) };
+        self.decisions.get_or_init(record).as_ref()
+    }
+
     /// The steps that matter most, and how many others there are: the violation and its witnesses,
     /// the events with which it became likely and the messages that the plan holds back; then what
     /// the storm did, the operations that the violation speaks of and the roles that nodes kept;
@@ -168,7 +250,7 @@ impl Explaining<'_, '_> {
         if !plan.overrides.iter().any(late) {
             return Vec::new();
         }
-        let sends = decisions(subject, plan).map(|decided| decided.sends).unwrap_or_default();
+        let Some(Decisions { sends, .. }) = self.decisions() else { return Vec::new() };
         let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
         let named = plan.overrides.iter().filter(|one| late(one));
         let arrival = |one: &Override| {

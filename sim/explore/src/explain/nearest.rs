@@ -45,6 +45,9 @@ impl Explaining<'_, '_> {
         let total = passing.len() as u64;
         for (index, (change, plan)) in passing.into_iter().enumerate() {
             (self.progress)("comparing", index as u64, total);
+            if self.is_stopped() {
+                break;
+            }
             let mut other = PastReader::default();
             if (self.run)(&plan, Some(&mut other)).is_err() {
                 continue;

@@ -4,7 +4,7 @@
 //! whether nothing but times hangs on an operation is asked apart.
 
 use super::{Explaining, Scope};
-use crate::panics::decisions;
+use crate::Ran;
 use crate::past::{Step, StepKind};
 use crate::shrink::is_constant;
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,7 @@ use squall_engine::plan::{NamedFate, Override, Plan};
 use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
 use squall_engine::sim::Sent;
+use squall_engine::subject::Decisions;
 
 /// The most events that the runs for a story may take, or nearly: somebody waits for it.
 const EVENTS_MAX: u64 = 8_000_000;
@@ -20,6 +21,9 @@ const EVENTS_MAX: u64 = 8_000_000;
 /// Under how many other draws a run without an operation is tried: to leave one out shifts all that
 /// its client sends later, and a violation that hangs on times is easily missed by that.
 const OTHER_DRAWS: u64 = 4;
+
+/// How many plans are run in parallel between two reports of progress.
+const BATCH: usize = 64;
 
 /// What can be left out of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,10 +105,15 @@ impl Explaining<'_, '_> {
         }
         let mut passing = Vec::new();
         let mut found = Vec::new();
-        let total = tried.len() as u64;
-        for (index, (mut ingredient, plan)) in tried.into_iter().enumerate() {
-            (self.progress)("leaving out", index as u64, total);
-            ingredient.without = self.comes_of(&plan);
+        let (ingredients, plans): (Vec<Ingredient>, Vec<Plan>) = tried.into_iter().unzip();
+        let mut results = Vec::new();
+        for batch in plans.chunks(BATCH) {
+            (self.progress)("leaving out", results.len() as u64, plans.len() as u64);
+            let runs = self.run_all(batch);
+            results.extend(runs.into_iter().map(|ran| self.comes_of(ran)));
+        }
+        for ((mut ingredient, plan), without) in ingredients.into_iter().zip(plans).zip(results) {
+            ingredient.without = without;
             let of_times = scope == Scope::Whole && ingredient.kind == IngredientKind::Operation;
             if of_times && ingredient.without == Without::Passes && self.fails_otherwise(&plan) {
                 ingredient.without = Without::SameAtOtherTimes;
@@ -137,9 +146,9 @@ impl Explaining<'_, '_> {
         }
     }
 
-    /// What comes of a plan.
-    fn comes_of(&mut self, plan: &Plan) -> Without {
-        let Ok(ran) = (self.run)(plan, None) else { return Without::Untried };
+    /// How a run compares with the one that is explained.
+    fn comes_of(&self, ran: Option<Ran>) -> Without {
+        let Some(ran) = ran else { return Without::Untried };
         let is_same = ran.symptom().as_ref() == Some(&self.symptom);
         match ran.report.outcome.ending {
             Ending::Passed => Without::Passes,
@@ -157,7 +166,8 @@ impl Explaining<'_, '_> {
         let first = plan.network_seed.unwrap_or(plan.seed);
         (1..=OTHER_DRAWS).any(|number| {
             let network_seed = Some(first.wrapping_add(number));
-            self.comes_of(&Plan { network_seed, ..plan.clone() }) == Without::Same
+            let ran = self.run_one(&Plan { network_seed, ..plan.clone() });
+            self.comes_of(ran) == Without::Same
         })
     }
 
@@ -178,11 +188,9 @@ impl Explaining<'_, '_> {
         if self.plan.operations.is_some() {
             return None;
         }
-        let (plan, subject) = (self.plan, self.subject);
-        let operations = Some(decisions(subject, plan)?.operations);
-        let listed = Plan { operations, ..plan.clone() };
-        let same =
-            (self.run)(&listed, None).ok()?.report.outcome.digest == self.report.outcome.digest;
+        let operations = Some(self.decisions()?.operations.clone());
+        let listed = Plan { operations, ..self.plan.clone() };
+        let same = self.run_one(&listed)?.report.outcome.digest == self.report.outcome.digest;
         same.then_some(listed)
     }
 
@@ -214,7 +222,7 @@ impl Explaining<'_, '_> {
 
     fn without_deliveries(&self, story: &[Step]) -> Vec<(Ingredient, Plan)> {
         let (plan, subject) = (self.plan, self.subject);
-        let sends = decisions(subject, plan).map(|decided| decided.sends).unwrap_or_default();
+        let Some(Decisions { sends, .. }) = self.decisions() else { return Vec::new() };
         let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
         let told = |step: &&Step| matches!(step.kind, StepKind::Delivery | StepKind::Answer);
         let without = |step: &Step| {

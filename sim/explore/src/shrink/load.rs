@@ -6,20 +6,9 @@
 use super::{List, Shrinking};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::bound::{Bound, Number};
-use squall_engine::scenario::tables::Bounds;
+use squall_engine::subject::PlanError;
 
 impl Shrinking<'_, '_> {
-    /// Whether what is broken speaks of the load, such as goodput, a share or a latency: with fewer
-    /// operations or nodes it would be broken by that alone.
-    pub(super) fn is_of_load(&self) -> bool {
-        let judged = self.violation().and_then(|one| self.best.measures.get(&one.property));
-        judged.is_some_and(|judged| {
-            let Bounds { min, max, p50, p90, p99, p999, .. } = judged;
-            let number = matches!(max, None | Some(Bound::Number(_)));
-            !number || [min, p50, p90, p99, p999].into_iter().any(Option::is_some)
-        })
-    }
-
     /// Doubles a bound on a count for as long as it is broken: that there were 160 elections where
     /// 3 were allowed is something else than that there were 4. Returns the bound as it was.
     pub(super) fn tighten(&mut self) -> Option<(String, Bound)> {
@@ -38,12 +27,14 @@ impl Shrinking<'_, '_> {
     }
 
     /// Gives a bound back what it was.
-    pub(super) fn loosen(&mut self, (name, old): (String, Bound)) {
+    pub(super) fn loosen(&mut self, (name, old): (String, Bound)) -> Result<(), PlanError> {
         let mut plan = self.best.clone();
         set_max(&mut plan, &name, old);
-        if let Ok(ran) = (self.run)(&plan, None) {
-            (self.best, self.report) = (plan, ran.report);
+        if plan != self.best {
+            self.report = (self.run)(&plan, None)?.report;
+            self.best = plan;
         }
+        Ok(())
     }
 
     /// The storm alone, under the load as it is.

@@ -1,9 +1,13 @@
 //! Shrinking: the smallest plan that still breaks the same promise in the same way.
 //!
-//! The invariant: every plan on the way shows the symptom that the first one showed, and what is
-//! tried depends on the plan and the protocol alone, never on how fast this machine is.
+//! The invariant: every plan on the way is valid and shows the symptom that the first one showed,
+//! the last is no larger than the first, and what is tried depends on the plan and the protocol
+//! alone, never on how fast this machine is.
 
 mod candidate;
+mod changes;
+mod class;
+mod duration;
 mod effort;
 mod few;
 mod lists;
@@ -18,12 +22,16 @@ mod tests;
 mod times;
 mod trial;
 
+pub use crate::executor::Run;
+pub use changes::SettingChange;
 pub use effort::{Effort, Ended, RunMany};
 pub(crate) use network::is_constant;
 
 use crate::fingerprint::{Fingerprint, fingerprint};
-use crate::{Ran, Symptom};
+use crate::{Symptom, panics};
 use candidate::Key;
+use class::Class;
+use duration::Slack;
 use lists::List;
 use network::Name;
 use squall_engine::ids::Time;
@@ -32,7 +40,6 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Violation;
 use squall_engine::subject::{PlanError, Report, Subject};
-use squall_engine::trace::Reader;
 use squall_engine::units::SpanRange;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,9 +53,6 @@ const FEW: usize = 5;
 const PIECES: usize = 64;
 /// How many runs and events are kept for leaving out single items at the end.
 const SETTLING: (u64, u64) = (2_000, 2_000_000);
-
-/// Runs plans for the shrinker: who it is decides about watchdogs and panics.
-pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, PlanError> + 'a;
 
 /// How large a plan and its run are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -88,6 +92,8 @@ pub struct Shrunk {
     pub sentence: String,
     /// Whether everything was tried.
     pub ended: Ended,
+    /// The settings in which the plan differs from the one that was given.
+    pub changed: Vec<SettingChange>,
 }
 
 /// Why nothing was shrunk.
@@ -113,26 +119,28 @@ pub fn shrink(
     run: &mut Run<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<Shrunk, ShrinkError> {
-    let mut shrinking = Shrinking::new(subject, plan, effort, run, progress)?;
-    let before = Size::of(plan, &shrinking.report);
-    let (first, _) = shrinking.describe()?;
-    let bound = shrinking.tighten();
-    shrinking.whole();
-    if let Some(bound) = bound {
-        shrinking.loosen(bound);
-    }
-    let ended = shrinking.ended();
-    let (last, sentence) = shrinking.describe()?;
-    let Shrinking { best, report, runs, symptom, .. } = shrinking;
-    Ok(Shrunk {
-        after: Size::of(&best, &report),
-        plan: best,
-        signature: symptom.signature,
-        before,
-        fingerprints: (first, last),
-        runs,
-        sentence,
-        ended,
+    panics::with_context(plan, || {
+        let mut shrinking = Shrinking::new(subject, plan, effort, run, progress)?;
+        let first = shrinking.describe()?;
+        let bound = shrinking.tighten();
+        shrinking.search();
+        if let Some(bound) = bound {
+            shrinking.loosen(bound).map_err(ShrinkError::Plan)?;
+        }
+        let ended = shrinking.ended();
+        let last = if shrinking.best == *plan { first.clone() } else { shrinking.describe()? };
+        let Shrinking { best, report, runs, symptom, before, .. } = shrinking;
+        Ok(Shrunk {
+            after: Size::of(&best, &report),
+            changed: changes::between(plan, &best),
+            plan: best,
+            signature: symptom.signature,
+            before,
+            fingerprints: (first.0, last.0),
+            runs,
+            sentence: last.1,
+            ended,
+        })
     })
 }
 
@@ -157,6 +165,17 @@ impl Size {
             messages: plan.overrides.len() as u64,
             simulated_ns: outcome.simulated.as_nanos(),
         }
+    }
+
+    /// Whether it is larger in any respect. Named messages do not count: they replace random losses
+    /// and latencies.
+    fn exceeds(&self, other: &Size) -> bool {
+        self.events > other.events
+            || self.faults > other.faults
+            || self.operations > other.operations
+            || self.nodes > other.nodes
+            || self.clients > other.clients
+            || self.simulated_ns > other.simulated_ns
     }
 }
 
@@ -183,6 +202,20 @@ struct Shrinking<'a, 'b> {
     tried: BTreeSet<Key>,
     /// With how many other seeds a candidate is tried at most.
     retries_max: u64,
+    class: Class,
+    /// For a liveness violation, the least slack of a candidate.
+    least_slack: Option<Slack>,
+    /// The size of the input.
+    before: Size,
+    /// The last plan that was no larger than the input. Later ones may be, on the way to a small one.
+    fallback: (Plan, Report),
+    /// Whether a candidate that is larger than the input is rejected.
+    rejects_larger: bool,
+    /// Whether the input meets the rules for scenarios. An edited or older repro may not, and then
+    /// no candidate would.
+    is_scenario: bool,
+    /// Whether the input loses messages, so that a candidate may lose some in place of a crash.
+    loses_messages: bool,
 }
 
 impl<'a, 'b> Shrinking<'a, 'b> {
@@ -196,12 +229,20 @@ impl<'a, 'b> Shrinking<'a, 'b> {
     ) -> Result<Self, ShrinkError> {
         let ran = run(plan, None).map_err(ShrinkError::Plan)?;
         let (symptom, report) = (ran.symptom(), ran.report);
-        let (Ending::Violated(_), Some(symptom)) = (&report.outcome.ending, symptom) else {
+        let (Ending::Violated(violation), Some(symptom)) = (&report.outcome.ending, symptom) else {
             let ending = crate::judgement::ending_word(&report.outcome.ending);
             return Err(ShrinkError::Nothing(ending.to_string()));
         };
         let events = report.outcome.events;
+        let class = Class::of(violation, report.outcome.simulated, plan, &subject.facts());
         Ok(Shrinking {
+            class,
+            least_slack: None,
+            before: Size::of(plan, &report),
+            fallback: (plan.clone(), report.clone()),
+            rejects_larger: false,
+            is_scenario: subject.check_as_scenario("shrink", plan).is_ok(),
+            loses_messages: network::loses_messages(plan),
             subject,
             effort,
             run,
@@ -229,12 +270,28 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         Ok((found, violation.sentence.clone()))
     }
 
+    /// Searches freely, and again among the smaller plans if that ended in a larger one.
+    fn search(&mut self) {
+        let effort = self.effort;
+        self.whole();
+        if Size::of(&self.best, &self.report).exceeds(&self.before) {
+            (self.best, self.report) = self.fallback.clone();
+            (self.effort, self.sent_at, self.rejects_larger) = (effort, None, true);
+            self.whole();
+        }
+    }
+
     /// Everything, in the order in which it helps most: what makes runs short comes first.
     fn whole(&mut self) {
-        if self.is_of_load() {
+        if self.class == Class::Load {
             return self.storm_alone();
         }
+        self.remove_load_bounds();
         self.settle_times();
+        if self.class == Class::Liveness && self.least_slack.is_none() {
+            self.list_operations();
+            self.keep_slack();
+        }
         self.shorten();
         self.list_operations();
         self.few_operations(few::ROUNDS);
@@ -262,7 +319,7 @@ impl<'a, 'b> Shrinking<'a, 'b> {
             self.fewer_targets();
             self.losses_for_cuts();
             self.calm_network();
-            self.default_config();
+            self.default_settings();
             if round == 0 {
                 self.smaller_numbers();
             }
@@ -306,10 +363,12 @@ impl<'a, 'b> Shrinking<'a, 'b> {
     }
 
     fn ended(&self) -> Ended {
-        match self.spent {
-            _ if (self.effort.stop)() => Ended::Stopped,
-            true => Ended::Spent,
-            false => Ended::Complete,
+        if (self.effort.stop)() {
+            Ended::Stopped
+        } else if self.spent {
+            Ended::Spent
+        } else {
+            Ended::Complete
         }
     }
 

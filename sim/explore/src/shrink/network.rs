@@ -1,6 +1,7 @@
 //! The network of a plan: constant latency and nothing lost, but for single messages by name.
 
 use super::Shrinking;
+use super::class::Class;
 use squall_engine::ids::{NodeId, Time};
 use squall_engine::network::Loss;
 use squall_engine::plan::{NamedFate, Override, Plan};
@@ -31,6 +32,11 @@ pub(crate) fn is_constant(plan: &Plan) -> bool {
         .any(|fault| fault.degrade.is_some() || fault.lag.is_some() || fault.clog.is_some());
     let Latency::Constant(latency) = plan.network.latency else { return false };
     !links_draw && plan.network == calm(&plan.network, latency)
+}
+
+/// Whether the network or a partition loses messages.
+pub(super) fn loses_messages(plan: &Plan) -> bool {
+    plan.network.loss > Ratio::ZERO || plan.faults.iter().any(|fault| fault.partition.is_some())
 }
 
 /// A network in which every message takes this long.
@@ -67,7 +73,10 @@ impl Shrinking<'_, '_> {
         }
         let network = self.best.network.clone();
         let middle = usual(network.latency);
-        for latency in [middle, Span::millis(1), Span::millis(5)] {
+        // A slower network than the author's could break a timeout of the protocol.
+        let slowest = if self.class == Class::Safety { longest(network.latency) } else { middle };
+        let latencies = [middle, Span::millis(1), Span::millis(5)];
+        for latency in latencies.into_iter().filter(|latency| *latency <= slowest) {
             if self.take(Plan { network: calm(&network, latency), ..self.best.clone() }) {
                 return;
             }
@@ -114,6 +123,10 @@ impl Shrinking<'_, '_> {
     /// those few that matter say more than the fault does: when there are many faults.
     pub(super) fn losses_for_cuts(&mut self) {
         self.what = "cuts";
+        // A fault ends with the storm, but a named message may come to be sent in the calm.
+        if self.class != Class::Safety || !self.loses_messages {
+            return;
+        }
         let mut index = 0;
         while index < self.best.faults.len() && self.best.faults.len() > FAULTS && !self.is_spent()
         {

@@ -100,6 +100,20 @@ pub(super) fn retain(plan: &mut Plan, mut keep: impl FnMut(usize, usize) -> bool
     while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
+/// Keeps the operations of a plan for which `keep` is true.
+pub(super) fn retain_by(plan: &mut Plan, keep: impl Fn(&PlannedOperation) -> bool) {
+    let Some(lists) = &mut plan.operations else { return };
+    for list in &mut *lists {
+        list.retain(&keep);
+    }
+    while lists.pop_if(|list| list.is_empty()).is_some() {}
+}
+
+/// When an operation begins at the earliest.
+pub(super) fn start(operation: &PlannedOperation) -> Span {
+    operation.at.or(operation.not_before).unwrap_or_default()
+}
+
 /// The operations of a plan, each with the index of its client.
 pub(super) fn listed(plan: &Plan) -> Vec<(usize, PlannedOperation)> {
     let lists = plan.operations.iter().flatten().enumerate();

@@ -4,10 +4,12 @@
 //! gone is gone as well.
 
 use super::Shrinking;
+use super::class::Class;
 use super::operations::{listed, relist};
 use serde_json::Value;
 use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;
+use squall_engine::scenario::budget::{Claim, DRAWN};
 use squall_engine::scenario::fault::{Fault, Target};
 use squall_engine::scenario::tables::Nodes;
 use std::collections::BTreeMap;
@@ -20,7 +22,18 @@ impl Shrinking<'_, '_> {
     pub(super) fn fewer_participants(&mut self) {
         self.what = "nodes and clients";
         self.fewer_clients();
-        while self.one_node_less() {}
+        while !self.needs_all_nodes() && self.one_node_less() {}
+    }
+
+    /// Whether a promise rests on the size of the cluster. Only the default budget shrinks with it:
+    /// under the author's budget or faults, a smaller cluster could lose its majority.
+    fn needs_all_nodes(&self) -> bool {
+        let Plan { checks, budget, faults, .. } = &self.best;
+        let has_budget = Claim::ALL.into_iter().any(|claim| budget.limit(claim).is_some());
+        let has_own_faults = faults.iter().any(|fault| !fault.name.starts_with(DRAWN));
+        checks.roles.values().any(|bounds| bounds.min > Some(1))
+            || (has_budget && !faults.is_empty())
+            || (has_own_faults && self.class == Class::Liveness)
     }
 
     /// Lets faults strike fewer nodes.

@@ -4,8 +4,9 @@
 //! plan alone.
 
 use super::Shrinking;
+use super::class::Class;
 use super::network::{calm, is_constant, usual};
-use super::operations::{listed, relist};
+use super::operations::{listed, relist, start};
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::scenario::tables::Network;
@@ -33,27 +34,33 @@ pub(super) struct Pool {
     told: Vec<usize>,
     /// For each fault that struck, how many had begun.
     strikes: Vec<usize>,
+    /// Whether to try a rougher network. It would slow down what a liveness check waits for.
+    may_roughen: bool,
 }
 
 impl Shrinking<'_, '_> {
     /// The operations of the best plan.
     pub(super) fn pool(&self) -> Pool {
-        let shown = self.violation().map_or(Span::ZERO, |one| one.at.since(Time::ZERO));
+        let is_safety = self.class == Class::Safety;
+        let shown = match self.violation() {
+            Some(violation) if is_safety => violation.at.since(Time::ZERO),
+            _ => self.best.scenario.duration,
+        };
         let mut all = listed(&self.best);
-        all.retain(|(_, one)| begins(one) <= shown);
-        all.sort_by_key(|(_, one)| begins(one));
+        all.retain(|(_, one)| start(one) <= shown);
+        all.sort_by_key(|(_, one)| start(one));
         let place = |(client, at): (usize, Span)| {
-            all.iter().position(|(other, one)| *other == client && begins(one) == at)
+            all.iter().position(|(other, one)| *other == client && start(one) == at)
         };
         let told = self.evidence().into_iter().filter_map(place).collect();
         let struck = self.report.outcome.strikes.iter().filter(|strike| strike.skipped.is_none());
-        let begun = |at: Time| all.partition_point(|(_, one)| Time::ZERO + begins(one) < at);
+        let begun = |at: Time| all.partition_point(|(_, one)| Time::ZERO + start(one) < at);
         let strikes = struck.map(|strike| begun(strike.at)).collect();
         let mut bare = Plan { operations: None, ..self.best.clone() };
-        if bare.scenario.calm == Span::ZERO {
+        if is_safety && bare.scenario.calm == Span::ZERO {
             bare.scenario.duration += shown / LONGER;
         }
-        Pool { bare, all, told, strikes }
+        Pool { bare, all, told, strikes, may_roughen: is_safety }
     }
 }
 
@@ -74,7 +81,7 @@ impl Pool {
         let mut stream = Stream::named(self.bare.seed, StreamKind::Chaos, &name);
         (0..).map(move |trial| {
             let kept = self.choose(count, trial / 3, &mut stream);
-            let mut plan = varied(&self.bare, trial, &mut stream);
+            let mut plan = varied(&self.bare, trial, self.may_roughen, &mut stream);
             relist(&mut plan, kept.into_iter().map(|place| self.all[place].clone()));
             plan
         })
@@ -110,20 +117,21 @@ impl Pool {
     /// Places around one, enough to choose `count` from: twice as many, or 4, 8 or 16 times.
     fn around(&self, place: usize, count: usize, stream: &mut Stream) -> Range<usize> {
         let width = (count << (1 + stream.below(4))).min(self.len());
-        let start = place.saturating_sub(width * 3 / 4).min(self.len() - width);
-        start..start + width
+        let first = place.saturating_sub(width * 3 / 4).min(self.len() - width);
+        first..first + width
     }
 }
 
 /// A plan with its own network, a calm one and a rough one in turn: first under its own seed, then
 /// under others.
-fn varied(plan: &Plan, trial: u64, stream: &mut Stream) -> Plan {
+fn varied(plan: &Plan, trial: u64, may_roughen: bool, stream: &mut Stream) -> Plan {
     let mut plan = plan.clone();
     match trial % 3 {
         0 => {}
         _ if is_constant(&plan) => {}
         1 => plan.network = calm(&plan.network, usual(plan.network.latency)),
-        _ => rough(&mut plan.network, ROUGHER[below(ROUGHER.len(), stream)]),
+        _ if may_roughen => rough(&mut plan.network, ROUGHER[below(ROUGHER.len(), stream)]),
+        _ => {}
     }
     if trial >= 3 {
         plan.seed = plan.seed.wrapping_add(stream.below(SEEDS));
@@ -148,8 +156,4 @@ fn rough(network: &mut Network, times: u32) {
 
 fn below(bound: usize, stream: &mut Stream) -> usize {
     stream.below(bound as u64) as usize
-}
-
-fn begins(one: &PlannedOperation) -> Span {
-    one.at.or(one.not_before).unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use super::candidate::Candidate;
 use super::*;
 use crate::watch::Watchdog;
-use crate::{Crew, execute};
+use crate::{Crew, Executor, Ran};
 use squall_engine::ids::NodeId;
 use squall_engine::monitor::{Breach, Properties};
 use squall_engine::node::{Context, Never, Node};
@@ -11,6 +11,7 @@ use squall_engine::plan::{NamedFate, Override, PlannedOperation};
 use squall_engine::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
 use squall_engine::scenario::Document;
 use squall_engine::subject::{Of, Planner};
+use squall_engine::trace::Reader;
 use squall_engine::units::Span;
 use std::time::Duration;
 
@@ -89,10 +90,8 @@ fn watchdog() -> Watchdog {
 }
 
 fn runner() -> Box<Run<'static>> {
-    let mut watchdog = watchdog();
-    Box::new(move |plan, reader| {
-        execute(&BOOTS, plan.clone(), reader, &|| Duration::ZERO, &mut watchdog)
-    })
+    let mut executor = Executor::untimed(&BOOTS, watchdog());
+    Box::new(move |plan, reader| executor.search(plan.clone(), reader))
 }
 
 /// The best plan after one step.

@@ -1,11 +1,15 @@
 //! When things begin and how long they last: earlier, closer together, and in round numbers.
 //!
-//! The invariant: the order of faults and operations stays as it is.
+//! The invariant: the order of faults and operations stays as it is. For a liveness violation,
+//! the operations of the calm stay where they are, and nothing begins later or lasts longer.
 
+use super::class::Class;
+use super::duration::storm_end;
 use super::{List, Shrinking};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::units::{Span, SpanRange};
+use std::ops::Range;
 
 /// To what numbers are rounded, coarse to fine.
 const STEPS: [Span; 5] =
@@ -15,22 +19,31 @@ impl Shrinking<'_, '_> {
     /// Lets everything begin earlier: the whole run first, then each gap.
     pub(super) fn compress(&mut self) {
         self.what = "times";
-        let gaps = beginnings(&self.best).len();
+        let until = self.movable_until();
+        let gaps = beginnings(&self.best, until).len();
         let mut at = 0;
-        while let Some(from) = beginnings(&self.best).get(at).copied() {
-            let before =
-                at.checked_sub(1).and_then(|index| beginnings(&self.best).get(index).copied());
+        while let Some(from) = beginnings(&self.best, until).get(at).copied() {
+            let before = at
+                .checked_sub(1)
+                .and_then(|index| beginnings(&self.best, until).get(index).copied());
             let gap = from.saturating_sub(before.unwrap_or_default());
             let parts = [gap * 7 / 8, gap * 3 / 4, gap / 2, gap / 4];
             let count = gaps * parts.len();
             let worth = parts.into_iter().filter(|by| *by >= Span::millis(20));
-            worth.into_iter().any(|by| self.take_one_of(count, earlier(&self.best, from, by)));
+            worth
+                .into_iter()
+                .any(|by| self.take_one_of(count, earlier(&self.best, from..until, by)));
             at += 1;
             if at > 40 || self.is_spent() {
                 break;
             }
         }
         self.shorter_faults();
+    }
+
+    /// The instant from which operations stay where they are.
+    fn movable_until(&self) -> Span {
+        if self.class == Class::Safety { Span::MAX } else { storm_end(&self.best) }
     }
 
     fn shorter_faults(&mut self) {
@@ -97,6 +110,9 @@ impl Shrinking<'_, '_> {
     /// Rounds one span as coarsely as it can be.
     fn round_one(&mut self, of: impl Fn(&Plan) -> Option<Span>, put: impl Fn(&mut Plan, Span)) {
         let Some(exact) = of(&self.best) else { return };
+        if exact >= self.movable_until() {
+            return;
+        }
         let spans = List::ALL.iter().map(|list| list.len(&self.best)).sum();
         for step in STEPS {
             let nanos = step.as_nanos();
@@ -104,6 +120,9 @@ impl Shrinking<'_, '_> {
             for rounded in [down, down + nanos] {
                 if rounded == exact.as_nanos() {
                     return;
+                }
+                if rounded > exact.as_nanos() && self.class != Class::Safety {
+                    continue;
                 }
                 let mut candidate = self.best.clone();
                 put(&mut candidate, Span::nanos(rounded));
@@ -115,12 +134,12 @@ impl Shrinking<'_, '_> {
     }
 }
 
-/// When faults and operations begin that begin at a certain time.
-fn beginnings(plan: &Plan) -> Vec<Span> {
+/// When faults and operations begin that begin at a certain time before `until`.
+fn beginnings(plan: &Plan, until: Span) -> Vec<Span> {
     let faults = plan.faults.iter().filter_map(exact);
     let operations = plan.operations.iter().flatten().flatten();
     let operations = operations.filter_map(|one| one.at.or(one.not_before));
-    let mut all: Vec<Span> = faults.chain(operations).collect();
+    let mut all: Vec<Span> = faults.chain(operations).filter(|at| *at < until).collect();
     all.sort_unstable();
     all.dedup();
     all
@@ -130,17 +149,17 @@ fn exact(fault: &Fault) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 
-/// The plan in which everything from an instant on begins earlier.
-fn earlier(plan: &Plan, from: Span, by: Span) -> Plan {
+/// The plan in which everything that begins within `window` begins earlier.
+fn earlier(plan: &Plan, window: Range<Span>, by: Span) -> Plan {
     let mut candidate = plan.clone();
     for fault in &mut candidate.faults {
-        if let Some(at) = exact(fault).filter(|at| *at >= from) {
+        if let Some(at) = exact(fault).filter(|at| window.contains(at)) {
             fault.at = Some(SpanRange::exactly(at.saturating_sub(by)));
         }
     }
     for one in candidate.operations.iter_mut().flatten().flatten() {
         for at in [&mut one.at, &mut one.not_before].into_iter().flatten() {
-            if *at >= from {
+            if window.contains(at) {
                 *at = at.saturating_sub(by);
             }
         }

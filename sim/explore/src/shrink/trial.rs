@@ -7,11 +7,14 @@
 //! The invariant: runs are counted as if they were made one by one, however many run at once.
 
 use super::candidate::{Candidate, Key};
-use super::{Shrinking, network};
+use super::duration::Slack;
+use super::{Shrinking, Size, network};
 use crate::Ran;
+use crate::executor::decisions_of_rerun;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{Decisions, PlanError, Report};
 use std::iter::once;
+use std::mem::replace;
 
 /// How many events the other seeds of one candidate may take.
 const RETRY_EVENTS: u64 = 40_000;
@@ -57,7 +60,32 @@ impl Shrinking<'_, '_> {
 
     /// Whether there is time for a plan, and it is a new one that fits the protocol.
     fn may_try(&self, plan: &Plan) -> bool {
-        !self.is_spent() && *plan != self.best && self.subject.check("shrink", plan).is_ok()
+        !self.is_spent() && *plan != self.best && self.is_valid(plan)
+    }
+
+    fn is_valid(&self, plan: &Plan) -> bool {
+        if self.is_scenario {
+            self.subject.check_as_scenario("shrink", plan).is_ok()
+        } else {
+            self.subject.check("shrink", plan).is_ok()
+        }
+    }
+
+    /// Whether a candidate that shows the symptom may become the best plan.
+    fn is_acceptable(&self, plan: &Plan, report: &Report) -> bool {
+        let is_larger = Size::of(plan, report).exceeds(&self.before);
+        !(self.rejects_larger && is_larger)
+            && self.least_slack.is_none_or(|least| Slack::of(plan, report).covers(least))
+            && self.is_valid(plan)
+            && parses(plan)
+    }
+
+    fn accept(&mut self, plan: Plan, report: Report) {
+        let previous = (replace(&mut self.best, plan), replace(&mut self.report, report));
+        if !Size::of(&previous.0, &previous.1).exceeds(&self.before) {
+            self.fallback = previous;
+        }
+        self.sent_at = None;
     }
 
     /// Takes the first candidate that shows the symptom, and gives up after about `events` events.
@@ -83,8 +111,8 @@ impl Shrinking<'_, '_> {
                 if self.tried.contains(&key) {
                     continue;
                 }
-                if let Some(report) = self.judge(key, ran) {
-                    (self.best, self.report, self.sent_at) = (plan, report, None);
+                if let Some(report) = self.judge(&plan, key, ran) {
+                    self.accept(plan, report);
                     return true;
                 }
                 if is_over(self) {
@@ -121,15 +149,15 @@ impl Shrinking<'_, '_> {
         runs
     }
 
-    /// Counts a run. Returns what came of it, if it shows the symptom.
-    fn judge(&mut self, key: Key, ran: Result<Ran, PlanError>) -> Option<Report> {
+    /// Counts a run. Returns what came of it, if it shows the symptom and is acceptable.
+    fn judge(&mut self, plan: &Plan, key: Key, ran: Result<Ran, PlanError>) -> Option<Report> {
         self.runs += 1;
         let ran = ran.ok()?;
         self.events += self.subject.cost(ran.report.outcome.events);
         if self.runs.is_multiple_of(16) {
             (self.progress)(self.what, self.runs, &self.best);
         }
-        if ran.symptom().as_ref() == Some(&self.symptom) {
+        if ran.symptom().as_ref() == Some(&self.symptom) && self.is_acceptable(plan, &ran.report) {
             return Some(ran.report);
         }
         self.tried.insert(key);
@@ -159,9 +187,23 @@ impl Shrinking<'_, '_> {
 
     /// What the run of a plan decides as it goes.
     pub(super) fn decisions(&mut self, plan: &Plan) -> Option<Decisions> {
-        let subject = self.subject;
+        if (self.effort.stop)() || !self.is_valid(plan) {
+            return None;
+        }
+        if *plan != self.best {
+            // Only this run has a watchdog.
+            (self.run)(plan, None).ok()?;
+        }
         self.runs += 1;
-        self.events += subject.cost(self.report.outcome.events);
-        crate::panics::decisions(subject, plan)
+        self.events += self.subject.cost(self.report.outcome.events);
+        decisions_of_rerun(self.subject, plan)
     }
+}
+
+/// Whether a plan can be read back from a file. Some rules, such as that a duration is not zero, are
+/// enforced only then.
+fn parses(plan: &Plan) -> bool {
+    // Operations are most of the text, and `Subject::check` has parsed them.
+    let settings = Plan { operations: None, ..plan.clone() };
+    serde_json::to_string(&settings).is_ok_and(|text| serde_json::from_str::<Plan>(&text).is_ok())
 }

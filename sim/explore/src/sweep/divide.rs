@@ -215,6 +215,7 @@ fn smaller(group: &Finding, sample: &Sample, shrunk: &Shrunk, (alike, of): (u64,
             alike,
             of,
             complete: shrunk.ended == Ended::Complete,
+            changed: shrunk.changed.clone(),
         }),
         ..group.clone()
     };
@@ -246,6 +247,7 @@ mod tests {
             runs: 1,
             sentence: format!("after {events}"),
             ended,
+            changed: Vec::new(),
         })
     }
 

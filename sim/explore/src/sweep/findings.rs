@@ -6,7 +6,7 @@
 use super::Known;
 use crate::fingerprint::Fingerprint;
 use crate::repro::Repro;
-use crate::shrink::Size;
+use crate::shrink::{SettingChange, Size};
 use crate::symptom::lasting;
 use crate::{Judgement, Ran, Symptom};
 use serde::{Deserialize, Serialize};
@@ -75,6 +75,9 @@ pub struct Smaller {
     pub of: u64,
     /// Whether nothing more can be left out.
     pub complete: bool,
+    /// The settings that shrinking changed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changed: Vec<SettingChange>,
 }
 
 impl Finding {

@@ -4,6 +4,7 @@
 //! has begun is finished, whatever stops the sweep.
 
 use super::{Finding, Findings, Lane, Lesson, Space, States, Strategy, Task};
+use crate::panics::catch_internal;
 use crate::repro::Repro;
 use crate::threads::{lock, on_each};
 use crate::watch::Watchdog;
@@ -264,8 +265,13 @@ impl Shared<'_> {
 fn work(shared: &Shared<'_>, thread: usize, strategy: &dyn Strategy, behind: u64) {
     let part = &shared.parts[thread];
     while let Some(task) = shared.next_task(behind) {
-        if let Err(error) = shared.run(part, strategy, task) {
-            shared.fail(task.number, error);
+        match catch_internal(|| shared.run(part, strategy, task)) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => shared.fail(task.number, error),
+            Err(error) => {
+                shared.stop.store(true, Ordering::Relaxed);
+                error.raise();
+            }
         }
     }
 }

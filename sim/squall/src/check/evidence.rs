@@ -11,7 +11,8 @@ use squall_engine::trace::Reader;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::{Effort, Size, shrink};
 use squall_explore::story::{Beginning, Teller, WIDTH};
-use squall_explore::{Executor, Ran, files};
+use squall_explore::text::{quoted_path, wrapped_list};
+use squall_explore::{Executor, Ran, files, panics};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -35,6 +36,10 @@ pub(super) fn beginning(subject: &dyn Subject, ran: &Ran) -> Vec<String> {
 
 /// Shrinks a run if it broke a property, tells its story, and writes it to files.
 pub(super) fn gather(subject: &dyn Subject, ran: &Ran, origin: Origin) -> Evidence {
+    panics::with_context(&ran.plan, || evidence(subject, ran, origin))
+}
+
+fn evidence(subject: &dyn Subject, ran: &Ran, origin: Origin) -> Evidence {
     let mut gatherer =
         Gatherer { executor: runs::executor(subject), evidence: Evidence::default() };
     let shrunk = match violation(&ran.report) {
@@ -80,6 +85,11 @@ impl Gatherer<'_> {
         let story = &mut self.evidence.story;
         story.push(format!("  shrunk from {before} to {after}{seed}:"));
         story.push(format!("  {sentence}"));
+        let mut changed: Vec<String> = shrunk.changed.iter().map(ToString::to_string).collect();
+        if let Some(first) = changed.first_mut() {
+            first.insert_str(0, "changed: ");
+            story.extend(wrapped_list(&changed, WIDTH - 2).iter().map(|line| format!("  {line}")));
+        }
         Some((shrunk.plan, report))
     }
 
@@ -90,7 +100,7 @@ impl Gatherer<'_> {
             let path = stem.with_added_extension("json");
             match self.write_repro(plan, origin, &path) {
                 Ok(()) => {
-                    why = Some(format!("{} explain {}", environment::program(), path.display()));
+                    why = Some(format!("{} explain {}", environment::program(), argument(&path)));
                     self.row("repro", path.display().to_string());
                 }
                 Err(error) => self.row("repro", format!("not written: {error}")),
@@ -125,10 +135,11 @@ impl Gatherer<'_> {
         };
         if let Some(path) = trace {
             self.row("trace", path.display().to_string());
-            self.row("watch", format!("squall replay {}", path.display()));
+            self.row("watch", format!("squall replay {}", argument(path)));
             if teller.is_some() {
                 let page = path.with_extension("html");
-                let command = format!("squall report {} --html {}", path.display(), page.display());
+                let command =
+                    format!("squall report {} --html {}", argument(path), argument(&page));
                 self.row("report", command);
             }
         }
@@ -141,6 +152,10 @@ impl Gatherer<'_> {
             self.evidence.story.extend(story.lines(WIDTH, str::to_string));
         }
     }
+}
+
+fn argument(path: &Path) -> String {
+    quoted_path(&path.to_string_lossy())
 }
 
 fn violation(report: &Report) -> Option<&Violation> {

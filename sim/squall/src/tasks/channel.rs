@@ -12,6 +12,7 @@
 //! assert_eq!(receiver.try_recv(), Some("a"));
 //! ```
 
+use squall_engine::misuse::blame_protocol;
 use std::cell::{Ref, RefCell};
 use std::collections::VecDeque;
 use std::fmt;
@@ -71,7 +72,7 @@ pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
 /// If `capacity` is 0.
 #[must_use]
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
-    assert!(capacity > 0, "a channel holds at least one value");
+    blame_protocol(|| assert!(capacity > 0, "a channel holds at least one value"));
     let (values, waiting) = (VecDeque::new(), Vec::new());
     let pipe = Pipe { values, capacity, senders: 1, has_receiver: true, waiting };
     let pipe = Rc::new(RefCell::new(pipe));
@@ -128,7 +129,7 @@ impl<T> Sender<T> {
                 pipe.waiting.push(waiting.waker().clone());
                 return Poll::Pending;
             }
-            let value = value.take().expect("nobody polls what has ended");
+            let value = blame_protocol(|| value.take().expect("nobody polls what has ended"));
             if !pipe.has_receiver {
                 return Poll::Ready(Err(value));
             }

@@ -6,6 +6,7 @@ use super::runtime::Sleep;
 use super::{Job, Message, TaskNode, channel};
 use squall_engine::disk::{DiskAccess, DiskError, Ticket};
 use squall_engine::ids::{LocalTime, NodeId};
+use squall_engine::misuse::blame_protocol;
 use squall_engine::node::{Context, Session};
 use squall_engine::stream::{Stream, StreamKind};
 use squall_engine::units::{Span, SpanRange};
@@ -167,8 +168,9 @@ impl<M: Message> Handle<M> {
 
     /// Borrows what all tasks of the node share.
     pub(super) fn with<R>(&self, look: impl FnOnce(&mut State<M>) -> R) -> R {
-        let state = self.0.upgrade().expect("tasks do not outlive their node");
-        look(&mut state.borrow_mut())
+        let state = blame_protocol(|| self.0.upgrade().expect("tasks do not outlive their node"));
+        // It is borrowed if a closure that the handle runs uses the handle.
+        look(&mut blame_protocol(|| state.borrow_mut()))
     }
 
     /// The same, for a task that may be dropped together with its node.

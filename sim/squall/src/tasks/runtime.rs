@@ -28,6 +28,7 @@
 use super::handle::State;
 use super::{Alarm, Elapsed, Job, Message, channel};
 use squall_engine::ids::LocalTime;
+use squall_engine::misuse::blame_protocol;
 use squall_engine::units::Span;
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -51,11 +52,11 @@ pub(super) trait Home {
 
 impl<M: Message> Home for RefCell<State<M>> {
     fn now(&self) -> LocalTime {
-        self.borrow().now
+        blame_protocol(|| self.borrow()).now
     }
 
     fn draw(&self) -> u64 {
-        self.borrow_mut().stream.long()
+        blame_protocol(|| self.borrow_mut()).stream.long()
     }
 
     fn adopt(&self, job: Job) {
@@ -105,7 +106,8 @@ impl Drop for Entered {
 }
 
 fn home() -> Rc<dyn Home> {
-    HOME.with_borrow(Clone::clone).expect("squall::runtime works in the tasks of a node alone")
+    let home = HOME.with_borrow(Clone::clone);
+    blame_protocol(|| home.expect("squall::runtime works in the tasks of a node alone"))
 }
 
 /// Starts a task. Its result can be awaited, or ignored.
@@ -175,7 +177,7 @@ impl std::fmt::Debug for Sleep {
 impl Sleep {
     /// Arms the timer.
     pub(super) fn begin(home: Weak<dyn Home>, time: Span) -> Sleep {
-        let alarm = home.upgrade().expect("tasks do not outlive their node").set_alarm(time);
+        let alarm = upgrade(&home).set_alarm(time);
         Sleep { home, alarm }
     }
 }
@@ -184,7 +186,7 @@ impl Future for Sleep {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, waiting: &mut Context<'_>) -> Poll<()> {
-        let home = self.home.upgrade().expect("tasks do not outlive their node");
+        let home = upgrade(&self.home);
         home.wait_for(self.alarm, waiting.waker())
     }
 }
@@ -195,4 +197,8 @@ impl Drop for Sleep {
             home.cancel_alarm(self.alarm);
         }
     }
+}
+
+fn upgrade<T: ?Sized>(home: &Weak<T>) -> Rc<T> {
+    blame_protocol(|| home.upgrade().expect("tasks do not outlive their node"))
 }

@@ -79,7 +79,8 @@ impl Check<'_> {
         if self.scenario.cluster.clients == 0 {
             return self.wrong(&at, "there are no clients who could be served");
         }
-        if within >= duration {
+        // A shrunk plan ends at a safety violation, which may come before this check is due.
+        if within >= duration && !self.drawn_too {
             let message = format!("{within} is not shorter than the run of {duration}");
             return self.wrong(&at, message);
         }
@@ -168,6 +169,10 @@ impl Check<'_> {
     fn progress(&self, within: Span) -> Result<(), ScenarioError> {
         let at = steps!["checks", "progress_within"];
         let (calm, clients) = (self.scenario.scenario.calm, self.scenario.cluster.clients);
+        // A shrunk plan ends at a safety violation, and has no calm in which this check is due.
+        if self.drawn_too && calm == Span::ZERO {
+            return Ok(());
+        }
         if clients == 0 {
             return self.wrong(&at, "there are no clients whose progress could be judged");
         }

@@ -7,6 +7,7 @@ use super::windows::{Window, Windows};
 use super::{Made, Stats, Sums};
 use crate::derived::{Derived, Formula, Quantity, built_in};
 use crate::ids::{NodeId, Time};
+use crate::misuse::blame_protocol;
 use crate::plan::Plan;
 use crate::protocol::{Declared, Measure};
 use crate::scenario::roster::Roster;
@@ -126,7 +127,9 @@ impl Ledger {
         let [from, until] = part;
         let count = |name: &str| {
             let found = sums.named(name, self.declared);
-            found.unwrap_or_else(|| panic!("a measure is made of `{name}`, which nobody counts"))
+            found.unwrap_or_else(|| {
+                blame_protocol(|| panic!("a measure is made of `{name}`, which nobody counts"))
+            })
         };
         formula.value(count, until.since(from), self.nodes)
     }

@@ -17,6 +17,7 @@ pub use windows::Tally;
 use crate::derived::Quantity;
 use crate::ids::Time;
 use crate::measure::Distribution;
+use crate::misuse::blame_protocol;
 use crate::protocol::Measure;
 use crate::scenario::bound::Unit;
 use serde::{Deserialize, Serialize};
@@ -148,7 +149,9 @@ impl Stats {
 
     fn index(&self, measure: &str) -> usize {
         let found = self.measures.iter().position(|reported| reported.name == measure);
-        found.unwrap_or_else(|| panic!("the protocol does not declare `{measure}` in MEASURES"))
+        found.unwrap_or_else(|| {
+            blame_protocol(|| panic!("the protocol does not declare `{measure}` in MEASURES"))
+        })
     }
 
     /// All operations that ended, known or not.

@@ -1,0 +1,104 @@
+//! Bugs in squall. They unwind, so that no caller can mistake one for the result of a run.
+
+use super::{OUTSIDE, listen};
+use serde::{Deserialize, Serialize};
+use squall_engine::plan::Plan;
+use std::cell::Cell;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+thread_local! {
+    /// Whether [`catch_internal`] is on the stack.
+    static CATCHING: Cell<bool> = const { Cell::new(false) };
+    /// The run that this thread started last.
+    static LAST_RUN: Cell<Option<RunName>> = const { Cell::new(None) };
+}
+
+/// A panic in squall's own code.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InternalError {
+    run: Option<RunName>,
+    location: String,
+    message: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct RunName {
+    scenario: String,
+    seed: u64,
+}
+
+impl RunName {
+    fn of(plan: &Plan) -> RunName {
+        RunName { scenario: plan.name.clone(), seed: plan.seed }
+    }
+}
+
+impl InternalError {
+    pub(super) fn new(plan: &Plan, location: String, message: String) -> InternalError {
+        InternalError { run: Some(RunName::of(plan)), location, message }
+    }
+
+    /// Unwinds to the nearest [`catch_internal`].
+    ///
+    /// # Panics
+    /// If there is none, as in a test: with this error as the message.
+    pub fn raise(self) -> ! {
+        if CATCHING.get() {
+            resume_unwind(Box::new(self));
+        }
+        panic!("{self}");
+    }
+}
+
+impl fmt::Display for InternalError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("internal error")?;
+        if let Some(RunName { scenario, seed }) = &self.run {
+            write!(f, " in {scenario}, seed {seed}")?;
+        }
+        let InternalError { location, message, .. } = self;
+        write!(f, ": {message}, at {location}; this is a bug in squall, not in your protocol")
+    }
+}
+
+impl std::error::Error for InternalError {}
+
+/// Remembers a run for a panic that comes later, such as while its result is printed.
+pub(super) fn note_run(plan: &Plan) {
+    LAST_RUN.set(Some(RunName::of(plan)));
+}
+
+/// Runs `work`, and catches the bugs of squall. Any other panic goes on.
+///
+/// # Errors
+/// Squall's own code panicked.
+pub fn catch_internal<T>(work: impl FnOnce() -> T) -> Result<T, InternalError> {
+    listen();
+    OUTSIDE.set(None);
+    let outer = CATCHING.replace(true);
+    let done = catch_unwind(AssertUnwindSafe(work));
+    CATCHING.set(outer);
+    let payload = match done.map_err(|payload| payload.downcast::<InternalError>()) {
+        Ok(value) => return Ok(value),
+        Err(Ok(error)) => return Err(*error),
+        Err(Err(payload)) => payload,
+    };
+    match OUTSIDE.take() {
+        Some(seen) if seen.is_internal => {
+            let run = if seen.names_its_run { None } else { LAST_RUN.take() };
+            Err(InternalError { run, location: seen.panic.place, message: seen.panic.words })
+        }
+        other => {
+            OUTSIDE.set(other);
+            resume_unwind(payload)
+        }
+    }
+}
+
+/// Runs `work`, which derives further runs from `plan`. A bug of squall in it names the scenario
+/// and the seed of `plan`, with which the user can repeat it.
+pub fn with_context<T>(plan: &Plan, work: impl FnOnce() -> T) -> T {
+    catch_internal(work)
+        .unwrap_or_else(|error| InternalError { run: Some(RunName::of(plan)), ..error }.raise())
+}

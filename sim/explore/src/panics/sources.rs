@@ -1,0 +1,55 @@
+//! Which source files are squall's own.
+
+use std::path::Path;
+
+/// The crates of squall, by their folders in `sim`.
+const CRATES: [&str; 7] = ["check", "cli", "engine", "explore", "programs", "replay", "squall"];
+
+/// Whether a source location, with or without line and column, is in a crate of squall.
+pub(super) fn is_of_squall(location: &str) -> bool {
+    // In a workspace, rustc records relative paths, but absolute ones for generic code that another
+    // crate instantiates.
+    let relative = Path::new(file!()).ancestors().find(|path| path.ends_with("src"));
+    let folders = [relative.and_then(Path::parent), Some(Path::new(env!("CARGO_MANIFEST_DIR")))];
+    folders.into_iter().flatten().any(|folder| is_beside(folder, location))
+}
+
+/// `explore` is the folder of this crate: `explore` in a checkout, `squall-explore-1.2.3` from a
+/// registry.
+fn is_beside(explore: &Path, location: &str) -> bool {
+    let folder = explore.file_name().unwrap_or_default().to_string_lossy();
+    CRATES.into_iter().any(|name| {
+        let sibling = folder.replace("explore", name).replace("squall-squall", "squall");
+        let Ok(file) =
+            Path::new(location).strip_prefix(explore.with_file_name(sibling).join("src"))
+        else {
+            return false;
+        };
+        // The protocol of the documentation is a protocol like any other.
+        !(name == "squall" && file.to_string_lossy().starts_with("example.rs"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_sources_of_the_simulator_are_its_own() {
+        for (explore, location, want) in [
+            ("sim/explore", "sim/engine/src/slab.rs:46:9", true),
+            ("sim/explore", "sim/programs/src/node.rs:1:1", true),
+            ("sim/explore", "sim/squall/tests/suite/mistakes.rs:85:17", false),
+            ("sim/explore", "sim/squall/src/example.rs:30:5", false),
+            ("sim/explore", "sim/mine/src/lib.rs:3:1", false),
+            ("sim/explore", "protocols/raft/src/log.rs:41:9", false),
+            ("/git/squall/sim/explore", "/git/squall/sim/check/src/linear/mod.rs:7:1", true),
+            ("/git/squall/sim/explore", "sim/engine/src/lib.rs:1:1", false),
+            ("/reg/squall-explore-0.1.1", "/reg/squall-engine-0.1.1/src/slab.rs:4:1", true),
+            ("/reg/squall-explore-0.1.1", "/reg/squall-0.1.1/src/tasks/mod.rs:4:1", true),
+            ("/reg/squall-explore-0.1.1", "/reg/squall-raft-0.1.1/src/log.rs:4:1", false),
+        ] {
+            assert_eq!(is_beside(Path::new(explore), location), want, "{location}");
+        }
+    }
+}

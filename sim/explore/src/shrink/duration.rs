@@ -1,0 +1,194 @@
+//! Shorter runs.
+//!
+//! The invariant: a liveness check gets all of its time or is not due at all. After a safety
+//! violation the run ends, without a calm. For a liveness violation only the storm gets shorter,
+//! and it ends no sooner after the last fault and the last operation than it did in the input.
+
+use super::Shrinking;
+use super::class::Class;
+use super::operations;
+use squall_engine::ids::Time;
+use squall_engine::plan::{Plan, PlannedOperation};
+use squall_engine::subject::Report;
+use squall_engine::units::{Span, SpanRange};
+
+/// The fractions of the run, or of its storm, that are tried.
+const PARTS: [u64; 3] = [8, 4, 2];
+
+/// How long before the end of the storm the last fault ended, and the last operation of the storm
+/// began. The start of the run counts as both.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Slack {
+    faults: Span,
+    operations: Span,
+}
+
+impl Slack {
+    pub(super) fn of(plan: &Plan, report: &Report) -> Slack {
+        let end = storm_end(plan);
+        let injected = report.outcome.strikes.iter().filter(|strike| strike.skipped.is_none());
+        let faults = injected.map(|strike| strike.until.unwrap_or(strike.at).since(Time::ZERO));
+        let starts = plan.operations.iter().flatten().flatten().map(operations::start);
+        Slack {
+            faults: end.saturating_sub(faults.max().unwrap_or_default()),
+            operations: end.saturating_sub(starts.filter(|at| *at < end).max().unwrap_or_default()),
+        }
+    }
+
+    pub(super) fn covers(self, least: Slack) -> bool {
+        self.faults >= least.faults && self.operations >= least.operations
+    }
+}
+
+impl Shrinking<'_, '_> {
+    /// Makes the slack of the best plan the least that a candidate must have.
+    pub(super) fn keep_slack(&mut self) {
+        let (plan, outcome) = (&self.best, &self.report.outcome);
+        // A check that stopped the run has a time limit of its own.
+        if outcome.simulated < Time::ZERO + plan.scenario.duration {
+            return;
+        }
+        let mut slack = Slack::of(plan, &self.report);
+        // Without faults, what the check waits for follows from the operations.
+        let has_faults = outcome.strikes.iter().any(|strike| strike.skipped.is_none());
+        let has_operations = !self.report.history.is_empty();
+        if has_operations && !has_faults {
+            slack.faults = Span::ZERO;
+        }
+        if has_faults && !has_operations {
+            slack.operations = Span::ZERO;
+        }
+        self.least_slack = Some(slack);
+    }
+
+    /// Makes the run as short as its class allows.
+    pub(super) fn shorten(&mut self) {
+        self.what = "duration";
+        match self.class {
+            Class::Safety => self.truncate(),
+            Class::Liveness => self.shorten_storm(),
+            Class::Load => {}
+        }
+    }
+
+    fn truncate(&mut self) {
+        let Some(violation) = self.violation() else { return };
+        let just_after = |at: Span| whole_millis(at) + Span::millis(1);
+        let end = just_after(violation.at.since(Time::ZERO));
+        if end < self.best.scenario.duration && self.take_as_is(self.truncated(end)) {
+            return;
+        }
+        // The violation shows at the end of the run, or in the final reads after it.
+        let faults = self.report.outcome.strikes.iter().map(|it| it.at.since(Time::ZERO));
+        let starts = self.best.operations.iter().flatten().flatten().map(operations::start);
+        let end = just_after(faults.chain(starts).max().unwrap_or_default());
+        if end < self.best.scenario.duration && self.take_as_is(self.truncated(end)) {
+            return;
+        }
+        for part in PARTS {
+            let end = whole_millis(self.best.scenario.duration / part);
+            self.take_as_is(self.truncated(end));
+        }
+    }
+
+    /// The best plan up to `end`, without a calm.
+    fn truncated(&self, end: Span) -> Plan {
+        let mut plan = self.best.clone();
+        let calm_begins = storm_end(&plan);
+        if calm_begins < end {
+            // The calm ended these faults, and nothing else would now.
+            end_faults_at(&mut plan, &self.report, calm_begins);
+        }
+        remove_faults_from(&mut plan, end);
+        plan.scenario.duration = end;
+        plan.scenario.calm = Span::ZERO;
+        move_phases(&mut plan, |at| at.min(end));
+        plan
+    }
+
+    fn shorten_storm(&mut self) {
+        // Operations that are drawn would be cut off, or drawn closer to the end.
+        if self.best.operations.is_none() && !self.report.history.is_empty() {
+            return;
+        }
+        let least = self.least_slack.unwrap_or_default();
+        for part in PARTS {
+            let end = whole_millis(storm_end(&self.best) / part);
+            if end > least.faults.max(least.operations) {
+                self.take_as_is(self.with_storm_until(end, least));
+            }
+        }
+        let slack = Slack::of(&self.best, &self.report);
+        let of_faults = slack.faults.saturating_sub(least.faults);
+        let spare = of_faults.min(slack.operations.saturating_sub(least.operations));
+        let end = whole_millis(storm_end(&self.best).saturating_sub(spare)) + Span::millis(1);
+        if end < storm_end(&self.best) {
+            self.take_as_is(self.with_storm_until(end, least));
+        }
+    }
+
+    /// The best plan with the part of the storm after `end` cut out. The calm follows at once, with
+    /// its phases and operations.
+    fn with_storm_until(&self, end: Span, least: Slack) -> Plan {
+        let mut plan = self.best.clone();
+        let old_end = storm_end(&plan);
+        let moved = |at: Span| if at < old_end { at.min(end) } else { at - old_end + end };
+        let last_fault = end.saturating_sub(least.faults);
+        end_faults_at(&mut plan, &self.report, last_fault);
+        remove_faults_from(&mut plan, last_fault);
+        let cut = end.saturating_sub(least.operations)..old_end;
+        operations::retain_by(&mut plan, |one| !cut.contains(&operations::start(one)));
+        for PlannedOperation { at, not_before, .. } in
+            plan.operations.iter_mut().flatten().flatten()
+        {
+            (*at, *not_before) = (at.map(moved), not_before.map(moved));
+        }
+        plan.scenario.duration = end + plan.scenario.calm;
+        move_phases(&mut plan, moved);
+        plan
+    }
+}
+
+/// When the storm ends and the calm begins.
+pub(super) fn storm_end(plan: &Plan) -> Span {
+    plan.scenario.duration.saturating_sub(plan.scenario.calm)
+}
+
+fn whole_millis(span: Span) -> Span {
+    Span::millis(span.as_nanos() / 1_000_000)
+}
+
+/// Moves both ends of every phase, and removes those of which nothing is left.
+fn move_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
+    plan.workload.phases.retain_mut(|phase| {
+        let end = moved(phase.at + phase.lasts);
+        phase.at = moved(phase.at);
+        phase.lasts = end.saturating_sub(phase.at);
+        phase.lasts > Span::ZERO
+    });
+}
+
+/// Ends at `end` the faults that were in force then in the run of `report`.
+fn end_faults_at(plan: &mut Plan, report: &Report, end: Span) {
+    let end = Time::ZERO + end;
+    for fault in plan.faults.iter_mut().filter(|fault| !fault.through_calm) {
+        let strike = report.outcome.strikes.iter().find(|strike| strike.fault == fault.name);
+        if let Some(strike) = strike
+            && strike.at < end
+            && strike.until.is_some_and(|until| until >= end)
+        {
+            fault.set_length(Some(SpanRange::exactly(end.since(strike.at))));
+        }
+    }
+}
+
+/// Removes the faults that may begin at `from` or later, and those that wait for them.
+fn remove_faults_from(plan: &mut Plan, from: Span) {
+    let mut gone: Vec<String> = Vec::new();
+    while let Some(index) = plan.faults.iter().position(|fault| {
+        fault.at.is_some_and(|at| at.high >= from)
+            || fault.after.as_ref().is_some_and(|name| gone.contains(name))
+    }) {
+        gone.push(plan.faults.remove(index).name);
+    }
+}

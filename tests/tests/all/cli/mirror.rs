@@ -1,0 +1,179 @@
+//! A protocol for the tests of shrinking and of internal errors: the first node takes writes, and
+//! copies the greatest value to the others after a delay.
+
+use super::desk::{Said, World, say_in};
+use squall::Catalogue;
+use squall::engine::scenario::fault::Fault;
+use squall::prelude::*;
+use std::cell::Cell;
+
+pub(super) struct Mirror;
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Config {
+    /// What goes wrong; empty: nothing.
+    bug: String,
+    /// After how many writes the buffer is full.
+    buffer: u64,
+    /// The smallest `buffer` that is allowed.
+    buffer_min: u64,
+    /// Has no effect.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    labels: Vec<String>,
+}
+
+impl Default for Config {
+    fn default() -> Config {
+        Config { bug: String::new(), buffer: 1000, buffer_min: 1, labels: Vec::new() }
+    }
+}
+
+#[derive(Clone, Debug, Hash)]
+pub(super) enum Message {
+    Ask(Request<Register>),
+    Tell(Reply<Register>),
+    Copy(u64),
+}
+
+pub(super) struct Replica {
+    config: Config,
+    value: u64,
+    writes: u64,
+}
+
+thread_local! {
+    /// How many runs this thread has started.
+    pub(super) static RUNS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Breaks an invariant inside the engine, as a bug of squall would.
+fn panic_in_engine() {
+    let _ = Fault::default().kind();
+}
+
+impl Node for Replica {
+    type Message = Message;
+    type Timer = ();
+
+    fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        match self.config.bug.as_str() {
+            "engine-in-handler" => panic_in_engine(),
+            "overflow-and-engine" if cx.peers().len() < 2 => panic_in_engine(),
+            "undeclared-mark" => cx.mark("nowhere"),
+            "undeclared-chance" => _ = cx.chance("nowhere"),
+            "undeclared-measure" => cx.count("nowhere", 1),
+            "division" => cx.work(Span::secs(1) / self.writes),
+            "no-runtime" => _ = squall::runtime::now(),
+            _ => {}
+        }
+    }
+
+    fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
+        match message {
+            Message::Ask(request) => {
+                let answer = match *request.operation() {
+                    RegisterOp::Read => RegisterAnswer::Value(self.value),
+                    RegisterOp::Write(value) => self.write(cx, value),
+                };
+                cx.send(from, Message::Tell(request.reply(answer)));
+            }
+            Message::Copy(value) => self.value = self.value.max(value),
+            Message::Tell(_) => {}
+        }
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
+        if self.config.bug != "no-copies" {
+            cx.broadcast(Message::Copy(self.value));
+        }
+    }
+}
+
+impl Replica {
+    fn write(&mut self, cx: &mut Context<'_, Self>, value: u64) -> RegisterAnswer {
+        self.value = self.value.max(value);
+        self.writes += 1;
+        let overflows = self.config.bug.starts_with("overflow") && self.writes > self.config.buffer;
+        cx.always("fits", !overflows);
+        cx.set_timer((), Span::millis(900));
+        RegisterAnswer::Ok
+    }
+}
+
+impl Protocol for Mirror {
+    const NAME: &'static str = "mirror";
+    const CONSISTENCY: Consistency = Consistency::None;
+    const SHRINKABLE: &'static [&'static str] = &["buffer"];
+    type Config = Config;
+    type Node = Replica;
+    type Model = Register;
+
+    fn node(config: &Config, boot: Boot) -> Replica {
+        RUNS.set(RUNS.get() + u64::from(boot.id == NodeId::node(0)));
+        Replica { config: config.clone(), value: 0, writes: 0 }
+    }
+
+    fn ask(request: Request<Register>, _: &Cluster<'_>) -> (NodeId, Message) {
+        (NodeId::node(0), Message::Ask(request))
+    }
+
+    fn answer(message: Message) -> Option<Reply<Register>> {
+        if let Message::Tell(reply) = message { Some(reply) } else { None }
+    }
+
+    fn check_config(config: &Config) -> Result<(), ConfigError> {
+        if config.buffer < config.buffer_min {
+            return Err(ConfigError::new("buffer", "must be at least `buffer_min`"));
+        }
+        Ok(())
+    }
+
+    fn properties(_: &Config) -> Properties<Mirror> {
+        let about = "In the end all nodes have the same value.";
+        Properties::<Mirror>::none().always_at_end("copied", about, |world, _| {
+            if world.config().bug == "engine-in-monitor" {
+                panic_in_engine();
+            }
+            let values: Vec<u64> = at_rest(world).map(|(_, node)| node.value).collect();
+            if values.iter().all(|value| *value == values[0]) {
+                return Ok(());
+            }
+            Err(Breach::new("behind", format!("the values are {values:?}")))
+        })
+    }
+}
+
+/// The copies need most of the calm.
+pub(super) const SCENARIO: &str = r#"
+format = 1
+[scenario]
+protocol = "mirror"
+duration = "3s"
+calm = "1s"
+[config]
+buffer = 12
+buffer_min = 3
+labels = ["a"]
+[cluster]
+nodes = 3
+clients = 2
+[disk]
+verified = true
+[workload]
+arrivals = { even = "20/s" }
+operations = 39
+mix = { write = 1 }
+timeout = "700ms"
+[limits]
+inbox = 500
+"#;
+
+pub(super) fn squall(arguments: &str) -> Said {
+    squall_in(arguments, &World::default())
+}
+
+pub(super) fn squall_in(arguments: &str, world: &World<'_>) -> Said {
+    let catalogue = Catalogue::new().protocol::<Mirror>().scenario("mirror/writes", SCENARIO);
+    say_in(&catalogue, arguments, world)
+}
