@@ -53,7 +53,8 @@ impl Server {
     pub(super) fn new(config: &Config, boot: &Boot) -> Server {
         Server {
             config: config.clone(),
-            raft: squall_raft::Server::among(boot.members(SERVER), &config.raft(), boot),
+            raft: squall_raft::Server::among(boot.members(SERVER), &config.raft(), boot)
+                .dropping_in_batches(),
             gossip: squall_swim::Agent::new(&config.gossip, boot),
             caller: Caller::new(boot),
             deadlines: Deadlines::default(),

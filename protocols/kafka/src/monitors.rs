@@ -9,7 +9,9 @@ use squall::check_histories::{
 };
 use squall::models::Datum;
 use squall::prelude::*;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 type Cluster<'a> = &'a dyn World<Kafka>;
 type Sent = HistoryOf<Kafka>;
@@ -18,6 +20,8 @@ type Read = BTreeMap<u32, Vec<(u64, Datum)>>;
 
 pub(super) fn properties() -> Properties<Kafka> {
     let mut committed = Committed::default();
+    let reports = Rc::new(Reports::default());
+    let [kept, worked_on, once, in_order] = [(); 4].map(|()| Rc::clone(&reports));
     Properties::none()
         .always(
             "committed-stays",
@@ -27,8 +31,8 @@ pub(super) fn properties() -> Properties<Kafka> {
         .always_at_end(
             "records-kept",
             "An acknowledged record stays in its partition.",
-            |world, sent| {
-                judge(sent, &report(sent, [final_read(world)]), is_lost, |finding| {
+            move |world, sent| {
+                judge(sent, kept.of_partitions(world, sent), is_lost, |finding| {
                     (
                         "lost",
                         format!("{}, and its partition is without it", confirmed(sent, finding)),
@@ -39,9 +43,9 @@ pub(super) fn properties() -> Properties<Kafka> {
         .always_at_end(
             "records-worked-on",
             "The group skips no acknowledged record.",
-            |world, sent| {
+            move |world, sent| {
                 let begun = first_done(world);
-                judge(sent, &report(sent, polls(world)), is_lost, |finding| {
+                judge(sent, worked_on.of_polls(world, sent), is_lost, |finding| {
                     let is_older = offset(sent, finding).is_some_and(|(key, offset)| {
                         begun.get(&key).is_none_or(|first| offset < *first)
                     });
@@ -53,14 +57,18 @@ pub(super) fn properties() -> Properties<Kafka> {
                 })
             },
         )
-        .always_at_end("records-once", "No record is written twice.", |world, sent| {
-            judge_others(world, sent, |kind| kind == KafkaAnomaly::Duplicate)
+        .always_at_end("records-once", "No record is written twice.", move |world, sent| {
+            judge_others(once.of_both(world, sent), sent, |kind| kind == KafkaAnomaly::Duplicate)
         })
         .always_at_end(
             "records-in-order",
             "A partition has one record at each offset, in the order in which they were sent, and \
              polls return them in that order.",
-            |world, sent| judge_others(world, sent, |kind| kind != KafkaAnomaly::LostWrite),
+            move |world, sent| {
+                judge_others(in_order.of_both(world, sent), sent, |kind| {
+                    kind != KafkaAnomaly::LostWrite
+                })
+            },
         )
         .sometimes(
             "not-enough-replicas",
@@ -74,16 +82,38 @@ pub(super) fn properties() -> Properties<Kafka> {
             behind(world).is_none()
         })
         .hindered_by(|world| behind(world).unwrap_or_else(|| "it never had all".to_string()))
-        .measured_at_end(measure)
+        .measured_at_end(move |world, sent, gauge| measure(&reports, world, sent, gauge))
 }
 
-fn measure(world: Cluster<'_>, sent: &Sent, gauge: &mut Gauge) {
-    let count = |report: KafkaReport, kind| {
+/// The checker's reports at the end of a run, each made once: several properties read each.
+#[derive(Default)]
+struct Reports {
+    partitions: OnceCell<KafkaReport>,
+    polls: OnceCell<KafkaReport>,
+    both: OnceCell<KafkaReport>,
+}
+
+impl Reports {
+    fn of_partitions(&self, world: Cluster<'_>, sent: &Sent) -> &KafkaReport {
+        self.partitions.get_or_init(|| report(sent, [final_read(world)]))
+    }
+
+    fn of_polls(&self, world: Cluster<'_>, sent: &Sent) -> &KafkaReport {
+        self.polls.get_or_init(|| report(sent, polls(world)))
+    }
+
+    fn of_both(&self, world: Cluster<'_>, sent: &Sent) -> &KafkaReport {
+        self.both.get_or_init(|| report(sent, polls(world).into_iter().chain([final_read(world)])))
+    }
+}
+
+fn measure(reports: &Reports, world: Cluster<'_>, sent: &Sent, gauge: &mut Gauge) {
+    let count = |report: &KafkaReport, kind| {
         report.findings.iter().filter(|one| one.kind == kind).count() as u64
     };
-    gauge.count(LOST, count(report(sent, [final_read(world)]), KafkaAnomaly::LostWrite));
-    gauge.count(SKIPPED, count(report(sent, polls(world)), KafkaAnomaly::LostWrite));
-    gauge.count(DOUBLED, count(report(sent, [final_read(world)]), KafkaAnomaly::Duplicate));
+    gauge.count(LOST, count(reports.of_partitions(world, sent), KafkaAnomaly::LostWrite));
+    gauge.count(SKIPPED, count(reports.of_polls(world, sent), KafkaAnomaly::LostWrite));
+    gauge.count(DOUBLED, count(reports.of_partitions(world, sent), KafkaAnomaly::Duplicate));
     let done: Vec<u64> = done(world).map(|(_, done)| done.value).collect();
     let different: BTreeSet<&u64> = done.iter().collect();
     gauge.count(AGAIN, (done.len() - different.len()) as u64);
@@ -179,14 +209,11 @@ fn first_done(world: Cluster<'_>) -> BTreeMap<u32, u64> {
 
 /// Whether anything else is wrong, of this kind.
 fn judge_others(
-    world: Cluster<'_>,
+    report: &KafkaReport,
     sent: &Sent,
     is_judged: impl Fn(KafkaAnomaly) -> bool,
 ) -> Result<(), Breach> {
-    let read = polls(world).into_iter().chain([final_read(world)]);
-    judge(sent, &report(sent, read), is_judged, |finding| {
-        (finding.kind.name(), finding.problem().to_string())
-    })
+    judge(sent, report, is_judged, |finding| (finding.kind.name(), finding.problem().to_string()))
 }
 
 /// The first finding of this kind; the operations of clients that show it are witnesses.

@@ -38,7 +38,8 @@ impl Broker {
         let raft = squall_raft::Config::default();
         Broker {
             config: config.clone(),
-            raft: squall_raft::Server::among(boot.members(RABBIT), &raft, boot),
+            raft: squall_raft::Server::among(boot.members(RABBIT), &raft, boot)
+                .dropping_in_batches(),
             caller: Caller::new(boot),
             channels: BTreeMap::new(),
             heard: BTreeMap::new(),

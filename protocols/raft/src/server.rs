@@ -37,6 +37,14 @@ impl<S: Service> Server<S> {
         Server { replica, waiting: Vec::new() }
     }
 
+    /// The same server, which shortens its log only when it can drop `keep_entries` entries at once.
+    /// For services that take snapshots much more often than that.
+    #[must_use]
+    pub fn dropping_in_batches(mut self) -> Server<S> {
+        self.replica.storage.drops_in_batches = true;
+        self
+    }
+
     fn part<H: Host<S>>(
         &mut self,
         cx: &mut Context<'_, H>,

@@ -60,6 +60,8 @@ pub(super) struct Storage<S: Service = Store> {
     log_writes: LogWrites,
     /// How many entries before the snapshot stay in the log.
     keep_entries: u64,
+    /// Whether a snapshot leaves the log alone until `keep_entries` entries can be dropped at once.
+    pub(super) drops_in_batches: bool,
     applied: Applied,
     bug: Bug,
     /// Whether the server has lost its disk, and with it what it had voted for and acknowledged.
@@ -91,6 +93,7 @@ impl<S: Service> Storage<S> {
             writing: None,
             log_writes: config.log_writes,
             keep_entries: config.keep_entries,
+            drops_in_batches: false,
             applied: config.applied,
             bug: config.bug,
             disk_lost: false,
@@ -248,6 +251,10 @@ impl<S: Service> Storage<S> {
         let mut to = last;
         if self.log.term(last.index) == Some(last.term) {
             let first_kept = last.index.count().saturating_sub(self.keep_entries);
+            // Dropping rewrites all that is kept, so small drops cost far more than the appends did.
+            if self.drops_in_batches && first_kept < base.index.count() + self.keep_entries {
+                return false;
+            }
             to = self.log.position(base.index.max(Index::ZERO + first_kept));
         }
         if to != base {

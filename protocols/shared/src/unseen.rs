@@ -55,7 +55,8 @@ impl<T: PartialEq> Recovered<T> {
         }
     }
 
-    /// Compares a node's list with the one of the last call.
+    /// Compares a node's list with the one of the last call. `current` must skip in constant time,
+    /// as the iterators of slices do and `map` does not.
     pub fn compare(&mut self, node: NodeId, current: impl Iterator<Item = T>) -> Difference<'_, T> {
         let empty = || NodeList { items: Vec::new(), has_crashed: false };
         let NodeList { items, has_crashed } = self.0.entry(node).or_insert_with(empty);

@@ -35,7 +35,7 @@ enum Record {
 /// What the log of decisions adds up to. The fields are those of the coordinator.
 #[derive(Clone, Default, PartialEq)]
 struct Decisions {
-    commits: Vec<TxnId>,
+    commits: Vec<(TxnId, bool)>,
     deciding: BTreeMap<TxnId, BTreeSet<NodeId>>,
 }
 
@@ -45,7 +45,7 @@ impl Replay for Decisions {
     fn apply(&mut self, record: Record) {
         match record {
             Record::Commit(txn, writers) => {
-                self.commits.push(txn);
+                self.commits.push((txn, true));
                 self.deciding.insert(txn, writers.into_iter().collect());
             }
             Record::Ended(txn) => {
@@ -99,8 +99,8 @@ pub struct Coordinator {
     requests: Requests<AuditedBankAnswer>,
     /// What gave way and begins again.
     waiting: BTreeMap<u32, Task>,
-    /// What it has decided to commit, in order.
-    commits: Vec<TxnId>,
+    /// What it has decided to commit, in order, in the form of a manager's outcomes: always `true`.
+    commits: Vec<(TxnId, bool)>,
 }
 
 impl Coordinator {
@@ -119,7 +119,7 @@ impl Coordinator {
     }
 
     /// What it has decided to commit, as far as it knows, in order.
-    pub(super) fn commits(&self) -> &[TxnId] {
+    pub(super) fn commits(&self) -> &[(TxnId, bool)] {
         &self.commits
     }
 
@@ -351,7 +351,7 @@ impl Coordinator {
     fn decide(&mut self, cx: &mut Cx<'_>, txn: TxnId, writers: Vec<NodeId>) {
         let told_first = self.config.bug == Bug::DecisionNotLogged;
         self.deciding.insert(txn, writers.iter().copied().collect());
-        self.commits.push(txn);
+        self.commits.push((txn, true));
         if told_first {
             self.tell_commit(cx, txn);
         }

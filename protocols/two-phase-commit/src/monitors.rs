@@ -49,7 +49,7 @@ fn decided(
     outcomes.watch(world, moment, |outcomes, id, node| match node {
         Member::Manager(manager) => outcomes.look(world, id, manager.ended().iter().copied()),
         Member::Coordinator(coordinator) => {
-            outcomes.look(world, id, coordinator.commits().iter().map(|txn| (*txn, true)))
+            outcomes.look(world, id, coordinator.commits().iter().copied())
         }
     })
 }
