@@ -141,7 +141,7 @@ pub struct Checks {
 pub struct Retry {
     /// How often a request is tried, the first attempt included. gRPC and Envoy try once unless
     /// they are told otherwise, Nginx once at each backend.
-    #[schemars(range(max = 1000))]
+    #[schemars(range(min = 1, max = 1000))]
     pub attempts: u32,
     /// Which answers count as a failed attempt, beside none in time (Nginx's
     /// `proxy_next_upstream`). Others are passed on to the client.
@@ -307,7 +307,7 @@ pub struct Backends {
     /// How long a worker takes for a request.
     pub service: Latency,
     /// How many requests a backend works on at a time.
-    #[schemars(range(max = 1_000_000))]
+    #[schemars(range(min = 1, max = 1_000_000))]
     pub workers: u32,
     /// How many more requests may wait at a backend; others are refused.
     #[schemars(range(max = 1_000_000_000))]
@@ -315,7 +315,7 @@ pub struct Backends {
     /// How long a backend is slower after a restart. All are warm at first.
     pub warm_up: Span,
     /// How many times slower a backend is right after a restart.
-    #[schemars(range(max = 1000))]
+    #[schemars(range(min = 1, max = 1000))]
     pub cold: u32,
     /// The share of requests that a backend answers with an error, at once.
     pub errors: Ratio,

@@ -72,7 +72,7 @@ fn finds_pending_replicas_do_not_count() {
 
 #[test]
 fn finds_serial_read_does_not_propose() {
-    check_bug::<Cassandra>("serial-read-does-not-propose", 46, "serial-reads-are-final");
+    check_bug::<Cassandra>("serial-read-does-not-propose", 3, "serial-reads-are-final");
 }
 
 #[test]
