@@ -1,7 +1,7 @@
 //! Every shipped scenario is required to reach something, so that it cannot pass by doing nothing.
 
 use squall::engine::scenario::{Document, Scenario};
-use squall_scenarios::catalogue;
+use squall_scenarios::with_programs;
 
 /// An upper bound does not count: an idle run keeps it.
 fn has_requirement(scenario: &Scenario) -> bool {
@@ -12,7 +12,7 @@ fn has_requirement(scenario: &Scenario) -> bool {
 
 #[test]
 fn every_scenario_has_expect_or_sometimes_or_a_lower_bound() {
-    let catalogue = catalogue();
+    let catalogue = with_programs();
     let mut without = Vec::new();
     for (name, text) in catalogue.scenarios() {
         let scenario = Document::parse(name, text).and_then(|document| document.scenario());

@@ -96,7 +96,8 @@ fn reported(run: &Core, name: &str, bounds: &Bounds) -> Judged {
     let time = reported.is_none_or(|reported| reported.time);
     let has_quantiles =
         [bounds.p50, bounds.p90, bounds.p99, bounds.p999].iter().any(Option::is_some);
-    let is_distribution = time || has_quantiles || window.samples.count() > 0;
+    let is_sampled = run.declared.sampled.contains(&name);
+    let is_distribution = is_sampled || time || has_quantiles || window.samples.count() > 0;
     let mut parts: Vec<(String, Tally)> = Vec::new();
     if window.by.is_some() {
         let named = |(part, tally)| (format!("{name} of {part}"), tally);

@@ -354,6 +354,7 @@ pub(super) mod tests {
             marks: &[],
             chances: &[],
             measures: &[],
+            sampled: &[],
             derived: &[],
             membership: false,
             consistency: Consistency::None,

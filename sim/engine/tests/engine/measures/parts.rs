@@ -181,6 +181,8 @@ fn a_bound_on_a_distribution_without_samples_is_reported_as_unsampled() {
     for (name, bounds) in [
         ("unused-time", r#"max = "1s""#),
         ("unused-time", r#"min = "1ms", max = "1s""#),
+        ("unused-size", "max = 3"),
+        ("unused-size", "min = 1"),
         ("unused-count", "max = 3, p99 = 2"),
         ("ticks", "p99 = 2"),
         ("latency", r#"max = "1s""#),
