@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Disk {
-    /// How many bits of durable data flip when the fault begins.
+    /// How many bits of durable data flip when the fault begins, at most 1,000,000.
     pub rot: u32,
     /// The share of reads that return the wrong sector.
     pub misread: Ratio,
@@ -64,13 +64,19 @@ impl Disk {
 }
 
 const HARMLESS: &str = "choose at least one disk fault, such as `write_error`";
+/// Bits are flipped one by one within a single event, so no other limit bounds that work.
+const ROT_MAX: u32 = 1_000_000;
+const TOO_MUCH_ROT: &str = "`rot` must be at most 1,000,000";
 
 /// Nodes whose disks are in trouble until the fault ends.
 struct Troubled(Vec<NodeId>);
 
 impl Kind for Disk {
     fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        if *self == Disk::default() { table.wrong(&[], HARMLESS) } else { Ok(()) }
+        if *self == Disk::default() {
+            return table.wrong(&[], HARMLESS);
+        }
+        if self.rot > ROT_MAX { table.wrong(&steps!["rot"], TOO_MUCH_ROT) } else { Ok(()) }
     }
 
     fn claims(&self) -> &'static [Claim] {
@@ -119,6 +125,9 @@ impl Drawn for ChaosDisk {
     fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
         if self.ways.is_empty() {
             return table.wrong(&steps!["ways"], HARMLESS);
+        }
+        if let Some(index) = self.ways.iter().position(|way| way.rot > ROT_MAX) {
+            return table.wrong(&steps!["ways", index, "rot"], TOO_MUCH_ROT);
         }
         match self.ways.iter().position(|way| *way == Disk::default()) {
             Some(index) => table.wrong(&steps!["ways", index], HARMLESS),

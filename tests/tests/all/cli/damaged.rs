@@ -241,6 +241,27 @@ fn an_error_in_a_plan_names_the_line_of_its_value() {
 }
 
 #[test]
+fn numbers_that_would_hang_or_overflow_a_run_are_refused() {
+    let folder = Folder::new("plan-limits");
+    let rot =
+        json!([{ "name": "f", "at": "1ms", "nodes": "manager1", "disk": { "rot": u32::MAX } }]);
+    let step = json!([{ "name": "f", "after_step": u64::MAX, "nodes": "manager1", "crash": {} }]);
+    for (table, value, want) in [
+        ("faults", rot, "plan.faults[0].disk.rot: `rot` must be at most"),
+        ("faults", step, "plan.faults[0].after_step: `after_step` must be at most"),
+        ("checks", json!({ "progress_within": "1ns" }), "`progress_within` must be at least"),
+    ] {
+        let mut repro = json(format!("{STORED}/pinned.json"));
+        repro["plan"]["scenario"]["calm"] = json!("1s");
+        repro["plan"][table] = value;
+        let path = folder.with("wrong.json", format!("{repro:#}"));
+        let said = squall(&format!("run {path}"));
+        assert_refused(&said, &path);
+        assert!(said.err.contains(want), "{}", said.err);
+    }
+}
+
+#[test]
 fn a_summary_that_has_lost_its_groups_does_not_pass() {
     let (part, out) = (Folder::new("lost-groups"), Folder::new("lost-groups-out"));
     copy_shard(&part);

@@ -9,6 +9,10 @@ use crate::scenario::tables::{Bounds, Consistency, Isolation, RoleBounds, is_on}
 use crate::scenario::tree::steps;
 use crate::units::Span;
 
+/// How often `progress_within` may fit into the calm. Progress is polled twice in each period, and
+/// polls are not events, so `limits.events` does not bound them.
+const PROGRESS_PERIODS_MAX: u64 = 10_000_000;
+
 impl Check<'_> {
     /// The names that `expect` may use: of properties, and of measures that have bounds.
     pub(super) fn violations(&self) -> Vec<&str> {
@@ -175,6 +179,11 @@ impl Check<'_> {
         }
         if clients == 0 {
             return self.wrong(&at, "there are no clients whose progress could be judged");
+        }
+        let least = Span::nanos(calm.as_nanos() / PROGRESS_PERIODS_MAX);
+        if within < least {
+            let message = format!("`progress_within` must be at least {least} in a calm of {calm}");
+            return self.wrong(&at, message);
         }
         if within >= calm {
             let message = format!("{within} is not shorter than the calm of {calm}");
