@@ -195,7 +195,8 @@ impl Run {
     /// Remembers a response to a client if it is an error.
     pub(crate) fn note_outcome(&self, server: &str, outcome: &Outcome, response: &[u8]) {
         if !matches!(outcome, Outcome::Done(_)) {
-            self.last_error.replace(Some(format!("{server} answers `{}`", words::of(response))));
+            let response = words::of(response).replace(['\r', '\n'], " ");
+            self.last_error.replace(Some(format!("{server} answers `{response}`")));
         }
     }
 

@@ -158,7 +158,8 @@ fn time_under_faults_does_not_count_against_readiness() {
             "format = 1
             scenario = {{ protocol = 'programs', duration = '50s' }}
             cluster = {{ nodes = 1 }}
-            config.programs.node = {{ command = ['TRIAL', 'fill'], ready = {{ prints = 'goes on' }} }}
+            config.programs.node.command = ['TRIAL', 'fill']
+            config.programs.node.ready.prints = 'goes on'
             faults = [{{ at = '1s', nodes = 'n1', disk = {{ full = true }} }}]
             checks = {{ {checks} }}"
         )

@@ -38,7 +38,8 @@ int main(int argc, char **argv) {
         if (key) snprintf(name, sizeof name, "%s-%c", has("forgets") ? "new" : "key", key[7]);
         else snprintf(name, sizeof name, "%s-%ld", has("forgets") ? "new" : "set", value);
 
-        if ((has("errors") && time(NULL) - started < seconds) || has(writes ? "read-only" : "write-only")) {
+        int is_down = has("errors") && time(NULL) - started < seconds;
+        if (is_down || has(writes ? "read-only" : "write-only")) {
             printf("{\"id\":%ld,\"fail\":\"unavailable\"}\n", id);
             continue;
         }

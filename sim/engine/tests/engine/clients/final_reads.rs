@@ -15,7 +15,7 @@ use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 
-/// A service in the memory of the first node. With `config.mute`, it answers nothing after a restart.
+/// A service in the memory of the first node. With `config.mute`, a restart silences it.
 struct Volatile<M>(PhantomData<M>);
 
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]

@@ -162,10 +162,10 @@ const TABLES: Expect = expect![[r#"
     chaos.restart: config down every
     chaos.slow: cpu disk every for
     chaos.wipe: down every
-    checks: always consistency eventually final_reads isolation progress_within recovers_within roles served_within sometimes wait_for_ready
+    checks: allow always consistency eventually final_reads isolation progress_within recovers_within roles served_within sometimes wait_for_ready
     checks.roles: for max min
     clocks: drift offset
-    cluster: clients first nodes spares zones
+    cluster: client_kind clients first nodes spares zones
     disk: sync verified
     faults: after after_step at bind chance clock clog crash degrade delay disk for handler hold join lag membership name nodes of partition past pause restart slow step through_calm when wipe within
     faults.chance: enabled points taken
@@ -204,7 +204,7 @@ const TABLES: Expect = expect![[r#"
     network.stream: buffer retransmit session_timeout
     scenario: about calm duration expect protocol
     scenario.expect: or violated
-    workload: arrivals keys mix operations phases retry timeout
+    workload: arrivals keys mix one_at_a_time operations pace phases retry timeout
     workload.phases: arrivals at for mix name
     workload.retry: attempts backoff
 "#]];
