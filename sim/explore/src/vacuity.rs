@@ -155,13 +155,23 @@ impl Exercised {
                 continue;
             }
             let (why, fix) = match (self.reasons.get(source), obstacle) {
-                (Some(why), _) => (why.as_str(), None),
-                (None, Some(obstacle)) => explain(obstacle),
+                (_, Some(obstacle)) => explain(obstacle),
+                (Some(why), None) => (why.as_str(), None),
                 (None, None) => ("no run came to it", None),
             };
             let problem = format!("`{source}` never took effect: {why}");
             let label = format!("{source} took effect");
             gaps.push(Gap::new(waiver, is_vacuous, &label, problem).with_fix(fix));
+        }
+        // The result of a single run lists these crashes as skipped.
+        if only_obstructed {
+            return gaps;
+        }
+        for kind in &self.intent.never_crashed {
+            let problem =
+                format!("`chaos.crash` spares every `{kind}`: the default budget has no room");
+            let gap = Gap::new(Waiver::UnusedFaults, false, &format!("a {kind} crashed"), problem);
+            gaps.push(gap.with_fix("set `budget.down`, in total or for each kind".to_string()));
         }
         gaps
     }

@@ -1,9 +1,9 @@
 //! The consistency suite: every command gives the same result for the same run, on every scenario
 //! in the catalogue.
 //!
-//! By default it takes a slice of the catalogue. `SQUALL_CONSISTENCY=all` takes all of it, with real
-//! etcd and Redis, and a pattern such as `raft/*` takes the scenarios that match. `SQUALL_BINARY`
-//! names another binary to test, such as a release build.
+//! By default it takes a slice of the catalogue. `SQUALL_CONSISTENCY=all` takes all of it, with
+//! real etcd and Redis, and a pattern such as `raft/*` takes the scenarios that match.
+//! `SQUALL_BINARY` names another binary to test, such as a release build.
 
 #![allow(clippy::disallowed_methods, reason = "it drives processes, and is not part of a run")]
 

@@ -2,11 +2,11 @@
 //! that `[chaos]` asks for and cannot draw.
 
 use super::Planner;
-use crate::scenario::budget::DRAWN;
+use crate::scenario::budget::{Claim, DRAWN};
 use crate::scenario::fault::Fault;
 use crate::scenario::tables::{Consistency, Isolation, Scenario};
 use crate::scenario::tree::steps;
-use crate::scenario::{Facts, Waiver};
+use crate::scenario::{Facts, Roster, Waiver};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,9 @@ const PROBE_SEEDS: u64 = 16;
 pub struct Intent {
     /// The faults, by their [source](Intent::source_of), each with what keeps it out of every plan.
     pub faults: BTreeMap<String, Option<Obstacle>>,
+    /// The kinds of node that `chaos.crash` leaves alone only because they are too few for the
+    /// default budget, while it does crash others.
+    pub never_crashed: BTreeSet<String>,
     /// The model's kinds of operation, in the order of their numbers.
     pub operations: Vec<OperationKind>,
     /// Whether the clients' history is checked, but `[cluster]` does not mention clients.
@@ -77,9 +80,22 @@ impl Intent {
             for fault in &scenario.faults {
                 intent.faults.insert(fault.name.clone(), None);
             }
+            let roster = Roster::new(&scenario.cluster, &facts.kinds);
             for (kind, _) in scenario.chaos.rates() {
-                let source = intent.faults.entry(chaos_source(kind));
-                source.or_insert_with(|| obstacle(planner, &scenario, kind));
+                // These two are drawn whatever the budget, and then skipped or left without effect.
+                let claim = [("crash", Claim::Down), ("partition", Claim::Cut)];
+                let claim = claim.into_iter().find(|(name, _)| *name == kind).map(|(_, it)| it);
+                let (without, with) =
+                    claim.map(|it| by_room(&scenario, &roster, it)).unwrap_or_default();
+                intent.faults.entry(chaos_source(kind)).or_insert_with(|| match claim {
+                    Some(claim) if with.is_empty() && !without.is_empty() => {
+                        Some(Obstacle::Budget(vec![claim.key().to_string()]))
+                    }
+                    _ => obstacle(planner, &scenario, kind),
+                });
+                if claim == Some(Claim::Down) && !with.is_empty() {
+                    intent.never_crashed.extend(without);
+                }
             }
         }
         intent
@@ -98,6 +114,20 @@ impl Intent {
 
 fn chaos_source(kind: &str) -> String {
     format!("chaos.{kind}")
+}
+
+/// The kinds of server for which the default budget has no room, and those for which it has. Both
+/// are empty if the author has set this limit.
+fn by_room(scenario: &Scenario, roster: &Roster, claim: Claim) -> (Vec<String>, Vec<String>) {
+    let (mut without, mut with) = (Vec::new(), Vec::new());
+    for (index, kind) in roster.kinds().enumerate() {
+        let has_servers = roster.members(index).any(|node| !roster.is_client_program(node));
+        if has_servers && scenario.budget.limit(claim).is_none() {
+            let has_room = scenario.budget.most(claim, index, kind, true, roster) != Some(0);
+            if has_room { &mut with } else { &mut without }.push(kind.to_string());
+        }
+    }
+    (without, with)
 }
 
 fn checks_history(scenario: &Scenario, facts: &Facts) -> bool {

@@ -183,7 +183,7 @@ fn seeds_that_covered_nothing_are_vacuous() {
         || idle().seeds(0..3).holds(),
         expect![[r#"
             copies: vacuous: 3 seeds passed, but
-              no operation succeeded
+              no operation succeeded; if this is intended, add `allow = ["no-operations"]` to `[checks]`
 
               seed 0 begins with:
 
@@ -212,7 +212,7 @@ fn a_required_trigger_that_was_never_pulled_is_vacuous() {
         || waits(true).holds(),
         expect![[r#"
             copies: vacuous: 3 seeds passed, but
-              `late` was never triggered
+              `late` was never triggered; run more seeds, or set `required = false` in `when`
 
               seed 0 begins with:
 

@@ -148,8 +148,8 @@ fn faults_that_never_take_effect_are_vacuous() {
         assert_vacuous(&store("forgets-on-restart", &tables), reason, "no-faults");
     }
     let alone = |tables: &str| store("forgets-on-restart", tables).set("cluster.nodes=1");
-    let isolated = alone(&listed("at = '1s'\npartition = { isolate = 'n1', clients = 'both' }"));
-    assert_vacuous(&isolated, "it cuts no link", "no-faults");
+    let partitions = alone("[chaos]\npartition = { every = '300ms', for = '50ms' }");
+    assert_vacuous(&partitions.set("cluster.nodes=2"), "set `budget.cut = 1`", "no-faults");
     let pauses = alone("[chaos]\npause = { every = '300ms', for = '50ms' }");
     assert_vacuous(&pauses, "keep to a minority", "no-faults");
 }
@@ -212,7 +212,9 @@ fn warnings_are_printed_although_output_is_captured() {
 fn a_saved_seed_runs_first() {
     let name = format!("saved-{}", std::process::id());
     let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let check = store("forgets-on-restart", CRASHES).regressions(&directory);
+    let tables = "[workload]\noperations = 20\n[[faults]]\nat = '50ms'\nnodes = 'n1'\n\
+                  crash = { down = '1ms' }";
+    let check = store("forgets-on-restart", tables).regressions(&directory);
     let settings = "--set config.bug=forgets-on-restart --set workload.timeout=100ms";
     std::fs::create_dir_all(&directory).expect("the target directory is writable");
     std::fs::write(directory.join("single.txt"), format!("900 {settings}\n")).expect("it is ours");

@@ -1,6 +1,6 @@
 //! Many runs: seeds, patterns, and what was never reached.
 
-use super::desk::{Folder, check, squall};
+use super::desk::{Folder, check, say, squall};
 use expect_test::expect_file;
 
 #[test]
@@ -66,4 +66,14 @@ fn chaos_without_room_is_vacuous_over_seeds_and_a_warning_for_one() {
     }
     let one = squall(&format!("run {wipes} --seed 4"));
     assert!(one.exit == 0 && one.err.contains(fix), "{}", one.err);
+}
+
+#[test]
+fn a_kind_of_node_that_chaos_cannot_crash_gets_a_warning() {
+    let catalogue = squall_scenarios::catalogue();
+    let run = "run two-phase-commit/steady --seeds 2 --set chaos.crash.every=200ms \
+               --set chaos.crash.down=10ms";
+    let warning = "warning     `chaos.crash` spares every `coordinator`";
+    assert!(say(&catalogue, run).out.contains(warning));
+    assert!(!say(&catalogue, &format!("{run} --set budget.down=1")).out.contains(warning));
 }

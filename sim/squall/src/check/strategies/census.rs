@@ -21,7 +21,7 @@ thread_local! {
 #[derive(Default)]
 struct Census {
     coverage: Coverage,
-    /// Whether the test asserts `holds` of its cases. One that only looks at outcomes is not judged.
+    /// Whether the test asserts `holds`. One that only looks at outcomes is not judged.
     is_asserted: bool,
     /// Whether a case failed. proptest then draws more to shrink it, and that failure counts.
     has_failed: bool,

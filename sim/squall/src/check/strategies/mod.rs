@@ -45,7 +45,7 @@ use std::rc::Rc;
 impl Check {
     /// A strategy of whole plans: what the scenario's chaos and clients do under some seed. It
     /// shrinks them by leaving out faults and operations and by making faults shorter. The seeds
-    /// of the check play no part. If all cases hold, they fail as vacuous where as many seeds would.
+    /// of the check play no part. Cases that all hold are vacuous where as many seeds would be.
     ///
     /// # Panics
     /// If the scenario is wrong.
