@@ -71,19 +71,11 @@ impl<'a> Executor<'a> {
         options: RunOptions<'_>,
     ) -> Result<(Ran, Option<Decisions>), PlanError> {
         if !std::mem::take(&mut self.keep_next) {
-            self.remove_keep(&mut plan);
+            remove_keep(self.subject, &mut plan);
         }
         let (mut ran, decisions) = self.run_with(plan, options)?;
-        self.remove_keep(&mut ran.plan);
+        remove_keep(self.subject, &mut ran.plan);
         Ok((ran, decisions))
-    }
-
-    fn remove_keep(&self, plan: &mut Plan) {
-        if self.subject.starts_programs()
-            && let Some(config) = plan.config.as_object_mut()
-        {
-            config.remove("keep");
-        }
     }
 
     /// Runs a plan. The report includes the history.
@@ -201,9 +193,19 @@ impl fmt::Debug for Executor<'_> {
 /// [`Executor::decisions`] without a watchdog, for a plan whose run has been seen to end.
 pub(crate) fn decisions_of_rerun(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
     let options = RunOptions::default().with_decisions().without_history();
-    let guarded = panics::guard_run(plan, || subject.run_with(plan, options));
+    let mut plan = plan.clone();
+    remove_keep(subject, &mut plan);
+    let guarded = panics::guard_run(&plan, || subject.run_with(&plan, options));
     let (output, _) = guarded.unwrap_or_else(|error| error.raise());
     output?.ok()?.decisions
+}
+
+fn remove_keep(subject: &dyn Subject, plan: &mut Plan) {
+    if subject.starts_programs()
+        && let Some(config) = plan.config.as_object_mut()
+    {
+        config.remove("keep");
+    }
 }
 
 /// Several readers of one run.
