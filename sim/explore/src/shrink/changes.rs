@@ -22,12 +22,19 @@ pub struct SettingChange {
 impl fmt::Display for SettingChange {
     /// `scenario.calm 2s -> 0s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |value: &Value| match value {
-            Value::Null => "unset".to_string(),
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
-        };
         write!(f, "{} {} -> {}", self.key, text(&self.before), text(&self.after))
+    }
+}
+
+fn text(value: &Value) -> String {
+    match value {
+        Value::Null => "unset".to_string(),
+        Value::String(text) => text.clone(),
+        Value::Object(table) => {
+            let pairs = table.iter().map(|(key, value)| format!("{key} {}", text(value)));
+            pairs.collect::<Vec<_>>().join(" ")
+        }
+        other => other.to_string(),
     }
 }
 
@@ -59,7 +66,11 @@ fn settings(plan: &Plan) -> Value {
 }
 
 fn compare(key: &str, before: &Value, after: &Value, changes: &mut Vec<SettingChange>) {
-    if let (Value::Object(old), Value::Object(new)) = (before, after) {
+    // Tables without a common key are two forms of one setting, such as a uniform and a constant
+    // latency.
+    if let (Value::Object(old), Value::Object(new)) = (before, after)
+        && (old.is_empty() || new.is_empty() || old.keys().any(|name| new.contains_key(name)))
+    {
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
         for name in names {
             let inner = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
@@ -68,5 +79,32 @@ fn compare(key: &str, before: &Value, after: &Value, changes: &mut Vec<SettingCh
     } else if before != after {
         let (before, after) = (before.clone(), after.clone());
         changes.push(SettingChange { key: key.to_string(), before, after });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_changed_setting_is_listed_once() {
+        let before = json!({
+            "config": { "same": 1, "size": 8 },
+            "measures": { "goodput": { "min": "5/s" } },
+            "network": { "latency": { "uniform": "1ms..5ms" } },
+        });
+        let after = json!({
+            "config": { "same": 1, "size": 2 },
+            "measures": {},
+            "network": { "latency": { "constant": "3ms" } },
+        });
+        let mut changes = Vec::new();
+        compare("", &before, &after, &mut changes);
+        let want = [
+            "config.size 8 -> 2",
+            "measures.goodput min 5/s -> unset",
+            "network.latency uniform 1ms..5ms -> constant 3ms",
+        ];
+        assert_eq!(changes.iter().map(ToString::to_string).collect::<Vec<_>>(), want);
     }
 }

@@ -75,7 +75,7 @@ fn an_isolated_run_reports_it_from_its_process() {
 #[test]
 fn a_failing_test_lists_the_changed_settings() {
     let message = failure_of_test(squall::check::<Mirror>(), "overflow");
-    assert!(message.contains("config.buffer 12 -> 3"), "{message}");
+    assert!(message.contains("config.buffer 4 -> 2"), "{message}");
 }
 
 #[test]

@@ -152,8 +152,8 @@ protocol = "mirror"
 duration = "3s"
 calm = "1s"
 [config]
-buffer = 12
-buffer_min = 3
+buffer = 4
+buffer_min = 2
 labels = ["a"]
 [cluster]
 nodes = 3

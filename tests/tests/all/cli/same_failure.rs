@@ -46,15 +46,15 @@ fn only_shrinkable_settings_change_and_only_to_valid_values() {
     let Shrunk { result, input, repro } =
         shrink(&folder, &format!("{OVERFLOW} {checks} --set budget.down=1"));
     let plan = &repro["plan"];
-    let config = json!({ "bug": "overflow", "buffer": 3, "buffer_min": 3, "labels": ["a"] });
+    let config = json!({ "bug": "overflow", "buffer": 2, "buffer_min": 2, "labels": ["a"] });
     assert_eq!(plan["config"], config);
     for table in ["checks", "budget", "disk", "limits", "workload"] {
         assert_eq!(plan[table], input[table], "{table}");
     }
-    assert_eq!(result["after"]["operations"], 4);
+    assert_eq!(result["after"]["operations"], 3);
     assert_eq!(plan["scenario"]["calm"], "0s");
     let changed = result["changed"].as_array().expect("a list");
-    assert!(changed.contains(&json!({ "key": "config.buffer", "before": 12, "after": 3 })));
+    assert!(changed.contains(&json!({ "key": "config.buffer", "before": 4, "after": 2 })));
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn changed_settings_are_listed_wherever_a_run_is_shrunk() {
     ] {
         let said = squall(&command);
         let text = said.out + &said.err;
-        assert!(text.contains("changed: ") && text.contains("config.buffer 12 -> 3"), "{text}");
+        assert!(text.contains("changed: ") && text.contains("config.buffer 4 -> 2"), "{text}");
     }
 }
 
