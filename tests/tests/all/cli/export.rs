@@ -86,7 +86,8 @@ fn the_page_needs_nothing_from_anywhere() {
     assert_eq!(said.exit, 0);
     let lines: Vec<&str> = said.err.lines().collect();
     assert!(lines[0].starts_with("shrunk from "), "{}", said.err);
-    assert_eq!(lines[1..], [format!("report written to {path}")]);
+    assert!(lines[1].starts_with("changed: "), "{}", said.err);
+    assert_eq!(lines.last(), Some(&format!("report written to {path}").as_str()));
     assert_eq!(folder.names(), ["page.html"]);
     let page = std::fs::read_to_string(&path).expect("it was written");
     for word in ["http://", "https://", "<link", "src=", "@import"] {
