@@ -20,6 +20,8 @@ impl Check<'_> {
             if let Some(target) = &fault.nodes {
                 // What is bound may be named by a fault that strikes nodes alone.
                 let takes_clients = fault.behaviour().takes_clients() && fault.bind.is_none();
+                // A pinned fault of links names the clients that `$name` stood for.
+                let takes_clients = takes_clients || (self.drawn_too && fault.kind().is_of_links());
                 let at = steps!["faults", index, "nodes"];
                 self.participants(&at, target, index, takes_clients)?;
             }
