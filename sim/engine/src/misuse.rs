@@ -35,8 +35,8 @@ pub fn blame_protocol<T>(check: impl FnOnce() -> T) -> T {
     with(Blame::Protocol, check)
 }
 
-/// Runs `check`, which panics only if the caller has made a mistake. For `#[track_caller]` functions
-/// that squall calls too.
+/// Runs `check`, which panics only if the caller has made a mistake. For `#[track_caller]`
+/// functions that squall calls too.
 #[inline]
 #[track_caller]
 pub(crate) fn blame_caller<T>(check: impl FnOnce() -> T) -> T {

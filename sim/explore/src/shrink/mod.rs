@@ -207,7 +207,7 @@ struct Shrinking<'a, 'b> {
     least_slack: Option<Slack>,
     /// The size of the input.
     before: Size,
-    /// The last plan that was no larger than the input. Later ones may be, on the way to a small one.
+    /// The last plan that was no larger than the input. Later ones may be, for a while.
     fallback: (Plan, Report),
     /// Whether a candidate that is larger than the input is rejected.
     rejects_larger: bool,

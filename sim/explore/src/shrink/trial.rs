@@ -200,8 +200,8 @@ impl Shrinking<'_, '_> {
     }
 }
 
-/// Whether a plan can be read back from a file. Some rules, such as that a duration is not zero, are
-/// enforced only then.
+/// Whether a plan can be read back from a file. Some rules, such as that a duration is not zero,
+/// are enforced only then.
 fn parses(plan: &Plan) -> bool {
     // Operations are most of the text, and `Subject::check` has parsed them.
     let settings = Plan { operations: None, ..plan.clone() };
