@@ -37,7 +37,7 @@ impl<S: Service> Server<S> {
         Server { replica, waiting: Vec::new() }
     }
 
-    /// The same server, which shortens its log only when it can drop `keep_entries` entries at once.
+    /// The same server, which shortens its log only when it can drop `keep_entries` at once.
     /// For services that take snapshots much more often than that.
     #[must_use]
     pub fn dropping_in_batches(mut self) -> Server<S> {

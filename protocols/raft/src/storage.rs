@@ -251,7 +251,7 @@ impl<S: Service> Storage<S> {
         let mut to = last;
         if self.log.term(last.index) == Some(last.term) {
             let first_kept = last.index.count().saturating_sub(self.keep_entries);
-            // Dropping rewrites all that is kept, so small drops cost far more than the appends did.
+            // Dropping rewrites all that is kept, so small drops cost far more than the appends.
             if self.drops_in_batches && first_kept < base.index.count() + self.keep_entries {
                 return false;
             }

@@ -43,7 +43,10 @@ pub(crate) fn lines(tally: &Tally, paint: Paint) -> Vec<String> {
             lines.extend(row(label, &items, paint));
         }
     }
-    lines.extend(gaps(tally, paint));
+    // Runs that fail end early, which explains what they did not reach.
+    if tally.passed == tally.runs {
+        lines.extend(gaps(tally, paint));
+    }
     if !tally.failures.is_empty() || exit(tally) != Exit::Fine {
         lines.push(String::new());
     }

@@ -140,8 +140,8 @@ pub trait Protocol: Sized + 'static {
         Ok(())
     }
 
-    /// Changes an operation that the model has drawn for `client` (from 1), given the history of the
-    /// run so far; see [`last_observed`]. Not called for operations that a plan lists.
+    /// Changes an operation that the model has drawn for `client` (from 1), given the history of
+    /// the run so far; see [`last_observed`]. Not called for operations that a plan lists.
     fn adapt_operation(
         config: &Self::Config,
         operation: <Self::Model as Model>::Operation,

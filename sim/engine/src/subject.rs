@@ -365,7 +365,7 @@ impl<P: Protocol> Subject for Of<P> {
         crate::scenario::validate_plan(name, plan, &self.facts())?;
         let fits = config_of::<P>(plan).and_then(|_| check_operations(plan, &is_operation::<P>));
         let fits = fits.and_then(|()| check_names(plan, P::KINDS));
-        // `check_cluster` is left out: stored repros may have been shrunk to a cluster that it refuses.
+        // `check_cluster` is left out: a stored repro may be shrunk to a cluster that it refuses.
         let fits = fits.and_then(|()| check_ranges(plan, enforced_schema::<P>()));
         fits.map_err(|PlanError(message)| ScenarioError {
             name: name.to_string(),

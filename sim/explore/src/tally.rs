@@ -2,6 +2,7 @@
 //!
 //! The invariant: adding runs in any order, or in parts that are merged, gives the same sums.
 
+use crate::vacuity::Exercised;
 use crate::{Coverage, Gap, Judgement, Missing, Ran};
 use serde::{Deserialize, Serialize};
 use squall_engine::measure::Distribution;
@@ -128,6 +129,7 @@ impl Tally {
         }
         let mut gaps = self.coverage.gaps(self.passed == self.runs);
         gaps.iter_mut().for_each(|gap| gap.is_vacuous &= !self.expects);
+        gaps.extend(self.coverage.exercised.iter().flat_map(Exercised::warnings));
         gaps
     }
 

@@ -82,6 +82,8 @@ pub struct Exercised {
     runs_busy_during_faults: u64,
     /// Whether anything other than the history was checked.
     has_other_checks: bool,
+    /// By reason: a warning of a single run. Of several, the first in the alphabet.
+    warnings: BTreeMap<String, String>,
 }
 
 impl Exercised {
@@ -104,6 +106,10 @@ impl Exercised {
         }
         for name in &outcome.unfired {
             note(&mut self.reasons, name, "its trigger never fired");
+        }
+        for warning in &outcome.oversights {
+            let sentence = format!("{} (seed {})", warning.sentence, plan.seed);
+            note(&mut self.warnings, &warning.reason, &sentence);
         }
         let stats = &outcome.stats;
         self.add_operations(&stats.kinds);
@@ -133,6 +139,9 @@ impl Exercised {
         for (source, why) in &other.reasons {
             note(&mut self.reasons, source, why);
         }
+        for (reason, sentence) in &other.warnings {
+            note(&mut self.warnings, reason, sentence);
+        }
         self.add_operations(&other.operations);
         self.runs_busy_during_faults += other.runs_busy_during_faults;
         self.has_other_checks |= other.has_other_checks;
@@ -141,6 +150,17 @@ impl Exercised {
             self.intent.faults.entry(source.clone()).or_insert_with(|| obstacle.clone());
         }
         self.intent.omits_clients &= other.intent.omits_clients;
+    }
+
+    /// One example of each warning that single runs got.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = Gap> {
+        self.warnings.iter().map(|(reason, sentence)| Gap {
+            is_vacuous: false,
+            label: reason.clone(),
+            problem: format!("{reason}: {sentence}"),
+            fix: None,
+            waiver: None,
+        })
     }
 
     /// `only_obstructed` leaves out the faults that another seed may inject, and `is_listed` those

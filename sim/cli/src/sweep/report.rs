@@ -41,12 +41,11 @@ pub(super) fn report(
     let mut lines = vec![String::new(), verdict(summary, paint)];
     lines.extend(summary.groups.iter().enumerate().flat_map(|(i, group)| told(i, group, paint)));
     lines.extend(match summary.lanes.as_slice() {
-        [lane] => rows(&lane.tally, paint),
+        [lane] => [rows(&lane.tally, paint), gaps(summary, lane, paint)].concat(),
         lanes => {
             let width = lanes.iter().map(|lane| name(lane).chars().count()).max().unwrap_or(0);
             let lines = |lane: &LaneSummary| {
-                let gaps =
-                    tally::gaps(&lane.tally, paint).into_iter().map(|line| format!("  {line}"));
+                let gaps = gaps(summary, lane, paint).into_iter().map(|line| format!("  {line}"));
                 std::iter::once(lane_line(lane, width, paint)).chain(gaps)
             };
             lanes.iter().flat_map(lines).collect()
@@ -152,8 +151,16 @@ fn rows(tally: &Tally, paint: Paint) -> Vec<String> {
     let rows = tally::seen(tally).into_iter().filter(|(_, items)| !items.is_empty());
     std::iter::once(String::new())
         .chain(rows.flat_map(|(label, items)| row(label, &items, paint)))
-        .chain(tally::gaps(tally, paint))
         .collect()
+}
+
+/// What a lane did not exercise, unless a new failure explains that: runs that fail end early.
+fn gaps(summary: &Summary, lane: &LaneSummary, paint: Paint) -> Vec<String> {
+    let mut news = summary.groups.iter().filter(|group| group.is_news());
+    if lane.tally.passed < lane.tally.runs && news.any(|group| group.scenario == lane.scenario) {
+        return Vec::new();
+    }
+    tally::gaps(&lane.tally, paint)
 }
 
 /// What the time for shrinking cut off.

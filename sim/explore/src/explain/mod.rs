@@ -213,8 +213,10 @@ impl Explaining<'_, '_> {
     }
 
     fn decisions(&self) -> Option<&Decisions> {
+        // They name what was not tried, which is worth one more run unless that takes seconds.
+        let is_skipped = || self.subject.starts_programs() && self.is_stopped();
         let record =
-            || if self.is_stopped() { None } else { decisions_of_rerun(self.subject, self.plan) };
+            || if is_skipped() { None } else { decisions_of_rerun(self.subject, self.plan) };
         self.decisions.get_or_init(record).as_ref()
     }
 

@@ -1,7 +1,7 @@
 //! The small verifier of anomalies: it believes no checker.
 //!
 //! It shares no code with the analysis, except to rename repeated values; every edge of a cycle
-//! is justified anew from what transactions read, wrote and knew of time, by the plainest scan there is.
+//! is justified again from what transactions read, wrote and knew of time, by a plain scan.
 
 mod order;
 mod repeated;

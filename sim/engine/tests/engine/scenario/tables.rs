@@ -7,7 +7,7 @@ fn the_top() {
     check(
         "netwrok = 1",
         "s.toml:7:1: unknown key `netwrok` in [cluster]; expected `nodes`, `first`, `clients`, \
-         `spares` or `zones`",
+         `spares`, `zones` or `client_kind`",
     );
     check("[netwrok]", "s.toml:7:2: unknown key `netwrok` at the top; did you mean `network`?");
     check("[confg]", "s.toml:7:2: unknown key `confg` at the top; did you mean `config`?");
@@ -292,7 +292,7 @@ fn faults() {
     check(
         "faults = [5]",
         "s.toml:7:1: unknown key `faults` in [cluster]; expected `nodes`, `first`, `clients`, \
-         `spares` or `zones`",
+         `spares`, `zones` or `client_kind`",
     );
 }
 
