@@ -1,7 +1,7 @@
 //! The binary as a process of its own: what only a process has.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -63,6 +63,19 @@ fn a_closed_pipe_ends_quietly() {
 fn a_failure_whose_output_nobody_reads_is_one() {
     let limit = ["--set", "limits.events=2000"];
     check_closed(&[&["run", "raft/steady", "--seed", "1", "--events"], &limit[..]].concat(), 4);
+}
+
+#[test]
+fn check_exits_with_its_verdict_when_nobody_reads_it() {
+    let history = "{:process 0, :type :invoke, :f :read, :value nil}\n\
+                   {:process 0, :type :ok, :f :read, :value 7}\n";
+    let mut check = squall(&["check", "-"]);
+    let mut child = check.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
+    drop(child.stdout.take());
+    let mut input = child.stdin.take().expect("it is piped");
+    input.write_all(history.as_bytes()).expect("it reads its input");
+    drop(input);
+    assert_eq!(child.wait().expect("it ends").code(), Some(1));
 }
 
 /// Reads the first line of what a command prints, as `head -1` does, and compares its exit code.

@@ -2,7 +2,7 @@
 //! and opened.
 
 use crate::args::{AssumeWord, CheckArgs, FailWord, NilWord};
-use crate::console::{Console, Folding};
+use crate::console::{Console, Folding, IgnoreClosed};
 use crate::exit::{Exit, Stop};
 use crate::inputs::{how_to_make, near};
 use squall_check::command::{
@@ -44,9 +44,10 @@ pub(crate) fn check(arguments: &CheckArgs, console: &mut Console<'_>) -> Result<
         None => console.input,
     };
     let wanted = arguments.html.is_some().then_some(&mut page as &mut dyn Write);
+    let stdout = &mut IgnoreClosed(console.out);
     let out: &mut dyn Write = match arguments.json {
-        true => console.out,
-        false => &mut Folding::new(console.out, console.paint),
+        true => stdout,
+        false => &mut Folding::new(stdout, console.paint),
     };
     let said = command::check(source, &options, out, console.err, wanted).map_err(wrong)?;
     if let Some(path) = &arguments.html {
@@ -144,7 +145,7 @@ fn folder(path: &str, options: &CheckOptions, console: &mut Console<'_>) -> Resu
     }
     let clock = console.clock;
     let mut batch = Batch { open: &mut |path| open(Path::new(path)), clock: &mut || clock() };
-    let code = check_files(&files, options, &mut batch, console.out);
+    let code = check_files(&files, options, &mut batch, &mut IgnoreClosed(console.out));
     Ok(exit(code.map_err(|error| stop(error, path))?))
 }
 
@@ -179,7 +180,7 @@ fn compare(
     }
     let clock = console.clock;
     let mut batch = Batch { open: &mut |path| open(&root.join(path)), clock: &mut || clock() };
-    let code = check_table(&text, options, &mut batch, console.out);
+    let code = check_table(&text, options, &mut batch, &mut IgnoreClosed(console.out));
     Ok(exit(code.map_err(|error| stop(error, &named))?))
 }
 

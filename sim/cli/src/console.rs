@@ -129,6 +129,25 @@ impl Write for Folding<'_> {
     }
 }
 
+/// Discards output once the pipe is closed, so that a command still exits with its verdict.
+pub(crate) struct IgnoreClosed<'a>(pub(crate) &'a mut dyn Write);
+
+impl Write for IgnoreClosed<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match self.0.write(bytes) {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(bytes.len()),
+            written => written,
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        match self.0.flush() {
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            flushed => flushed,
+        }
+    }
+}
+
 /// What came of writing data: that nobody reads it is no error.
 pub(crate) fn unless_closed(written: io::Result<()>) -> Result<(), Stop> {
     match written {

@@ -43,22 +43,21 @@ pub(crate) fn lines(tally: &Tally, paint: Paint) -> Vec<String> {
             lines.extend(row(label, &items, paint));
         }
     }
-    // Runs that fail end early, which explains what they did not reach.
-    if tally.passed == tally.runs {
-        lines.extend(gaps(tally, paint));
-    }
+    lines.extend(gaps(tally, tally.passed < tally.runs, paint));
     if !tally.failures.is_empty() || exit(tally) != Exit::Fine {
         lines.push(String::new());
     }
     lines
 }
 
-/// A row for each thing that the runs did not exercise.
-pub(crate) fn gaps(tally: &Tally, paint: Paint) -> Vec<String> {
+/// A row for each thing that the runs did not exercise. Runs that fail end early, which explains
+/// what they did not reach, so where a failure is reported only their own warnings are shown.
+pub(crate) fn gaps(tally: &Tally, reports_failure: bool, paint: Paint) -> Vec<String> {
+    let gaps = if reports_failure { tally.warnings().collect() } else { tally.gaps() };
     let lines = |gap: &Gap| {
         paragraph(if gap.is_vacuous { "vacuous" } else { "warning" }, &gap.sentence(), paint)
     };
-    tally.gaps().iter().flat_map(lines).collect()
+    gaps.iter().flat_map(lines).collect()
 }
 
 fn verdict(tally: &Tally, paint: Paint) -> String {

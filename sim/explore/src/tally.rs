@@ -129,8 +129,13 @@ impl Tally {
         }
         let mut gaps = self.coverage.gaps(self.passed == self.runs);
         gaps.iter_mut().for_each(|gap| gap.is_vacuous &= !self.expects);
-        gaps.extend(self.coverage.exercised.iter().flat_map(Exercised::warnings));
+        gaps.extend(self.warnings());
         gaps
+    }
+
+    /// One example of each warning that single runs got. They may explain a failure.
+    pub fn warnings(&self) -> impl Iterator<Item = Gap> {
+        self.coverage.exercised.iter().flat_map(Exercised::warnings)
     }
 
     /// Whether one of the [gaps](Tally::gaps) fails the runs.

@@ -4,10 +4,13 @@
 use crate::coverage::{Coverage, Missing, note};
 use crate::ran::Ran;
 use serde::{Deserialize, Serialize};
+use squall_engine::ids::Time;
 use squall_engine::monitor::Form;
 use squall_engine::plan::{Intent, Obstacle, OperationKind};
 use squall_engine::scenario::Waiver;
-use squall_engine::sim::KindStats;
+use squall_engine::scenario::tables::TimeLimit;
+use squall_engine::sim::{KindStats, Progress};
+use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
 /// Something that a set of runs did not exercise.
@@ -80,8 +83,14 @@ pub struct Exercised {
     operations: Vec<KindStats>,
     /// Runs in which a client was still busy when the first fault took effect, or later.
     runs_busy_during_faults: u64,
+    /// Runs in which an operation succeeded before the last fault ended.
+    runs_served_before_faults_end: u64,
     /// Whether anything other than the history was checked.
     has_other_checks: bool,
+    /// Whether clients read everything at the end of a run.
+    has_final_reads: bool,
+    /// The properties in `checks.eventually`, and whether any run had a calm to check them in.
+    due: BTreeMap<String, bool>,
     /// By reason: a warning of a single run. Of several, the first in the alphabet.
     warnings: BTreeMap<String, String>,
 }
@@ -93,7 +102,7 @@ impl Exercised {
 
     pub(crate) fn add(&mut self, ran: &Ran) {
         let (plan, outcome) = (&ran.plan, &ran.report.outcome);
-        let mut first_fault = None;
+        let (mut first_fault, mut faults_end) = (None, None);
         for strike in &outcome.strikes {
             let Some(fault) = plan.faults.get(strike.number as usize) else { continue };
             let source = Intent::source_of(fault);
@@ -102,6 +111,7 @@ impl Exercised {
             } else {
                 *self.injected.entry(source).or_default() += 1;
                 first_fault.get_or_insert(strike.at);
+                faults_end = faults_end.max(Some(strike.until.unwrap_or(Time::MAX)));
             }
         }
         for name in &outcome.unfired {
@@ -115,9 +125,17 @@ impl Exercised {
         self.add_operations(&stats.kinds);
         let is_busy = |at| stats.last_operation_end >= at || stats.called > stats.operations();
         self.runs_busy_during_faults += u64::from(first_fault.is_some_and(is_busy));
+        let is_served = stats.first_success.is_some() && stats.first_success <= faults_end;
+        self.runs_served_before_faults_end += u64::from(is_served);
         self.has_other_checks |= !plan.checks.sometimes.is_empty()
             || plan.measures.values().any(|bounds| !bounds.report)
-            || outcome.standings.iter().any(|standing| standing.form != Form::Sometimes);
+            || outcome.standings.iter().any(|standing| {
+                standing.form != Form::Sometimes && standing.progress != Progress::NotDue
+            });
+        self.has_final_reads |= plan.checks.final_reads.is_some_and(|it| it != TimeLimit::Off);
+        for name in plan.checks.eventually.iter().flatten() {
+            *self.due.entry(name.clone()).or_default() |= plan.scenario.calm > Span::ZERO;
+        }
     }
 
     fn add_operations(&mut self, more: &[KindStats]) {
@@ -144,11 +162,17 @@ impl Exercised {
         }
         self.add_operations(&other.operations);
         self.runs_busy_during_faults += other.runs_busy_during_faults;
+        self.runs_served_before_faults_end += other.runs_served_before_faults_end;
         self.has_other_checks |= other.has_other_checks;
+        self.has_final_reads |= other.has_final_reads;
+        for (name, is_due) in &other.due {
+            *self.due.entry(name.clone()).or_default() |= is_due;
+        }
         // The intents differ where proptest draws the settings.
         for (source, obstacle) in &other.intent.faults {
             self.intent.faults.entry(source.clone()).or_insert_with(|| obstacle.clone());
         }
+        self.intent.checks_history |= other.intent.checks_history;
         self.intent.omits_clients &= other.intent.omits_clients;
     }
 
@@ -226,32 +250,86 @@ impl Exercised {
         gaps
     }
 
+    /// A history of writes alone, or of reads alone, satisfies any consistency.
+    fn mix_gap(&self) -> Option<Gap> {
+        let kinds = || self.intent.operations.iter().zip(&self.operations);
+        let is_called =
+            |is_read| kinds().any(|(kind, it)| kind.is_read == is_read && it.called > 0);
+        let observes = self.has_final_reads || kinds().any(|(_, stats)| stats.read_only > 0);
+        let has_reads = self.intent.operations.iter().any(|kind| kind.is_read);
+        let (noun, waiver) = match (is_called(true), is_called(false)) {
+            _ if !has_reads || !self.intent.checks_history => return None,
+            (false, true) if !observes => ("read", Waiver::NoReads),
+            (true, false) => ("write", Waiver::NoWrites),
+            _ => return None,
+        };
+        let problem = format!("the clients' history is checked, but no client called a {noun}");
+        let gap = Gap::new(waiver, false, &format!("a {noun} was called"), problem);
+        Some(gap.with_fix(format!("add {noun}s to `workload.mix`")))
+    }
+
+    fn check_gaps(&self) -> Vec<Gap> {
+        let mut gaps = Vec::new();
+        for (name, _) in self.due.iter().filter(|(_, is_due)| !**is_due) {
+            let problem = format!("`{name}` is checked in the calm, and there is none");
+            let gap =
+                Gap::new(Waiver::UncheckedProperties, true, &format!("{name} checked"), problem);
+            gaps.push(gap.with_fix("set `scenario.calm`".to_string()));
+        }
+        if !self.intent.checks_history && !self.has_other_checks && gaps.is_empty() {
+            let problem =
+                "nothing is checked but panics and the assertions in handlers".to_string();
+            gaps.push(Gap::new(Waiver::UncheckedProperties, false, "a property checked", problem));
+        }
+        gaps
+    }
+
     fn workload_gaps(&self, answered: Option<u64>) -> Vec<Gap> {
         let Some(answered) = answered else {
-            if !self.intent.omits_clients || self.has_other_checks {
+            if !self.intent.omits_clients {
                 return Vec::new();
             }
-            let problem = "only the clients' history is checked, and there are no clients";
-            let gap = Gap::new(Waiver::NoClients, true, "a client ran", problem.to_string());
+            let is_vacuous = self.intent.checks_history && !self.has_other_checks;
+            let problem = if is_vacuous {
+                "only the clients' history is checked, and there are no clients"
+            } else {
+                "the protocol has clients, but none ran"
+            };
+            let gap = Gap::new(Waiver::NoClients, is_vacuous, "a client ran", problem.to_string());
             return vec![gap.with_fix("add `clients = 2` to `[cluster]`".to_string())];
         };
         // `Missing::Operation` covers a workload in which nothing succeeds.
-        let mut gaps = if answered > 0 { self.operation_gaps() } else { Vec::new() };
-        if answered > 0 && !self.injected.is_empty() && self.runs_busy_during_faults == 0 {
-            let problem = "all operations ended before the first fault".to_string();
-            let gap = Gap::new(Waiver::IdleClients, false, "an operation met a fault", problem);
-            gaps.push(gap.with_fix("remove or raise `workload.operations`".to_string()));
+        if answered == 0 {
+            return Vec::new();
         }
+        let mut gaps = self.operation_gaps();
+        gaps.extend(self.mix_gap());
+        gaps.extend(self.timing_gap());
         gaps
+    }
+
+    /// Faults test nothing unless they overlap the time in which clients are served.
+    fn timing_gap(&self) -> Option<Gap> {
+        let (problem, fix) = if self.injected.is_empty() {
+            return None;
+        } else if self.runs_busy_during_faults == 0 {
+            ("all operations ended before the first fault", "remove or raise `workload.operations`")
+        } else if self.runs_served_before_faults_end == 0 {
+            ("all faults ended before the first operation succeeded", "start the faults later")
+        } else {
+            return None;
+        };
+        let label = "an operation met a fault";
+        Some(Gap::new(Waiver::IdleClients, false, label, problem.into()).with_fix(fix.to_string()))
     }
 }
 
 /// The reason and the fix.
 fn explain(obstacle: &Obstacle) -> (&'static str, Option<String>) {
     let (why, fix) = match obstacle {
-        Obstacle::Budget(keys) => {
+        Obstacle::Budget(limits) => {
             let settings: Vec<String> =
-                keys.iter().map(|key| format!("`budget.{key} = 1`")).collect();
+                limits.iter().map(|limit| format!("`budget.{limit}`")).collect();
             return (
                 "the budget has no room for it",
                 Some(format!("set {}", settings.join(" and "))),
@@ -283,6 +361,7 @@ impl Coverage {
         gaps.extend(exercised.fault_gaps(!is_judged, is_listed));
         if is_judged {
             gaps.extend(exercised.workload_gaps(self.answered));
+            gaps.extend(exercised.check_gaps());
         }
         let waivers = &exercised.intent.waivers;
         let is_waived = |rule| {

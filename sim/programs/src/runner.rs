@@ -6,10 +6,11 @@ use crate::machine::Run;
 use crate::maelstrom::Stage;
 use serde_json::Value;
 use squall::engine::plan::Plan;
-use squall::engine::run::Ending;
+use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::Roster;
 use squall::engine::scenario::facts::PANIC;
 use squall::engine::scenario::schema::{KeyDoc, TableDoc};
+use squall::engine::scenario::tables::Consistency;
 use squall::engine::scenario::{Document, Facts, Scenario, ScenarioError};
 use squall::engine::sim::Oversight;
 use squall::engine::subject::{Finding, Of, PlanError, RunOptions, RunOutput, Subject};
@@ -45,6 +46,24 @@ pub(crate) trait Holds: Protocol {
 
 /// Runs programs within a machine of their own.
 pub(crate) struct Machine<P>(pub(crate) Of<P>);
+
+/// A retried write can take effect twice, and the history then shows what looks like a bug of the
+/// server.
+fn retry_warning(outcome: &Outcome) -> Option<Oversight> {
+    let Ending::Violated(violation) = &outcome.ending else { return None };
+    if outcome.stats.retries == 0 || Consistency::named(&violation.property).is_none() {
+        return None;
+    }
+    let sentence = "clients retried operations, which take effect twice unless the server \
+                    deduplicates them; `workload.retry.attempts = 1` rules that out";
+    Some(Oversight {
+        reason: "retried-operations".to_string(),
+        sentence: sentence.to_string(),
+        event: violation.event,
+        at: violation.at,
+        times: 1,
+    })
+}
 
 impl<P: Holds> Subject for Machine<P> {
     fn about(&self) -> &'static str {
@@ -139,6 +158,7 @@ impl<P: Holds> Subject for Machine<P> {
             times: 1,
         };
         outcome.oversights.extend(held.doubts().into_iter().map(doubt));
+        outcome.oversights.extend(retry_warning(outcome));
         Ok(output)
     }
 

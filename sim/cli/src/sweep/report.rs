@@ -154,13 +154,10 @@ fn rows(tally: &Tally, paint: Paint) -> Vec<String> {
         .collect()
 }
 
-/// What a lane did not exercise, unless a new failure explains that: runs that fail end early.
 fn gaps(summary: &Summary, lane: &LaneSummary, paint: Paint) -> Vec<String> {
     let mut news = summary.groups.iter().filter(|group| group.is_news());
-    if lane.tally.passed < lane.tally.runs && news.any(|group| group.scenario == lane.scenario) {
-        return Vec::new();
-    }
-    tally::gaps(&lane.tally, paint)
+    let has_failed = lane.tally.passed < lane.tally.runs;
+    tally::gaps(&lane.tally, has_failed && news.any(|group| group.scenario == lane.scenario), paint)
 }
 
 /// What the time for shrinking cut off.

@@ -25,8 +25,10 @@ pub struct Intent {
     pub never_crashed: BTreeSet<String>,
     /// The model's kinds of operation, in the order of their numbers.
     pub operations: Vec<OperationKind>,
-    /// Whether the clients' history is checked, but `[cluster]` does not mention clients.
+    /// Whether the protocol has clients, but `[cluster]` does not mention them.
     pub omits_clients: bool,
+    /// Whether the clients' history is checked.
+    pub checks_history: bool,
     /// `checks.allow`.
     pub waivers: BTreeSet<Waiver>,
 }
@@ -36,7 +38,7 @@ pub struct Intent {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Obstacle {
-    /// The budget has no room. It would have with these keys set to 1.
+    /// The budget has no room. It would have with these limits, such as `down = 1`.
     Budget(Vec<String>),
     /// `every` is too long for the storm.
     Interval,
@@ -74,7 +76,8 @@ impl Intent {
         for document in std::iter::once(document).chain(&variations) {
             let Ok((scenario, _)) = subject.typed(document) else { continue };
             intent.waivers.extend(&scenario.checks.allow);
-            intent.omits_clients &= checks_history(&scenario, &facts)
+            intent.checks_history |= checks_history(&scenario, &facts);
+            intent.omits_clients &= !facts.operations.is_empty()
                 && scenario.cluster.clients == 0
                 && !document.has(&steps!["cluster", "clients"]);
             for fault in &scenario.faults {
@@ -88,10 +91,11 @@ impl Intent {
                 let (without, with) =
                     claim.map(|it| by_room(&scenario, &roster, it)).unwrap_or_default();
                 intent.faults.entry(chaos_source(kind)).or_insert_with(|| match claim {
+                    Some(Claim::Cut) if roster.node_count() == 1 => Some(Obstacle::Cluster),
                     Some(claim) if with.is_empty() && !without.is_empty() => {
-                        Some(Obstacle::Budget(vec![claim.key().to_string()]))
+                        Some(Obstacle::Budget(vec![format!("{} = 1", claim.key())]))
                     }
-                    _ => obstacle(planner, &scenario, kind),
+                    _ => obstacle(planner, &scenario, kind, roster.node_count()),
                 });
                 if claim == Some(Claim::Down) && !with.is_empty() {
                     intent.never_crashed.extend(without);
@@ -138,7 +142,12 @@ fn checks_history(scenario: &Scenario, facts: &Facts) -> bool {
 }
 
 /// Finds the obstacle by trying each remedy, so that the one which is suggested is known to work.
-fn obstacle(planner: &Planner<'_>, scenario: &Scenario, kind: &str) -> Option<Obstacle> {
+fn obstacle(
+    planner: &Planner<'_>,
+    scenario: &Scenario,
+    kind: &str,
+    nodes: u32,
+) -> Option<Obstacle> {
     let source = chaos_source(kind);
     let draws = |planner: &Planner<'_>| {
         let mut plans = (0..PROBE_SEEDS).filter_map(|seed| planner.plan(seed).ok());
@@ -161,11 +170,14 @@ fn obstacle(planner: &Planner<'_>, scenario: &Scenario, kind: &str) -> Option<Ob
         return Some(Obstacle::Interval);
     }
     let remedies: [&[&str]; 4] = [&["down"], &["cut"], &["wiped"], &["down", "wiped"]];
-    let works = |keys: &&[&str]| {
-        draws_with(&keys.iter().map(|key| format!("budget.{key}=1")).collect::<Vec<_>>())
-    };
-    Some(match remedies.into_iter().find(works) {
-        Some(keys) => Obstacle::Budget(keys.iter().map(ToString::to_string).collect()),
-        None => Obstacle::Cluster,
-    })
+    for limit in [1, nodes] {
+        for keys in remedies {
+            let settings: Vec<_> = keys.iter().map(|key| format!("budget.{key}={limit}")).collect();
+            if draws_with(&settings) {
+                let limits = keys.iter().map(|key| format!("{key} = {limit}"));
+                return Some(Obstacle::Budget(limits.collect()));
+            }
+        }
+    }
+    Some(Obstacle::Cluster)
 }

@@ -24,7 +24,7 @@ pub enum Waiver {
     NoWrites,
     /// One kind of operation never succeeds.
     FailingOperations,
-    /// All operations end before the first fault.
+    /// All operations end before the first fault, or none succeeds until the last has ended.
     IdleClients,
     /// A property is never checked.
     UncheckedProperties,

@@ -6,7 +6,7 @@ use crate::ids::NodeId;
 use crate::network::Cut;
 use crate::run::Outcome;
 use crate::scenario::fault::{Fault, FaultKind, Shape};
-use crate::units::Span;
+use crate::units::{ONCE, Ratio, Span};
 
 /// Why a fault that is about to begin will have no effect, if that is certain.
 pub(super) fn why_none(
@@ -19,6 +19,7 @@ pub(super) fn why_none(
     let is_member = |node: NodeId| node.is_client() || system.is_member(node);
     let is_up = |node: NodeId| node.is_client() || system.is_up(node);
     match (fault.kind(), aim) {
+        (kind, _) if has_no_strength(kind) => Some("it makes nothing worse"),
         (FaultKind::Join(_) | FaultKind::Membership(_), _) => None,
         (_, Aim::Nodes(_)) if none(&is_member) => Some("its nodes are not in the cluster"),
         (FaultKind::Crash(crash), _) => {
@@ -37,6 +38,28 @@ pub(super) fn why_none(
             (!cuts_later && !cuts_a_link(cut, system)).then_some("it cuts no link")
         }
         _ => None,
+    }
+}
+
+/// Whether every amount in the fault's table is neutral, as in `loss = "0%"` or `cpu = "1x"`.
+fn has_no_strength(kind: FaultKind<'_>) -> bool {
+    match kind {
+        FaultKind::Lag(lag) => lag.by.high == Span::ZERO,
+        FaultKind::Slow(slow) => slow.cpu.iter().chain(&slow.disk).all(|range| range.high <= ONCE),
+        FaultKind::Clock(clock) => {
+            let strobe = clock.strobe.map(|strobe| strobe.by);
+            let mut offsets = [clock.offset, clock.jump, strobe].into_iter().flatten();
+            offsets.all(|range| range.low == 0 && range.high == 0)
+                && clock.drift.is_none_or(|range| range.low == 0 && range.high == 0)
+        }
+        FaultKind::Degrade(links) => {
+            let reordering = links.reordering.as_ref().map(|reordering| reordering.share);
+            let shares = [links.loss, links.duplication, links.corruption, reordering];
+            shares.into_iter().flatten().all(|share| share == Ratio::ZERO)
+                && links.latency.is_none()
+                && links.bandwidth.is_none()
+        }
+        _ => false,
     }
 }
 

@@ -37,6 +37,12 @@ impl Class {
         if property == ISOLATION.name || property == PANIC.name {
             return Class::Safety;
         }
+        // One lost message keeps a lone client waiting for its whole timeout. If that is enough to
+        // break `served_within`, only the other operations stand between the run and a violation.
+        let is_tight = plan.checks.served_within.is_some_and(|it| it <= plan.workload.timeout);
+        if property == SERVICE.name && is_tight {
+            return Class::Load;
+        }
         if property == SERVICE.name || property == ROLES.name {
             return Class::Liveness;
         }

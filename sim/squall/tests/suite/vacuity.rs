@@ -143,6 +143,11 @@ fn faults_that_never_take_effect_are_vacuous() {
         (listed(&format!("{trigger}\nnodes = 'n1'\n{crash}")), "its trigger never fired"),
         (listed(&format!("step = 1000000\nnodes = 'n1'\n{crash}")), "no run came to it"),
         (listed("at = '1s'\nfor = '0s'\nnodes = 'n1'\npause = {}"), "it lasts no time"),
+        (listed("at = '1s'\nnodes = 'n1'\ndegrade = { loss = '0%' }"), "makes nothing worse"),
+        (listed("at = '1s'\nnodes = 'n1'\nslow = { cpu = '1x' }"), "makes nothing worse"),
+        (listed("at = '1s'\nnodes = 'n1'\nlag = { by = '0s' }"), "makes nothing worse"),
+        (listed("at = '1s'\nnodes = 'n1'\nclock = { jump = '0s' }"), "makes nothing worse"),
+        (CRASHES.replace(" }", ", whom = ['cluster'] }"), "set `budget.down = 3`"),
         ("[chaos]\ncrash = { every = '100h', down = '1s' }".to_string(), "shorten its `every`"),
     ] {
         assert_vacuous(&store("forgets-on-restart", &tables), reason, "no-faults");
@@ -180,6 +185,12 @@ fn partial_gaps_only_warn() {
     let late = "[workload]\noperations = 20\n[[faults]]\nat = '1s'\nnodes = 'n1'\ncrash = {}";
     store("forgets-on-restart", late).seeds(0..6).holds();
     store("forgets-on-restart", late).allow("idle-clients").seeds(0..6).holds();
+    let early = "[[faults]]\nat = '0s'\nnodes = 'n1'\ncrash = { down = '50ms' }";
+    store("forgets-on-restart", early).seeds(0..6).holds();
+    store("none", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
+    store("none", "[checks]\nconsistency = 'none'").seeds(0..6).holds();
+    let roles = "[cluster]\nnodes = 3\n[checks.roles]\nleader = { max = 1 }";
+    squall::check::<Single>().scenario(roles).seeds(0..6).holds();
     store("none", CRASHES).seeds(0..6).holds();
 }
 
@@ -197,11 +208,15 @@ fn run_test(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
 fn warnings_are_printed_although_output_is_captured() {
     let (passed, printed) = run_test("partial_gaps_only_warn", &[]);
     assert!(passed, "{printed}");
-    assert_eq!(printed.matches("squall: warning: ").count(), 3, "{printed}");
+    assert_eq!(printed.matches("squall: warning: ").count(), 7, "{printed}");
     for warning in [
         "`idle` never took effect: no node is in that role",
         "no `cas` succeeded",
         "all operations ended before the first fault",
+        "all faults ended before the first operation succeeded",
+        "no client called a read",
+        "nothing is checked but",
+        "the protocol has clients, but none ran",
     ] {
         assert!(printed.contains(warning), "{printed}");
     }

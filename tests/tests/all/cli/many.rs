@@ -77,3 +77,12 @@ fn a_kind_of_node_that_chaos_cannot_crash_gets_a_warning() {
     assert!(say(&catalogue, run).out.contains(warning));
     assert!(!say(&catalogue, &format!("{run} --set budget.down=1")).out.contains(warning));
 }
+
+#[test]
+fn a_property_of_the_calm_is_vacuous_without_a_calm() {
+    let run = r#"run raft/steady --seeds 2 --set scenario.duration=2s --set scenario.calm=0s
+                 --set checks={eventually=["all-applied"]} --set measures={}"#;
+    let said = say(&squall_scenarios::catalogue(), run);
+    let gap = "vacuous     `all-applied` is checked in the calm, and there is none";
+    assert!(said.exit == 1 && said.out.contains(gap), "{}{}", said.out, said.err);
+}

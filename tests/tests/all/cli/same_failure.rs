@@ -186,3 +186,17 @@ fn a_trace_suggests_only_a_command_that_opens_the_same_run() {
     let traced = suggestion(&format!("--set config.buffer=5 --pin {stem}.json"));
     assert_eq!(traced, format!("squall replay {stem}.json --at 9"));
 }
+
+#[test]
+fn a_tight_bound_on_service_keeps_the_fault_that_broke_it() {
+    let folder = Folder::new("tight-service");
+    let scenario = "format = 1\n[scenario]\nprotocol = 'raft'\nduration = '4s'\ncalm = '1s'\n\
+                    [cluster]\nnodes = 3\nclients = 2\n[network]\nloss = '1%'\n\
+                    [workload]\narrivals = { even = '20/s' }\n[checks]\nserved_within = '1s'\n\
+                    [[faults]]\nat = '1s'\nnodes = ['n1', 'n2']\ncrash = { down = '1500ms' }";
+    let (input, out) = (folder.with("outage.toml", scenario), folder.with("small.json", ""));
+    let command = format!("shrink {input} --seed 0 --jobs 1 --out {out} --json");
+    let said = say(&squall_scenarios::catalogue(), &command);
+    let shrunk: Value = serde_json::from_str(&said.out).expect("it prints JSON");
+    assert_eq!((&shrunk["after"]["faults"], &shrunk["after"]["nodes"]), (&json!(1), &json!(3)));
+}

@@ -531,6 +531,7 @@ impl Core {
                 call.settled = event;
                 let latency = self.now.since(ongoing.invoked_at);
                 self.stats.ok += 1;
+                self.stats.first_success.get_or_insert(self.now);
                 self.stats.good += u64::from(latency <= self.plan.workload.timeout);
                 self.stats.latency.add(latency.as_nanos());
                 self.ledger.latency(latency.as_nanos());

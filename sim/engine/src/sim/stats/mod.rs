@@ -68,6 +68,9 @@ pub struct Stats {
     /// lists have no kind.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<KindStats>,
+    /// When an operation first succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_success: Option<Time>,
     /// When the last operation ended.
     #[serde(default)]
     pub last_operation_end: Time,
