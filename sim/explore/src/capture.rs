@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::Digest;
-use squall_engine::event::Event;
+use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use squall_engine::scenario::Roster;
 use squall_engine::trace::{Reader, Scene};
@@ -64,7 +64,21 @@ impl Default for Capture {
 impl Reader for Capture {
     fn event(&mut self, event: &Event, scene: &dyn Scene) {
         let (mut views, mut sides) = (Vec::new(), Vec::new());
-        for id in scene.everybody() {
+        // Only a fault changes other nodes than the event's own. Looking at all of them every time
+        // would take quadratic time in a large cluster.
+        let is_fault = matches!(
+            event.kind,
+            EventKind::Begin { .. }
+                | EventKind::Turn { .. }
+                | EventKind::End { .. }
+                | EventKind::Calm
+        );
+        let affected = if is_fault || self.frames.is_empty() {
+            scene.everybody()
+        } else {
+            event.place.into_iter().collect()
+        };
+        for id in affected {
             let latest = self.latest.entry(id).or_default();
             let now = NodeState {
                 view: if id.is_client() { None } else { scene.view(id) },

@@ -13,6 +13,7 @@ use squall_engine::digest::FixedHasher;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;
+use squall_engine::scenario::facts::{PROGRESS, ROLES, SERVICE};
 use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Violation;
 use squall_engine::subject::PlanError;
@@ -73,7 +74,9 @@ impl Fingerprint {
         hasher.write(violation.signature().as_bytes());
         hasher.write_usize(faults.len());
         faults.iter().for_each(|kind| hasher.write(kind.as_bytes()));
-        if let Some((event, role)) = run.event_and_role(violation.event) {
+        if !is_missed_deadline(violation)
+            && let Some((event, role)) = run.event_and_role(violation.event)
+        {
             for part in [step_kind(event), message_kind(event), role] {
                 hasher.write(part.as_bytes());
             }
@@ -90,6 +93,11 @@ impl Fingerprint {
     pub fn of(violation: &Violation, past: &[Step]) -> Fingerprint {
         legacy::of_steps(violation, past)
     }
+}
+
+/// Whether time ran out. The step that happened to come last then says nothing about the bug.
+fn is_missed_deadline(violation: &Violation) -> bool {
+    [PROGRESS.name, SERVICE.name, ROLES.name].contains(&violation.property.as_str())
 }
 
 /// The faults that began or changed up to the violation and its witnesses, each with that event.

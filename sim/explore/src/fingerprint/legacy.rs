@@ -5,12 +5,15 @@
 //! failure matches every fingerprint that differs from its own only in what the shrinker decides:
 //!
 //! * The last step may be that of any run on the way from the original to the shrunk one. If the
-//!   violation was found after the run ended, the last step is arbitrary, and any step will do.
+//!   violation was found after the run ended, or is a missed deadline, the last step is
+//!   arbitrary, and any step will do.
 //! * Beside a fault of another kind, a partition may be present or not: it only loses messages.
 //!
 //! All other kinds of fault, the signature and the panic message have to be the same.
 
-use super::{Fingerprint, faults_before, leading_letters, message_kind, without_numbers};
+use super::{
+    Fingerprint, faults_before, is_missed_deadline, leading_letters, message_kind, without_numbers,
+};
 use crate::past::{PastReader, Step, StepKind, step_kind};
 use crate::symptom::panic_message;
 use squall_engine::digest::FixedHasher;
@@ -56,7 +59,8 @@ impl Variants {
             None => _ = self.last_steps.insert(None),
         }
         let ran_to_the_end = outcome.simulated.as_nanos() >= plan.scenario.duration.as_nanos();
-        if ran_to_the_end && violation.event.0 == outcome.events {
+        let is_at_the_end = ran_to_the_end && violation.event.0 == outcome.events;
+        if is_at_the_end || is_missed_deadline(violation) {
             for (event, role) in run.events_and_roles() {
                 self.add_step(plan, event, role);
                 self.add_step(plan, event, "");

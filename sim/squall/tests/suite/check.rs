@@ -53,6 +53,8 @@ fn a_violation_names_its_seed() {
 
               shrunk from 329 events, 0 faults and 50 operations to 13 events, 0 faults and 2 operations:
               c1 read 0, but c1's write of 23002 had completed at #8, before that read began at #9.
+              changed: cluster.clients 2 -> 1, cluster.nodes 3 -> 2, network.latency uniform 1ms..10ms -> constant 5500us,
+              scenario.calm 1666666666ns -> 0s, scenario.duration 5s -> 21ms
 
                  #1   0.000  n1        boots
                  #2   0.000  n2        boots
@@ -89,6 +91,8 @@ fn another_violation_is_told() {
 
               shrunk from 329 events, 0 faults and 50 operations to 13 events, 0 faults and 2 operations:
               c1 read 0, but c1's write of 23002 had completed at #8, before that read began at #9.
+              changed: cluster.clients 2 -> 1, cluster.nodes 3 -> 2, network.latency uniform 1ms..10ms -> constant 5500us,
+              scenario.calm 1666666666ns -> 0s, scenario.duration 5s -> 21ms
 
                  #1   0.000  n1        boots
                  #2   0.000  n2        boots

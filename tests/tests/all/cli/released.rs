@@ -196,3 +196,16 @@ fn a_released_baseline_does_not_hide_another_bug_with_the_same_signature() {
         assert_eq!(summary["groups"][0]["known"], false);
     }
 }
+
+/// The last step before a deadline depends on how the run was shrunk, and that has changed.
+#[test]
+fn a_missed_deadline_stays_known() {
+    let folder = Folder::new("released-deadline");
+    let sweep = format!(
+        "sweep released/scenarios/deadline/stalled-disk.toml --seeds 2 --jobs 1 --out {} \
+         --baseline released/7ece5b9/deadline.json",
+        folder.path().display()
+    );
+    let said = super::desk::say(&squall_scenarios::catalogue(), &sweep);
+    assert!(said.exit == 0 && said.out.contains("progress/livelock, known"), "{}", said.out);
+}
