@@ -14,11 +14,12 @@ fn it_survives_everything() {
     scenario::<Etcd>("everything").seeds(0..20).holds();
 }
 
-/// The scenario of the real program; a model takes another `[config]`, and nothing else.
+/// The scenario of the real program; a model takes another `[config]`, and has its own marks.
 #[test]
 fn it_survives_what_real_etcd_does() {
     let real = squall::check::<Etcd>().scenario("../scenarios/programs/etcd.toml");
-    real.set("scenario.protocol=etcd").set("config={}").seeds(0..10).holds();
+    let model = real.set("scenario.protocol=etcd").set("config={}");
+    model.set("checks.sometimes=['leader-stepped-down']").seeds(0..10).holds();
 }
 
 #[test]

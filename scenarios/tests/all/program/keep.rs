@@ -75,7 +75,8 @@ fn only_the_requested_run_writes_to_the_folder() {
 #[test]
 fn a_run_that_hangs_is_kept_with_its_events() {
     let folder = Folder::new("hang", "while :; do :; done");
-    let events = folder.run("run it.toml --seed 1 --events --handler-timeout 3s", 4);
+    // Less than half of the 2 s of CPU time after which the tracer interrupts a program that spins.
+    let events = folder.run("run it.toml --seed 1 --events --handler-timeout 900ms", 4);
     assert!(events.contains("prints began"), "{events}");
     assert_eq!(folder.read("kept/n1/data"), "written\n");
 }

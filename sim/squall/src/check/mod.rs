@@ -78,6 +78,7 @@ impl Check {
     /// const STORM: &str = scenario! {
     ///     [cluster] nodes = 1 clients = 2
     ///     [chaos] crash = { every = "2s", down = "100ms..1s" }
+    ///     [budget] down = 1
     /// };
     /// squall::check::<Copies>().scenario(STORM).seeds(0..10).holds();
     /// ```

@@ -10,6 +10,8 @@
 //!     clients = 2
 //!     [chaos]
 //!     crash = { every = '1s', down = '100ms..1s' }
+//!     [budget]
+//!     down = 1
 //! ";
 //!
 //! proptest! {
