@@ -24,7 +24,12 @@ const SMALL: &str = "
 const SCRATCH: &str = env!("CARGO_TARGET_TMPDIR");
 
 fn copies(more: &str) -> Check {
-    let here = std::thread::current().name().unwrap_or("main").replace("::", "-");
+    let mut here = std::thread::current().name().unwrap_or("main").replace("::", "-");
+    // Saved seeds run first, so a test that is given other seeds must not share them.
+    #[expect(clippy::disallowed_methods, reason = "it only names a directory")]
+    if env::var_os("SQUALL_SEEDS").or(env::var_os("SQUALL_SEED")).is_some() {
+        here += "-other-seeds";
+    }
     let check = squall::check::<Copies>().scenario(&format!("{SMALL}{more}")).named("copies");
     check.regressions(Path::new(SCRATCH).join("regressions").join(here))
 }
