@@ -1,7 +1,7 @@
-//! Asking for memory before it is needed. Among thousands of nodes and messages little is in a near
-//! cache; what comes next is known, and is fetched while the present event is worked on.
+//! Memory prefetching. With thousands of nodes and messages, most accesses miss the CPU cache. The
+//! next event is known in advance, so its data is prefetched while the current event is processed.
 
-/// Asks for the cache line in which a value begins.
+/// Prefetches the cache line that contains the start of `value`.
 #[inline(always)]
 #[cfg_attr(
     target_arch = "x86_64",
@@ -12,7 +12,7 @@
 )]
 pub(crate) fn prefetch<T>(value: &T) {
     #[cfg(target_arch = "x86_64")]
-    // SAFETY: a prefetch reads nothing and never faults, whatever the address.
+    // SAFETY: a prefetch is only a hint and never faults, even for an invalid address.
     unsafe {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
         _mm_prefetch::<_MM_HINT_T0>(std::ptr::from_ref(value).cast());

@@ -1,8 +1,8 @@
-//! A protocol: node type, messages, operations, properties and configuration in one place, and how
-//! an operation of a client becomes a message and a message an answer.
+//! The [`Protocol`] trait, which ties together a protocol's node type, messages, operations,
+//! properties and configuration, and converts between client operations and messages.
 //!
-//! These functions are pure. What [`Protocol::ask`] draws belongs to the request, so that one
-//! request never changes what another draws.
+//! The trait's functions are pure. Random choices in [`Protocol::ask`] are keyed by request, so one
+//! request never affects the choices of another.
 
 mod observed;
 
@@ -31,77 +31,78 @@ use std::fmt::{Debug, Display};
 use std::hash::Hash;
 use std::rc::Rc;
 
-/// The code under test.
+/// A distributed protocol under test.
 pub trait Protocol: Sized + 'static {
-    /// What scenarios call it.
+    /// The name by which scenarios refer to the protocol.
     const NAME: &'static str;
-    /// One sentence for `list` and `describe`.
+    /// A one-sentence summary, printed by `list` and `describe`.
     const ABOUT: &'static str = "";
-    /// What the model has and what it leaves out, for `describe`: paragraphs, with an empty line
-    /// between two of them.
+    /// A longer description of what is and is not modelled, printed by `describe`. Paragraphs are
+    /// separated by blank lines.
     const PAGE: &'static str = "";
-    /// The kinds of node, in order; none for a cluster of one kind.
+    /// The node kinds, in order. Empty if all nodes are of the same kind.
     const KINDS: &'static [&'static str] = &[];
-    /// The kinds among them that a cluster may do without; of each other it has to say how many.
+    /// The node kinds that a cluster may omit. A scenario must give a count for every other kind.
     const KINDS_OPTIONAL: &'static [&'static str] = &[];
-    /// Whether a cluster may have kinds of node by names of its own.
+    /// Whether a scenario may define additional node kinds with arbitrary names.
     const KINDS_FREE: bool = false;
-    /// The roles that views show and faults may aim at.
+    /// The roles that views report and faults can target.
     const ROLES: &'static [&'static str] = &[];
-    /// The points that nodes mark.
+    /// The names of the marks that nodes can record.
     const MARKS: &'static [&'static str] = &[];
-    /// The fault points that nodes ask for with `cx.chance`.
+    /// The fault points that nodes query with `cx.chance`.
     const CHANCES: &'static [&'static str] = &[];
     /// The measures that nodes and monitors report.
     const MEASURES: &'static [Measure] = &[];
     /// The measures of [`Unit::Number`] that are sampled rather than counted. In a run without
-    /// samples their bounds are reported as not judged, whereas a count is judged as 0.
+    /// samples, their bounds are reported as unchecked, whereas a missing count is treated as 0.
     const SAMPLED: &'static [&'static str] = &[];
-    /// The measures that are made of what nodes and monitors count. One with the name of a built-in
-    /// measure takes its place: a protocol may know better what a retry is.
+    /// The measures computed from the counters of nodes and monitors. A derived measure replaces a
+    /// built-in measure of the same name, so a protocol can, for example, define retries
+    /// differently.
     const DERIVED: &'static [Derived] = &[];
-    /// Whether an operator may add nodes to the cluster and remove nodes from it while it runs.
+    /// Whether the operator can add and remove nodes during a run.
     const MEMBERSHIP: bool = false;
-    /// What a history of its clients is checked for unless the scenario says otherwise.
+    /// The default consistency model for checking the client history. A scenario can override it.
     const CONSISTENCY: Consistency = Consistency::Linearizable;
-    /// What isolation its clients' transactions are checked for unless the scenario says otherwise,
-    /// for a model that has [`Model::TRANSACTIONS`].
+    /// The default isolation level for checking transactions, if the model has
+    /// [`Model::TRANSACTIONS`]. A scenario can override it.
     const ISOLATION: Isolation = Isolation::None;
 
-    /// What its messages travel on.
+    /// The transport that carries the protocol's messages.
     const LINKS: Links = Links::Datagram;
 
-    /// For protocols whose nodes are real programs.
+    /// End-of-run hooks for protocols whose nodes are real programs.
     #[doc(hidden)]
     const PROCESSES: Option<Processes<Self>> = None;
 
-    /// The keys of `[config]` that shrinking may change: it may reset them to their default, and
-    /// lower them if they are numbers. List a key only if every promise holds with each such value,
-    /// like the number of entries between snapshots. Shrinking changes no other key.
+    /// The `[config]` keys that the shrinker may reset to their default or, for numbers, decrease.
+    /// List a key only if all properties hold for every such value, as with the number of entries
+    /// between snapshots. The shrinker changes no other keys.
     const SHRINKABLE: &'static [&'static str] = &[];
-    /// Whether scenarios and repros are refused if an integer of the configuration is outside its
-    /// `#[schemars(range(min = .., max = ..))]`.
+    /// Whether to reject scenarios and repros in which an integer of the configuration is outside
+    /// its `#[schemars(range(min = .., max = ..))]`.
     const ENFORCE_RANGES: bool = false;
 
-    /// Its configuration, the `[config]` of a scenario.
+    /// The configuration type, deserialized from a scenario's `[config]` table.
     type Config: Clone + Debug + Default + Serialize + DeserializeOwned + JsonSchema;
-    /// Its node.
+    /// The node type.
     type Node: Node;
-    /// What clients do, and what is right.
+    /// The model that defines the client operations and their correct results.
     type Model: Service;
 
-    /// A node that boots, for the first time and after every crash; its memory is new, its disk is
-    /// as it was left and is read in [`Node::on_start`].
+    /// Creates a node, at first boot and after every crash. The node starts with fresh memory, but
+    /// its disk persists and can be read in [`Node::on_start`].
     fn node(config: &Self::Config, boot: Boot) -> Self::Node;
 
-    /// Whom a client asks for an operation, and with which message.
+    /// Converts a client request to a message and chooses the node to send it to.
     fn ask(
         request: Request<Self::Model>,
         cluster: &Cluster<'_>,
     ) -> (NodeId, <Self::Node as Node>::Message);
 
-    /// As [`Protocol::ask`], for clients that depend on the configuration. This is what runs call;
-    /// by default it leaves the configuration out.
+    /// Like [`Protocol::ask`], but with access to the configuration. The simulator calls this
+    /// function; the default implementation ignores `config` and delegates to `ask`.
     fn ask_with(
         config: &Self::Config,
         request: Request<Self::Model>,
@@ -111,37 +112,41 @@ pub trait Protocol: Sized + 'static {
         Self::ask(request, cluster)
     }
 
-    /// What a message to a client answers; `None` if it answers nothing.
+    /// Extracts the reply from a message sent to a client. Returns `None` if the message is not a
+    /// reply.
     fn answer(message: <Self::Node as Node>::Message) -> Option<Reply<Self::Model>>;
 
-    /// A network of its own, or a liar in it, that has the last word on every message; by default
-    /// there is none.
+    /// Returns a custom network model, such as one with Byzantine behaviour, that makes the final
+    /// delivery decision for every message. The default is `None`.
     fn network(config: &Self::Config) -> Option<Box<dyn NetworkModel<MessageOf<Self>>>> {
         let _ = config;
         None
     }
 
-    /// Whether a configuration makes sense beyond the types of its values.
+    /// Validates the configuration beyond the types of its values.
     ///
     /// # Errors
-    /// It does not; the error names the key and says why.
+    /// Returns an error with the offending key and the reason if the configuration is invalid.
     fn check_config(config: &Self::Config) -> Result<(), ConfigError> {
         let _ = config;
         Ok(())
     }
 
-    /// Whether a configuration fits the scenario's cluster, such as a replication factor that is no
-    /// larger than the number of nodes. Called after [`Protocol::check_config`] has passed.
+    /// Validates the configuration against the scenario's cluster, for example that the replication
+    /// factor does not exceed the number of nodes. Called after [`Protocol::check_config`]
+    /// succeeds.
     ///
     /// # Errors
-    /// It does not; the error names the key and says why.
+    /// Returns an error with the offending key and the reason if the configuration is invalid for
+    /// this cluster.
     fn check_cluster(config: &Self::Config, cluster: &Roster) -> Result<(), ConfigError> {
         let _ = (config, cluster);
         Ok(())
     }
 
-    /// Changes an operation that the model has drawn for `client` (from 1), given the history of
-    /// the run so far; see [`last_observed`]. Not called for operations that a plan lists.
+    /// Adjusts an operation that the model generated for `client` (numbered from 1), based on the
+    /// history so far; see [`last_observed`]. Not called for operations that are listed in the
+    /// plan.
     fn adapt_operation(
         config: &Self::Config,
         operation: <Self::Model as Model>::Operation,
@@ -152,26 +157,27 @@ pub trait Protocol: Sized + 'static {
         operation
     }
 
-    /// The message with which an operator asks a node for a change of the cluster.
+    /// Returns the message that the operator sends to a node to request a membership change.
     fn reconfigure(change: Change) -> Option<<Self::Node as Node>::Message> {
         let _ = change;
         None
     }
 
-    /// What a message tells the operator of the change it asked for; `None` if it tells nothing.
+    /// Extracts the response to a membership change from a message sent to the operator. Returns
+    /// `None` if the message is not such a response.
     fn reconfigured(message: &<Self::Node as Node>::Message) -> Option<Reconfigured> {
         let _ = message;
         None
     }
 
-    /// What is promised over all nodes.
+    /// Returns the cluster-wide properties to check.
     fn properties(config: &Self::Config) -> Properties<Self> {
         let _ = config;
         Properties::none()
     }
 }
 
-/// What a protocol and its model declare, without their types.
+/// The constants that a protocol and its model declare, in type-erased form.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Declared {
     pub(crate) name: &'static str,
@@ -187,13 +193,14 @@ pub(crate) struct Declared {
     pub(crate) membership: bool,
     pub(crate) consistency: Consistency,
     pub(crate) isolation: Isolation,
-    /// The kinds of operation, and those of them that only read.
+    /// The model's operation kinds; `reads` names the read-only ones.
     pub(crate) operations: &'static [Kind],
     pub(crate) reads: &'static [&'static str],
-    /// [`Model::HOLDS_VALUES`] and [`Model::TRANSACTIONS`].
+    /// The values of [`Model::HOLDS_VALUES`] and [`Model::TRANSACTIONS`].
     pub(crate) holds_values: bool,
     pub(crate) transactions: bool,
-    /// Whether it supports `checks.final_reads`, `wait_for_ready` and `recovers_within`.
+    /// Whether the protocol supports `checks.final_reads`, `wait_for_ready` and `recovers_within`,
+    /// respectively.
     pub(crate) final_reads: bool,
     pub(crate) readiness: bool,
     pub(crate) recovery: bool,
@@ -226,27 +233,27 @@ impl Declared {
     }
 }
 
-/// A configuration that makes no sense.
+/// An error that describes an invalid configuration value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigError {
-    /// The key of `[config]`, names within tables joined by dots.
+    /// The offending `[config]` key. Nested keys are joined with dots.
     pub key: &'static str,
-    /// What is wrong.
+    /// The reason why the value is invalid.
     pub message: String,
 }
 
 impl ConfigError {
-    /// A key and what is wrong with its value.
+    /// Creates an error for `key` with the given message.
     #[must_use]
     pub fn new(key: &'static str, message: impl Into<String>) -> ConfigError {
         ConfigError { key, message: message.into() }
     }
 
-    /// Checks the value of `key` against a number that the cluster has; `what` names that number,
-    /// as in "the number of brokers".
+    /// Checks that the value of `key` does not exceed a limit that depends on the cluster. `what`
+    /// describes the limit, as in "the number of brokers".
     ///
     /// # Errors
-    /// `value` is greater than `limit`.
+    /// Returns an error if `value` is greater than `limit`.
     pub fn at_most(key: &'static str, value: u32, limit: usize, what: &str) -> Result<(), Self> {
         if value as usize <= limit {
             return Ok(());
@@ -255,17 +262,17 @@ impl ConfigError {
     }
 }
 
-/// A change of the cluster that an operator asks for.
+/// A membership change requested by the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, serde::Deserialize)]
 pub enum Change {
-    /// A node that has booted becomes a member.
+    /// Adds a node that has already booted to the cluster.
     Add(NodeId),
-    /// A node is a member no longer.
+    /// Removes a node from the cluster.
     Remove(NodeId),
 }
 
 impl Change {
-    /// The node that it is about.
+    /// Returns the node that is added or removed.
     #[must_use]
     pub fn node(self) -> NodeId {
         match self {
@@ -274,28 +281,30 @@ impl Change {
     }
 }
 
-/// What an operator is told of a change. Operators ask again, so an answer names its change.
+/// The response to a membership change. The operator retries requests, so a response identifies the
+/// change that it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, serde::Deserialize)]
 pub enum Reconfigured {
-    /// The change is done, or was done before.
+    /// The change has been applied, possibly by an earlier request.
     Done(Change),
-    /// Not now, or not here: the operator waits, and asks somebody else.
+    /// The node cannot apply the change now. The operator waits and then tries another node.
     Refused(Change),
-    /// Ask this node.
+    /// Redirects the operator to the given node.
     Ask(NodeId),
 }
 
-/// What the messages of a protocol travel on.
+/// The transport that carries a protocol's messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Links {
-    /// Each message by itself: it may be lost, doubled and overtaken.
+    /// Independent datagrams, which may be lost, duplicated or reordered.
     #[default]
     Datagram,
-    /// One session between each two participants: in order, each message once, until it breaks.
+    /// One session per pair of participants, which delivers messages in order and exactly once
+    /// until the session breaks.
     Stream,
 }
 
-/// A model whose operations a scenario can mix and a plan can write down.
+/// A model whose operations can be generated from a workload mix and serialized in a plan.
 pub trait Service:
     Generate<
         Operation: Serialize + DeserializeOwned + Display,
@@ -312,47 +321,47 @@ impl<M> Service for M where
 {
 }
 
-/// A measure that nodes report: its name, what it means, and the unit of its samples.
+/// The declaration of a measure that nodes report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Measure {
-    /// What a scenario's `[measures]` calls it.
+    /// The measure's key in a scenario's `[measures]` table.
     pub name: &'static str,
-    /// What it means, in one sentence.
+    /// A one-sentence description of the measure.
     pub about: &'static str,
-    /// What its samples are: [`Unit::Span`] for nanoseconds, [`Unit::Number`] for plain numbers.
+    /// The unit of the samples: [`Unit::Span`] for nanoseconds, [`Unit::Number`] for plain numbers.
     pub unit: Unit,
 }
 
-/// Who a booting node is.
+/// The information that a node receives when it boots.
 #[derive(Clone, Debug)]
 pub struct Boot {
-    /// Its id.
+    /// The id of the booting node.
     pub id: NodeId,
-    /// How often it booted before.
+    /// The number of times the node has booted before.
     pub restarts: u32,
-    /// Whether it is in the cluster from the beginning, with [`Boot::peers`]; not if it joined
-    /// later, nor if it was removed and stopped since.
+    /// Whether the node is an initial member of the cluster, along with [`Boot::peers`]. False if
+    /// the node joined later, or if it has since been removed and stopped.
     pub founder: bool,
-    /// Whether it has ever lost its disk and got an empty one. It cannot tell by itself; whoever
-    /// replaced the disk knows.
+    /// Whether the node's disk has ever been replaced with an empty one. A real node cannot detect
+    /// this itself, but the operator who replaced the disk would know.
     pub disk_lost: bool,
     pub(crate) membership: Rc<Membership>,
 }
 
 impl Boot {
-    /// Every other node of the cluster as it was founded, in order.
+    /// Returns the other initial members of the cluster, in order.
     #[must_use]
     pub fn peers(&self) -> Peers {
         Peers::new(self.membership.nodes(), self.id)
     }
 
-    /// All nodes of one kind, in order.
+    /// Returns all nodes of the given kind, in order.
     #[must_use]
     pub fn members(&self, kind: &str) -> &[NodeId] {
         self.membership.members(kind)
     }
 
-    /// The kind of this node; empty in a cluster of one kind.
+    /// Returns this node's kind, or an empty string if the cluster has only one kind.
     #[must_use]
     pub fn kind(&self) -> &str {
         self.membership.kind(self.id)
@@ -362,59 +371,61 @@ impl Boot {
 /// A request for an operation of the model `M`.
 pub type Request<M> = RequestOf<<M as Model>::Operation>;
 
-/// What a client of the model `M` is told of its operation.
+/// The reply to an operation of the model `M`.
 pub type Reply<M> = ReplyOf<<M as Model>::Answer>;
 
-/// An operation on its way to the cluster. A protocol may keep it in a log.
+/// A client request for one operation. A protocol may store it in a log.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestOf<O> {
-    /// Which sequential process asks: a session, to a protocol that has them.
+    /// The sequential client process that issued the request. Protocols with sessions can use it as
+    /// the session id.
     pub process: Process,
-    /// The number of the operation in its process, from 1; the same in every attempt.
+    /// The operation's sequence number within its process, starting at 1. Retries reuse the number.
     pub number: u64,
     operation: O,
 }
 
 impl<O: Debug> Debug for RequestOf<O> {
-    /// `c2#24 Write(7)`: who asks for the how manieth time, and what; events show it often.
+    /// Formats the request compactly, as in `c2#24 Write(7)`, because it appears in many events.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}#{} {:?}", self.process, self.number, self.operation)
     }
 }
 
 impl<O> RequestOf<O> {
-    /// A request as clients make them, for a node that asks others as a client would. Lanes of
-    /// clients begin at 1, so the process of a node has lane 0.
+    /// Creates a request, for a node that acts as a client of other nodes. Client lanes start at 1,
+    /// so a node's process should use lane 0.
     #[must_use]
     pub fn new(process: Process, number: u64, operation: O) -> RequestOf<O> {
         RequestOf { process, number, operation }
     }
 
-    /// What is asked.
+    /// Returns the requested operation.
     #[must_use]
     pub fn operation(&self) -> &O {
         &self.operation
     }
 
-    /// It took effect, with this answer.
+    /// Creates a reply that reports success with the given result.
     #[must_use]
     pub fn reply<A>(&self, answer: A) -> ReplyOf<A> {
         self.end(Ending::Ok(answer))
     }
 
-    /// It did not take effect and never will.
+    /// Creates a reply that reports that the operation did not take effect and never will.
     #[must_use]
     pub fn failed<A>(&self) -> ReplyOf<A> {
         self.end(Ending::Failed)
     }
 
-    /// Nobody knows whether it took effect.
+    /// Creates a reply that reports that the operation may or may not have taken effect.
     #[must_use]
     pub fn unknown<A>(&self) -> ReplyOf<A> {
         self.end(Ending::Unknown)
     }
 
-    /// Ask somebody else: this node, or anybody.
+    /// Creates a reply that redirects the client to the node `to`, or to any node if `to` is
+    /// `None`.
     #[must_use]
     pub fn redirect<A>(&self, to: Option<NodeId>) -> ReplyOf<A> {
         self.end(Ending::Redirect(to))
@@ -425,18 +436,18 @@ impl<O> RequestOf<O> {
     }
 }
 
-/// What a client is told of its operation.
+/// The reply to a client request.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct ReplyOf<A> {
-    /// Which process asked.
+    /// The client process that issued the request.
     pub process: Process,
-    /// The number of the operation in its process.
+    /// The operation's sequence number within its process.
     pub number: u64,
     pub(crate) ending: Ending<A>,
 }
 
 impl<A> ReplyOf<A> {
-    /// The answer, if the operation took effect.
+    /// Returns the result if the operation succeeded.
     #[must_use]
     pub fn answer(&self) -> Option<&A> {
         match &self.ending {
@@ -447,7 +458,7 @@ impl<A> ReplyOf<A> {
 }
 
 impl<A: Debug> Debug for ReplyOf<A> {
-    /// `c2#24 Value(7)`: whose how manieth operation it answers, and how.
+    /// Formats the reply with its process and sequence number, as in `c2#24 Value(7)`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}#{} ", self.process, self.number)?;
         match &self.ending {
@@ -455,25 +466,25 @@ impl<A: Debug> Debug for ReplyOf<A> {
             Ending::Failed => f.write_str("failed"),
             Ending::Unknown => f.write_str("unknown"),
             Ending::Redirect(Some(node)) => write!(f, "ask {node}"),
-            Ending::Redirect(None) => f.write_str("ask somebody else"),
+            Ending::Redirect(None) => f.write_str("ask another node"),
         }
     }
 }
 
 impl<A: Display> Display for ReplyOf<A> {
-    /// What the client is told, in a word or two.
+    /// Formats only the result, without the process and sequence number.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.ending {
             Ending::Ok(answer) => answer.fmt(f),
             Ending::Failed => f.write_str("failed"),
             Ending::Unknown => f.write_str("unknown"),
             Ending::Redirect(Some(node)) => write!(f, "ask {node}"),
-            Ending::Redirect(None) => f.write_str("ask somebody else"),
+            Ending::Redirect(None) => f.write_str("ask another node"),
         }
     }
 }
 
-/// How a request ended.
+/// The outcome of a request, as reported in its reply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Ending<A> {
     Ok(A),
@@ -482,19 +493,19 @@ pub(crate) enum Ending<A> {
     Redirect(Option<NodeId>),
 }
 
-/// What a client knows of the cluster when it chooses whom to ask.
+/// The information available to a client when it chooses a node for a request.
 pub struct Cluster<'a> {
     pub(crate) membership: &'a Membership,
-    /// By node: whether it is in the cluster, as a directory would say.
+    /// Whether each node is currently a member, as service discovery would report it.
     pub(crate) present: &'a [bool],
     pub(crate) decider: RefCell<&'a mut dyn Decider>,
     pub(crate) stream_id: u64,
-    /// Numbers this attempt among all that the client may make.
+    /// A number that uniquely identifies this attempt among all of the client's attempts.
     pub(crate) attempt: u64,
     pub(crate) drawn: Cell<u32>,
     pub(crate) last: Option<NodeId>,
     pub(crate) wall_clock: WallTime,
-    /// The last timestamp that the client gave.
+    /// The last timestamp issued to the client.
     pub(crate) stamped: Cell<WallTime>,
 }
 
@@ -505,7 +516,8 @@ impl Debug for Cluster<'_> {
 }
 
 impl Cluster<'_> {
-    /// Any node that is in the cluster, as far as its operator knows; the first if none is.
+    /// Returns a random node that the operator considers a member, or the first node if there is
+    /// none.
     #[must_use]
     pub fn any(&self) -> NodeId {
         let present = || (0..self.present.len()).filter(|node| self.present[*node]);
@@ -513,10 +525,10 @@ impl Cluster<'_> {
         NodeId::node(present().nth(drawn).unwrap_or_default() as u32)
     }
 
-    /// Any node of one kind.
+    /// Returns a random node of the given kind.
     ///
     /// # Panics
-    /// If there is no such node: a protocol asks for a kind of its own.
+    /// Panics if the cluster has no node of that kind, which is a bug in the protocol.
     #[must_use]
     pub fn any_of(&self, kind: &str) -> NodeId {
         let members = self.membership.members(kind);
@@ -524,33 +536,34 @@ impl Cluster<'_> {
         members[self.below(members.len() as u32) as usize]
     }
 
-    /// All nodes of one kind, in order.
+    /// Returns all nodes of the given kind, in order.
     #[must_use]
     pub fn members(&self, kind: &str) -> &[NodeId] {
         self.membership.members(kind)
     }
 
-    /// The node that answered this client last or that it was referred to; any, if there is none
-    /// or the last attempt brought no answer.
+    /// Returns the node that last replied to this client, or that the client was redirected to.
+    /// Returns a random node if there is none or if the last attempt got no reply.
     #[must_use]
     pub fn last(&self) -> NodeId {
         self.last.unwrap_or_else(|| self.any())
     }
 
-    /// The node that answered this client last or that it was referred to, if there is one.
+    /// Returns the node that last replied to this client, or that the client was redirected to, if
+    /// any.
     #[must_use]
     pub fn answered(&self) -> Option<NodeId> {
         self.last
     }
 
-    /// What the client's own wall clock shows. It may be off, and may jump.
+    /// Returns the time on the client's wall clock, which may be skewed and may jump.
     #[must_use]
     pub fn wall_clock(&self) -> WallTime {
         self.wall_clock
     }
 
-    /// The time by the client's wall clock, but at least a microsecond later than any that this
-    /// returned to the same client before: what database drivers stamp writes with.
+    /// Returns a strictly increasing timestamp, like those that database drivers attach to writes:
+    /// the client's wall-clock time, but at least one microsecond after its previous timestamp.
     #[must_use]
     pub fn timestamp(&self) -> WallTime {
         let stamped = self.wall_clock.max(self.stamped.get() + Span::micros(1));
@@ -571,7 +584,7 @@ impl Cluster<'_> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NoClients;
 
-/// An operation of [`NoClients`]: there is none.
+/// The uninhabited operation type of [`NoClients`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, serde::Deserialize)]
 pub enum NoOperation {}
 
@@ -597,6 +610,6 @@ impl Generate for NoClients {
     const KINDS: &'static [Kind] = &[];
 
     fn generate(_: usize, _: &mut Draws<'_>) -> NoOperation {
-        unreachable!("a model without kinds of operation is never asked for one")
+        unreachable!("`generate` is never called for a model without operation kinds")
     }
 }

@@ -1,28 +1,29 @@
-//! The pulse of a run: tells somebody outside when a handler begins and when it returns.
+//! Notifies an external watchdog when a handler starts and when it returns.
 
 use crate::ids::{EventId, NodeId};
 
-/// Code of a protocol outside its handlers.
+/// A kind of protocol code that runs outside the node handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outside {
-    /// What begins a run: `properties` and `network`.
+    /// `properties` and `network`, which are called at the start of a run.
     Beginning,
-    /// `node`, which makes a node that boots.
+    /// `node`, which constructs a booting node.
     Node,
-    /// `ask` and `answer`.
+    /// `ask` and `answer`, which convert between client operations and messages.
     Ask,
-    /// `view`.
+    /// `view`, which reports a node's state.
     View,
-    /// `Debug` or `Display` of a message, timer or operation, for whoever reads the run.
+    /// The `Debug` or `Display` implementation of a message, timer or operation, called to format
+    /// events.
     Text,
-    /// A property, or whatever else looks at nodes and messages between two handlers.
+    /// A property, or any other code that inspects nodes and messages between handlers.
     Property,
-    /// `Drop` of a node that has crashed, or of the run.
+    /// The `Drop` implementation of a crashed node, or of the whole run.
     Drop,
 }
 
 impl Outside {
-    /// All of it.
+    /// All variants.
     pub const ALL: [Outside; 7] = [
         Outside::Beginning,
         Outside::Node,
@@ -48,18 +49,20 @@ impl std::fmt::Display for Outside {
     }
 }
 
-/// Is told of handlers, so that somebody can tell which one never returned.
+/// Tracks which protocol code is running, so that a watchdog can identify a handler that hangs.
 pub trait Pulse {
-    /// A node's handler for this event begins.
+    /// Called before the handler of `node` runs for `event`.
     fn begins(&self, node: NodeId, event: EventId);
-    /// It has returned, or other code has. What runs from here on is [`Outside::Property`].
+    /// Called after a handler or callback returns. Code that runs afterwards is attributed to
+    /// [`Callback::Property`].
     fn ends(&self);
-    /// Other code of the protocol begins.
+    /// Called before a protocol callback other than a handler runs.
     fn enters(&self, code: Outside) {
         let _ = code;
     }
-    /// All that happens has happened: the history of the clients is checked, which may take long.
+    /// Called after the last event, before the client history is checked, which may take a long
+    /// time.
     fn checks_history(&self) {}
-    /// Another process runs it, which is watched there.
+    /// Called when the run is handed off to another process, which has its own watchdog.
     fn leaves(&self) {}
 }

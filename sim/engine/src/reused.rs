@@ -1,19 +1,19 @@
-//! Lists whose memory is used again when they are dropped: by the same run, or by the next one on
-//! its thread, as in a sweep.
+//! Pooled vectors. The allocation of a dropped vector is reused by the same run, or by the next run
+//! on the same thread, as in a sweep.
 //!
-//! The invariant: only empty lists are kept, so nothing of one run reaches another.
+//! Invariant: vectors are cleared before they are pooled, so no data leaks between runs.
 
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
 use std::thread::LocalKey;
 
-/// A thread keeps at most this many bytes for each type of element.
+/// Maximum number of bytes that each thread pools per element type.
 const KEPT_MAX: usize = 4 << 20;
 
-/// The lists of one type of element that nobody uses.
+/// A pool of unused vectors with the same element type.
 pub(crate) struct Spare<T> {
     lists: Vec<Vec<T>>,
-    /// The sum of their capacities.
+    /// The total capacity of `lists`, in elements.
     capacity: usize,
 }
 
@@ -37,7 +37,7 @@ impl<T> Spare<T> {
     }
 }
 
-/// An element of a [`Reused`] list; `reusable!` makes a type one.
+/// An element type of [`PooledVec`]. Implement it with the `reusable!` macro.
 pub(crate) trait Reusable: Sized + 'static {
     fn spare() -> &'static LocalKey<RefCell<Spare<Self>>>;
 }
@@ -65,7 +65,7 @@ pub(crate) use reusable;
 
 reusable!(u8, u64);
 
-/// A list in the memory of one that was dropped, if there is any.
+/// A vector that reuses the allocation of a previously dropped one, if available.
 #[derive(Debug)]
 pub(crate) struct Reused<T: Reusable>(Vec<T>);
 
@@ -78,7 +78,7 @@ impl<T: Reusable> Default for Reused<T> {
 
 impl<T: Reusable> Drop for Reused<T> {
     fn drop(&mut self) {
-        // A thread that is ending keeps nothing.
+        // The pool may already be destroyed if the thread is exiting.
         let _ = T::spare().try_with(|spare| spare.borrow_mut().keep(&mut self.0));
     }
 }

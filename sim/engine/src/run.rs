@@ -1,5 +1,5 @@
-//! A run from beginning to end, and its outcome: a function of the protocol and the plan, whoever
-//! watches.
+//! Runs a simulation to completion. The outcome depends only on the protocol and the plan, not on
+//! the observer.
 
 use crate::chance::Chances;
 use crate::decider::Decider;
@@ -13,20 +13,20 @@ use crate::sim::{Judgement, Oversight, Sim, Standing, Stats, Strike, Violation};
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// Looks on while a run goes on.
+/// Receives the events of a run as they happen.
 pub trait Observer<P: Protocol, D: Decider, H: Host<P>> {
-    /// Whether it wants events.
+    /// Returns true if the observer wants to receive events.
     fn reads(&self) -> bool;
-    /// Whether those carry text, which takes time to make.
+    /// Returns true if events should include formatted text, which is expensive to produce.
     fn wants_text(&self) -> bool {
         self.words()
     }
-    /// The former name of [`Observer::wants_text`], which asks it.
+    /// The former name of [`Observer::wants_text`], whose default implementation calls this method.
     #[doc(hidden)]
     fn words(&self) -> bool {
         self.reads()
     }
-    /// An event happened; the run stands between two steps.
+    /// Called for each event, while the simulation is between two steps.
     fn event(&mut self, sim: &Sim<P, D, H>, event: &Event);
 }
 
@@ -34,52 +34,52 @@ pub trait Observer<P: Protocol, D: Decider, H: Host<P>> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ending {
-    /// Every promise held.
+    /// All properties held.
     Passed,
-    /// A promise was broken.
+    /// A property was violated.
     Violated(Violation),
-    /// A checker ran out of budget.
+    /// A checker exhausted its budget before reaching a verdict.
     Undecided(String),
-    /// A limit was reached.
+    /// The run was stopped at one of its `[limits]`.
     OutOfSteps(String),
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// How it ended.
+    /// How the run ended.
     pub ending: Ending,
-    /// What tells this ending apart from others with the same signature, such as which limit was
-    /// reached. Baselines store it, so unlike the ending's sentence it is never reworded.
+    /// A stable key that distinguishes endings with the same signature, such as which limit was
+    /// reached. Baselines store it, so unlike the ending's message it must never be reworded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// How many events happened.
+    /// The number of events in the run.
     pub events: u64,
-    /// How much simulated time passed.
+    /// The elapsed simulated time.
     pub simulated: Time,
     /// The digest of all events.
     #[serde(with = "digest_text")]
     pub digest: Digest,
-    /// Counts and distributions.
+    /// The counters and distributions collected during the run.
     pub stats: Stats,
-    /// How each property stands.
+    /// The final status of each property.
     pub standings: Vec<Standing>,
-    /// How often each fault point was reached and taken.
+    /// How often each fault point was reached and how often it fired.
     pub chances: Vec<Chances>,
-    /// The faults that struck or were skipped.
+    /// The faults that were injected or skipped.
     pub strikes: Vec<Strike>,
-    /// Faults whose trigger nobody pulled.
+    /// The names of faults whose trigger never fired.
     pub unfired: Vec<String>,
-    /// Measures whose bounds had nothing to judge.
+    /// The names of measures whose bounds were not checked because there were no samples.
     pub unsampled: Vec<String>,
-    /// What the protocol's author seems to have overlooked.
+    /// Warnings about likely mistakes in the protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub oversights: Vec<Oversight>,
-    /// Whether running it again gives the same.
+    /// Whether rerunning the plan produces the same result.
     pub reproducible: bool,
 }
 
-/// Runs a simulation to the end of its plan, a violation or a limit.
+/// Runs a simulation until its plan ends, a property is violated or a limit is reached.
 pub fn run<P, D, H>(sim: &mut Sim<P, D, H>, observer: &mut dyn Observer<P, D, H>) -> Outcome
 where
     P: Protocol,
@@ -128,7 +128,7 @@ where
     }
 }
 
-/// Gives the events of the last step to an observer.
+/// Passes the events of the last step to the observer.
 fn hand_over<P, D, H>(sim: &mut Sim<P, D, H>, observer: &mut dyn Observer<P, D, H>)
 where
     P: Protocol,
@@ -137,12 +137,12 @@ where
 {
     let mut happened = sim.take_happened();
     happened.iter().for_each(|event| observer.event(sim, event));
-    // What was handed over once is not handed over again at the end.
+    // Clear the buffer so that these events are not reported again at the end of the run.
     happened.clear();
     sim.give_back_happened(happened);
 }
 
-/// Looks at nothing.
+/// An observer that ignores all events.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Unwatched;
 
@@ -154,7 +154,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for Unwatched {
     fn event(&mut self, _: &Sim<P, D, H>, _: &Event) {}
 }
 
-/// Runs a plan from its beginning, watched by nobody.
+/// Runs a plan from the start without an observer.
 pub fn run_plan<P: Protocol>(plan: &Plan, config: P::Config) -> Outcome {
     run(&mut Sim::<P>::new(plan.clone(), config), &mut Unwatched)
 }

@@ -1,5 +1,5 @@
-//! What a scenario sets out to exercise. Its plans do not say: a plan has no trace of the faults
-//! that `[chaos]` asks for and cannot draw.
+//! Describes what a scenario is meant to exercise. Plans alone cannot show this, because they
+//! contain no record of faults that `[chaos]` requests but cannot generate.
 
 use super::Planner;
 use crate::scenario::budget::{Claim, DRAWN};
@@ -10,41 +10,42 @@ use crate::scenario::{Facts, Roster, Waiver};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A kind of `[chaos]` that this many seeds do not draw is taken to be obstructed.
+/// Number of seeds to try before concluding that a `[chaos]` fault kind is never generated.
 const PROBE_SEEDS: u64 = 16;
 
-/// The faults and the workload that a scenario asks for, in any of its variations.
+/// The faults and workload that a scenario requests, across all of its variations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Intent {
-    /// The faults, by their [source](Intent::source_of), each with what keeps it out of every plan.
+    /// The requested faults, keyed by [source](Intent::source_of). The value is the obstacle, if
+    /// any, that prevents the fault from being generated.
     pub faults: BTreeMap<String, Option<Obstacle>>,
-    /// The kinds of node that `chaos.crash` leaves alone only because they are too few for the
-    /// default budget, while it does crash others.
+    /// Node kinds that `chaos.crash` skips, while crashing other kinds, only because they have too
+    /// few nodes for the default budget.
     pub never_crashed: BTreeSet<String>,
-    /// The model's kinds of operation, in the order of their numbers.
+    /// The model's operation kinds, in index order.
     pub operations: Vec<OperationKind>,
-    /// Whether the protocol has clients, but `[cluster]` does not mention them.
+    /// Whether the protocol supports clients but `[cluster]` has no `clients` key.
     pub omits_clients: bool,
-    /// Whether the clients' history is checked.
+    /// Whether the client history is checked.
     pub checks_history: bool,
-    /// `checks.allow`.
+    /// The waivers listed in `checks.allow`.
     pub waivers: BTreeSet<Waiver>,
 }
 
-/// Why `[chaos]` draws no fault of a kind.
+/// The reason why `[chaos]` never generates a given kind of fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Obstacle {
-    /// The budget has no room. It would have with these limits, such as `down = 1`.
+    /// The budget is too small. Holds the limits that would allow the fault, such as `down = 1`.
     Budget(Vec<String>),
-    /// `every` is too long for the storm.
+    /// The `every` interval is too long for the duration of the storm.
     Interval,
-    /// The storm has no length.
+    /// The storm has zero duration.
     NoStorm,
-    /// The cluster has no node that it may affect.
+    /// The cluster has no node that the fault can target.
     Cluster,
 }
 
@@ -53,14 +54,14 @@ pub enum Obstacle {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct OperationKind {
-    /// Its key in the mix.
+    /// The operation's key in `workload.mix`.
     pub name: String,
-    /// Whether the model lists it among its reads.
+    /// Whether the model declares the operation read-only.
     pub is_read: bool,
 }
 
 impl Intent {
-    /// The intent of a planner's scenario.
+    /// Computes the intent of the planner's scenario.
     #[must_use]
     pub fn of(planner: &Planner<'_>) -> Intent {
         let (document, subject) = (planner.document(), planner.subject());
@@ -71,7 +72,7 @@ impl Intent {
         });
         let mut intent =
             Intent { operations: kinds.collect(), omits_clients: true, ..Intent::default() };
-        // The planner has validated all of these.
+        // The planner has already validated every variation.
         let variations = document.variations().unwrap_or_default();
         for document in std::iter::once(document).chain(&variations) {
             let Ok((scenario, _)) = subject.typed(document) else { continue };
@@ -85,7 +86,8 @@ impl Intent {
             }
             let roster = Roster::new(&scenario.cluster, &facts.kinds);
             for (kind, _) in scenario.chaos.rates() {
-                // These two are drawn whatever the budget, and then skipped or left without effect.
+                // Crashes and partitions are generated regardless of the budget, and are later
+                // skipped or have no effect.
                 let claim = [("crash", Claim::Down), ("partition", Claim::Cut)];
                 let claim = claim.into_iter().find(|(name, _)| *name == kind).map(|(_, it)| it);
                 let (without, with) =
@@ -105,7 +107,8 @@ impl Intent {
         intent
     }
 
-    /// What in the scenario asks for a fault: `chaos.crash` for one that is drawn, else its name.
+    /// Returns the scenario entry that produced `fault`: a key such as `chaos.crash` for a
+    /// generated fault, or the fault's name for an explicit one.
     #[must_use]
     pub fn source_of(fault: &Fault) -> String {
         if fault.name.starts_with(DRAWN) {
@@ -120,8 +123,8 @@ fn chaos_source(kind: &str) -> String {
     format!("chaos.{kind}")
 }
 
-/// The kinds of server for which the default budget has no room, and those for which it has. Both
-/// are empty if the author has set this limit.
+/// Splits the server kinds into those that the default budget protects from `claim` and those that
+/// it allows faults on. Both lists are empty if the scenario sets this limit explicitly.
 fn by_room(scenario: &Scenario, roster: &Roster, claim: Claim) -> (Vec<String>, Vec<String>) {
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for (index, kind) in roster.kinds().enumerate() {
@@ -141,7 +144,8 @@ fn checks_history(scenario: &Scenario, facts: &Facts) -> bool {
         || isolation.is_some_and(|level| level != Isolation::None)
 }
 
-/// Finds the obstacle by trying each remedy, so that the one which is suggested is known to work.
+/// Finds out why no fault of `kind` is generated. Tries each possible fix, so that the suggested
+/// fix is known to work.
 fn obstacle(
     planner: &Planner<'_>,
     scenario: &Scenario,

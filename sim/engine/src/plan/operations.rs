@@ -1,8 +1,8 @@
-//! The operations of a plan as a file has them: one list in which each names its client, or a list
-//! for each client.
+//! Serialization of a plan's client operations. A file contains either a single list in which each
+//! operation names its client, or one list per client.
 //!
-//! Both forms say the same; what is written is the one list, in order of time, since people read
-//! and edit it.
+//! The two formats are equivalent. Plans are always written as a single list sorted by time, which
+//! is easier to read and edit.
 
 use super::PlannedOperation;
 use crate::ids::NodeId;
@@ -16,19 +16,20 @@ use std::fmt;
 
 type Lists = Vec<Vec<PlannedOperation>>;
 
-/// An operation that names its client.
+/// An operation together with the client that issues it.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Addressed {
-    /// Who asks, such as `c1`.
+    /// The client that issues the operation, such as `c1`.
     client: String,
-    /// When it is issued, whatever the ones before it do; absent: when the one before is complete.
+    /// The time at which the operation is issued, even if earlier ones are still pending. If
+    /// absent, it is issued when the previous operation completes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     at: Option<Span>,
-    /// Without `at`: until when it waits at least.
+    /// The earliest time at which the operation is issued. Applies only if `at` is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     not_before: Option<Span>,
-    /// What is asked, in the model's own form.
+    /// The operation, in the model's JSON format.
     operation: Value,
 }
 
@@ -48,7 +49,7 @@ pub(super) fn serialize<S: Serializer>(
         };
         all.extend(list.iter().map(addressed));
     }
-    // One that waits for the one before it stays behind it.
+    // Sort by time, but preserve the order of each client's operations.
     let mut latest: std::collections::BTreeMap<String, Span> = Default::default();
     all.sort_by_cached_key(|one| {
         let latest = latest.entry(one.client.clone()).or_default();
@@ -68,7 +69,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         match entry {
             Entry::List(list) if !alone => lists.push(list),
             Entry::List(_) => {
-                return Err(D::Error::custom("either every operation names its client, or none"));
+                return Err(D::Error::custom("either all operations must name their client, or none"));
             }
             Entry::One(one) => {
                 let index = client_index(&one.client).map_err(D::Error::custom)?;
@@ -82,12 +83,12 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(
     Ok(Some(lists))
 }
 
-/// Leaves out the empty lists at the end: who has none has no operations.
+/// Removes trailing empty lists. A client without a list has no operations.
 pub(crate) fn trim(lists: &mut Lists) {
     while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
-/// The most clients that a file may number.
+/// The highest client number allowed in a plan file.
 const CLIENTS_MAX: usize = 1_000_000;
 
 fn client_index(name: &str) -> Result<usize, String> {
@@ -95,10 +96,10 @@ fn client_index(name: &str) -> Result<usize, String> {
     let known = number.filter(|number| (1..=CLIENTS_MAX).contains(number));
     known
         .map(|number| number - 1)
-        .ok_or_else(|| format!("`{name}` is no client; the first is `c1`"))
+        .ok_or_else(|| format!("`{name}` is not a valid client name such as `c1`"))
 }
 
-/// What the list in a file holds.
+/// An element of the serialized list: a single operation, or all operations of one client.
 enum Entry {
     One(Addressed),
     List(Vec<PlannedOperation>),

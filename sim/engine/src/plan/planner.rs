@@ -1,4 +1,4 @@
-//! From a scenario and a seed to a plan.
+//! Generates a plan from a scenario and a seed.
 
 use super::Plan;
 use crate::chaos;
@@ -11,20 +11,21 @@ use crate::scenario::{Document, ScenarioError};
 use crate::subject::Subject;
 use serde_json::Value;
 
-/// A scenario ready to be planned for any seed.
+/// A validated scenario that can generate a plan for any seed.
 pub struct Planner<'a> {
     subject: &'a dyn Subject,
     document: Document,
     facts: Facts,
-    /// What the document says, if no seed varies it.
+    /// The cached scenario and configuration, if the document has no `[vary]` keys.
     fixed: Option<(Scenario, Value)>,
 }
 
 impl<'a> Planner<'a> {
-    /// Checks a document, with every variation that a seed may draw.
+    /// Creates a planner after validating the document and each of its `[vary]` variations.
     ///
     /// # Errors
-    /// The document, or one of its variations, is not a scenario for `subject`.
+    /// Returns an error if the document or one of its variations is not a valid scenario for
+    /// `subject`.
     pub fn new(subject: &'a dyn Subject, document: Document) -> Result<Planner<'a>, ScenarioError> {
         let variations = document.variations()?;
         let typed = subject.typed(&document)?;
@@ -35,22 +36,23 @@ impl<'a> Planner<'a> {
         Ok(Planner { subject, document, facts: subject.facts(), fixed })
     }
 
-    /// The document.
+    /// Returns the scenario document.
     #[must_use]
     pub fn document(&self) -> &Document {
         &self.document
     }
 
-    /// The protocol.
+    /// Returns the protocol under test.
     #[must_use]
     pub fn subject(&self) -> &'a dyn Subject {
         self.subject
     }
 
-    /// Decides, for a seed, everything that is decided before a run.
+    /// Generates the plan for `seed`.
     ///
     /// # Errors
-    /// What `[vary]` drew together is not possible, though each by itself is.
+    /// Returns an error if the values that `[vary]` chose are valid individually but not in
+    /// combination.
     pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
         let (mut scenario, config, varied) = match &self.fixed {
             Some((scenario, config)) => (scenario.clone(), config.clone(), Vec::new()),

@@ -1,16 +1,17 @@
-//! What a client last learned about a key, for operations that depend on it.
+//! Looks up the value that a client last observed for a key, for operations that depend on it.
 
 use squall_check::{Access, Content, History, Model};
 
-/// How many of a run's latest operations are searched, so that the cost does not grow with the run.
+/// Number of recent operations to search, so that the cost does not grow with the length of the
+/// run.
 const WINDOW: usize = 1000;
 
-/// The value that `client` (from 1) last read or wrote under the key of `operation`. `None` if the
-/// key was empty then, if the client has not seen it lately, or if the model does not implement
-/// [`Model::access`].
+/// Returns the value that `client` (numbered from 1) last read or wrote under the key of
+/// `operation`. Returns `None` if the key was empty at that time, if the client has not accessed it
+/// recently, or if the model does not implement [`Model::access`].
 ///
-/// A compare-and-set that expects this value keeps succeeding for the whole run. Use it in
-/// [`Protocol::adapt_operation`](crate::protocol::Protocol::adapt_operation).
+/// A compare-and-set that expects this value has a chance of succeeding throughout the run. Call
+/// this function from [`Protocol::adapt_operation`](crate::protocol::Protocol::adapt_operation).
 pub fn last_observed<'h, M: Model>(
     history: &'h History<M::Operation, M::Answer>,
     client: u32,

@@ -1,6 +1,6 @@
-//! A bound of a measure, with the unit its author wrote.
+//! Bounds on measures, in the unit that the scenario specifies.
 //!
-//! The invariant: a bound is an integer of its unit, and prints as it can be read back.
+//! Invariant: a bound is stored as an integer in its unit, and its printed form can be parsed back.
 
 use crate::units::{Rate, Ratio, Span};
 use schemars::JsonSchema;
@@ -8,50 +8,50 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::borrow::Cow;
 use std::fmt;
 
-/// A bound of a measure.
+/// A lower or upper bound on a measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bound {
-    /// A length of time, `"800ms"`.
+    /// A duration, such as `"800ms"`.
     Span(Span),
-    /// A share, `"20%"`.
+    /// A ratio, such as `"20%"`.
     Ratio(Ratio),
-    /// A rate, `"760/s"`.
+    /// A rate, such as `"760/s"`.
     Rate(Rate),
-    /// A plain number, `12` or `0.5`.
+    /// A unitless number, such as `12` or `0.5`.
     Number(Number),
 }
 
-/// What a bound is written in.
+/// The unit of a measure or bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unit {
-    /// A length of time.
+    /// A duration.
     Span,
-    /// A share.
+    /// A ratio, such as a percentage.
     Ratio,
-    /// A rate.
+    /// A number of events per unit of time.
     Rate,
-    /// A plain number.
+    /// A unitless number.
     Number,
 }
 
-/// A decimal number with at most six decimals, in millionths.
+/// A fixed-point number with six decimal places, stored in millionths.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Number(i64);
 
 const MILLION: i64 = 1_000_000;
 
-/// Up to here a decimal with six digits survives a double.
+/// The largest magnitude at which an `f64` still preserves six decimal places.
 const DECIMAL_MAX: f64 = 4_000_000_000.0;
 
 impl Number {
-    /// A number of millionths.
+    /// Creates a number from a count of millionths.
     #[must_use]
     pub const fn millionths(count: i64) -> Number {
         Number(count)
     }
 
-    /// The number in millionths.
+    /// Returns the number as a count of millionths.
     #[must_use]
     pub const fn as_millionths(self) -> i64 {
         self.0
@@ -74,7 +74,7 @@ impl fmt::Display for Number {
 }
 
 impl Bound {
-    /// What the bound is written in.
+    /// Returns the unit of the bound.
     #[must_use]
     pub const fn unit(&self) -> Unit {
         match self {
@@ -85,8 +85,8 @@ impl Bound {
         }
     }
 
-    /// The bound as an integer of its unit: nanoseconds, parts per million, thousandths of an
-    /// event per second, or millionths.
+    /// Returns the bound as an integer in its base unit: nanoseconds, parts per million,
+    /// thousandths of an event per second, or millionths.
     #[must_use]
     pub fn raw(&self) -> i128 {
         match self {

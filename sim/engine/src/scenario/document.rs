@@ -1,7 +1,7 @@
-//! A scenario file as its author wrote it: parsed, but without types, so that `--set` and `[vary]`
-//! can change any key and every error still has its line and column.
+//! A parsed but untyped scenario file. Keeping it untyped lets `--set` and `[vary]` change any key
+//! while errors retain their line and column.
 //!
-//! The invariant: nothing but [`Document::set`] and [`Document::vary`] changes what the file says.
+//! Invariant: only [`Document::set`] and [`Document::vary`] change the contents of a document.
 
 use super::error::{Position, ScenarioError, help as suggest};
 use super::fault::Fault;
@@ -15,10 +15,10 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
-/// The tables that are not part of [`Scenario`].
+/// Top-level tables that are not fields of [`Scenario`].
 const BESIDE: [&str; 2] = ["config", "vary"];
 
-/// A parsed scenario file. Cloning one for every seed is cheap.
+/// A parsed scenario file. It is cheap enough to clone for every seed.
 ///
 /// ```
 /// use squall_engine::scenario::Document;
@@ -47,19 +47,19 @@ pub struct Document {
     root: Value,
 }
 
-/// One combination of what `[vary]` may draw.
+/// One combination of `[vary]` values in a grid.
 #[derive(Clone, Debug)]
 pub struct Cell {
-    /// The keys and their values, in the order of the file.
+    /// The varied keys and their values, in file order.
     pub keys: Vec<(String, String)>,
-    /// The document with them.
+    /// The document with these values applied.
     pub document: Document,
 }
 
-/// The most combinations that a grid may have.
+/// The maximum number of combinations in a grid.
 pub const CELLS_MAX: usize = 10_000;
 
-/// A text that values come from: the file, or an option, which has no lines.
+/// The origin of a value: the scenario file, or a command-line option, which has no `text`.
 #[derive(Clone, Debug)]
 struct Source {
     name: String,
@@ -67,13 +67,13 @@ struct Source {
 }
 
 impl Document {
-    /// Parses the TOML of the scenario file called `name`.
+    /// Parses `text` as a scenario file. `name` identifies the file in errors.
     ///
     /// # Errors
-    /// The text is not TOML.
+    /// Returns an error if the text is not valid TOML.
     pub fn parse(name: &str, text: &str) -> Result<Document, ScenarioError> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text); // some editors begin with it
-        // Multi-line strings, such as scripts, must not depend on the editor's line ends.
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text); // some editors add a BOM
+        // Multi-line strings, such as scripts, must not depend on the editor's line endings.
         let text = &text.replace("\r\n", "\n");
         let root = tree::parse(text, 0).map_err(|(message, offset)| ScenarioError {
             name: name.to_string(),
@@ -85,11 +85,11 @@ impl Document {
         Ok(Document { sources: Arc::new(vec![source]), root })
     }
 
-    /// Parses a scenario that stands inside a test, which need not say its `format`, `protocol`
-    /// and `duration` (30s) nor its `calm` (10s, or a third of a shorter duration).
+    /// Parses a scenario embedded in a test. It may omit `format`, `protocol`, `duration` (default:
+    /// 30s) and `calm` (default: 10s or a third of the duration, whichever is shorter).
     ///
     /// # Errors
-    /// The text is not TOML.
+    /// Returns an error if the text is not valid TOML.
     pub fn parse_in_test(
         name: &str,
         text: &str,
@@ -106,28 +106,28 @@ impl Document {
         Ok(document)
     }
 
-    /// A document without text, so that what is wrong with a plan has no line.
+    /// Creates an empty document for reporting errors in a plan, which have no line numbers.
     pub(crate) fn without_text(name: &str) -> Document {
-        let root = tree::parse("", 0).unwrap_or_else(|_| unreachable!("nothing is TOML"));
+        let root = tree::parse("", 0).unwrap_or_else(|_| unreachable!("an empty string is valid TOML"));
         Document { sources: Arc::new(vec![Source { name: name.to_string(), text: None }]), root }
     }
 
-    /// The name of the file.
+    /// Returns the file name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.sources[0].name
     }
 
-    /// The text of the file, without what was set or varied.
+    /// Returns the original text of the file, without changes from `--set` or `[vary]`.
     #[must_use]
     pub fn text(&self) -> &str {
         self.sources[0].text.as_deref().expect("the first source is the file")
     }
 
-    /// The protocol that the scenario is for.
+    /// Returns the name of the scenario's protocol.
     ///
     /// # Errors
-    /// The file does not name one.
+    /// Returns an error if `scenario.protocol` is missing or is not a string.
     pub fn protocol(&self) -> Result<&str, ScenarioError> {
         let steps = steps!["scenario", "protocol"];
         let Some(value) = self.root.at(&steps) else {
@@ -137,25 +137,26 @@ impl Document {
         value.as_text().ok_or_else(|| self.error(&steps, found()))
     }
 
-    /// The error for a scenario whose protocol is none of `known`.
+    /// Returns the error to report when the scenario's protocol is not in `known`.
     #[must_use]
     pub fn unknown_protocol(&self, known: &[&str]) -> ScenarioError {
         let name = match self.protocol() {
             Ok(name) => name,
             Err(error) => return error,
         };
-        let message = format!("no protocol is called `{name}`");
+        let message = format!("unknown protocol `{name}`");
         let steps = steps!["scenario", "protocol"];
         ScenarioError { help: suggest(name, known), ..self.error(&steps, message) }
     }
 
-    /// Sets a key, as `--set network.loss=5%` does. The key is a path of names joined by dots; a
-    /// fault or phase is addressed by its name. The value is TOML, or a bare word or quantity.
-    /// What `[vary]` says about the key no longer counts.
+    /// Sets a key, as `--set network.loss=5%` does. The key is a dotted path in which faults and
+    /// phases are addressed by name. The value is TOML, or an unquoted string or quantity. Any
+    /// `[vary]` entry for the key is removed.
     ///
     /// # Errors
-    /// The path leads nowhere, or the value is broken TOML. Nothing was changed. An unknown key
-    /// is found when the document is given its types.
+    /// Returns an error, leaving the document unchanged, if the path cannot be resolved or the
+    /// value is malformed TOML. Unknown keys are only detected later, when the document is
+    /// deserialized.
     pub fn set(&mut self, assignment: &str) -> Result<(), ScenarioError> {
         let refused = |key: &str, message: String, help: Option<String>| {
             let name = format!("--set {key}");
@@ -171,7 +172,7 @@ impl Document {
             let message = "[vary] cannot be set; set the key that it varies".to_string();
             return Err(refused(key, message, None));
         }
-        let number = u32::try_from(self.sources.len()).expect("there are few options");
+        let number = u32::try_from(self.sources.len()).expect("the number of options fits in a u32");
         let value = bare_or_toml(text, number).map_err(|message| refused(key, message, None))?;
         let steps = path::steps(&self.root, &names)
             .map_err(|(message, help)| refused(key, message, help))?;
@@ -183,11 +184,11 @@ impl Document {
         Ok(())
     }
 
-    /// Draws every key of `[vary]` for `seed`, each from its own stream, and puts the values in
-    /// their places. Returns the keys and what was drawn for them, in the order of the file.
+    /// Samples a value for every `[vary]` key, each from its own random stream of `seed`, and
+    /// applies the values. Returns the keys and the chosen values, in file order.
     ///
     /// # Errors
-    /// A path leads nowhere, or a variation is neither a list nor a range.
+    /// Returns an error if a path cannot be resolved or a variation is neither a list nor a range.
     pub fn vary(&mut self, seed: u64) -> Result<Vec<(String, String)>, ScenarioError> {
         let mut drawn = Vec::new();
         for variation in vary::all(&self.root).map_err(|wrong| self.locate(wrong))? {
@@ -198,11 +199,11 @@ impl Document {
         Ok(drawn)
     }
 
-    /// The document once for every value that `[vary]` may draw (of a range both ends), each with
-    /// that one key changed: what a check of all variations looks at.
+    /// Returns one copy of the document for each value that `[vary]` can choose (both ends of a
+    /// range), with only that key changed. Used to validate all variations.
     ///
     /// # Errors
-    /// As [`Document::vary`].
+    /// Returns an error in the same cases as [`Document::vary`].
     pub fn variations(&self) -> Result<Vec<Document>, ScenarioError> {
         let mut documents = Vec::new();
         for variation in vary::all(&self.root).map_err(|wrong| self.locate(wrong))? {
@@ -215,12 +216,12 @@ impl Document {
         Ok(documents)
     }
 
-    /// The document once for every combination of what `[vary]` may draw, with the keys and values
-    /// of each, the last key changing first; they vary nothing any more.
+    /// Returns one copy of the document for each combination of `[vary]` values, with the last key
+    /// changing fastest. The copies have no `[vary]` entries left.
     ///
     /// # Errors
-    /// As [`Document::vary`]; or nothing is varied, a variation is a range, or there are more than
-    /// [`CELLS_MAX`] combinations.
+    /// Returns an error in the same cases as [`Document::vary`], or if nothing is varied, a
+    /// variation is a range, or there are more than [`CELLS_MAX`] combinations.
     pub fn cells(&self) -> Result<Vec<Cell>, ScenarioError> {
         let variations = vary::all(&self.root).map_err(|wrong| self.locate(wrong))?;
         if variations.is_empty() {
@@ -248,10 +249,10 @@ impl Document {
         Ok(cells)
     }
 
-    /// The scenario, apart from `[config]` and `[vary]`; every fault has a name.
+    /// Deserializes the scenario, excluding `[config]` and `[vary]`, and names any unnamed faults.
     ///
     /// # Errors
-    /// A key is unknown, missing or twice there, or a value is not what its key wants.
+    /// Returns an error if a key is unknown, missing or duplicated, or if a value is invalid.
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
         self.check_format()?;
         let read = Scenario::deserialize(Reader::new(&self.root, &BESIDE));
@@ -260,10 +261,10 @@ impl Document {
         Ok(scenario)
     }
 
-    /// The protocol's own `[config]`, the default where the file has none.
+    /// Deserializes the protocol's `[config]` table, or returns the default if the file has none.
     ///
     /// # Errors
-    /// As [`Document::scenario`].
+    /// Returns an error in the same cases as [`Document::scenario`].
     pub fn config<C: DeserializeOwned + Default>(&self) -> Result<C, ScenarioError> {
         let steps = steps!["config"];
         let Some(value) = self.root.at(&steps) else { return Ok(C::default()) };
@@ -271,11 +272,12 @@ impl Document {
         read.map_err(|error| self.misread(&error, &steps))
     }
 
-    /// As [`Document::config`], with the keys of the table at `steps` in place of those of
+    /// Like [`Document::config`], but the keys of the table at `steps` override those of
     /// `[config]`.
     ///
     /// # Errors
-    /// As [`Document::scenario`]; the place is that of the key there.
+    /// Returns an error in the same cases as [`Document::scenario`]. An error in an override points
+    /// to the overriding key.
     pub(crate) fn config_with<C: DeserializeOwned + Default>(
         &self,
         steps: &[Step],
@@ -292,7 +294,7 @@ impl Document {
     fn check_format(&self) -> Result<(), ScenarioError> {
         match self.root.at(&steps!["format"]).map(|value| &value.node) {
             Some(Node::Integer(format)) if *format != 1 => {
-                let message = format!("format {format} is not known; this squall reads format 1");
+                let message = format!("format {format} is not supported; this squall reads format 1");
                 Err(self.error(&steps!["format"], message))
             }
             _ => Ok(()),
@@ -315,17 +317,17 @@ impl Document {
         let steps: Vec<Step> = keys.iter().map(|key| Step::from(*key)).collect();
         if self.root.at(&steps).is_none() {
             let place = Place::default();
-            // A table in the way that is none is reported when it gets its type.
+            // If a parent is not a table, deserialization reports the error later.
             let _ = path::put(&mut self.root, &steps, place, Value { place, node });
         }
     }
 
-    /// Whether the document has a value at `steps`.
+    /// Returns true if the document has a value at `steps`.
     pub(crate) fn has(&self, steps: &[Step]) -> bool {
         self.root.at(steps).is_some()
     }
 
-    /// The text at `steps`, if there is one.
+    /// Returns the string at `steps`, if there is one.
     pub(crate) fn text_at(&self, steps: &[Step]) -> Option<&str> {
         self.root.at(steps).and_then(Value::as_text)
     }
@@ -335,12 +337,13 @@ impl Document {
         self.locate(Wrong { place: error.place.unwrap_or_default(), message, help })
     }
 
-    /// An error about the value at `steps`, or about what is nearest to it in the file.
+    /// Creates an error located at the value at `steps`, or at its closest existing ancestor.
     pub(crate) fn error(&self, steps: &[Step], message: impl Into<String>) -> ScenarioError {
         self.locate(Wrong::at(self.value_place(steps), self.with_plan_key(steps, message.into())))
     }
 
-    /// A plan has no text to point into, so its errors begin with the key: `plan.faults[0].at: `.
+    /// Prefixes the message with the key, as in `plan.faults[0].at: `, if the document is a plan
+    /// and therefore has no line numbers.
     fn with_plan_key(&self, steps: &[Step], message: String) -> String {
         if self.sources[0].text.is_some() {
             return message;
@@ -352,7 +355,7 @@ impl Document {
         format!("plan{}: {message}", steps.iter().map(segment).collect::<String>())
     }
 
-    /// An error about the key at `steps` rather than its value.
+    /// Creates an error located at the key at `steps` rather than at its value.
     pub(crate) fn key_error(&self, steps: &[Step], message: impl Into<String>) -> ScenarioError {
         let place = match steps.split_last() {
             Some((Step::Key(key), above)) => self
@@ -367,7 +370,7 @@ impl Document {
         self.locate(Wrong::at(place, self.with_plan_key(steps, message.into())))
     }
 
-    /// An error about a key that is missing in the table at `steps`.
+    /// Creates an error for a key that is missing from the table at `steps`.
     pub(crate) fn missing(&self, steps: &[Step], key: &str) -> ScenarioError {
         self.error(steps, format!("missing key `{key}` {}", table_name(steps)))
     }
@@ -377,7 +380,7 @@ impl Document {
         known.map(|value| value.place).unwrap_or_default()
     }
 
-    /// The error with the line of its place, or the option that said it.
+    /// Resolves the error's location to a line and column, or to the option that set the value.
     fn locate(&self, Wrong { place, message, help }: Wrong) -> ScenarioError {
         let source = &self.sources[(place.text as usize).min(self.sources.len() - 1)];
         let start = place.start as usize;
@@ -386,7 +389,7 @@ impl Document {
     }
 }
 
-/// A TOML value, or a text without quotes.
+/// Parses `text` as a TOML value, falling back to an unquoted string.
 fn bare_or_toml(text: &str, number: u32) -> Result<Value, String> {
     match tree::parse_value(text, number) {
         Ok(value) => Ok(value),
@@ -398,8 +401,8 @@ fn bare_or_toml(text: &str, number: u32) -> Result<Value, String> {
     }
 }
 
-/// The name by which a path addresses an element of a list of tables: its `name`, or for a fault
-/// without one its kind and position.
+/// Returns the name by which a path addresses an element of an array of tables: its `name` key or,
+/// for an unnamed fault, its kind and position.
 pub(crate) fn element_name(table: &Table, index: usize) -> Option<String> {
     if let Some(name) = table.get("name").and_then(Value::as_text) {
         return Some(name.to_string());

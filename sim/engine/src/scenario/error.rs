@@ -1,35 +1,35 @@
-//! What is wrong with a scenario, in one line: where, what, and what was probably meant.
+//! Scenario errors, with a location, a message and an optional suggestion.
 //!
-//! An error prints as exactly one line.
+//! Invariant: an error always prints as exactly one line.
 
 use std::fmt;
 
-/// A scenario cannot be used. Nothing was run.
+/// An error in a scenario, detected before any run starts.
 ///
-/// Printed `raft/cut.toml:9:1: unknown key `latancy` in [network]; did you mean `latency`?`.
+/// Example: `raft/cut.toml:9:1: unknown key `latancy` in [network]; did you mean `latency`?`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScenarioError {
-    /// The file, or the option such as `--set network.loss`.
+    /// The file name, or a command-line option such as `--set network.loss`.
     pub name: String,
-    /// Where in the file; an option has no lines.
+    /// The position in the file, or `None` for a command-line option.
     pub position: Option<Position>,
-    /// What is wrong.
+    /// A description of the problem.
     pub message: String,
-    /// What to write instead: `did you mean `latency`?`, or what is expected there.
+    /// A suggested fix, such as a similar key or the list of expected values.
     pub help: Option<String>,
 }
 
-/// A line and a column, both counted from 1; columns count characters.
+/// A 1-based line and column. Columns count characters, not bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: u32,
-    /// The column, from 1.
+    /// The column number, starting at 1.
     pub column: u32,
 }
 
 impl Position {
-    /// The position of the byte at `offset` in `text`.
+    /// Returns the position of the byte at `offset` in `text`.
     #[must_use]
     pub fn of(text: &str, offset: usize) -> Position {
         let offset = (0..=offset.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
@@ -58,7 +58,7 @@ impl fmt::Display for ScenarioError {
 
 impl std::error::Error for ScenarioError {}
 
-/// The text with what would break a line, or move the cursor, written as an escape.
+/// Escapes control characters, which would break the line or move the cursor.
 fn one_line(text: &str) -> String {
     let mut line = String::with_capacity(text.len());
     for letter in text.chars() {
@@ -71,7 +71,7 @@ fn one_line(text: &str) -> String {
     line
 }
 
-/// The word among `known` that `word` was probably meant to be.
+/// Returns the entry of `known` that is closest to `input`, if `input` is a plausible typo of it.
 #[must_use]
 pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let plain = |text: &str| text.to_lowercase().replace(['-', ' '], "_");
@@ -82,7 +82,7 @@ pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
     measured.filter(|(far, _)| *far <= near).min_by_key(|(far, _)| *far).map(|(_, name)| name)
 }
 
-/// `did you mean `latency`?`, or what is expected if nothing is near.
+/// Returns a "did you mean" suggestion, or lists the expected values if none is similar.
 pub(crate) fn help(word: &str, known: &[&str]) -> Option<String> {
     if let Some(name) = nearest(word, known.iter().copied()) {
         return Some(format!("did you mean `{name}`?"));
@@ -93,7 +93,7 @@ pub(crate) fn help(word: &str, known: &[&str]) -> Option<String> {
     }
 }
 
-/// `` `a`, `b` or `c` ``.
+/// Formats names as a list of alternatives, such as `` `a`, `b` or `c` ``.
 pub(crate) fn either(names: &[&str]) -> String {
     let quoted: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
     match quoted.split_last() {

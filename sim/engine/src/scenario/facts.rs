@@ -1,6 +1,6 @@
-//! What a protocol tells about itself: the names that a scenario may use.
+//! Metadata about a protocol, including the names that a scenario may refer to.
 //!
-//! It is plain data, so that a scenario can be checked without a node being made.
+//! The metadata is plain data, so a scenario can be validated without creating any nodes.
 
 use super::bound::Unit;
 use super::tables::{Consistency, Isolation};
@@ -8,61 +8,63 @@ use crate::derived::{Derived, built_in};
 pub use crate::monitor::Form;
 use squall_check::Kind;
 
-/// The names that a scenario for one protocol may use.
+/// A protocol's capabilities and the names that its scenarios may refer to.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The name of the protocol.
     pub protocol: &'static str,
-    /// Its kinds of nodes, in the order in which their nodes are numbered; empty: one kind.
+    /// The node kinds, in the order in which their nodes are numbered. Empty if there is only one
+    /// kind.
     pub kinds: Vec<&'static str>,
-    /// Those of them that a cluster may do without.
+    /// The node kinds that a cluster may omit.
     pub kinds_optional: Vec<&'static str>,
-    /// Whether a cluster may have kinds by names of its own.
+    /// Whether a scenario may define additional node kinds with arbitrary names.
     pub kinds_free: bool,
-    /// The roles that its nodes report in their views.
+    /// The roles that nodes report in their views.
     pub roles: Vec<&'static str>,
-    /// The properties that it has beside those of [`Facts::built_in`].
+    /// The protocol's own properties, excluding [`ProtocolInfo::built_in_properties`].
     pub properties: Vec<PropertyFact>,
-    /// The fault points that it declares.
+    /// The fault points that the protocol declares.
     pub chances: Vec<&'static str>,
-    /// Whether an operator may change who is in the cluster.
+    /// Whether the operator can add and remove nodes.
     pub membership: bool,
-    /// The marks that it declares, for `checks.sometimes`.
+    /// The marks that the protocol declares, for use in `checks.sometimes`.
     pub marks: Vec<&'static str>,
-    /// The name of the model that its clients' history is judged by; empty: it has no clients.
+    /// The name of the model used to check the client history. Empty if the protocol has no
+    /// clients.
     pub model: &'static str,
-    /// The kinds of operation of that model.
+    /// The model's operation kinds.
     pub operations: Vec<Kind>,
-    /// Those of them that leave every state as it is.
+    /// The names of the read-only operation kinds.
     pub reads: Vec<&'static str>,
-    /// The measures that it reports beside the built-in ones.
+    /// The protocol's own measures, excluding the built-in ones.
     pub measures: Vec<MeasureFact>,
-    /// The consistencies that its model can be judged by, its default first.
+    /// The consistency models that the history can be checked against. The first is the default.
     pub consistencies: Vec<Consistency>,
-    /// The isolation that its clients' transactions are judged by unless a scenario says otherwise;
-    /// `None` if the operations of its model are no transactions.
+    /// The default isolation level for checking transactions, or `None` if the model's operations
+    /// are not transactions.
     pub isolation: Option<Isolation>,
-    /// Whether its model supports `checks.final_reads`.
+    /// Whether the model supports `checks.final_reads`.
     pub final_reads: bool,
-    /// Whether it supports `checks.wait_for_ready`.
+    /// Whether the protocol supports `checks.wait_for_ready`.
     pub readiness: bool,
-    /// Whether it supports `checks.recovers_within`.
+    /// Whether the protocol supports `checks.recovers_within`.
     pub recovery: bool,
 }
 
-/// A property of a protocol.
+/// The name, kind and description of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PropertyFact {
-    /// What scenarios and verdicts call it.
+    /// The name used in scenarios and verdicts.
     pub name: &'static str,
-    /// When it must hold.
+    /// Whether the property must hold always, sometimes or eventually.
     pub form: Form,
-    /// What it says, in one sentence.
+    /// A one-sentence description of the property.
     pub about: &'static str,
 }
 
 impl Form {
-    /// The key of `[checks]` that lists such properties.
+    /// Returns the `[checks]` key that lists properties of this kind.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -73,16 +75,16 @@ impl Form {
     }
 }
 
-/// A measure that a protocol reports.
+/// The name, description and unit of a measure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MeasureFact {
-    /// What scenarios and summaries call it.
+    /// The name used in scenarios and summaries.
     pub name: &'static str,
-    /// What it counts or measures, in one sentence.
+    /// A one-sentence description of the measure.
     pub about: &'static str,
-    /// What its bounds are written in; `None`: whatever their author writes.
+    /// The unit that bounds must use, or `None` if any unit is accepted.
     pub unit: Option<Unit>,
-    /// Whether it is made of counts: one value for all that is judged, rather than samples.
+    /// Whether the measure is a single value computed from counters, rather than a set of samples.
     pub derived: bool,
 }
 
@@ -93,7 +95,7 @@ impl From<Derived> for MeasureFact {
     }
 }
 
-/// The property that the clients' transactions have the wanted isolation.
+/// The property that transactions satisfy the required isolation level.
 pub const ISOLATION: PropertyFact = PropertyFact {
     name: "isolation",
     form: Form::Always,
@@ -104,18 +106,18 @@ pub const ISOLATION: PropertyFact = PropertyFact {
 pub const PANIC: PropertyFact =
     PropertyFact { name: "panic", form: Form::Always, about: "no handler panics" };
 
-/// The property that operations are answered in the calm, which `progress_within` asks for.
+/// The property that operations complete during the calm. Enabled by `progress_within`.
 pub const PROGRESS: PropertyFact = PropertyFact {
     name: "progress",
     form: Form::Always,
-    about: "in the calm, every operation is answered within `progress_within`",
+    about: "in the calm, every operation completes within `progress_within`",
 };
 
-/// The property that clients are served in the storm too, which `served_within` asks for.
+/// The property that clients are served even during the storm. Enabled by `served_within`.
 pub const SERVICE: PropertyFact = PropertyFact {
     name: "service",
     form: Form::Always,
-    about: "while clients are waiting, one of them is answered within `served_within`",
+    about: "while clients are waiting, at least one gets a response within `served_within`",
 };
 
 /// The property that the reads of `checks.final_reads` succeed.
@@ -125,14 +127,14 @@ pub const FINAL_READS: PropertyFact = PropertyFact {
     about: "with `final_reads`, everything that was written can be read at the end of the run",
 };
 
-/// The property that as many nodes are in each role as `[checks.roles]` says.
+/// The property that the number of nodes in each role is within the bounds of `[checks.roles]`.
 pub const ROLES: PropertyFact = PropertyFact {
     name: "roles",
     form: Form::Always,
     about: "each role has as many nodes as `[checks.roles]` allows",
 };
 
-/// The measure that every protocol with clients has.
+/// The built-in latency measure of every protocol that has clients.
 pub const LATENCY: MeasureFact = MeasureFact {
     name: "latency",
     about: "how long successful operations took, from call to return",
@@ -141,8 +143,8 @@ pub const LATENCY: MeasureFact = MeasureFact {
 };
 
 impl Facts {
-    /// The properties that are judged without being named in `[checks]`, under the names that
-    /// `expect` may use.
+    /// Returns the properties that are checked without being listed in `[checks]`. Their names are
+    /// valid in `expect`.
     #[must_use]
     pub fn built_in(&self) -> Vec<PropertyFact> {
         let judged = self.consistencies.iter().filter_map(|consistency| consistency.property());
@@ -159,8 +161,8 @@ impl Facts {
             .collect()
     }
 
-    /// All measures that a scenario may bound: the protocol's own, and the built-in ones of other
-    /// names.
+    /// Returns all measures that a scenario can bound: the protocol's own measures, and the
+    /// built-in ones that they do not override.
     #[must_use]
     pub fn all_measures(&self) -> Vec<MeasureFact> {
         let clients = !self.operations.is_empty();
@@ -170,7 +172,7 @@ impl Facts {
         self.measures.iter().cloned().chain(built_in.filter(|one| !own(one.name))).collect()
     }
 
-    /// Whether nodes are called by kind and number rather than `n1`, `n2`, ….
+    /// Returns true if nodes are named by kind and number rather than `n1`, `n2`, ….
     #[must_use]
     pub fn has_kinds(&self) -> bool {
         !self.kinds.is_empty()

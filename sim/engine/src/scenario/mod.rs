@@ -1,4 +1,4 @@
-//! Scenarios: the file, its tables as types, and what a seed makes of it.
+//! Scenario files: parsing, typed tables, validation and per-seed variation.
 
 pub mod bound;
 pub mod budget;
@@ -29,7 +29,7 @@ pub use validate::validate;
 pub(crate) use validate::validate_plan;
 pub use waiver::Waiver;
 
-/// Faults as data: what the storm does, when, to whom and for how long.
+/// Fault definitions: the kind, start time, targets and duration of each fault.
 pub mod fault {
     pub use super::target::Target;
     pub use super::trigger::{Point, TOLD, Trigger};

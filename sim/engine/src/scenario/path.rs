@@ -1,16 +1,16 @@
-//! Paths such as `faults.die.at`: how `--set` and `[vary]` name a key.
+//! Dotted paths such as `faults.die.at`, which `--set` and `[vary]` use to address a key.
 //!
-//! The invariant: a path that was turned into steps leads through tables and lists that exist, or
-//! through tables that [`put`] makes.
+//! Invariant: a resolved path only traverses tables and lists that exist, or tables that
+//! [`set_value`] creates.
 
 use super::document::element_name;
 use super::error::help as suggest;
 use super::tree::{self, Entry, Node, Place, Step, Table, Value};
 
-/// The names of a path: bare, or in quotes where a name has a dot.
+/// Splits a dotted path into its segments. A segment that contains a dot must be quoted.
 ///
 /// # Errors
-/// What is wrong with the path.
+/// Returns an error message if the path is not a valid TOML key.
 pub(crate) fn names(path: &str) -> Result<Vec<String>, String> {
     let bad = || format!("`{path}` is not a key such as `network.loss` or `faults.cut.at`");
     if path.contains('\n') {
@@ -27,7 +27,7 @@ pub(crate) fn names(path: &str) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
-/// The path that [`names`] reads back.
+/// Joins segments into a dotted path. This is the inverse of [`split_segments`].
 pub(crate) fn joined(names: &[String]) -> String {
     let bare = |name: &str| {
         let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
@@ -38,10 +38,10 @@ pub(crate) fn joined(names: &[String]) -> String {
     quoted.collect::<Vec<_>>().join(".")
 }
 
-/// The steps from `root` to the key with these `names`, the elements of lists found by name.
+/// Resolves the segments in `names` to steps from `root`, looking up list elements by name.
 ///
 /// # Errors
-/// A message and a suggestion.
+/// Returns a message and an optional suggestion if the path cannot be resolved.
 pub(crate) fn steps(root: &Value, names: &[String]) -> Result<Vec<Step>, (String, Option<String>)> {
     let mut steps = Vec::with_capacity(names.len());
     let mut value = Some(root);
@@ -61,10 +61,10 @@ pub(crate) fn steps(root: &Value, names: &[String]) -> Result<Vec<Step>, (String
     Ok(steps)
 }
 
-/// Puts `value` at `steps`; tables that are missing on the way are made, with `place`.
+/// Stores `value` at `steps`. Missing parent tables are created with the given `location`.
 ///
 /// # Errors
-/// Something on the way is not a table.
+/// Returns an error if a parent exists but is not a table.
 pub(crate) fn put(
     root: &mut Value,
     steps: &[Step],
@@ -86,7 +86,7 @@ pub(crate) fn put(
             let absent = || Entry { key: key.clone(), place, value: empty() };
             put(table.get_or(key, absent), rest, place, value)
         }
-        _ => Err("the path leads through something that is not a table".to_string()),
+        _ => Err("a parent of this key is not a table".to_string()),
     }
 }
 
@@ -111,5 +111,5 @@ fn unknown_element(list: &str, name: &str, known: &[&str]) -> (String, Option<St
         _ => "element",
     };
     let help = suggest(name, known).unwrap_or_else(|| "there are none".to_string());
-    (format!("no {what} is called `{name}`"), Some(help))
+    (format!("unknown {what} `{name}`"), Some(help))
 }

@@ -1,19 +1,20 @@
-//! Enforces the `minimum` and `maximum` that a configuration's JSON schema gives its integers.
+//! Checks the integers of a configuration against the `minimum` and `maximum` in its JSON schema.
 
 use super::schema::{alternatives, integer_bound};
 use super::tree::Step;
 use serde_json::Value;
 
-/// An integer outside the range of its key.
+/// An error for a configuration integer that is outside its allowed range.
 #[derive(Debug, PartialEq)]
 pub(crate) struct OutOfRange {
-    /// The path from the configuration's table to the integer.
+    /// The path from the `[config]` table to the integer.
     pub(crate) steps: Vec<Step>,
-    /// The message, with the dotted key.
+    /// The error message, which includes the dotted key.
     pub(crate) message: String,
 }
 
-/// Finds the first integer of `config` that `schema` does not allow. `config` may lack keys.
+/// Returns an error for the first integer in `config` that is outside its range in `schema`.
+/// Missing keys are ignored.
 pub(crate) fn check(schema: &Value, config: &Value) -> Result<(), OutOfRange> {
     walk(schema, schema, config, &mut Vec::new())
 }

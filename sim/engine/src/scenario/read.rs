@@ -1,7 +1,8 @@
-//! Gives a tree its types: a serde deserializer whose errors know their place and their table.
+//! A serde deserializer for the parsed TOML tree. Its errors record their source location and
+//! enclosing table.
 //!
-//! The invariant: an error's place is that of the innermost key or value that serde rejected, and
-//! its steps lead from the value being read to the table that holds it.
+//! Invariant: an error's location is that of the innermost key or value that serde rejected, and
+//! its steps lead from the root value to the enclosing table.
 
 use super::error::{either, help};
 use super::schema::fault_keys;
@@ -12,12 +13,12 @@ use serde::de::{
 };
 use std::fmt;
 
-/// Why a value cannot have the wanted type.
+/// An error from deserializing a TOML value into the expected type.
 #[derive(Debug)]
 pub(crate) struct Misread {
-    /// Where; `None` until a value that contains it says so.
+    /// The source location, or `None` until an enclosing value fills it in.
     pub(crate) place: Option<Place>,
-    /// From the value being read to the one at fault, innermost first.
+    /// The path between the root value and the invalid value, innermost step first.
     pub(crate) steps: Vec<Step>,
     what: What,
 }
@@ -41,8 +42,8 @@ impl Misread {
         self
     }
 
-    /// The message and the help, for an error found while reading the value at `base`. The keys in
-    /// `beside` are legal at the top though the type being read does not have them.
+    /// Returns the message and suggestion for an error in the value at `base`. `extra_keys` lists
+    /// the top-level keys that are valid although the deserialized type has no such fields.
     pub(crate) fn explain(&self, base: &[Step], beside: &[&str]) -> (String, Option<String>) {
         let mut path = base.to_vec();
         path.extend(self.steps.iter().rev().cloned());
@@ -57,7 +58,7 @@ impl Misread {
             }
             What::UnknownWord { word, known } => {
                 let message = match keys(&path).last() {
-                    Some(key) => format!("`{word}` is not a value of `{key}`"),
+                    Some(key) => format!("`{word}` is not a valid value for `{key}`"),
                     None => format!("unknown value `{word}`"),
                 };
                 (message, help(word, known))
@@ -70,7 +71,8 @@ impl Misread {
             What::Message(message) => {
                 let help = self.header_help(&path).or_else(|| struck_help(message, &path));
                 match keys(&path).last() {
-                    // The type that has a limit does not know the key.
+                    // The type that enforces the limit does not know its key, so prepend the key
+                    // here.
                     Some(key) if message.starts_with("must ") => {
                         (format!("`{key}` {message}"), help)
                     }
@@ -80,17 +82,17 @@ impl Misread {
         }
     }
 
-    /// Tables that are written with double brackets are easily written with single ones.
+    /// Suggests `[[table]]` syntax if an array of tables was written with single brackets.
     fn header_help(&self, path: &[Step]) -> Option<String> {
         let of_tables = *path == steps!["faults"] || *path == steps!["workload", "phases"];
         let single = matches!(&self.what, What::Message(text) if text == LIST_NOT_TABLE);
-        (of_tables && single).then(|| format!("write [[{}]] above each", keys(path).join(".")))
+        (of_tables && single).then(|| format!("write [[{}]] above each entry", keys(path).join(".")))
     }
 }
 
 const LIST_NOT_TABLE: &str = "expected a list, found a table";
 
-/// The kind whose table in a fault `path` leads to.
+/// Returns the fault kind if `path` points to the kind's table within a fault.
 fn kind_of_fault(path: &[Step]) -> Option<&str> {
     match path {
         [Step::Key(faults), Step::Item(_), Step::Key(kind)] if faults == "faults" => Some(kind),
@@ -98,25 +100,25 @@ fn kind_of_fault(path: &[Step]) -> Option<&str> {
     }
 }
 
-/// What to do with a key that is unknown where it stands, but has a place in a fault.
+/// Returns a suggestion for an unknown key that belongs elsewhere in a fault.
 fn fault_help(key: &str, path: &[Step]) -> Option<String> {
     match (path, kind_of_fault(path)) {
         ([Step::Key(faults), Step::Item(_)], _) if faults == "faults" && key == "kind" => {
             Some("a fault's kind is a key: `crash = {}`".to_string())
         }
         (_, Some(kind)) if fault_keys().keys.iter().any(|common| common.name == key) => {
-            Some(format!("`{key}` stands beside `{kind}`, not in it"))
+            Some(format!("`{key}` belongs next to `{kind}`, not inside it"))
         }
         _ => None,
     }
 }
 
-/// Where to name the nodes that stand in the place of a fault's table.
+/// Suggests the `nodes` key if node names were given instead of a fault's table.
 fn struck_help(message: &str, path: &[Step]) -> Option<String> {
     let kind = kind_of_fault(path)?;
     let found = message.strip_prefix("expected a table, found the text `")?;
     let nodes = found.strip_suffix('`').filter(|text| text.starts_with(char::is_alphabetic))?;
-    Some(format!("write `{kind} = {{}}` and beside it `nodes = \"{nodes}\"`"))
+    Some(format!("write `{kind} = {{}}` with a separate `nodes = \"{nodes}\"`"))
 }
 
 fn keys(path: &[Step]) -> Vec<&str> {
@@ -130,11 +132,12 @@ fn keys(path: &[Step]) -> Vec<&str> {
     keys
 }
 
-/// `in [network]`, `in [[faults]]`, `in [faults.crash]`, `at the top`.
+/// Describes a table for error messages, as in `in [network]`, `in [[faults]]` or `at the top
+/// level`.
 pub(crate) fn table_name(path: &[Step]) -> String {
     let keys = keys(path).join(".");
     match path.last() {
-        None => "at the top".to_string(),
+        None => "at the top level".to_string(),
         Some(Step::Key(_)) => format!("in [{keys}]"),
         Some(Step::Item(_)) => format!("in [[{keys}]]"),
     }
@@ -182,7 +185,7 @@ impl de::Error for Misread {
     }
 }
 
-/// What serde says it expected, in the words of the file format.
+/// Describes the type that serde expected in the terms of the scenario format.
 fn wanted(expected: &dyn Expected) -> String {
     let text = expected.to_string();
     let integer = |low: i128, high: u128| format!("an integer from {low} to {high}");
@@ -222,7 +225,7 @@ fn shown(found: Unexpected<'_>) -> String {
     }
 }
 
-/// Reads one value; the keys in `skipped` are passed over.
+/// A deserializer for one TOML value that ignores the keys in `skipped`.
 pub(crate) struct Reader<'a> {
     value: &'a Value,
     skipped: &'a [&'a str],
@@ -354,14 +357,14 @@ impl<'de> MapAccess<'de> for Entries<'de> {
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Misread> {
-        let entry = self.value.take().expect("serde asks for a key before its value");
+        let entry = self.value.take().expect("serde requests a key before its value");
         let step = Step::Key(entry.key.clone());
         let read = seed.deserialize(Reader::inner(&entry.value));
         read.map_err(|error| error.within(entry.value.place, Some(step)))
     }
 }
 
-/// A variant of an enum: a word, or a table of one key.
+/// An enum variant, written as a string or as a table with a single key.
 struct Variant<'a> {
     word: &'a str,
     place: Place,

@@ -1,7 +1,7 @@
-//! Who takes part: every node and client with its name, kind and number.
+//! The roster of participants: the name, kind and index of every node and client.
 //!
-//! The invariant: nodes are numbered kind after kind in the protocol's order, spares last; a name
-//! leads to the one participant that has it, and no stream depends on the number.
+//! Invariants: nodes are numbered by kind in the protocol's order, with spares last. Names are
+//! unique, and no random stream depends on a participant's index.
 
 use super::tables::{Cluster, Nodes, Zones};
 use super::validate::PARTICIPANTS_MAX;
@@ -9,21 +9,21 @@ use crate::ids::NodeId;
 use crate::stream::{Stream, name_id};
 use std::ops::Range;
 
-/// The participants of a cluster.
+/// The nodes and clients of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Roster {
     kinds: Vec<Members>,
     named: bool,
-    /// The number of the first node of each kind.
+    /// The number in the name of the first node of each kind.
     first: u32,
-    /// Founders and spares.
+    /// The total number of nodes, including spares.
     nodes: u32,
     spares: u32,
     clients: u32,
-    /// The nodes that are client programs; empty in most clusters.
+    /// The indices of the nodes that are client programs. Empty in most clusters.
     client_programs: Range<u32>,
     zones: Vec<String>,
-    /// The zone of each participant (nodes, then clients), where there are zones.
+    /// The zone index of each participant (nodes, then clients). Empty if there are no zones.
     zone_of: Vec<u32>,
 }
 
@@ -34,8 +34,9 @@ struct Members {
 }
 
 impl Roster {
-    /// The roster of `cluster`, its kinds in the order of `kinds` (empty: one kind). A kind that
-    /// the cluster does not mention has no nodes; one that `kinds` does not mention comes last.
+    /// Builds the roster of `cluster`, with node kinds in the order of `kinds` (empty for a single
+    /// kind). A kind that is missing from `cluster` has no nodes, and a kind that is missing from
+    /// `kinds` comes last.
     #[must_use]
     pub fn new(cluster: &Cluster, kinds: &[&str]) -> Roster {
         let mut members = Vec::new();
@@ -61,7 +62,7 @@ impl Roster {
         let clients = cluster.clients;
         let (nodes, spares) = (next.saturating_add(cluster.spares), cluster.spares);
         let (kinds, first) = (members, u32::from(cluster.first));
-        // A cluster always has a server.
+        // At least one node must be a server.
         let client_programs = kinds
             .iter()
             .find(|members| cluster.client_kind.as_ref() == Some(&members.kind))
@@ -73,8 +74,9 @@ impl Roster {
         roster
     }
 
-    /// Puts every participant into its zone; a node that no zone names into the first. A cluster
-    /// that is too large to run gets no zones: it is refused before anybody asks for them.
+    /// Assigns each participant to a zone. Nodes that no zone lists go to the first zone. A cluster
+    /// that is too large to run is skipped, because validation rejects it before its zones are
+    /// needed.
     fn settle(&mut self, zones: &Zones) {
         let participants = u64::from(self.nodes) + u64::from(self.clients);
         if zones.is_empty() || participants > PARTICIPANTS_MAX {
@@ -87,7 +89,7 @@ impl Roster {
         let dealt = |count: u32| (0..count).map(|index| index % self.zones.len() as u32);
         let kinds = self.kinds.iter().map(|members| members.nodes.end - members.nodes.start);
         let mut zone_of: Vec<u32> = match zones {
-            // Spares, which only a cluster of one kind has, are dealt on after its founders.
+            // Only single-kind clusters have spares, which continue the round-robin order.
             Zones::Dealt(_) if self.spares > 0 => dealt(self.nodes).collect(),
             Zones::Dealt(_) => kinds.flat_map(dealt).collect(),
             Zones::Named(_) => vec![0; self.nodes as usize],
@@ -103,139 +105,145 @@ impl Roster {
         self.zone_of = zone_of;
     }
 
-    /// The place of a participant among all: nodes first, then clients.
+    /// Returns the index of a participant in the list of all nodes followed by all clients.
     #[must_use]
     pub fn place(&self, id: NodeId) -> usize {
         if id.is_client() { self.nodes as usize + id.index() } else { id.index() }
     }
 
-    /// Everybody, in the order of their places.
+    /// Returns all nodes, followed by all clients.
     pub fn everybody(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.nodes().chain(self.clients())
     }
 
-    /// The names of the zones, in order.
+    /// Returns the zone names, in order.
     #[must_use]
     pub fn zones(&self) -> &[String] {
         &self.zones
     }
 
-    /// The nodes and clients of the zone with this number in [`Roster::zones`].
+    /// Returns the nodes and clients in the zone with the given index in [`Roster::zones`].
     #[must_use]
     pub fn in_zone(&self, zone: usize) -> Vec<NodeId> {
         let inside = |id: &NodeId| self.zone_of[self.place(*id)] as usize == zone;
         self.everybody().filter(inside).collect()
     }
 
-    /// The number in [`Roster::zones`] of a participant's zone, if there are zones.
+    /// Returns the index of a participant's zone in [`Roster::zones`], or `None` if there are no
+    /// zones.
     #[must_use]
     pub fn zone_of(&self, id: NodeId) -> Option<usize> {
         self.zone_of.get(self.place(id)).map(|zone| *zone as usize)
     }
 
-    /// How many nodes there are, spares included.
+    /// Returns the number of nodes, including spares.
     #[must_use]
     pub fn node_count(&self) -> u32 {
         self.nodes
     }
 
-    /// How many nodes the cluster has when the run begins.
+    /// Returns the number of nodes that are members at the start of the run.
     #[must_use]
     pub fn founder_count(&self) -> u32 {
         self.nodes - self.spares
     }
 
-    /// Whether a node is not in the cluster when the run begins.
+    /// Returns true if the node is a spare, which is not a member at the start of the run.
     #[must_use]
     pub fn is_spare(&self, id: NodeId) -> bool {
         !id.is_client() && (self.founder_count()..self.nodes).contains(&id.raw())
     }
 
-    /// The operator, who asks for changes of the cluster: a participant after all clients.
+    /// Returns the id of the operator, which requests membership changes. It follows the last
+    /// client id.
     #[must_use]
     pub fn operator(&self) -> NodeId {
         NodeId::client(self.clients)
     }
 
-    /// How many clients there are.
+    /// Returns the number of clients.
     #[must_use]
     pub fn client_count(&self) -> u32 {
         self.clients
     }
 
-    /// All nodes, spares included, in the order of their numbers.
+    /// Returns all nodes, including spares, in index order.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         (0..self.nodes).map(NodeId::node)
     }
 
-    /// Whether a node is of `cluster.client_kind`, so that faults treat it as a client.
+    /// Returns true if the node's kind is `cluster.client_kind`. Faults treat such nodes as
+    /// clients.
     #[inline]
     #[must_use]
     pub fn is_client_program(&self, id: NodeId) -> bool {
         !id.is_client() && self.client_programs.contains(&id.raw())
     }
 
-    /// Whether the kind with this number in [`Roster::kinds`] is that of client programs.
+    /// Returns true if the kind with the given index in [`Roster::kinds`] consists of client
+    /// programs.
     pub(crate) fn is_client_kind(&self, kind: usize) -> bool {
         self.members(kind).next().is_some_and(|node| self.is_client_program(node))
     }
 
-    /// The client program that a client uses, if there are any.
+    /// Returns the client program that `client` uses, or `None` if the cluster has no client
+    /// programs.
     pub(crate) fn program_of(&self, client: NodeId) -> Option<NodeId> {
         let offset = client.index().checked_rem(self.client_programs.len())?;
         Some(NodeId::node(self.client_programs.start + offset as u32))
     }
 
-    /// All nodes except client programs, in the order of their numbers.
+    /// Returns all nodes except client programs, in index order.
     pub fn servers(&self) -> impl Iterator<Item = NodeId> + use<> {
         let Range { start, end } = self.client_programs;
         (0..start).chain(end..self.nodes).map(NodeId::node)
     }
 
-    /// A random server, never a spare.
+    /// Returns a random server that is not a spare.
     pub(crate) fn draw_server(&self, stream: &mut Stream) -> NodeId {
         let skipped = self.client_programs.len() as u32;
         let index = stream.below(u64::from(self.founder_count() - skipped)) as u32;
         NodeId::node(if index < self.client_programs.start { index } else { index + skipped })
     }
 
-    /// All clients, in the order of their numbers.
+    /// Returns all clients, in index order.
     pub fn clients(&self) -> impl Iterator<Item = NodeId> + use<> {
         (0..self.clients).map(NodeId::client)
     }
 
-    /// The kinds of nodes, in order; a cluster of one kind has the kind `node`.
+    /// Returns the node kinds, in order. In a cluster with a single kind, that kind is `node`.
     pub fn kinds(&self) -> impl Iterator<Item = &str> {
         self.kinds.iter().map(|members| members.kind.as_str())
     }
 
-    /// The nodes, but for spares, of the kind with this number in [`Roster::kinds`].
+    /// Returns the nodes of the kind with the given index in [`Roster::kinds`], excluding spares.
     ///
     /// # Panics
-    /// If there is no such kind.
+    /// Panics if `kind` is out of range.
     pub fn members(&self, kind: usize) -> impl ExactSizeIterator<Item = NodeId> + use<> {
         self.kinds[kind].nodes.clone().map(NodeId::node)
     }
 
-    /// The nodes of the kind with this name; `None` if no kind is called so.
+    /// Returns the nodes of the kind with the given name, or `None` if there is no such kind.
     pub fn members_of(&self, kind: &str) -> Option<impl ExactSizeIterator<Item = NodeId> + use<>> {
         let named = |members: &&Members| self.named && members.kind == kind;
         self.kinds.iter().find(named).map(|members| members.nodes.clone().map(NodeId::node))
     }
 
-    /// The number in [`Roster::kinds`] of a node's kind; `None` for a client or a stranger.
+    /// Returns the index of a node's kind in [`Roster::kinds`], or `None` for a client or an
+    /// unknown id.
     #[must_use]
     pub fn kind_of(&self, id: NodeId) -> Option<usize> {
         if id.is_client() || id.index() >= self.nodes as usize {
             return None;
         }
-        // The first kind that ends after the node: a kind without nodes never does. Spares are of
-        // the last.
+        // Find the first kind whose range ends after the node, which skips empty kinds. Spares
+        // belong to the last kind.
         let kind = self.kinds.partition_point(|members| members.nodes.end as usize <= id.index());
         Some(kind.min(self.kinds.len() - 1))
     }
 
-    /// The name of a participant; one outside the roster is called as [`NodeId`] prints itself.
+    /// Returns the name of a participant. An unknown id uses the `Display` format of [`NodeId`].
     #[must_use]
     pub fn name(&self, id: NodeId) -> String {
         match self.kind_of(id).map(|kind| &self.kinds[kind]) {
@@ -248,13 +256,13 @@ impl Roster {
         }
     }
 
-    /// The names of all nodes, in the order of their numbers.
+    /// Returns the names of all nodes, in index order.
     #[must_use]
     pub fn node_names(&self) -> Vec<String> {
         self.nodes().map(|id| self.name(id)).collect()
     }
 
-    /// The participant called `name`.
+    /// Returns the participant with the given name.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<NodeId> {
         let node = |start: u32, count: u32, number: &str| {
@@ -274,13 +282,14 @@ impl Roster {
         found.or_else(|| client().map(NodeId::client))
     }
 
-    /// The id of a participant's streams: that of its name, so that adding one renumbers nothing.
+    /// Returns the id of a participant's random streams. It is derived from the name, so adding a
+    /// participant does not change the streams of the others.
     #[must_use]
     pub fn stream_id(&self, id: NodeId) -> u64 {
         name_id(&self.name(id))
     }
 
-    /// The nodes for a sentence: `n1..n5`, or `balancer1, backend1..backend8`.
+    /// Summarises the nodes for use in messages, as in `n1..n5` or `balancer1, backend1..backend8`.
     #[must_use]
     pub fn summary(&self) -> String {
         let part = |members: &Members| {
@@ -298,7 +307,7 @@ impl Roster {
     }
 }
 
-/// The index of a number counted from `first`, written without leading zeros.
+/// Parses a number that counts from `first` into a 0-based index. Rejects leading zeros.
 fn index(number: &str, first: u32) -> Option<u32> {
     let plain = number.bytes().all(|byte| byte.is_ascii_digit());
     let plain = plain && (number == "0" || !number.starts_with('0'));

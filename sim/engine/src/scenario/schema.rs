@@ -1,6 +1,6 @@
-//! The JSON schema of scenario files, and what `describe` says about their tables.
+//! The JSON schema of scenario files, and the table documentation that `describe` prints.
 //!
-//! Both come from the types and their documentation; there is no second table.
+//! Both are generated from the Rust types and their doc comments, so they cannot diverge.
 
 use super::fault::Fault;
 use super::tables::Scenario;
@@ -8,33 +8,33 @@ use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
-/// A table of the format as `describe` shows it.
+/// The documentation of a scenario table, as printed by `describe`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableDoc {
-    /// Its key.
+    /// The name of the table.
     pub name: String,
-    /// What it is, in the words of the type's documentation.
+    /// The description, taken from the type's doc comment.
     pub about: String,
-    /// Its keys, in the order of the alphabet.
+    /// The table's keys, in alphabetical order.
     pub keys: Vec<KeyDoc>,
 }
 
-/// A key of a table as `describe` shows it.
+/// The documentation of a scenario key, as printed by `describe`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyDoc {
-    /// The key.
+    /// The name of the key.
     pub name: String,
-    /// What it means.
+    /// The description of the key.
     pub about: String,
-    /// What may be written: `a duration such as "150ms"`.
+    /// The accepted values, as in `a duration such as "150ms"`.
     pub form: String,
-    /// The value where the key is absent, if that is a value.
+    /// The default value, if there is one.
     pub default: Option<String>,
-    /// Whether the table must have it.
+    /// Whether the key is required.
     pub required: bool,
 }
 
-/// The schema of scenario files for a protocol with the configuration `C`.
+/// Returns the JSON schema of scenario files for a protocol with the configuration type `C`.
 #[must_use]
 pub fn schema<C: JsonSchema>() -> Schema {
     let mut generator = SchemaSettings::draft2020_12().into_generator();
@@ -50,7 +50,7 @@ fn with_config(generator: SchemaGenerator, config: Schema) -> Schema {
     properties.insert("format".to_string(), json!({ "const": 1, "description": "Always 1." }));
     properties.insert("config".to_string(), config.to_value());
     let vary = json!({
-        "description": "Keys with a new value for each seed: from a list, or from a range.",
+        "description": "Keys whose value is chosen for each seed from a list or a range.",
         "type": "object",
         "additionalProperties": { "anyOf": [
             { "type": "array", "minItems": 1 },
@@ -62,7 +62,7 @@ fn with_config(generator: SchemaGenerator, config: Schema) -> Schema {
     schema
 }
 
-/// The kinds of fault, each with its keys.
+/// Returns the documentation of each fault kind and its keys.
 #[must_use]
 pub fn fault_kinds() -> Vec<TableDoc> {
     let root = schemars::schema_for!(Fault).to_value();
@@ -71,7 +71,7 @@ pub fn fault_kinds() -> Vec<TableDoc> {
     kinds.map(|(name, property)| table_doc(&root, name, property)).collect()
 }
 
-/// Two faults as a scenario writes them.
+/// An example of two faults in scenario syntax.
 pub const FAULTS_EXAMPLE: &str = "[[faults]]
 at = \"5s..6s\"
 nodes = \"n3\"
@@ -84,7 +84,7 @@ for = \"3s\"
 partition = { isolate = \"n1\" }
 ";
 
-/// The keys that every fault may have beside its kind.
+/// Returns the documentation of the keys that are common to all fault kinds.
 #[must_use]
 pub fn fault_keys() -> TableDoc {
     let root = schemars::schema_for!(Fault).to_value();
@@ -94,8 +94,8 @@ pub fn fault_keys() -> TableDoc {
     doc
 }
 
-/// The tables of a scenario file and those within them (`chaos.crash`), without `[config]` and
-/// `[vary]`.
+/// Returns the documentation of all scenario tables, including nested ones such as `chaos.crash`,
+/// but excluding `[config]` and `[vary]`.
 #[must_use]
 pub fn tables() -> Vec<TableDoc> {
     let root = schemars::schema_for!(Scenario).to_value();
@@ -114,8 +114,8 @@ fn collect(root: &Value, name: &str, property: &Value, docs: &mut Vec<TableDoc>)
     }
 }
 
-/// The keys of a protocol's `[config]`, and as dotted keys the integers of its nested tables that
-/// have an upper limit.
+/// Returns the documentation of a protocol's `[config]` keys. Integers in nested tables are
+/// included as dotted keys if they have a maximum.
 #[must_use]
 pub fn config_keys<C: JsonSchema>() -> TableDoc {
     let root = schemars::schema_for!(C).to_value();
@@ -127,7 +127,7 @@ pub fn config_keys<C: JsonSchema>() -> TableDoc {
     doc
 }
 
-/// How deep nested tables are searched; a schema may be recursive.
+/// Maximum depth when searching nested tables, because a schema may be recursive.
 const NESTING_MAX: u32 = 4;
 
 fn collect_limited(root: &Value, path: &str, schema: &Value, depth: u32, keys: &mut Vec<KeyDoc>) {
@@ -145,12 +145,13 @@ fn collect_limited(root: &Value, path: &str, schema: &Value, depth: u32, keys: &
     }
 }
 
-/// The `minimum` or `maximum` of an integer.
+/// Returns the `minimum` or `maximum` of an integer schema.
 pub(super) fn integer_bound(schema: &Value, keyword: &str) -> Option<i128> {
     schema.get(keyword)?.as_number()?.as_i128()
 }
 
-/// The upper limit of an integer, unless it is only the largest value of a narrow type.
+/// Returns the maximum of an integer schema, unless it is merely the largest value of the Rust
+/// type.
 fn stated_maximum(schema: &Value) -> Option<i128> {
     let of_type = match schema.get("format").and_then(Value::as_str) {
         Some("uint8") => Some(u8::MAX.into()),
@@ -162,7 +163,7 @@ fn stated_maximum(schema: &Value) -> Option<i128> {
     integer_bound(schema, "maximum").filter(|max| Some(*max) != of_type)
 }
 
-/// Marks a property of [`Fault`] as a kind of fault.
+/// The schema keyword that marks a property of [`Fault`] as a fault kind.
 pub(super) const KIND: &str = "x-squall-kind";
 
 fn table_doc(root: &Value, name: &str, property: &Value) -> TableDoc {
@@ -170,7 +171,8 @@ fn table_doc(root: &Value, name: &str, property: &Value) -> TableDoc {
     TableDoc { name: name.to_string(), about: about(root, property), keys }
 }
 
-/// The schema with the keys of a table, of each table of a list, or of each table in a table.
+/// Returns the schema that lists a table's keys. For a list or map of tables, returns the schema of
+/// the elements.
 fn table_of<'a>(root: &'a Value, property: &'a Value) -> Option<&'a Value> {
     alternatives(root, property).into_iter().find_map(|form| {
         let inner = form.get("items").or(form.get("additionalProperties"));
@@ -198,7 +200,7 @@ fn properties(schema: &Value) -> Option<&Map<String, Value>> {
     schema.get("properties").and_then(Value::as_object)
 }
 
-/// What a schema says in one sentence, or what the type behind it says.
+/// Returns a schema's description on one line, falling back to that of the type it references.
 fn about(root: &Value, schema: &Value) -> String {
     let description = [schema, resolve(root, schema)]
         .into_iter()
@@ -211,7 +213,7 @@ fn resolve<'a>(root: &'a Value, schema: &'a Value) -> &'a Value {
     path.and_then(|path| root.pointer(path)).map_or(schema, |target| resolve(root, target))
 }
 
-/// The forms that a value may have, references followed, without null.
+/// Returns the non-null alternatives of a schema, with references resolved.
 pub(super) fn alternatives<'a>(root: &'a Value, schema: &'a Value) -> Vec<&'a Value> {
     let schema = resolve(root, schema);
     let inner = ["anyOf", "oneOf"].iter().find_map(|key| schema.get(key)?.as_array());
@@ -226,7 +228,7 @@ pub(super) fn alternatives<'a>(root: &'a Value, schema: &'a Value) -> Vec<&'a Va
     }
 }
 
-/// What may be written, in words.
+/// Describes the values that a schema accepts.
 fn form(root: &Value, schema: &Value) -> String {
     let mut forms: Vec<String> = Vec::new();
     for schema in alternatives(root, schema) {
@@ -282,7 +284,7 @@ fn plain_form(root: &Value, schema: &Value) -> String {
     word.map_or("anything", |(_, word)| word).to_string()
 }
 
-/// A value as a scenario file has it; nothing for null and what is empty.
+/// Formats a value in scenario syntax. Returns an empty string for null and for empty collections.
 fn shown(value: &Value) -> String {
     match value {
         Value::Null => String::new(),

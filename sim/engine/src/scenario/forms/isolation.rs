@@ -1,4 +1,5 @@
-//! The isolation that a scenario asks for: a level of the checker by its name, or `none`.
+//! Serialization of a scenario's isolation setting, which is the name of an isolation level or
+//! `none`.
 
 use crate::scenario::tables::Isolation;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -8,7 +9,7 @@ use squall_check::txn::Level;
 use std::borrow::Cow;
 use std::fmt;
 
-/// What may be written.
+/// All accepted values of `checks.isolation`.
 const NAMES: [&str; Level::ALL.len() + 1] = {
     let mut names = ["none"; Level::ALL.len() + 1];
     let mut at = 0;
@@ -20,7 +21,7 @@ const NAMES: [&str; Level::ALL.len() + 1] = {
 };
 
 impl Isolation {
-    /// The word for it in a scenario.
+    /// Returns the name of the level as written in a scenario.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -62,7 +63,7 @@ impl JsonSchema for Isolation {
     }
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "A level of isolation, or `none` to check none.",
+            "description": "An isolation level, or `none` to skip the check.",
             "type": "string",
             "enum": NAMES
         })

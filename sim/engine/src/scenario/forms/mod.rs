@@ -1,8 +1,8 @@
-//! Values that a scenario may write in more than one form, such as a latency that is a duration, a
-//! range or a table: how they are read, and the schemas that say so.
+//! Deserializers and JSON schemas for values that have more than one syntax, such as a latency,
+//! which can be a duration, a range or a table.
 //!
-//! The type of the value alone tells which form it is, so that an error keeps the place of the part
-//! that is wrong; and what is written back is read as the same value.
+//! The TOML type alone determines the syntax, so that errors keep the location of the invalid part.
+//! Every value round-trips through serialization.
 
 mod isolation;
 mod network;
@@ -15,10 +15,10 @@ use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use std::borrow::Cow;
 use std::fmt;
 
-/// The one that is there of several alternatives.
+/// Returns the only element of `found`, which holds the alternative keys that are present.
 ///
 /// # Errors
-/// There is none, or more than one.
+/// Returns an error if `found` is empty or has more than one element.
 pub(crate) fn exactly_one<T, E: Error>(found: Vec<T>, names: &str) -> Result<T, E> {
     let mut found = found.into_iter();
     match (found.next(), found.next()) {
@@ -27,7 +27,7 @@ pub(crate) fn exactly_one<T, E: Error>(found: Vec<T>, names: &str) -> Result<T, 
     }
 }
 
-/// Says in the schema of a table that exactly one of these keys is there, and is not null.
+/// Adds a constraint to a table's schema that exactly one of `keys` is present.
 pub(crate) fn one_of_keys(schema: &mut Schema, keys: &[&str]) {
     let required = |key: &&str| serde_json::json!({ "required": [key] });
     let alternatives: Vec<_> = keys.iter().map(required).collect();
@@ -97,7 +97,7 @@ impl JsonSchema for Zones {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         let names = json_schema!({ "type": "array", "items": { "type": "string" } });
         json_schema!({
-            "description": "Names that are assigned in turn, or the members of each zone.",
+            "description": "Zone names to assign round-robin, or the members of each zone.",
             "anyOf": [names, { "type": "object", "additionalProperties": names }]
         })
     }

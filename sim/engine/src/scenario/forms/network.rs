@@ -1,4 +1,4 @@
-//! The forms of what links are like: latency, reordering, bandwidth.
+//! Deserializers and JSON schemas for the latency, reordering and bandwidth of links.
 
 use super::{exactly_one, one_of_keys};
 use crate::scenario::tables::{Bandwidth, Latency, Reordering};
@@ -10,35 +10,35 @@ use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use std::borrow::Cow;
 use std::fmt;
 
-/// A latency as a table.
+/// The table syntax for a latency distribution.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct LatencyTable {
     /// A constant latency.
     constant: Option<Span>,
-    /// Uniformly distributed in this range.
+    /// A latency that is uniformly distributed in this range.
     uniform: Option<SpanRange>,
-    /// Exponentially distributed with this mean.
+    /// An exponentially distributed latency with this mean.
     exponential: Option<Exponential>,
-    /// Log-normally distributed with this median and 99th percentile.
+    /// A log-normally distributed latency with this median and 99th percentile.
     log_normal: Option<LogNormal>,
 }
 
-/// A log-normal latency.
+/// The parameters of a log-normal latency distribution.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct LogNormal {
-    /// The median.
+    /// The median latency.
     median: Span,
-    /// The 99th percentile.
+    /// The 99th percentile of the latency.
     p99: Span,
 }
 
-/// An exponential latency.
+/// The parameters of an exponential latency distribution.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Exponential {
-    /// The mean.
+    /// The mean latency.
     mean: Span,
 }
 
@@ -91,19 +91,19 @@ impl JsonSchema for Latency {
         let keys = ["constant", "uniform", "exponential", "log_normal"];
         one_of_keys(&mut table, &keys);
         json_schema!({
-            "description": "A one-way latency: a duration is constant, a range uniform.",
+            "description": "A one-way latency: a constant duration, or a uniform range.",
             "anyOf": [bare, table]
         })
     }
 }
 
-/// Messages held back, as a table.
+/// The table syntax for message reordering.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct ReorderingTable {
-    /// The share of messages held back.
+    /// The fraction of messages that are delayed.
     share: Ratio,
-    /// How long they are held back, beyond their latency. Default: 10 ms to 100 ms.
+    /// The extra delay, in addition to the latency. Default: 10 ms to 100 ms.
     by: Option<SpanRange>,
 }
 
@@ -137,19 +137,19 @@ impl JsonSchema for Reordering {
         let bare = generator.subschema_for::<Ratio>();
         let table = ReorderingTable::json_schema(generator);
         json_schema!({
-            "description": "Messages held back so that later ones overtake them.",
+            "description": "Delays some messages so that later ones overtake them.",
             "anyOf": [bare, table]
         })
     }
 }
 
-/// A bandwidth as a table.
+/// The table syntax for a bandwidth limit.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct BandwidthTable {
-    /// The rate at which a link takes messages, one after another.
+    /// The rate at which a link transmits data, one message at a time.
     rate: DataRate,
-    /// How much data may wait while the link is busy; the rest is lost. Default: 256 kB.
+    /// How much data may be queued while the link is busy; the excess is dropped. Default: 256 kB.
     queue: Option<Bytes>,
 }
 
@@ -183,7 +183,7 @@ impl JsonSchema for Bandwidth {
         let bare = generator.subschema_for::<DataRate>();
         let table = BandwidthTable::json_schema(generator);
         json_schema!({
-            "description": "How much data a link carries, and how much waits for it.",
+            "description": "The data rate of a link and the size of its queue.",
             "anyOf": [bare, table]
         })
     }

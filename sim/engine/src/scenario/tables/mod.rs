@@ -1,7 +1,7 @@
-//! The tables of a scenario as types: what a scenario file may say, key by key.
+//! The Rust types for the tables and keys of a scenario file.
 //!
-//! The invariant: what deserialises here has valid values; whether its names exist is checked by
-//! [`super::validate()`]. The same types, serialised, are part of a plan.
+//! Invariant: deserialization validates individual values, and [`super::validate()`] checks that
+//! the names they refer to exist. Plans serialize the same types.
 
 mod network;
 mod time_limit;
@@ -27,11 +27,11 @@ use serde::{Deserialize, Serialize};
 use squall_check::txn::Level;
 use std::collections::BTreeMap;
 
-/// Everything a scenario says, apart from the protocol's own `[config]`.
+/// The contents of a scenario file, except for the protocol-specific `[config]`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The version of the format: 1.
+    /// The format version, which must be 1.
     pub format: u32,
     /// The protocol, the length of the run, and the violation to expect.
     pub scenario: Heading,
@@ -46,16 +46,16 @@ pub struct Scenario {
     /// How long syncs take, and whether disks detect lost data.
     #[serde(default)]
     pub disk: Disk,
-    /// Single faults, one by one.
+    /// Explicitly listed faults.
     #[serde(default)]
     pub faults: Vec<Fault>,
-    /// Random faults, drawn by the seed.
+    /// Random faults, generated from the seed.
     #[serde(default)]
     pub chaos: Chaos,
-    /// What clients do.
+    /// The operations that clients issue.
     #[serde(default)]
     pub workload: Workload,
-    /// What is checked.
+    /// The properties to check.
     #[serde(default)]
     pub checks: Checks,
     /// Bounds for measures, such as latency.
@@ -69,11 +69,11 @@ pub struct Scenario {
     pub budget: Budget,
 }
 
-/// `[scenario]`: what it is about and how long it takes.
+/// `[scenario]`: the description, protocol and duration of the scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Heading {
-    /// One sentence, for `squall list` and `squall describe`.
+    /// A one-sentence summary, printed by `squall list` and `squall describe`.
     #[serde(default)]
     pub about: String,
     /// The protocol under test.
@@ -85,37 +85,37 @@ pub struct Heading {
     /// The length of the calm: the last part of the run, without faults.
     #[serde(default)]
     pub calm: Span,
-    /// For scenarios with a planted bug: what a run must violate to pass.
+    /// For scenarios with a planted bug: the property that a run must violate to pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<Expect>,
 }
 
-/// `expect = { violated = "…" }`.
+/// The violation that a scenario expects, written as `expect = { violated = "…" }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Expect {
     /// The property that must be violated.
     pub violated: String,
-    /// Properties that may be violated instead, for bugs that show in several ways.
+    /// Properties that may be violated instead, for bugs with several symptoms.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub or: Vec<String>,
 }
 
 impl Expect {
-    /// All properties whose violation is expected.
+    /// Returns all properties whose violation is expected.
     pub fn properties(&self) -> impl Iterator<Item = &str> {
         std::iter::once(&self.violated).chain(&self.or).map(String::as_str)
     }
 }
 
-/// `[cluster]`: who takes part.
+/// `[cluster]`: the nodes and clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
     /// The number of nodes, or a number for each kind.
     pub nodes: Nodes,
-    /// The number of the first node: 0 for nodes called `n0`, `n1`, ….
-    #[serde(default = "one", skip_serializing_if = "is_one")]
+    /// The number of the first node. With 0, nodes are named `n0`, `n1`, ….
+    #[serde(default = "default_first_node", skip_serializing_if = "is_one")]
     pub first: u8,
     /// The number of clients.
     #[serde(default)]
@@ -123,18 +123,19 @@ pub struct Cluster {
     /// The number of spare nodes, which are outside the cluster until a fault adds them.
     #[serde(default)]
     pub spares: u32,
-    /// Names of zones, to which nodes and clients are assigned in turn; or the members of each
+    /// Zone names, assigned round-robin to nodes and clients, or a table with the members of each
     /// zone.
     #[serde(default, skip_serializing_if = "Zones::is_empty")]
     pub zones: Zones,
-    /// For real programs: the kind of nodes that are client programs, which faults and budgets
-    /// treat as clients; `""` for none. Default: with `client = "lines"`, the kind that is asked.
+    /// For real programs: the node kind that consists of client programs, which faults and budgets
+    /// treat as clients, or `""` for none. Default: with `client = "lines"`, the kind that receives
+    /// the requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_kind: Option<String>,
 }
 
 impl Cluster {
-    /// A cluster without spares and zones.
+    /// Creates a cluster without spares or zones.
     #[must_use]
     pub fn new(nodes: Nodes, clients: u32) -> Cluster {
         Cluster { nodes, first: 1, clients, spares: 0, zones: Zones::default(), client_kind: None }
@@ -145,23 +146,23 @@ fn one() -> u8 {
     1
 }
 
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes it so")]
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_one(number: &u8) -> bool {
     *number == 1
 }
 
-/// Where nodes and clients stand.
+/// The assignment of nodes and clients to zones.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Zones {
-    /// The nodes of each kind, and the clients, are dealt to these in turn.
+    /// Zone names, assigned round-robin to the nodes of each kind and to the clients.
     Dealt(Vec<String>),
-    /// The members of each by name; clients that none names are dealt in turn.
+    /// The members of each zone, by name. Unlisted clients are assigned round-robin.
     Named(BTreeMap<String, Vec<String>>),
 }
 
 impl Zones {
-    /// Whether there are none.
+    /// Returns true if there are no zones.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         match self {
@@ -181,31 +182,31 @@ impl Default for Zones {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Nodes {
-    /// Nodes of one kind, called `n1`, `n2`, ….
+    /// A number of nodes of a single kind, named `n1`, `n2`, ….
     Count(u32),
-    /// Nodes of several kinds, called by kind and number.
+    /// A number of nodes for each kind. Nodes are named by kind and number.
     Kinds(BTreeMap<String, u32>),
 }
 
-/// `[clocks]`: how far the clocks of each node and client are off, drawn once for each.
+/// `[clocks]`: clock offset and drift, sampled once for each node and client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Clocks {
-    /// How far the wall clock is from true time.
+    /// The offset of the wall clock from true time.
     pub offset: OffsetRange,
-    /// How much faster than true time both clocks run.
+    /// How much faster than true time the wall clock and the monotonic clock run.
     pub drift: DriftRange,
 }
 
-/// `[disk]`: what the nodes' disks are like.
+/// `[disk]`: the behaviour of the nodes' disks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Disk {
     /// How long a sync takes.
     pub sync: SpanRange,
-    /// Whether disks detect after a crash that they have lost durable data, and then refuse all
-    /// reads, like a file system that keeps checksums apart from the data (ZFS) and a controller
-    /// that reports a lost cache. Other disks lose data silently.
+    /// Whether a disk detects the loss of durable data after a crash and then fails all reads, like
+    /// a file system that stores checksums separately (ZFS) or a controller that reports a lost
+    /// cache. Otherwise, data is lost silently.
     pub verified: bool,
 }
 
@@ -215,23 +216,24 @@ impl Default for Disk {
     }
 }
 
-/// `[workload]`: what clients do.
+/// `[workload]`: the operations that clients issue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Workload {
-    /// The number of operations of all clients together. Default: no limit.
+    /// The total number of operations across all clients. Default: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operations: Option<u64>,
     /// The weight of each kind of operation. Default: the weights of the model.
     pub mix: BTreeMap<String, u32>,
-    /// When operations start.
+    /// The arrival process, which determines when operations start.
     pub arrivals: Arrivals,
-    /// With `even` or `poisson` arrivals: an operation waits until its client's previous one has
-    /// ended.
+    /// With `even` or `poisson` arrivals: whether an operation waits until the client's previous
+    /// operation has completed.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub one_at_a_time: bool,
-    /// With `closed` arrivals: if an operation takes no longer than the low end, the time from its
-    /// start to that of the next. Default: none; 1 ms to 10 ms for client programs.
+    /// With `closed` arrivals: the interval from the start of an operation to the start of the
+    /// next. Applies if the operation takes no longer than the lower bound. Default: none, or 1 ms
+    /// to 10 ms for client programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pace: Option<SpanRange>,
     /// How many keys the operations use, for models that have keys.
@@ -242,9 +244,9 @@ pub struct Workload {
     #[serde(deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub timeout: Span,
-    /// What a client does after a timeout.
+    /// The client's retry policy after a timeout.
     pub retry: Retry,
-    /// Parts of the run with their own arrivals or mix.
+    /// Time intervals with their own arrivals or mix.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub phases: Vec<Phase>,
 }
@@ -265,23 +267,23 @@ impl Default for Workload {
     }
 }
 
-/// When operations start.
+/// The arrival process, which determines when operations start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Arrivals {
-    /// Each client starts an operation when its last one has ended.
+    /// Each client starts an operation when its previous operation has completed.
     Closed,
-    /// At this rate for all clients together, evenly spaced.
+    /// Evenly spaced operations at this total rate across all clients.
     Even(Rate),
-    /// At this mean rate for all clients together, with exponentially distributed gaps.
+    /// Operations with exponentially distributed gaps, at this mean total rate across all clients.
     Poisson(Rate),
 }
 
-/// `[[workload.phases]]`: a part of the run with its own arrivals or mix.
+/// `[[workload.phases]]`: a time interval with its own arrivals or mix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Phase {
-    /// The name of the phase, as measures use it.
+    /// The name by which measures refer to the phase.
     pub name: String,
     /// When the phase begins.
     pub at: Span,
@@ -289,7 +291,7 @@ pub struct Phase {
     #[serde(rename = "for", deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub lasts: Span,
-    /// When operations start. Default: as in `[workload]`.
+    /// The arrival process during the phase. Default: as in `[workload]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub arrivals: Option<Arrivals>,
     /// The weight of each kind of operation. Default: as in `[workload]`.
@@ -297,7 +299,7 @@ pub struct Phase {
     pub mix: BTreeMap<String, u32>,
 }
 
-/// What a client does after a timeout.
+/// The client's retry policy after a timeout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retry {
@@ -305,8 +307,8 @@ pub struct Retry {
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub attempts: u32,
-    /// How long a client waits before it tries again: the limit starts at the low end and doubles
-    /// each time, up to the high end.
+    /// The delay before a retry. The maximum delay starts at the lower bound and doubles after each
+    /// attempt, up to the upper bound.
     pub backoff: SpanRange,
 }
 
@@ -316,77 +318,77 @@ impl Default for Retry {
     }
 }
 
-/// `[checks]`: what is checked.
+/// `[checks]`: the properties to check.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Checks {
-    /// The consistency that the clients' history must have. Default: that of the protocol. The
-    /// levels between linearizable and convergent are for short histories: for most, the cost grows
-    /// with the square of the number of operations, and what exceeds `limits.check` is undecided.
+    /// The consistency model that the client history must satisfy. Default: the protocol's. The
+    /// levels between linearizable and convergent suit only short histories: most take time
+    /// quadratic in the number of operations, and a check that exceeds `limits.check` is undecided.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consistency: Option<Consistency>,
-    /// The isolation that the clients' transactions must have, for models with transactions.
-    /// Default: that of the protocol.
+    /// The isolation level that transactions must satisfy, for models with transactions. Default:
+    /// the protocol's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub isolation: Option<Isolation>,
-    /// Properties that must always hold. Default: all that the protocol has.
+    /// Properties that must always hold. Default: all of the protocol's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub always: Option<Vec<String>>,
-    /// Marks and properties that at least one run must reach.
+    /// Marks and `sometimes` properties that must be reached in at least one run.
     pub sometimes: Vec<String>,
-    /// Properties that must hold at some point in the calm. Default: all that the protocol has.
+    /// Properties that must hold at some point in the calm. Default: all of the protocol's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eventually: Option<Vec<String>>,
-    /// In the calm, every operation must be answered within this time, counted from its call or
+    /// In the calm, every operation must complete within this time, counted from its invocation or
     /// from the start of the calm, whichever is later. Default: not checked.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
     #[schemars(with = "Option<NonZeroSpan>")]
     pub progress_within: Option<Span>,
-    /// While clients are waiting, in the storm too, at least one of them must get an answer within
+    /// While clients are waiting, even during the storm, at least one must get a response within
     /// this time. Default: not checked.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
     #[schemars(with = "Option<NonZeroSpan>")]
     pub served_within: Option<Span>,
-    /// Whether clients read everything that was written once more, after the end of the run and of
-    /// all faults. A duration says how long they retry without any success; `true` is 30 s, or ten
-    /// times `workload.timeout` if that is longer. Default: `true` for `programs`, else `false`.
+    /// Whether clients read back all written data after the run and all faults have ended. A
+    /// duration sets how long they retry without any success; `true` means 30 s or ten times
+    /// `workload.timeout`, whichever is longer. Default: `true` for `programs`, otherwise `false`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_reads: Option<TimeLimit>,
-    /// For `programs`: reads and writes must succeed again after the faults. If none did in the
-    /// calm, clients retry for this long at the end of the run. Default: `true`, which is as long
-    /// as for `final_reads`.
+    /// For `programs`: reads and writes must succeed again after the faults. If none succeeded in
+    /// the calm, clients retry for this long at the end of the run. Default: `true`, which means
+    /// the same duration as for `final_reads`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovers_within: Option<TimeLimit>,
-    /// For `programs` and `maelstrom`: the run continues without faults until every node is ready,
-    /// and time under faults does not count against a readiness limit. Default: `true`.
+    /// For `programs` and `maelstrom`: whether the run continues without faults until every node is
+    /// ready. Time under faults then does not count towards a readiness timeout. Default: `true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_for_ready: Option<bool>,
-    /// How many nodes may have a role at once, for each role.
+    /// For each role, bounds on how many nodes may have it at the same time.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub roles: BTreeMap<String, RoleBounds>,
-    /// The rules against vacuous tests that do not apply to this scenario.
+    /// The vacuity checks that are waived for this scenario.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub allow: Vec<Waiver>,
 }
 
-/// `[checks.roles]`: how many nodes have a role, as they report it themselves. Other numbers are
-/// allowed for a while.
+/// `[checks.roles]`: bounds on the number of nodes that report a role. The count may be out of
+/// bounds for a limited time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RoleBounds {
-    /// The smallest number. Default: 0.
+    /// The minimum number of nodes with the role. Default: 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub min: Option<u32>,
-    /// The largest number. Default: no limit.
+    /// The maximum number of nodes with the role. Default: no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max: Option<u32>,
-    /// How long the number may be smaller or larger.
+    /// How long the count may be out of bounds.
     #[serde(rename = "for")]
     pub lasts: Span,
 }
 
 impl RoleBounds {
-    /// Whether so many nodes are neither too few nor too many.
+    /// Returns true if `count` is within the bounds.
     #[must_use]
     pub fn hold(&self, count: u32) -> bool {
         self.min.is_none_or(|min| count >= min) && self.max.is_none_or(|max| count <= max)
@@ -394,7 +396,7 @@ impl RoleBounds {
 }
 
 impl std::fmt::Display for RoleBounds {
-    /// `at least 1 and at most 3`.
+    /// Formats the bounds, as in `at least 1 and at most 3`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match (self.min, self.max) {
             (Some(min), Some(max)) if min == max => write!(f, "exactly {min}"),
@@ -406,47 +408,48 @@ impl std::fmt::Display for RoleBounds {
     }
 }
 
-/// The consistency of a history of client operations.
+/// A consistency model for a history of client operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Consistency {
     /// Every operation takes effect at one instant between its call and its return (Herlihy and
     /// Wing, TOPLAS 1990).
     Linearizable,
-    /// All operations fit into one order that keeps the order of each process, though not real time
-    /// (Lamport, IEEE Transactions on Computers 1979).
+    /// The operations have a total order that respects the order within each process, but not
+    /// necessarily real time (Lamport, IEEE Transactions on Computers 1979).
     Sequential,
-    /// A process that sees a write also sees everything that happened before it (Ahamad and others,
+    /// A process that sees a write also sees every write that causally precedes it (Ahamad et al.,
     /// Distributed Computing 1995).
     Causal,
-    /// Every process sees the writes of any other process in their order (Lipton and Sandberg
-    /// 1988).
+    /// Every process sees the writes of each other process in the order in which they were issued
+    /// (Lipton and Sandberg 1988).
     Pram,
-    /// A read sees what its process wrote before (this and the next three: Terry and others, PDIS
-    /// 1994).
+    /// A read sees all earlier writes of the same process. This and the next three levels are the
+    /// session guarantees of Terry et al., PDIS 1994.
     ReadYourWrites,
-    /// A read sees what earlier reads of its process saw.
+    /// A read sees every write that earlier reads of the same process saw.
     MonotonicReads,
-    /// A process that sees a write also sees what its writer wrote before it.
+    /// A process that sees a write also sees all earlier writes of the same writer.
     MonotonicWrites,
-    /// A process that sees a write also sees what its writer had read before it.
+    /// A process that sees a write also sees all writes that the writer had previously read.
     WritesFollowReads,
-    /// Once writes have stopped, all readers agree on a value that was written, and find nothing
-    /// only where no write was acknowledged. With this level, clients only read in the second half
-    /// of the calm, in two phases, `settling` and `settled`; what they read in the second is
+    /// Once writes have stopped, all readers agree on a value that was written, and a key is empty
+    /// only if no write to it was acknowledged. At this level, clients issue only reads during the
+    /// second half of the calm, in two phases, `settling` and `settled`. The reads in `settled` are
     /// checked.
-    #[serde(alias = "converged")] // as `squall check` calls it
+    #[serde(alias = "converged")] // the name used by `squall check`
     Convergent,
     /// The history is not checked.
     None,
 }
 
-/// The isolation of a history of transactions.
+/// The isolation requirement for a history of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// This level (Adya, Liskov and O'Neil, ICDE 2000; Alvaro and Kingsbury, VLDB 2020).
+    /// Checks the given isolation level (Adya, Liskov and O'Neil, ICDE 2000; Alvaro and Kingsbury,
+    /// VLDB 2020).
     At(Level),
-    /// It is not checked.
+    /// Isolation is not checked.
     None,
 }
 
@@ -473,51 +476,51 @@ pub struct Bounds {
     /// The upper bound for the 99.9th percentile.
     #[serde(rename = "p99.9", skip_serializing_if = "Option::is_none")]
     pub p999: Option<Bound>,
-    /// Check only what comes after the end of this phase or fault.
+    /// Check only the part of the run after the end of this phase or fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// With `after`: how long after that end the check begins.
+    /// With `after`: the delay between the end of the phase or fault and the start of the check.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub within: Option<Span>,
-    /// Check and print the measure for each node, or each kind of node, separately. Kinds of which
-    /// no node reported anything are left out.
+    /// Check and print the measure separately for each node or each node kind. Kinds without any
+    /// data are omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub by: Option<By>,
     /// Print the measure without checking it.
     pub report: bool,
 }
 
-/// What a measure is split by.
+/// The grouping by which a measure is checked and printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum By {
-    /// By node.
+    /// One group per node.
     Node,
-    /// By kind of node.
+    /// One group per node kind.
     Kind,
 }
 
-/// `[limits]`: where a run is stopped, so that every run ends.
+/// `[limits]`: resource limits that guarantee that every run terminates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
-    /// Events of a run.
+    /// Maximum number of events in a run.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub events: u64,
-    /// Effects of one handler.
+    /// Maximum number of effects of one handler call.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub effects: u32,
-    /// Messages that wait for one busy node.
+    /// Maximum number of messages queued for one busy node.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub inbox: u32,
-    /// Messages in flight.
+    /// Maximum number of messages in flight.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub in_flight: u32,
-    /// Steps of the history checker.
+    /// Maximum number of steps of the history checker.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub check: u64,
