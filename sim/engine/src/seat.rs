@@ -1,7 +1,7 @@
-//! What the kernel keeps for a node beside the node itself: identity, clock, stream, disk, and
-//! the offset of the handler that is running.
+//! Per-node state owned by the kernel: identity, clock, random stream, disk, and the time offset of
+//! the running handler.
 //!
-//! The invariant: between handlers the offset is zero.
+//! Invariant: the offset is zero between handlers.
 
 use crate::chance::{Armed, Points};
 use crate::clock::Clock;
@@ -17,14 +17,13 @@ use crate::units::{Span, SpanRange};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-/// Who is in the cluster, by kind.
+/// The nodes of the cluster, grouped by kind.
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
     kinds: Vec<(String, Vec<NodeId>)>,
 }
 
 impl Membership {
-    /// The nodes of a roster.
     #[must_use]
     pub(crate) fn new(roster: &Roster) -> Membership {
         let members =
@@ -32,20 +31,19 @@ impl Membership {
         Membership { kinds: roster.kinds().enumerate().map(members).collect() }
     }
 
-    /// How many nodes there are.
     #[must_use]
     pub(crate) fn nodes(&self) -> u32 {
         self.kinds.iter().map(|(_, members)| members.len() as u32).sum()
     }
 
-    /// The members of a kind, in order; none of an unknown one.
+    /// Returns the nodes of a kind in order, or an empty slice if the kind is unknown.
     #[must_use]
     pub(crate) fn members(&self, kind: &str) -> &[NodeId] {
         let found = self.kinds.iter().find(|(name, _)| name == kind);
         found.map_or(&[], |(_, members)| members)
     }
 
-    /// The kind of a node: members of a kind have consecutive numbers.
+    /// Returns the kind of a node. Relies on the nodes of a kind having consecutive ids.
     #[must_use]
     pub(crate) fn kind(&self, node: NodeId) -> &str {
         let holds =
@@ -55,19 +53,19 @@ impl Membership {
     }
 }
 
-/// The panic with which a handler that says too much is stopped.
+/// Panic payload that aborts a handler that emits too many effects.
 pub(crate) struct TooManyEffects;
 
-/// The panic with which a handler whose process has ended is left.
+/// Panic payload that unwinds a handler whose process has halted.
 pub(crate) struct Halted;
 
-/// Ends a node's process at this offset, for this reason: nothing of its handler runs any more.
+/// Halts a node's process at `offset` and unwinds, so the rest of its handler does not run.
 pub(crate) fn halt(offset: Span, out: &mut dyn PlainOutbox, reason: &'static str) -> ! {
     out.push_plain(offset, PlainEffect::Halt(reason));
     std::panic::resume_unwind(Box::new(Halted))
 }
 
-/// A stopwatch that runs while any fault is in force.
+/// A stopwatch that runs while any fault is active.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FaultClock {
     total: Span,
@@ -84,39 +82,39 @@ impl FaultClock {
     }
 }
 
-/// What the kernel keeps for one node.
+/// The environment that the kernel maintains for one node.
 ///
-/// In the order written here: what every handler touches comes first, where the cache lines of
-/// what the kernel keeps for the node begin and end.
+/// `repr(C)` fixes the field order. The fields that every handler accesses come first, so that they
+/// share cache lines with the kernel's other hot state for the node.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Seat {
     pub(crate) id: NodeId,
     pub(crate) effects_left: u32,
-    /// The true instant at which the running handler started.
+    /// Simulation time at which the running handler started, unaffected by clock skew.
     pub(crate) started: Time,
-    /// How far the running handler has got since.
+    /// Simulated time that has elapsed since the running handler started.
     pub(crate) offset: Span,
     pub(crate) stream: Stream,
     pub(crate) clock: Clock,
-    /// Whether somebody reads notes.
+    /// Whether an observer reads the text of notes.
     pub(crate) watched: bool,
     pub(crate) membership: Rc<Membership>,
     pub(crate) disk: Box<Disk>,
-    /// How long a sync takes.
+    /// The range of disk sync latencies.
     pub(crate) sync: SpanRange,
-    /// The fault points of the run, and those that are enabled for this node.
+    /// The fault points of the run. `armed` holds those that are enabled for this node.
     pub(crate) points: Rc<Points>,
     pub(crate) armed: Vec<Armed>,
-    /// What makes its work and its disk slow.
+    /// Slowdowns that apply to the node's CPU and disk.
     pub(crate) slowness: Vec<Slowness>,
-    /// With whom its process has had a session.
+    /// Peers with which the current process has had a session.
     pub(crate) met: BTreeSet<NodeId>,
     pub(crate) faults: FaultClock,
 }
 
 impl Seat {
-    /// A node's seat at the beginning of a run, with its own streams.
+    /// Creates the initial environment of a node, with its own random streams.
     pub(crate) fn new(
         id: NodeId,
         stream_id: u64,
@@ -143,13 +141,13 @@ impl Seat {
         }
     }
 
-    /// The true instant that the running handler has reached.
+    /// Returns the simulation time that the running handler has reached, unaffected by clock skew.
     #[inline]
     pub(crate) fn instant(&self) -> Time {
         self.started + self.offset
     }
 
-    /// How long work takes that begins now, on a processor that the storm may have slowed.
+    /// Returns how long CPU work that starts now takes, including any injected slowdown.
     #[inline]
     pub(crate) fn work(&self, time: Span) -> Span {
         if self.slowness.is_empty() {
@@ -158,8 +156,8 @@ impl Seat {
         slowed(&self.slowness, |slow| slow.cpu, self.instant(), time)
     }
 
-    /// Counts an effect against the limit of one handler, and unwinds out of a handler that is
-    /// over it: nothing else ends one that speaks for ever.
+    /// Counts an effect against the per-handler limit, and unwinds if the limit is exceeded. This
+    /// is the only way to stop a handler that emits effects forever.
     #[inline]
     pub(crate) fn count_effect(&mut self) {
         match self.effects_left.checked_sub(1) {

@@ -1,7 +1,7 @@
-//! Whom a fault strikes, in words: what `nodes`, `isolate` and the groups of a partition may say.
+//! Fault targets: the selectors accepted by `nodes`, `isolate` and partition groups.
 //!
-//! The invariant: a word has one meaning, found in a fixed order: fixed words, names, kinds,
-//! zones, roles; zones never share a name with any of the others.
+//! Invariant: a selector has exactly one meaning. It is looked up in a fixed order: keywords,
+//! names, kinds, zones, roles. A zone never shares its name with any of the others.
 
 use super::roster::Roster;
 use crate::ids::NodeId;
@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt;
 
-/// Whom a fault strikes: a name, a kind, a role, `random 2`, `all`, `$bound`, or a list of names.
-/// What the words mean is settled when the fault begins.
+/// The nodes that a fault targets: a name, a kind, a role, `random 2`, `all`, `$bound`, or a list
+/// of names. The selectors are resolved when the fault begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Target {
-    /// One word: a node, a kind, a role, `all`, `random N` or `$bound`.
+    /// A single selector: a node, a kind, a role, `all`, `random N` or `$bound`.
     One(String),
-    /// Several such words.
+    /// A list of selectors.
     Many(Vec<String>),
 }
 
 impl Target {
-    /// The words of the target.
+    /// Returns the target's selectors as unparsed strings.
     #[must_use]
     pub fn words(&self) -> &[String] {
         match self {
@@ -60,7 +60,7 @@ impl JsonSchema for Target {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "description":
-                "A node, a kind, a role, `random 2`, `all`, `$bound`, or a list of such words.",
+                "A node, a kind, a role, `random 2`, `all`, `$bound`, or a list of these.",
             "anyOf": [
                 { "type": "string" },
                 { "type": "array", "items": { "type": "string" }, "minItems": 1 }
@@ -69,33 +69,33 @@ impl JsonSchema for Target {
     }
 }
 
-/// One word of a target.
+/// A parsed selector in a fault target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word<'a> {
     /// `all`: every node.
     All,
-    /// `others`: every node that no group names.
+    /// `others`: every node that is not listed in another group.
     Others,
     /// `spare`: the first node that is not in the cluster.
     Spare,
-    /// `random 2`: that many nodes, drawn when the fault begins.
+    /// `random 2`: the given number of nodes, chosen at random when the fault begins.
     Random(u32),
-    /// `$old`: the nodes that an earlier fault bound.
+    /// `$old`: the nodes that an earlier fault bound to this name.
     Bound(&'a str),
-    /// `it`: who pulled the trigger.
+    /// `it`: the node that fired the trigger.
     It,
-    /// One node or client by name.
+    /// A single node or client, selected by name.
     Name(NodeId),
-    /// Every node of a kind.
+    /// Every node of the given kind.
     Kind(&'a str),
-    /// Every node of the zone with this number; in a cut its clients too.
+    /// Every node in the zone with this index. In a partition, the zone's clients are included.
     Zone(usize),
     /// The node that has this role when the fault begins.
     Role(&'a str),
 }
 
 impl<'a> Word<'a> {
-    /// What `word` means; `None` if it means nothing in this cluster.
+    /// Parses a selector. Returns `None` if `text` matches no keyword, name, kind, zone or role.
     #[must_use]
     pub fn parse(word: &'a str, roster: &Roster, roles: &[&str]) -> Option<Word<'a>> {
         if let Some(count) = word.strip_prefix("random ") {

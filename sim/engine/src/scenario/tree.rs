@@ -1,29 +1,29 @@
-//! The tree of a scenario file before it has types: every key and value with its place.
+//! The untyped syntax tree of a scenario file, with the source location of every key and value.
 //!
-//! The invariant: entries stand in the order of the file, and each key and value knows where its
-//! author wrote it, even after it was moved there by `[vary]` or `--set`.
+//! Invariant: entries are in file order, and each key and value keeps its original source location
+//! even if `[vary]` or `--set` moves it.
 
 use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-/// Where something was written: a byte offset in one of the document's texts.
+/// A byte offset in one of the document's sources.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Place {
-    /// The number of the text: 0 is the file, others are options of the command line.
+    /// Index of the source: 0 is the scenario file, and higher indices are command-line options.
     pub(crate) text: u32,
-    /// The offset of its first byte.
+    /// Byte offset from the start of the source.
     pub(crate) start: u32,
 }
 
-/// A value and where it was written.
+/// A TOML value with its source location.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Value {
     pub(crate) place: Place,
     pub(crate) node: Node,
 }
 
-/// What a value is.
+/// The type and contents of a TOML value.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Node {
     Text(String),
@@ -35,13 +35,13 @@ pub(crate) enum Node {
     Table(Table),
 }
 
-/// Keys and values in the order of the file.
+/// A TOML table whose entries are in file order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Table {
     pub(crate) entries: Vec<Entry>,
 }
 
-/// A key with its value.
+/// A key-value pair in a table.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Entry {
     pub(crate) key: String,
@@ -49,7 +49,7 @@ pub(crate) struct Entry {
     pub(crate) value: Value,
 }
 
-/// One step from a table or a list to what is in it.
+/// One segment of a path into the tree: a table key or a list index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Key(String),
@@ -74,7 +74,7 @@ impl From<usize> for Step {
     }
 }
 
-/// The steps from the top of a document to a value.
+/// Builds an array of path segments from keys and list indices.
 macro_rules! steps {
     ($($step:expr),* $(,)?) => { [$($crate::scenario::tree::Step::from($step)),*] };
 }
@@ -89,7 +89,8 @@ impl Table {
         self.entries.iter().find(|entry| entry.key == key)
     }
 
-    /// The value of `key`, made by `absent` if there is none.
+    /// Returns the value of `key`, first inserting the entry that `default` creates if the key is
+    /// missing.
     pub(crate) fn get_or(&mut self, key: &str, absent: impl FnOnce() -> Entry) -> &mut Value {
         let found = self.entries.iter().position(|entry| entry.key == key);
         let index = found.unwrap_or_else(|| {
@@ -99,7 +100,7 @@ impl Table {
         &mut self.entries[index].value
     }
 
-    /// Puts an entry in the place of the one with its key, or at the end.
+    /// Replaces the entry that has the same key, or appends the entry if the key is new.
     pub(crate) fn put(&mut self, entry: Entry) {
         match self.entries.iter_mut().find(|old| old.key == entry.key) {
             Some(old) => *old = entry,
@@ -130,7 +131,7 @@ impl Value {
         }
     }
 
-    /// What it is, for a sentence: `the integer 5`, `a list`.
+    /// Describes the value for an error message, for example `the integer 5` or `a list`.
     pub(crate) fn described(&self) -> String {
         match &self.node {
             Node::Text(text) => format!("the text `{text}`"),
@@ -143,7 +144,8 @@ impl Value {
         }
     }
 
-    /// The value as a person would write it on a command line.
+    /// Formats the value as it would be typed on the command line, without quotes around a
+    /// top-level string.
     pub(crate) fn written(&self) -> String {
         match &self.node {
             Node::Text(text) => text.clone(),
@@ -170,7 +172,7 @@ impl Value {
         }
     }
 
-    /// Puts the keys of another table in place of those here, within nested tables as well.
+    /// Recursively merges `overrides` into this value. Anything other than a table is replaced.
     pub(crate) fn overlay(&mut self, over: &Value) {
         let (Node::Table(table), Node::Table(over)) = (&mut self.node, &over.node) else {
             *self = over.clone();
@@ -184,7 +186,7 @@ impl Value {
         }
     }
 
-    /// The value at `steps`, if there is one.
+    /// Returns the value at `path`, if it exists.
     pub(crate) fn at(&self, steps: &[Step]) -> Option<&Value> {
         steps.iter().try_fold(self, |value, step| match step {
             Step::Key(key) => value.as_table()?.get(key),
@@ -193,20 +195,20 @@ impl Value {
     }
 }
 
-/// Makes a tree of the `text` with number `number`.
+/// Parses a TOML document. `source` is the source index to record in its locations.
 ///
 /// # Errors
-/// The message and the offset of what is not TOML.
+/// Returns an error message and its byte offset if `text` is not valid TOML.
 pub(crate) fn parse(text: &str, number: u32) -> Result<Value, (String, usize)> {
     let table = DeTable::parse(text).map_err(|error| not_toml(text, &error))?;
     let start = place(number, &(0..0));
     Ok(Value { place: start, node: Node::Table(convert_table(number, table.get_ref())?) })
 }
 
-/// Makes a value of a text such as `["0%", "1%"]`.
+/// Parses a single TOML value such as `["0%", "1%"]`.
 ///
 /// # Errors
-/// The message and the offset of what is not TOML.
+/// Returns an error message and its byte offset if `text` is not valid TOML.
 pub(crate) fn parse_value(text: &str, number: u32) -> Result<Value, (String, usize)> {
     let value = DeValue::parse(text).map_err(|error| not_toml(text, &error))?;
     convert(number, &value)
@@ -218,9 +220,9 @@ fn not_toml(text: &str, error: &toml::de::Error) -> (String, usize) {
     let message = match (message.as_str(), text.get(span.clone())) {
         ("duplicate key", Some(key)) => format!("duplicate key `{key}`"),
         (message, _) if message.starts_with("string values must be quoted") => {
-            "not TOML: the value is missing or lacks its quotes".to_string()
+            "invalid TOML: the value is missing or needs quotes".to_string()
         }
-        _ => format!("not TOML: {message}"),
+        _ => format!("invalid TOML: {message}"),
     };
     (message, span.start)
 }

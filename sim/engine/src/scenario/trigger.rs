@@ -1,4 +1,4 @@
-//! `when`: what a node has to do for a fault to begin.
+//! Fault triggers (`when`): conditions on a node's behaviour that start a fault.
 
 use super::error::{ScenarioError, either};
 use super::fault::Target;
@@ -8,40 +8,41 @@ use crate::units::{NonZeroSpan, Span, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a node must do for a fault to begin. All given keys must match when a handler returns: they
-/// look at the node's new view and the handler's effects, before any effect is performed.
+/// The condition that starts a fault. All given keys must match when a handler returns. They are
+/// evaluated against the node's new view and the handler's effects, before any effect is performed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Trigger {
     /// The nodes to watch. Default: all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Target>,
-    /// What the handler was called for: `start`, `message`, `timer`, `synced`, or a session that is
-    /// `up` or `down`. Or a mark that the handler reached.
+    /// The event that invoked the handler: `start`, `message`, `timer`, `synced`, or a session
+    /// going `up` or `down`. Can also be a mark that the handler reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event: Option<String>,
-    /// The role that the node has afterwards.
+    /// The role that the node has after the handler returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// A field of the node's new view, or a field with its value, such as `term=5`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
-    /// The kind of message that the node received or, with a send as `point`, sends.
+    /// The kind of message that the node received or, if `point` is a send, is sending.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// For real programs: a text that the node prints.
+    /// A string that the node prints. Applies to real programs only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prints: Option<String>,
     /// Whether the handler must have changed the role or field.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub changed: bool,
-    /// Where among the handler's effects the fault begins. Default: before all of them.
+    /// The point among the handler's effects at which the fault begins. Default: before the first
+    /// effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point: Option<Point>,
-    /// With a sync as `point`: only a sync that makes a change to this file durable.
+    /// If `point` is a sync, matches only a sync that makes a change to this file durable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// How many times it must happen. Default: once.
+    /// How many times the condition must match before the trigger fires. Default: once.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub nth: Option<u64>,
@@ -49,44 +50,45 @@ pub struct Trigger {
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
     #[schemars(with = "Option<NonZeroSpan>")]
     pub within: Option<Span>,
-    /// Whether the trigger must fire in at least one of several runs.
+    /// Whether the trigger must fire in at least one run of a set of runs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub required: bool,
 }
 
-/// A point among the effects of a handler.
+/// A position in a handler's sequence of effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Point {
-    /// What was written is not durable yet.
+    /// Before a sync, when the written data is not yet durable.
     BeforeSync,
-    /// What was written is durable, and nothing else has been done.
+    /// Immediately after a sync, when the written data is durable but no later effect has been
+    /// performed.
     AfterSync,
-    /// The message has not left yet.
+    /// Before the message is sent.
     BeforeSend,
-    /// The message has left, and nothing else has been done.
+    /// Immediately after the message is sent, before any later effect.
     AfterSend,
 }
 
 impl Point {
-    /// Whether it is the point of a send, not of a sync.
+    /// Returns true if the point refers to a send rather than a sync.
     #[must_use]
     pub fn is_send(self) -> bool {
         matches!(self, Point::BeforeSend | Point::AfterSend)
     }
 
-    /// Whether it comes after its step, not before.
+    /// Returns true if the point is after the send or sync rather than before it.
     #[must_use]
     pub fn is_after(self) -> bool {
         matches!(self, Point::AfterSync | Point::AfterSend)
     }
 }
 
-/// What a handler can be called for, as `event` names it.
+/// The names of the handler events that `event` accepts.
 pub const TOLD: [&str; 6] = ["start", "message", "timer", "synced", "up", "down"];
 
 impl Trigger {
-    /// Checks that it waits for something that can happen.
+    /// Checks that the trigger's condition can occur.
     pub(super) fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
         if let Some(target) = &self.nodes {
             table.check_target(&steps!["nodes"], target)?;
@@ -119,7 +121,7 @@ impl Trigger {
         let nothing = event.is_none() && role.is_none() && field.is_none() && message.is_none();
         if nothing && prints.is_none() && point.is_none() {
             let known = either(&["event", "role", "field", "message", "prints", "point"]);
-            return table.wrong_key(&[], format!("this never fires; expected {known}"));
+            return table.wrong_key(&[], format!("this trigger can never fire; expected {known}"));
         }
         if self.changed && role.is_none() && field.is_none() {
             return table.wrong_key(&steps!["changed"], "`changed` needs a `role` or a `field`");

@@ -1,36 +1,36 @@
-//! `[vary]`: keys of a scenario whose value each seed draws anew.
+//! `[vary]`: scenario keys whose value is chosen at random for each seed.
 //!
-//! What a key draws depends on the seed, the key and its own entry alone.
+//! The chosen value depends only on the seed, the key and that key's entry in `[vary]`.
 
 use super::path;
 use super::tree::{Node, Place, Table, Value};
 use crate::stream::{Stream, StreamKind};
 use crate::units::{Span, SpanRange};
 
-/// What is wrong at a place of the document.
+/// An error at a source location in the document.
 #[derive(Debug)]
 pub(crate) struct Wrong {
     pub(crate) place: Place,
     pub(crate) message: String,
-    /// What was probably meant.
+    /// A suggestion for fixing the error.
     pub(crate) help: Option<String>,
 }
 
 impl Wrong {
-    /// Something of which nobody knows what was meant.
+    /// Creates an error without a suggestion.
     pub(crate) fn at(place: Place, message: impl Into<String>) -> Wrong {
         Wrong { place, message: message.into(), help: None }
     }
 }
 
-/// One entry of `[vary]`.
+/// A single entry in the `[vary]` table.
 #[derive(Clone, Debug)]
 pub(crate) struct Variation {
-    /// The key, as a path.
+    /// The varied key as a dotted path.
     pub(crate) key: String,
-    /// The names of the path.
+    /// The segments of the key's path.
     pub(crate) names: Vec<String>,
-    /// Where the key stands.
+    /// Source location of the key.
     pub(crate) place: Place,
     from: Value,
 }
@@ -41,10 +41,11 @@ enum Choice<'a> {
     Spans(SpanRange),
 }
 
-/// All entries of `[vary]`, in the order of the file.
+/// Returns all entries of `[vary]` in file order.
 ///
 /// # Errors
-/// A key is not a path or is there twice, or `vary` is not a table.
+/// Returns an error if `vary` is not a table, or if a key is not a valid path or overlaps another
+/// key.
 pub(crate) fn all(root: &Value) -> Result<Vec<Variation>, Wrong> {
     let mut variations = Vec::new();
     match root.as_table().and_then(|table| table.get("vary")) {
@@ -58,14 +59,14 @@ pub(crate) fn all(root: &Value) -> Result<Vec<Variation>, Wrong> {
     for (index, later) in variations.iter().enumerate() {
         let same = |earlier: &&Variation| related(&earlier.names, &later.names);
         if let Some(earlier) = variations[..index].iter().find(same) {
-            let message = format!("`{}` is varied already by `{}`", later.key, earlier.key);
+            let message = format!("`{}` is already varied by `{}`", later.key, earlier.key);
             return Err(Wrong::at(later.place, message));
         }
     }
     Ok(variations)
 }
 
-/// Drops every entry of `[vary]` for the key, for a key within it and for one that contains it.
+/// Removes every `[vary]` entry whose key equals, contains or is nested in the given path.
 pub(crate) fn forget(root: &mut Value, names: &[String]) {
     let Node::Table(table) = &mut root.node else { return };
     let vary = table.entries.iter_mut().find(|entry| entry.key == "vary");
@@ -88,7 +89,7 @@ fn drop_related(table: &mut Table, above: &[String], names: &[String]) {
     });
 }
 
-/// Whether two keys are the same, or one contains the other.
+/// Returns true if two paths are equal or one is a prefix of the other.
 fn related(one: &[String], other: &[String]) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }
@@ -111,10 +112,10 @@ fn collect(table: &Table, above: &[String], found: &mut Vec<Variation>) -> Resul
 }
 
 impl Variation {
-    /// The value for `seed`.
+    /// Samples the value for `seed`.
     ///
     /// # Errors
-    /// The entry is neither a list nor a range.
+    /// Returns an error if the entry is neither a list nor a range.
     pub(crate) fn draw(&self, seed: u64) -> Result<Value, Wrong> {
         let mut stream = Stream::named(seed, StreamKind::Vary, &self.key);
         Ok(match self.choice()? {
@@ -128,10 +129,10 @@ impl Variation {
         })
     }
 
-    /// Every value of a list, both ends of a range.
+    /// Returns every value of a list, or both endpoints of a range.
     ///
     /// # Errors
-    /// As [`Variation::draw`].
+    /// Returns an error if the entry is neither a list nor a range.
     pub(crate) fn ends(&self) -> Result<Vec<Value>, Wrong> {
         Ok(match self.choice()? {
             Choice::List(items) => items.to_vec(),
@@ -144,15 +145,15 @@ impl Variation {
         })
     }
 
-    /// Every value of a list.
+    /// Returns every value of a list.
     ///
     /// # Errors
-    /// As [`Variation::draw`], or the entry is a range, whose values nobody would count.
+    /// Returns an error if the entry is not a list. Ranges are too large to enumerate.
     pub(crate) fn items(&self) -> Result<&[Value], Wrong> {
         match self.choice()? {
             Choice::List(items) => Ok(items),
             Choice::Integers { .. } | Choice::Spans(_) => {
-                let message = format!("a grid has no ranges: list the values of `{}`", self.key);
+                let message = format!("a grid does not support ranges: list the values of `{}`", self.key);
                 Err(Wrong::at(self.from.place, message))
             }
         }
@@ -178,7 +179,7 @@ impl Variation {
     }
 }
 
-/// A range of integers or of durations; `None` if the text is not a range at all.
+/// Parses a range of integers or durations. Returns `None` if the text does not contain `..`.
 fn range(text: &str) -> Option<Result<Choice<'static>, String>> {
     let (low, high) = text.split_once("..")?;
     let ends = (low.trim().parse::<i64>(), high.trim().parse::<i64>());
@@ -189,8 +190,9 @@ fn range(text: &str) -> Option<Result<Choice<'static>, String>> {
     })
 }
 
-/// A span in the range, in the largest unit that divides both ends and still leaves a thousand
-/// values, so that what was drawn can be read. Two words.
+/// Samples a duration from `range`. For readability, the result is a multiple of the largest unit
+/// that divides both endpoints and still leaves at least 1,000 values. Consumes two random values
+/// from `stream`.
 fn legible(range: SpanRange, stream: &mut Stream) -> Span {
     let (low, high) = (range.low.as_nanos(), range.high.as_nanos());
     let fits = |unit: &u64| {

@@ -1,20 +1,21 @@
-//! `checks.allow`: the rules against vacuous tests that a scenario may waive.
+//! `checks.allow`: the vacuity rules that a scenario may waive.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A rule that fails or warns about a set of runs which tested less than its scenario suggests.
+/// A rule that reports an error or a warning when a set of runs tests less than its scenario
+/// suggests.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Waiver {
-    /// The scenario has faults, and none of them takes effect.
+    /// The scenario has faults, but none of them takes effect.
     NoFaults,
     /// Some of the scenario's faults never take effect.
     UnusedFaults,
-    /// The history of the clients is the only thing checked, and `cluster.clients` is omitted.
+    /// The client history is the only thing checked, but `cluster.clients` is omitted.
     NoClients,
     /// No operation succeeds.
     NoOperations,
@@ -24,7 +25,8 @@ pub enum Waiver {
     NoWrites,
     /// One kind of operation never succeeds.
     FailingOperations,
-    /// All operations end before the first fault, or none succeeds until the last has ended.
+    /// All operations end before the first fault, or no operation succeeds until the last fault has
+    /// ended.
     IdleClients,
     /// A property is never checked.
     UncheckedProperties,
@@ -33,7 +35,7 @@ pub enum Waiver {
 }
 
 impl Waiver {
-    /// All rules.
+    /// Every rule that can be waived.
     pub const ALL: &[Waiver] = &[
         Waiver::NoFaults,
         Waiver::UnusedFaults,
@@ -47,7 +49,7 @@ impl Waiver {
         Waiver::NoSamples,
     ];
 
-    /// Its name in `checks.allow`.
+    /// Returns the rule's name as written in `checks.allow`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -64,7 +66,7 @@ impl Waiver {
         }
     }
 
-    /// The rule with this name.
+    /// Returns the rule with the given name, if there is one.
     #[must_use]
     pub fn named(name: &str) -> Option<Waiver> {
         Waiver::ALL.iter().copied().find(|rule| rule.name() == name)

@@ -1,7 +1,7 @@
-//! Measures against the bounds that a scenario gives them.
+//! Checks measures against the bounds that the scenario specifies.
 //!
-//! A count that nothing added to is 0, and is judged. A distribution without samples is not judged,
-//! and is reported as unsampled.
+//! A counter that was never incremented is checked with the value 0. A distribution without samples
+//! is not checked and is reported as unsampled.
 
 use super::core::Core;
 use super::{Sums, Tally};
@@ -13,20 +13,20 @@ use crate::scenario::bound::Bound;
 use crate::scenario::tables::Bounds;
 use crate::units::Span;
 
-/// Millionths in one.
+/// Scale factor for numeric bounds, which are stored in millionths.
 const MILLION: i128 = 1_000_000;
 
-/// What became of one bound.
+/// The result of checking one measure against its bounds.
 enum Judged {
-    /// There was nothing to judge.
+    /// There was no data to check.
     Vacuous,
     Kept,
-    /// One sentence that says how it was broken.
+    /// A bound was violated, as described by the message.
     Broken(String),
 }
 
-/// Judges every measure that the plan bounds; the first that is out of bounds is a violation.
-/// Returns the measures that had nothing to judge.
+/// Checks every bounded measure and records the first one that is out of bounds as a violation.
+/// Returns the names of the measures that had no data.
 pub(super) fn judge(run: &mut Core) -> Vec<String> {
     let bounds: Vec<(String, Bounds)> =
         run.plan.measures.iter().map(|(name, bounds)| (name.clone(), bounds.clone())).collect();
@@ -49,7 +49,7 @@ pub(super) fn judge(run: &mut Core) -> Vec<String> {
     unsampled
 }
 
-/// A measure that is made of counts.
+/// Checks a measure that is derived from counters.
 fn made(run: &Core, name: &str, formula: Formula, bounds: &Bounds) -> Judged {
     let Some((sums, opens)) = run.ledger.since_open(name, &run.stats) else {
         return Judged::Vacuous;
@@ -68,7 +68,8 @@ fn made(run: &Core, name: &str, formula: Formula, bounds: &Bounds) -> Judged {
     })
 }
 
-/// Whether a rate of operations has nothing to judge, since clients wanted nothing.
+/// Returns true if `formula` is an operation rate and the clients had no operations, so there is
+/// nothing to check.
 fn is_idle(run: &Core, formula: Formula, sums: &Sums) -> bool {
     let of_clients = ["operations", "answered", "good", "unknown"];
     let asked = sums.called + sums.ok + sums.failed + sums.unknown + run.clients.outstanding();
@@ -83,7 +84,7 @@ fn out_of(value: Quantity, bounds: &Bounds) -> Option<String> {
     low.or(high.map(|bound| format!("at most {bound}")))
 }
 
-/// A measure that nodes, monitors or clients report.
+/// Checks a measure that is reported by nodes, monitors or clients.
 fn reported(run: &Core, name: &str, bounds: &Bounds) -> Judged {
     let ledger = &run.ledger;
     let (Some(window), Some((sums, _))) =
@@ -103,7 +104,8 @@ fn reported(run: &Core, name: &str, bounds: &Bounds) -> Judged {
         let named = |(part, tally)| (format!("{name} of {part}"), tally);
         parts.extend(window.parts(&run.roster).into_iter().map(named));
     }
-    // If no node has counted anything, the count of each is the total: 0.
+    // If no node has incremented the counter, check the total instead, which is 0 like every
+    // per-node count.
     if window.by.is_none() || (parts.is_empty() && count == 0 && !is_distribution) {
         parts.push((name.to_string(), Tally { count, samples: window.samples.clone() }));
     }
@@ -116,7 +118,7 @@ fn reported(run: &Core, name: &str, bounds: &Bounds) -> Judged {
         };
         match broken {
             Some(sentence) => return Judged::Broken(sentence),
-            // A count has no quantiles, so those bounds remain unjudged.
+            // A counter has no quantiles, so the quantile bounds remain unchecked.
             None if has_quantiles && tally.samples.count() == 0 => {}
             None => all = Judged::Kept,
         }

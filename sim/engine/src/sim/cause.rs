@@ -1,29 +1,30 @@
-//! Why a run has no verdict, as the key under which baselines and sweeps store it.
+//! The reasons why a run has no verdict, and the stable keys under which baselines and sweeps store
+//! them.
 
 use super::Overflow;
 use squall_check::txn::Level;
 
-/// Why a run has no verdict.
+/// The reason why a run has no verdict.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Cause {
     Limit(Overflow),
-    /// The consistency checker ran out of steps.
+    /// The consistency checker reached its step limit.
     Consistency,
-    /// The isolation checker could not decide this level.
+    /// The isolation checker could not decide whether the history satisfies this level.
     Isolation(Level),
 }
 
-/// A check that could not decide.
+/// A check that could not reach a verdict.
 #[derive(Debug)]
 pub(super) struct Undecided {
     pub(super) sentence: String,
-    /// `None` for a check of the protocol's own, whose sentence is its cause.
+    /// `None` for a protocol-defined check, whose message is used as the cause.
     pub(super) cause: Option<Cause>,
 }
 
 impl Cause {
-    /// These are the sentences of version 0.1.0 without their numbers. They are a file format: do
-    /// not reword them.
+    /// Returns the stable key, which is the message of version 0.1.0 with its numbers removed.
+    /// These strings are part of the file format and must not change.
     pub(super) fn key(self) -> String {
         match self {
             Cause::Limit(Overflow::Events) => "… events, the limit, were reached".into(),

@@ -1,5 +1,5 @@
-//! The part of a run that knows no message type: time, events, nodes, links, clients and what is
-//! counted. It is compiled once for all protocols.
+//! The part of a run that does not depend on the message type: time, events, nodes, links, clients
+//! and statistics. It is compiled once for all protocols.
 
 use super::clients::Clients;
 use super::extension::Extension;
@@ -32,7 +32,7 @@ use std::fmt::Write;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
-/// What a run is apart from the types of its protocol.
+/// The protocol-independent state of a run.
 pub(super) struct Core {
     pub(super) plan: Plan,
     pub(super) declared: Declared,
@@ -41,24 +41,25 @@ pub(super) struct Core {
     pub(super) points: Rc<Points>,
     pub(super) nodes: Nodes,
     pub(super) clients: Clients,
-    /// How many messages the operator has sent.
+    /// Number of messages that the operator has sent.
     pub(super) sent_by_operator: u64,
     pub(super) network: Network,
     pub(super) sends: Option<Box<Sends>>,
     pub(super) now: Time,
-    /// The instant of the step before the present one.
+    /// Simulation time of the previous step.
     pub(super) stepped_from: Time,
     pub(super) sequence: u64,
     pub(super) queue: Queue,
     pub(super) last: EventId,
-    /// The number of the last event that the limit allows.
+    /// The id of the last event that the event limit allows.
     events_max: u64,
     digest: FixedHasher,
     pub(super) happened: Vec<Event>,
-    /// Whether events are handed out, and whether they carry text.
+    /// Whether events are recorded for an observer. `text_enabled` controls whether they include
+    /// text.
     pub(super) handed_out: bool,
     pub(super) watched: bool,
-    /// Whose code runs, while it does: a node's handler, or what a client asks and understands.
+    /// The node or client whose protocol code is currently running, if any.
     pub(super) running: Option<NodeId>,
     pub(super) pulse: Option<Rc<dyn Pulse>>,
     pub(super) overflow: Option<Overflow>,
@@ -71,12 +72,12 @@ pub(super) struct Core {
     pub(super) stats: Stats,
     pub(super) ledger: Ledger,
     pub(super) oversights: Oversights,
-    /// The server to which each client program last sent something.
+    /// The server to which each client program last sent a message.
     pub(super) last_server: BTreeMap<NodeId, NodeId>,
 }
 
 impl Core {
-    /// A run of `plan` at its beginning, in which nothing is scheduled.
+    /// Creates the initial state for a run of `plan`, with an empty event queue.
     pub(super) fn new(plan: Plan, declared: Declared, decider: &mut dyn Decider) -> Core {
         let roster = Roster::new(&plan.cluster, declared.kinds);
         let membership = Rc::new(Membership::new(&roster));
@@ -124,20 +125,21 @@ impl Core {
         }
     }
 
-    /// When the storm ends and the calm begins; the end of the run if there is no calm.
+    /// Returns the time at which the storm ends and the calm begins, or the end of the run if there
+    /// is no calm.
     #[inline]
     pub(super) fn storm_end(&self) -> Time {
         let heading = &self.plan.scenario;
         Time::ZERO + heading.duration.saturating_sub(heading.calm)
     }
 
-    /// Whether the run is in its calm.
+    /// Returns true if the calm has begun.
     #[inline]
     pub(super) fn is_calm(&self) -> bool {
         self.plan.scenario.calm > Span::ZERO && self.now >= self.storm_end()
     }
 
-    /// Schedules the beginning of the calm, if there is one, and the first look at progress in it.
+    /// Schedules the start of the calm and the first progress check, if the scenario has a calm.
     pub(super) fn schedule_calm(&mut self) {
         if self.plan.scenario.calm > Span::ZERO {
             self.schedule(self.storm_end(), What::Calm);
@@ -145,14 +147,14 @@ impl Core {
         }
     }
 
-    /// Lets the nodes boot with which the cluster is founded.
+    /// Boots the initial members of the cluster.
     pub(super) fn found(&mut self) {
         for node in 0..self.roster.founder_count() {
             self.join(NodeId::node(node), EventId::BEGINNING);
         }
     }
 
-    /// Tells whoever listens that code of the protocol begins which is no handler.
+    /// Notifies the tracker, if any, that a protocol callback other than a handler is about to run.
     #[inline]
     pub(super) fn enters(&self, code: Outside) {
         if let Some(pulse) = &self.pulse {
@@ -160,7 +162,7 @@ impl Core {
         }
     }
 
-    /// Tells whoever listens that code of the protocol has returned.
+    /// Notifies the tracker, if any, that protocol code has returned.
     #[inline]
     pub(super) fn leaves(&self) {
         if let Some(pulse) = &self.pulse {
@@ -168,7 +170,7 @@ impl Core {
         }
     }
 
-    /// Makes text of something of the protocol, if somebody reads it.
+    /// Calls the protocol's formatting code in `make` if event text is enabled.
     #[inline]
     pub(super) fn text<T>(&self, make: impl FnOnce() -> T) -> Option<T> {
         if !self.watched {
@@ -180,14 +182,14 @@ impl Core {
         Some(text)
     }
 
-    /// Schedules something, after everything that is due at the same instant.
+    /// Schedules `item` after everything already due at the same time. Returns its sequence number.
     pub(super) fn schedule(&mut self, at: Time, what: What) -> u64 {
         let sequence = self.next_sequence();
         self.schedule_as(at, sequence, what);
         sequence
     }
 
-    /// Schedules something under a number that it has already.
+    /// Schedules `item` with a previously allocated sequence number.
     pub(super) fn schedule_as(&mut self, at: Time, sequence: u64, what: What) {
         self.queue.push(self.now, at.max(self.now), sequence, what);
     }
@@ -198,7 +200,8 @@ impl Core {
         self.sequence
     }
 
-    /// Numbers an event, hashes it and hands it to whoever looks.
+    /// Assigns an id to an event, adds the event to the digest, and records it if events are
+    /// enabled.
     #[inline]
     pub(super) fn emit(
         &mut self,
@@ -214,7 +217,7 @@ impl Core {
         self.last
     }
 
-    /// As [`Core::emit`], where events are not handed out.
+    /// A faster [`Core::emit`] for use when events are not recorded.
     #[inline(always)]
     pub(super) fn emit_unseen(
         &mut self,
@@ -236,7 +239,7 @@ impl Core {
         self.digest.write_u64(u64::from(place) << 8 | u64::from(kind.number()));
     }
 
-    /// Hands the last event to whoever looks.
+    /// Records the latest event if events are enabled, and checks the event limit.
     #[inline]
     fn hand_out(
         &mut self,
@@ -269,16 +272,16 @@ impl Core {
         self.happened.push(Event { id: self.last, at: self.now, place, kind, cause, text });
     }
 
-    /// Numbers something that is no part of the run itself, so of no digest, and hands it out.
+    /// Emits an informational event that does not affect the digest.
     pub(super) fn remark(&mut self, kind: EventKind, text: Option<Box<str>>) -> EventId {
         self.last = EventId(self.last.0 + 1);
-        // It does not count against the limit either.
+        // Informational events do not count against the event limit.
         self.events_max = self.events_max.saturating_add(1);
         self.hand_out(None, kind, EventId::BEGINNING, text);
         self.last
     }
 
-    /// Adds text to an event of this step, if somebody reads it.
+    /// Appends `note` to the text of an event in the current step, if event text is enabled.
     pub(super) fn annotate(&mut self, event: EventId, note: &str) {
         if !self.watched {
             return;
@@ -291,35 +294,35 @@ impl Core {
         }
     }
 
-    /// The digest of everything that has happened.
+    /// Returns the digest of all events so far.
     pub(super) fn digest(&self) -> Digest {
         Digest(self.digest.finish())
     }
 
-    /// Something was counted, by a node or by nobody in particular.
+    /// Increments a counter, optionally attributing the increment to a node.
     pub(super) fn count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
         self.stats.count(measure, by);
         self.ledger.count(node, measure, by);
     }
 
-    /// Something was sampled, by a node or by nobody in particular.
+    /// Records a sample of a measure, optionally attributing it to a node.
     pub(super) fn sample(&mut self, node: Option<NodeId>, measure: &str, value: u64) {
         let index = self.stats.sample(measure, value);
         self.ledger.sample(node, index, value);
     }
 
-    /// Whether no property is broken and no limit reached.
+    /// Returns true if no property has been violated and no limit has been reached.
     #[inline]
     pub(super) fn may_go_on(&self) -> bool {
         self.violation.is_none() && self.overflow.is_none()
     }
 
-    /// Records a violation; the first one stands.
+    /// Records a violation at the current time, unless one is already recorded.
     pub(super) fn violated(&mut self, property: &str, breach: Breach, event: EventId) {
         self.violated_at(property, breach, event, self.now);
     }
 
-    /// Records a violation that an event in the middle of the run showed; the first one stands.
+    /// Records a violation that occurred at time `at`, unless one is already recorded.
     pub(super) fn violated_at(&mut self, property: &str, breach: Breach, event: EventId, at: Time) {
         self.violation.get_or_insert(Violation {
             property: property.to_string(),
@@ -340,10 +343,10 @@ pub(super) mod tests {
     use crate::scenario::Document;
     use crate::scenario::tables::{Consistency, Isolation};
 
-    /// A run of a scenario without any protocol, in which nothing is scheduled.
+    /// Creates a `Core` for a scenario, with no protocol and an empty event queue.
     pub(in crate::sim) fn core(scenario: &str) -> Core {
-        let document = Document::parse_in_test("test", scenario, "none").expect("it is TOML");
-        let scenario = document.scenario().expect("it is a scenario");
+        let document = Document::parse_in_test("test", scenario, "none").expect("the scenario is valid TOML");
+        let scenario = document.scenario().expect("the scenario is valid");
         let plan = Plan::new("test", 1, scenario, serde_json::Value::Null, vec![], vec![]);
         let declared = Declared {
             name: "none",

@@ -1,8 +1,8 @@
-//! Performing what a handler said.
+//! Performs the effects that a handler emitted.
 //!
-//! The invariant: a handler is a blocking thread. Effects without offset are performed when it
-//! returns; later ones one by one, each by an event of its own; until the last is performed the
-//! node takes nothing else in hand, and a crash drops those not yet performed.
+//! Invariant: a handler behaves like a blocking thread. Effects at offset 0 are performed when the
+//! handler returns, and each later effect is performed by its own event. The node processes no
+//! other input until the last effect is done, and a crash drops the remaining effects.
 
 use super::core::Core;
 use super::nodes::Later;
@@ -27,8 +27,8 @@ impl Core {
         state.seat.disk.perform();
     }
 
-    /// Performs an effect of a node that has to do with neither messages nor timers, but for those
-    /// that monitors see and that end its process.
+    /// Performs an effect that involves neither messages nor timers. The caller handles marks and
+    /// halts.
     fn perform(&mut self, node: usize, effect: PlainEffect, event: EventId) {
         let id = NodeId::node(node as u32);
         let state = &mut self.nodes[node];
@@ -47,7 +47,7 @@ impl Core {
             PlainEffect::Count { measure, by } => self.count(Some(id), measure, by),
             PlainEffect::Sample { measure, value } => self.sample(Some(id), measure, value),
             PlainEffect::Broken(name) => {
-                let sentence = format!("{} says that it does not hold", self.roster.name(id));
+                let sentence = format!("{} reported that the property does not hold", self.roster.name(id));
                 self.violated(name, Breach::new("claim", sentence), event);
             }
             PlainEffect::Note(ref text) => self.annotate(event, text),
@@ -58,8 +58,8 @@ impl Core {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Performs what a handler said without offset, and keeps the rest for later. The handler took
-    /// `total`.
+    /// Performs a handler's effects at offset 0 and defers the rest. `total` is the handler's
+    /// simulated duration.
     #[inline(never)]
     pub(super) fn perform_staged(&mut self, node: usize, event: EventId, total: Span) {
         while let Some(Timed { offset, effect }) = self.staged.first() {
@@ -82,7 +82,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.rest(node, event);
     }
 
-    /// Takes the first step that is staged, unless a fault that waits for it comes first.
+    /// Performs the first staged effect, unless a fault scheduled for that step preempts it.
     #[cold]
     fn perform_watched(&mut self, node: usize, event: EventId) {
         let effect = self.staged.take();
@@ -92,7 +92,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Lets what is left of the effects of a handler wait for their instants, if its node is up.
+    /// Schedules a handler's remaining effects at their offsets, or drops them if the node is down.
     #[inline(never)]
     fn keep(&mut self, node: usize, total: Span) {
         let Core { nodes, now, sequence, .. } = &mut self.core;
@@ -115,7 +115,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.schedule_later(node);
     }
 
-    /// The first of the effects that wait has come to its instant.
+    /// Performs the node's first deferred effect, which has become due.
     #[inline]
     pub(super) fn perform_later(&mut self, node: usize, entry: u64) {
         let state = &self.core.nodes[node];
@@ -143,8 +143,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Performs an effect that has waited, while a reader or a fault looks on. Returns its event,
-    /// unless a fault comes first.
+    /// Performs a deferred effect when events are recorded or a fault is waiting for a step.
+    /// Returns the effect's event, or `None` if a fault preempts the effect.
     #[inline(never)]
     fn perform_later_observed(&mut self, node: usize, kind: EventKind) -> Option<EventId> {
         let (later, effect) = (self.core.nodes[node].pop_later()?, self.later[node].take());
@@ -164,8 +164,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         Some(event)
     }
 
-    /// Performs the first effect of a list. Of the frequent ones only the parts are taken out: a
-    /// copy of the whole, which was just written in parts, would wait for memory.
+    /// Performs the first effect in a list. Common effects are extracted field by field, because
+    /// copying a whole value that was just written in parts would stall store forwarding.
     #[inline(always)]
     fn perform_first(
         &mut self,
@@ -186,7 +186,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Performs an effect, and counts it if it is a step.
+    /// Performs an effect and, if it counts as a step, increments the node's step count.
     #[inline(never)]
     pub(super) fn perform(
         &mut self,
@@ -220,7 +220,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.post(NodeId::node(node as u32), to, message, event);
     }
 
-    /// The node has come to rest.
+    /// Marks the node as idle after its last effect, and runs the monitors.
     #[inline(always)]
     fn rest(&mut self, node: usize, event: EventId) {
         self.core.nodes[node].busy = false;
@@ -230,7 +230,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 }
 
-/// An effect that was kept for later, in a few words; `None` if it says nothing to a reader.
+/// Returns a short description of a deferred effect, or `None` if the effect is of no interest to
+/// users.
 fn described<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Box<str>> {
     let text = match effect {
         Effect::Send { to, message } => format!("sends {} to {to}", P::Node::kind(message)),

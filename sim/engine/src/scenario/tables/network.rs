@@ -1,4 +1,4 @@
-//! `[network]` as types: what links are like.
+//! Types for the `[network]` table, which configures latency, loss and other link behaviour.
 
 use crate::scenario::fault::{Ends, Target};
 use crate::units::{Bytes, DataRate, NonZeroSpan, Ratio, Span, SpanRange, not_zero};
@@ -6,58 +6,60 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::num::NonZeroU64;
 
-/// `[network]`: what links between nodes and clients are like.
+/// `[network]`: the behaviour of the links between nodes and clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Network {
-    /// One-way latency.
+    /// The one-way latency of each link.
     pub latency: Latency,
-    /// The share of messages lost.
+    /// The fraction of messages that are lost.
     pub loss: Ratio,
-    /// The share of messages that arrive twice.
+    /// The fraction of messages that are delivered twice.
     pub duplication: Ratio,
-    /// Messages held back so that later ones overtake them.
+    /// Delays some messages so that later messages overtake them.
     pub reordering: Reordering,
-    /// The share of messages corrupted: changed in a way that the protocol defines, or else lost.
+    /// The fraction of messages that are corrupted. The protocol defines how a message is modified;
+    /// if it does not, the message is lost.
     pub corruption: Ratio,
-    /// How much data each link carries. Default: no limit.
+    /// The bandwidth of each link. Default: unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Bandwidth>,
-    /// Latencies within and between zones, from measured round trips.
+    /// Preset latencies within and between zones, based on measured round-trip times.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zones: Option<ZoneLatencies>,
-    /// Settings for single links. If two entries name the same link, the later one applies.
+    /// Overrides for individual links. If two entries match the same link, the later entry applies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
-    /// Makes some links slower than others until the calm; certain messages make their link the
-    /// slowest.
+    /// Makes some links slower than others until the calm. Selected messages can demote their link
+    /// to be the slowest.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub priorities: Option<Priorities>,
-    /// How streams resend lost messages, for protocols that use streams.
+    /// Retransmission settings, for protocols that use streams.
     pub stream: Streams,
 }
 
-/// `[network.priorities]`: until the calm, each link has its own priority, and messages wait longer
-/// on links with a low one.
+/// `[network.priorities]`: gives each link a priority until the calm. Messages are delayed longer
+/// on low-priority links.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Priorities {
-    /// The additional latency of the slowest link; the other links have a part of it.
+    /// The extra latency of the slowest link. Other links get a fraction of this value.
     pub hold: Span,
-    /// A number that determines the order of the links.
+    /// The seed that determines the priority order of the links.
     #[serde(default)]
     pub order: u64,
-    /// Messages, counted from 1 at the start of the run, that make their link the slowest.
+    /// The numbers of the messages that demote their link to be the slowest. Messages are numbered
+    /// from 1 at the start of the run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub demote: Vec<NonZeroU64>,
 }
 
-/// `[network.stream]`: how streams resend lost messages.
+/// `[network.stream]`: retransmission settings for streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Streams {
-    /// How long a sender waits for an acknowledgement before it resends; doubles each time. Keep it
-    /// longer than a round trip.
+    /// How long a sender waits for an acknowledgement before it retransmits. The timeout doubles on
+    /// each retry and should be longer than a round trip.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub retransmit: Span,
@@ -65,7 +67,7 @@ pub struct Streams {
     #[serde(deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub session_timeout: Span,
-    /// How many messages may be unacknowledged; one more ends the session.
+    /// The maximum number of unacknowledged messages. Exceeding it ends the session.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(range(min = 1))]
     pub buffer: u32,
@@ -77,56 +79,57 @@ impl Default for Streams {
     }
 }
 
-/// Latencies from mean round trips that were measured between Amazon EC2 machines: half a round
-/// trip, up to 10% more or less.
+/// Latency presets based on mean round-trip times measured between Amazon EC2 machines. The one-way
+/// latency is half the round-trip time, plus or minus 10%.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ZoneLatencies {
-    /// 0.446 ms everywhere.
+    /// A round trip takes 0.446 ms on every link.
     OneDatacentre,
-    /// Within a zone 0.446 ms, between the first two 1.328 ms, from both to the third 2.112 ms.
+    /// A round trip takes 0.446 ms within a zone, 1.328 ms between the first two zones, and 2.112
+    /// ms between either of them and the third.
     ThreeZones,
-    /// Within a zone 0.446 ms, between Virginia and Ireland 80.55 ms, from Virginia to Tokyo 145.3
-    /// ms, from Ireland to Tokyo 212.4 ms. The zones are in this order, or are called `us`, `eu`
-    /// and `asia`.
+    /// A round trip takes 0.446 ms within a zone, 80.55 ms between Virginia and Ireland, 145.3 ms
+    /// between Virginia and Tokyo, and 212.4 ms between Ireland and Tokyo. List the zones in this
+    /// order, or name them `us`, `eu` and `asia`.
     ThreeContinents,
 }
 
-/// `[[network.links]]`: links that differ from the others for the whole run.
+/// `[[network.links]]`: overrides the settings of selected links for the whole run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Link {
-    /// The two ends, for both directions: names, kinds, zones or `all`.
+    /// The two endpoints, to select both directions: names, kinds, zones or `all`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub between: Option<Vec<Target>>,
-    /// The senders, for one direction.
+    /// The sending endpoints, to select one direction only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Target>,
-    /// The receivers, for one direction.
+    /// The receiving endpoints, to select one direction only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<Target>,
-    /// One-way latency. Default: as for other links.
+    /// One-way latency. Default: the same as other links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
-    /// The share of messages lost. Default: as for other links.
+    /// The fraction of messages that are lost. Default: the same as other links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Ratio>,
-    /// The share of messages that arrive twice. Default: as for other links.
+    /// The fraction of messages that are delivered twice. Default: the same as other links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duplication: Option<Ratio>,
-    /// Messages held back so that later ones overtake them. Default: as for other links.
+    /// Delays some messages so that later messages overtake them. Default: the same as other links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reordering: Option<Reordering>,
-    /// The share of messages corrupted. Default: as for other links.
+    /// The fraction of messages that are corrupted. Default: the same as other links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub corruption: Option<Ratio>,
-    /// How much data each link carries. Default: as for other links.
+    /// The bandwidth of each link. Default: the same as other links.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Bandwidth>,
 }
 
 impl Link {
-    /// Its two ends.
+    /// Returns the endpoints of the link.
     #[must_use]
     pub fn ends(&self) -> Ends<'_> {
         let between = self.between.as_deref();
@@ -134,38 +137,39 @@ impl Link {
     }
 }
 
-/// How much a link carries, and how much waits for it.
+/// The data rate and queue size of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Bandwidth {
-    /// The rate at which it takes messages, one after another.
+    /// The rate at which the link transmits messages, one at a time.
     pub rate: DataRate,
-    /// How much may wait while it is busy; what does not fit is lost.
+    /// The number of bytes that can be queued while the link is busy. Messages that do not fit are
+    /// dropped.
     pub queue: Bytes,
 }
 
 impl Bandwidth {
-    /// How much may wait where the author did not say.
+    /// The default queue size.
     pub const QUEUE: Bytes = Bytes::new(256_000);
 }
 
-/// A one-way latency.
+/// The distribution of a link's one-way latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Latency {
     /// A constant latency.
     Constant(Span),
-    /// Uniformly distributed in this range.
+    /// A latency that is uniformly distributed over the given range.
     Uniform(SpanRange),
-    /// Exponentially distributed with this mean.
+    /// An exponentially distributed latency.
     Exponential {
-        /// The mean.
+        /// The mean latency.
         mean: Span,
     },
-    /// Log-normally distributed: most are near the median, a few take much longer.
+    /// A log-normally distributed latency: most values are near the median, with a long tail.
     LogNormal {
-        /// The median.
+        /// The median latency.
         median: Span,
-        /// The 99th percentile.
+        /// The 99th percentile of the latency.
         p99: Span,
     },
 }
@@ -176,12 +180,12 @@ impl Default for Latency {
     }
 }
 
-/// Messages held back so that later ones overtake them.
+/// Settings for delaying some messages so that later messages overtake them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Reordering {
-    /// The share of messages held back.
+    /// The fraction of messages that are delayed.
     pub share: Ratio,
-    /// For how long beyond their latency.
+    /// The extra delay, added to the normal latency.
     pub by: SpanRange,
 }
 

@@ -1,4 +1,4 @@
-//! The value of a check that is off, on, or on with a time limit of its own.
+//! The setting of a check that can be disabled, enabled, or enabled with an explicit time limit.
 
 use super::{Checks, Workload};
 use crate::units::{NonZeroSpan, Span};
@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt;
 
-/// `false`, `true` or a duration.
+/// The time limit of a check, written as `false`, `true` or a duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TimeLimit {
-    /// The check is off.
+    /// The check is disabled.
     Off,
-    /// The check is on, with the default limit.
+    /// The check is enabled with the default time limit.
     On,
-    /// The check is on, with this limit.
+    /// The check is enabled with the given time limit.
     Within(Span),
 }
 
 impl TimeLimit {
-    /// The limit, unless the check is off. The default leaves time for ten attempts to time out,
-    /// since a client may pick a node that is down several times.
+    /// Returns the time limit, or `None` if the check is disabled. The default allows ten attempts
+    /// to time out, because a client may repeatedly pick a node that is down.
     #[must_use]
     pub fn span(self, workload: &Workload) -> Option<Span> {
         match self {
@@ -32,19 +32,19 @@ impl TimeLimit {
         }
     }
 
-    /// The same with the default spelled out, so that it no longer depends on the workload.
+    /// Replaces `On` with an explicit limit, so that the value no longer depends on the workload.
     pub(crate) fn resolved(self, workload: &Workload) -> TimeLimit {
         self.span(workload).map_or(TimeLimit::Off, TimeLimit::Within)
     }
 }
 
-/// Whether a check with this value is on; it is off unless it is set.
+/// Returns true if the check is enabled. An unset check is disabled.
 pub(crate) fn is_on(limit: Option<TimeLimit>) -> bool {
     limit.is_some_and(|limit| limit != TimeLimit::Off)
 }
 
 impl Checks {
-    /// Whether a run may continue beyond `scenario.duration`.
+    /// Returns true if a run may continue beyond `scenario.duration`.
     pub(crate) fn extend_the_run(&self) -> bool {
         is_on(self.final_reads) || is_on(self.recovers_within) || self.wait_for_ready == Some(true)
     }

@@ -1,6 +1,6 @@
-//! `[budget]`, and explicit faults that break it whatever happens.
+//! Validates `[budget]` and rejects explicit faults that always exceed it.
 //!
-//! What is refused here could not have struck in any run.
+//! A fault is rejected only if it could not be injected in any run.
 
 use super::Check;
 use crate::ids::NodeId;
@@ -20,21 +20,21 @@ impl Check<'_> {
                 let known: Vec<&str> = self.roster.kinds().collect();
                 if !known.contains(&kind.as_str()) {
                     let protocol = self.facts.protocol;
-                    let message = format!("{protocol} has no kind of nodes called `{kind}`");
+                    let message = format!("{protocol} has no node kind `{kind}`");
                     let at = steps!["budget", claim.key(), kind];
                     return self.unknown_key(&at, message, kind, &known);
                 }
             }
         }
-        // A plan may hold faults that break the budget: the run skips them, and says so.
+        // A plan may contain faults that exceed the budget. The run skips and reports them.
         if self.drawn_too {
             return Ok(());
         }
         (0..self.scenario.faults.len()).try_for_each(|index| self.fits(index))
     }
 
-    /// That a fault with a fixed time leaves the budget whole, together with those before it that
-    /// then hold their nodes still.
+    /// Checks that a fault with a fixed start time stays within the budget, counting earlier faults
+    /// that are still active at that time.
     fn fits(&self, index: usize) -> Result<(), ScenarioError> {
         let faults = &self.scenario.faults;
         let fault = &faults[index];
@@ -51,14 +51,15 @@ impl Check<'_> {
             nodes.sort();
             nodes.dedup();
             if let Some(excess) = self.scenario.budget.excess(*claim, &nodes, false, &self.roster) {
-                let message = format!("`{}` breaks the budget: {excess}", fault.name);
+                let message = format!("`{}` exceeds the budget: {excess}", fault.name);
                 return self.wrong(&steps!["faults", index, "at"], message);
             }
         }
         Ok(())
     }
 
-    /// The nodes that a fault strikes in every run; of a partition those that it isolates.
+    /// Returns the nodes that a fault targets in every run. For a partition, these are the isolated
+    /// nodes.
     fn surely(&self, fault: &Fault) -> Vec<NodeId> {
         let isolated = fault.partition.as_ref().and_then(|cut| cut.isolate.as_ref());
         let target = isolated.or(fault.nodes.as_ref());
@@ -78,12 +79,13 @@ impl Check<'_> {
     }
 }
 
-/// When a fault begins, if that is fixed.
+/// Returns the start time of a fault, or `None` if the time is not fixed.
 fn fixed(fault: &Fault) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 
-/// Whether a fault with a fixed time that has begun still holds its nodes at an instant.
+/// Returns true if a fault with a fixed start time is certain to still be active at time `at`. The
+/// fault must have started by then.
 fn holds(fault: &Fault, at: Span) -> bool {
     let begun = fixed(fault).unwrap_or_default();
     let for_good = fault.crash.as_ref().is_some_and(|crash| crash.for_good);

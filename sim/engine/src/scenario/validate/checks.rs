@@ -1,4 +1,4 @@
-//! `[checks]` and `[measures]`: the names of what is promised and measured.
+//! Validates the `[checks]` and `[measures]` tables.
 
 use super::Check;
 use crate::consistency::quiet_begins;
@@ -9,12 +9,12 @@ use crate::scenario::tables::{Bounds, Consistency, Isolation, RoleBounds, is_on}
 use crate::scenario::tree::steps;
 use crate::units::Span;
 
-/// How often `progress_within` may fit into the calm. Progress is polled twice in each period, and
-/// polls are not events, so `limits.events` does not bound them.
+/// Maximum number of `progress_within` periods in the calm. Progress is polled twice per period,
+/// and polls are not events, so `limits.events` does not bound them.
 const PROGRESS_PERIODS_MAX: u64 = 10_000_000;
 
 impl Check<'_> {
-    /// The names that `expect` may use: of properties, and of measures that have bounds.
+    /// Returns the names that `expect` may use: properties, and measures that have bounds.
     pub(super) fn violations(&self) -> Vec<&str> {
         let own = self.facts.properties.iter().filter(|property| property.form != Form::Sometimes);
         let own = own.map(|property| property.name);
@@ -29,8 +29,8 @@ impl Check<'_> {
         self.consistency()?;
         if let (Some(Isolation::At(_)), None) = (checks.isolation, self.facts.isolation) {
             let message = match self.facts.model {
-                "" => format!("{} has no clients, so no history to judge", self.facts.protocol),
-                model => format!("the operations of the model `{model}` are no transactions"),
+                "" => format!("{} has no clients, so there is no history to check", self.facts.protocol),
+                model => format!("the operations of the model `{model}` are not transactions"),
             };
             return self.wrong(&steps!["checks", "isolation"], message);
         }
@@ -47,14 +47,14 @@ impl Check<'_> {
         checks.roles.iter().try_for_each(|(role, bounds)| self.role(role, bounds))
     }
 
-    /// That the protocol supports the checks that extend the run.
+    /// Checks that the protocol supports the enabled checks that extend the run.
     fn extension(&self) -> Result<(), ScenarioError> {
         let (checks, facts) = (&self.scenario.checks, self.facts);
         let (final_reads, recovery) = (is_on(checks.final_reads), is_on(checks.recovers_within));
         // Shrinking may remove the last client of a plan.
         let no_clients = self.scenario.cluster.clients == 0 && !self.drawn_too;
         let (key, message) = if final_reads && no_clients {
-            ("final_reads", "there are no clients who could read".to_string())
+            ("final_reads", "there are no clients to issue the final reads".to_string())
         } else if final_reads && !facts.final_reads {
             let message = format!(
                 "the model of {} has no final reads; a model provides them with \
@@ -66,7 +66,7 @@ impl Check<'_> {
             let message = "`recovers_within` is for the protocol `programs`; use `progress_within`";
             ("recovers_within", message.to_string())
         } else if recovery && no_clients {
-            ("recovers_within", "there are no clients who could be served".to_string())
+            ("recovers_within", "there are no clients to serve".to_string())
         } else if checks.wait_for_ready == Some(true) && !facts.readiness {
             let message = "`wait_for_ready` is for the protocols `programs` and `maelstrom`";
             ("wait_for_ready", message.to_string())
@@ -76,22 +76,22 @@ impl Check<'_> {
         self.wrong(&steps!["checks", key], message)
     }
 
-    /// That there is somebody to be served, and a run that is long enough to tell.
+    /// Checks that `served_within` is shorter than the run and that there are clients to serve.
     fn service(&self, within: Span) -> Result<(), ScenarioError> {
         let at = steps!["checks", "served_within"];
         let duration = self.scenario.scenario.duration;
         if self.scenario.cluster.clients == 0 {
-            return self.wrong(&at, "there are no clients who could be served");
+            return self.wrong(&at, "there are no clients to serve");
         }
         // A shrunk plan ends at a safety violation, which may come before this check is due.
         if within >= duration && !self.drawn_too {
-            let message = format!("{within} is not shorter than the run of {duration}");
+            let message = format!("{within} must be shorter than the run ({duration})");
             return self.wrong(&at, message);
         }
         Ok(())
     }
 
-    /// That a role exists and its bounds can be kept and broken.
+    /// Checks that a role exists and that its bounds are neither missing nor unsatisfiable.
     fn role(&self, role: &str, bounds: &RoleBounds) -> Result<(), ScenarioError> {
         let at = steps!["checks", "roles", role];
         let facts = self.facts;
@@ -103,7 +103,7 @@ impl Check<'_> {
             (None, None) => self.wrong_key(&at, format!("`{role}` has neither `min` nor `max`")),
             (Some(min), Some(max)) if min > max => {
                 let at = steps!["checks", "roles", role, "min"];
-                self.wrong(&at, format!("nothing is at least {min} and at most {max}"))
+                self.wrong(&at, format!("`min` ({min}) is greater than `max` ({max})"))
             }
             (Some(1..), _) if bounds.lasts == Span::ZERO => {
                 let message = "`min` needs `for`: when the run begins no node has a role";
@@ -113,7 +113,8 @@ impl Check<'_> {
         }
     }
 
-    /// That the history can be judged as it is to be, and convergence has something to go by.
+    /// Checks that the model supports the requested consistency model and that convergence, if
+    /// requested, can be observed.
     fn consistency(&self) -> Result<(), ScenarioError> {
         let at = steps!["checks", "consistency"];
         let known = &self.facts.consistencies;
@@ -123,12 +124,12 @@ impl Check<'_> {
         };
         if !known.contains(&wanted) {
             let message = match self.facts.model {
-                "" => format!("{} has no clients, so no history to judge", self.facts.protocol),
+                "" => format!("{} has no clients, so there is no history to check", self.facts.protocol),
                 model => {
                     let wanted = wanted.name();
                     let known: Vec<&str> = known.iter().map(|one| one.name()).collect();
                     let known = known.join(", ");
-                    format!("the model `{model}` cannot be judged as `{wanted}`; it can as {known}")
+                    format!("the model `{model}` does not support `{wanted}`; it supports {known}")
                 }
             };
             return self.wrong(&at, message);
@@ -141,26 +142,24 @@ impl Check<'_> {
         }
     }
 
-    /// That clients read at the end, in a calm.
+    /// Checks that the run has a calm and that clients only read at the end of it.
     fn convergence(&self) -> Result<(), ScenarioError> {
         let heading = &self.scenario.scenario;
         let phases = &self.scenario.workload.phases;
         let begins = quiet_begins(heading);
         if heading.calm == Span::ZERO {
-            let message = "whether readers converge is judged in the calm, and there is none";
+            let message = "convergence is checked in the calm, but the scenario has no calm";
             return self.wrong(&steps!["scenario", "calm"], message);
         }
         if self.scenario.workload.operations.is_some() {
-            let message = "whether readers converge is judged by what they read at the end of the \
-                           calm; without `operations` they go on until then";
+            let message = "convergence is checked on the reads at the end of the calm; remove `operations` so that clients keep running until then";
             return self.wrong(&steps!["workload", "operations"], message);
         }
         let settled = phases.iter().any(|phase| phase.name == "settled");
         match phases.last().filter(|last| !settled && last.at + last.lasts > begins) {
             Some(last) => {
                 let message = format!(
-                    "from {begins} on clients only read, since `convergent` is judged; `{}` ends \
-                     later",
+                    "`convergent` requires clients to only read from {begins} on, but `{}` ends later",
                     last.name
                 );
                 self.wrong(&steps!["workload", "phases", phases.len() - 1, "for"], message)
@@ -169,7 +168,7 @@ impl Check<'_> {
         }
     }
 
-    /// That there is somebody whose progress can be judged, and time to judge it in.
+    /// Checks that `progress_within` fits in the calm and that there are clients to make progress.
     fn progress(&self, within: Span) -> Result<(), ScenarioError> {
         let at = steps!["checks", "progress_within"];
         let (calm, clients) = (self.scenario.scenario.calm, self.scenario.cluster.clients);
@@ -178,7 +177,7 @@ impl Check<'_> {
             return Ok(());
         }
         if clients == 0 {
-            return self.wrong(&at, "there are no clients whose progress could be judged");
+            return self.wrong(&at, "there are no clients whose progress could be checked");
         }
         let least = Span::nanos(calm.as_nanos() / PROGRESS_PERIODS_MAX);
         if within < least {
@@ -186,14 +185,13 @@ impl Check<'_> {
             return self.wrong(&at, message);
         }
         if within >= calm {
-            let message = format!("{within} is not shorter than the calm of {calm}");
+            let message = format!("{within} must be shorter than the calm ({calm})");
             return self.wrong(&at, message);
         }
         match self.scenario.workload.operations {
             Some(operations) if operations < u64::from(clients) => {
                 let message = format!(
-                    "each of the {clients} clients keeps one operation for the calm, and there \
-                     are {operations}"
+                    "each of the {clients} clients reserves one operation for the calm, but `operations` is {operations}"
                 );
                 self.wrong(&steps!["workload", "operations"], message)
             }
@@ -214,7 +212,7 @@ impl Check<'_> {
             }
             let at = steps!["checks", form.name(), index];
             if facts.built_in().iter().any(|property| property.name == name) {
-                return self.wrong(&at, format!("`{name}` is judged without being listed"));
+                return self.wrong(&at, format!("`{name}` is always checked and must not be listed"));
             }
             let other = facts.properties.iter().find(|property| property.name == name);
             if let Some(property) = other {
@@ -244,7 +242,8 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// That nothing is said of samples or nodes where there is one value for all of them.
+    /// Rejects quantile bounds and `by` on a derived measure, which has a single value for the
+    /// whole run.
     fn one_value(&self, name: &str, bounds: &Bounds) -> Result<(), ScenarioError> {
         let of_samples = given(bounds).into_iter().map(|(key, _)| key);
         let mut of_samples = of_samples.filter(|key| !["min", "max"].contains(key));
@@ -252,7 +251,7 @@ impl Check<'_> {
         match of_samples.next().or(by) {
             None => Ok(()),
             Some(key) => {
-                let message = format!("`{name}` is one value, which `min` and `max` bound");
+                let message = format!("`{name}` is a single value, so only `min` and `max` apply");
                 self.wrong_key(&steps!["measures", name, key], message)
             }
         }
@@ -260,7 +259,7 @@ impl Check<'_> {
 
     fn bounds(&self, name: &str, bounds: &Bounds, unit: Option<Unit>) -> Result<(), ScenarioError> {
         if bounds.by.is_some() && name == LATENCY.name {
-            let message = "`latency` is measured by clients, so it has no part for each node";
+            let message = "`latency` is measured by clients, so it cannot be split by node";
             return self.wrong_key(&steps!["measures", name, "by"], message);
         }
         let given = given(bounds);
@@ -272,17 +271,17 @@ impl Check<'_> {
             }
         }
         if given.is_empty() && !bounds.report {
-            let message = format!("`{name}` has no bound; `report = true` prints it unjudged");
+            let message = format!("`{name}` has no bound; add one, or set `report = true` to only print it");
             return self.wrong_key(&steps!["measures", name], message);
         }
         if let (Some(min), Some(max)) = (bounds.min, bounds.max)
             && min.raw() > max.raw()
         {
-            let message = format!("nothing is at least {min} and at most {max}");
+            let message = format!("`min` ({min}) is greater than `max` ({max})");
             return self.wrong(&steps!["measures", name, "min"], message);
         }
         if bounds.within.is_some() && bounds.after.is_none() {
-            let message = "`within` counts from the end of what `after` names, which is missing";
+            let message = "`within` needs `after`, the phase or fault from whose end it counts";
             return self.wrong_key(&steps!["measures", name, "within"], message);
         }
         let Some(after) = &bounds.after else { return Ok(()) };

@@ -1,4 +1,5 @@
-//! `[[faults]]`: what all kinds have in common: names, starts, targets and chains.
+//! Validates the settings common to all `[[faults]]` entries: names, start conditions, targets and
+//! `after` chains.
 
 use super::{Check, TableCheck};
 use crate::faults::Whom;
@@ -8,7 +9,8 @@ use crate::scenario::fault::{Fault, FaultKind};
 use crate::scenario::target::Word;
 use crate::scenario::tree::steps;
 
-/// The largest number in TOML. Points before and after a step are numbered up to twice that.
+/// The largest TOML integer. The points before and after a step are numbered up to twice this
+/// value.
 const STEP_MAX: u64 = i64::MAX as u64;
 
 impl Check<'_> {
@@ -18,9 +20,10 @@ impl Check<'_> {
             self.name(index, fault)?;
             self.start(index, fault)?;
             if let Some(target) = &fault.nodes {
-                // What is bound may be named by a fault that strikes nodes alone.
+                // Bound targets must not be clients, because a later fault that only accepts nodes
+                // may refer to them.
                 let takes_clients = fault.behaviour().takes_clients() && fault.bind.is_none();
-                // A pinned fault of links names the clients that `$name` stood for.
+                // A pinned link fault lists the clients that `$name` resolved to.
                 let takes_clients = takes_clients || (self.drawn_too && fault.kind().is_of_links());
                 let at = steps!["faults", index, "nodes"];
                 self.participants(&at, target, index, takes_clients)?;
@@ -37,7 +40,7 @@ impl Check<'_> {
         (0..self.scenario.faults.len()).try_for_each(|index| self.chain(index))
     }
 
-    /// Exactly one kind, which says whom it strikes.
+    /// Checks that the fault has exactly one kind and specifies its targets as that kind requires.
     fn kind(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         let at = steps!["faults", index];
         let kinds: Vec<&str> = fault.kinds().iter().map(FaultKind::name).collect();
@@ -49,7 +52,7 @@ impl Check<'_> {
             }
             [first, second, ..] => {
                 let message =
-                    format!("a fault has one kind, this one has `{first}` and `{second}`");
+                    format!("a fault must have exactly one kind, found `{first}` and `{second}`");
                 return self.wrong_key(&steps!["faults", index, *second], message);
             }
         }
@@ -57,7 +60,7 @@ impl Check<'_> {
             Whom::Nodes if fault.nodes.is_none() => Err(self.document.missing(&at, "nodes")),
             Whom::Nodes => Ok(()),
             Whom::Own(keys) if fault.nodes.is_some() => {
-                let message = format!("`{}` has no `nodes`; it names them in {keys}", kinds[0]);
+                let message = format!("`{}` does not accept `nodes`; specify its targets in {keys}", kinds[0]);
                 self.wrong_key(&steps!["faults", index, "nodes"], message)
             }
             Whom::Own(_) => Ok(()),
@@ -68,7 +71,7 @@ impl Check<'_> {
     fn name(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         let written = steps!["faults", index, "name"];
         if self.document.text_at(&written) == Some("") {
-            return self.wrong(&written, "`name` must not be empty; leave it out");
+            return self.wrong(&written, "`name` must not be empty; omit it instead");
         }
         let earlier = &self.scenario.faults[..index];
         if earlier.iter().any(|other| other.name == fault.name) {
@@ -76,13 +79,13 @@ impl Check<'_> {
             return self.wrong(&steps!["faults", index, "name"], message);
         }
         if !self.drawn_too && fault.name.starts_with(DRAWN) {
-            let message = format!("names that begin with `{DRAWN}` are reserved for drawn faults");
+            let message = format!("names that begin with `{DRAWN}` are reserved for generated faults");
             return self.wrong(&steps!["faults", index, "name"], message);
         }
         Ok(())
     }
 
-    /// Exactly one start, before the calm.
+    /// Checks that the fault has exactly one start condition and starts before the calm.
     fn start(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         let at = fault.at.map(|_| "at");
         let step = fault.step.map(|_| "step");
@@ -103,7 +106,7 @@ impl Check<'_> {
             }
             [first, second, ..] => {
                 let message =
-                    format!("a fault has one start, this one has `{first}` and `{second}`");
+                    format!("a fault must have exactly one start, found `{first}` and `{second}`");
                 return self.wrong_key(&steps!["faults", index, *second], message);
             }
         }
@@ -112,7 +115,7 @@ impl Check<'_> {
             return self.wrong_key(&steps!["faults", index, "delay"], message);
         }
         if fault.through_calm && fault.behaviour().ends_by_itself() {
-            let message = format!("`{}` ends when it is done, or with the storm", fault.name);
+            let message = format!("`{}` ends when it completes or when the storm ends", fault.name);
             return self.wrong_key(&steps!["faults", index, "through_calm"], message);
         }
         if fault.past.is_some() && fault.at.is_none() {
@@ -124,12 +127,12 @@ impl Check<'_> {
         let latest = range.high;
         if latest >= duration {
             let message =
-                format!("`{}` begins at {latest}, when the run of {duration} is over", fault.name);
+                format!("`{}` begins at {latest}, but the run ends at {duration}", fault.name);
             return self.wrong(&steps!["faults", index, "at"], message);
         }
         if latest >= end {
             let message =
-                format!("`{}` begins at {latest}, in the calm, which begins at {end}", fault.name);
+                format!("`{}` begins at {latest}, but the calm begins at {end}", fault.name);
             return self.wrong(&steps!["faults", index, "at"], message);
         }
         Ok(())
@@ -169,10 +172,10 @@ impl Check<'_> {
         }
     }
 
-    /// That `it` is said only where a node pulls a trigger.
+    /// Checks that the `it` selector is used only in a fault that has a trigger.
     fn it(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         if fault.when.is_none() && self.all_words(fault).contains(&Word::It) {
-            let message = "`it` is the node that pulled the trigger; this fault has no `when`";
+            let message = "`it` is the node that fired the trigger, but this fault has no `when`";
             return self.wrong_key(&steps!["faults", index], message);
         }
         Ok(())
@@ -196,7 +199,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// That `after` leads to a fault that ends, and not back here.
+    /// Checks that `after` names a fault that ends, and that the `after` chain has no cycle.
     fn chain(&self, index: usize) -> Result<(), ScenarioError> {
         let faults = &self.scenario.faults;
         let at = steps!["faults", index, "after"];

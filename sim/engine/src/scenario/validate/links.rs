@@ -1,4 +1,4 @@
-//! Links: the ends that `[[network.links]]` and faults of links name.
+//! Validates `[network]` and the link endpoints in `[[network.links]]` and in link faults.
 
 use super::Check;
 use crate::scenario::error::ScenarioError;
@@ -8,7 +8,8 @@ use crate::scenario::target::Word;
 use crate::scenario::tree::{Step, steps};
 
 impl Check<'_> {
-    /// The links of a fault: those of `nodes`, or those that its kind's table names.
+    /// Checks that a link fault selects its links either with `nodes` or with endpoints in its own
+    /// table, but not both.
     pub(super) fn links(
         &self,
         index: usize,
@@ -18,7 +19,7 @@ impl Check<'_> {
         let at = steps!["faults", index, kind];
         match (&self.scenario.faults[index].nodes, ends.any()) {
             (Some(_), true) => {
-                let message = format!("`{kind}` names its links itself; remove `nodes`");
+                let message = format!("`{kind}` already specifies its links; remove `nodes`");
                 return self.wrong_key(&steps!["faults", index, "nodes"], message);
             }
             (None, false) => return Err(self.document.missing(&steps!["faults", index], "nodes")),
@@ -29,22 +30,22 @@ impl Check<'_> {
             for (position, word) in target.words().iter().enumerate() {
                 let at = within(&[&at[..], &key].concat(), target, position);
                 if self.word(&at, word, index)? == Word::Others {
-                    return self.wrong(&at, "`others` has a meaning only in a group");
+                    return self.wrong(&at, "`others` is only valid in a partition group");
                 }
             }
         }
         Ok(())
     }
 
-    /// Two ends, said in one way.
+    /// Checks that `between` has exactly two endpoints and is not combined with `from` or `to`.
     fn ends(&self, at: &[Step], ends: Ends<'_>) -> Result<(), ScenarioError> {
         match ends.between {
             Some(_) if ends.from.is_some() || ends.to.is_some() => {
-                let message = "`between` means both directions, `from` and `to` mean one";
+                let message = "`between` (both directions) cannot be combined with `from` or `to`";
                 self.wrong_key(&[at, &steps!["between"]].concat(), message)
             }
             Some(both) if both.len() != 2 => {
-                let message = format!("`between` has two ends; here are {}", both.len());
+                let message = format!("`between` needs 2 endpoints, found {}", both.len());
                 self.wrong(&[at, &steps!["between"]].concat(), message)
             }
             _ => Ok(()),
@@ -59,14 +60,14 @@ impl Check<'_> {
         between.chain(from).chain(to).collect()
     }
 
-    /// `[network]`: its zones and links.
+    /// Validates the zone preset, stream settings and link overrides in `[network]`.
     pub(super) fn network(&self) -> Result<(), ScenarioError> {
         let network = &self.scenario.network;
         let zones = self.roster.zones().len();
         let three = network.zones.filter(|preset| *preset != ZoneLatencies::OneDatacentre);
         if three.is_some() && zones != 3 {
             let message =
-                format!("these latencies are of three zones; `cluster.zones` has {zones}");
+                format!("this latency preset needs 3 zones, but `cluster.zones` has {zones}");
             return self.wrong(&steps!["network", "zones"], message);
         }
         self.streams()?;
@@ -89,7 +90,7 @@ impl Check<'_> {
         let ends = link.ends();
         self.ends(&at, ends)?;
         if ends.between.is_none() && (ends.from.is_none() || ends.to.is_none()) {
-            return self.wrong(&at, "links have two ends: `between`, or `from` and `to`");
+            return self.wrong(&at, "a link needs two endpoints: `between`, or `from` and `to`");
         }
         for (key, target) in self.named_ends(ends) {
             for (position, word) in target.words().iter().enumerate() {
@@ -97,7 +98,7 @@ impl Check<'_> {
                 match Word::parse(word, &self.roster, &self.facts.roles) {
                     Some(Word::Name(_) | Word::Kind(_) | Word::Zone(_) | Word::All) => {}
                     Some(_) => {
-                        let message = format!("`{word}` is not the same for the whole run");
+                        let message = format!("`{word}` is not fixed for the whole run");
                         return self.wrong(&at, message);
                     }
                     None => return Err(self.unknown_word(&at, word)),
@@ -108,7 +109,7 @@ impl Check<'_> {
     }
 }
 
-/// The place of a word in a target.
+/// Returns the document path of the selector at `position` in a target.
 fn within(at: &[Step], target: &Target, position: usize) -> Vec<Step> {
     match target {
         Target::One(_) => at.to_vec(),

@@ -1,6 +1,8 @@
-//! Checks that a scenario makes sense for its protocol: that its names exist and its times fit.
+//! Validates a scenario against its protocol: all names must exist and all times must be
+//! consistent.
 //!
-//! The invariant: what passes can be run; the first thing that is wrong is reported with its place.
+//! Invariant: a scenario that passes validation can be run. Otherwise the first error is reported
+//! with its source location.
 
 mod budget;
 mod checks;
@@ -24,14 +26,14 @@ use crate::plan::Plan;
 use crate::units::Span;
 use std::collections::BTreeMap;
 
-/// The most nodes and clients that a cluster may have together.
+/// The maximum total number of nodes and clients in a cluster.
 pub const PARTICIPANTS_MAX: u64 = 1_000_000;
 
-/// Checks `scenario`, read from `document`, against what its protocol tells.
+/// Validates `scenario`, which was read from `document`, against the protocol's declarations.
 ///
 /// # Errors
-/// The first thing that is wrong, in the order of the format: heading, cluster, network, faults,
-/// chaos, workload, checks, measures, budget.
+/// Returns the first error found. The tables are checked in this order: heading, cluster, network,
+/// faults, chaos, workload, checks, measures, budget.
 pub fn validate(
     document: &Document,
     scenario: &Scenario,
@@ -42,10 +44,10 @@ pub fn validate(
     check.all()
 }
 
-/// Checks a plan as the scenario that it came from; its faults are drawn ones as well.
+/// Validates a plan by the rules for scenarios, but also allows generated faults.
 ///
 /// # Errors
-/// As [`validate`], without a line.
+/// Returns the same errors as [`validate`], but without line numbers.
 pub(crate) fn validate_plan(name: &str, plan: &Plan, facts: &Facts) -> Result<(), ScenarioError> {
     let (document, scenario) = (&Document::without_text(name), &plan.as_scenario());
     let roster = Roster::new(&scenario.cluster, &facts.kinds);
@@ -66,28 +68,28 @@ impl Check<'_> {
     }
 }
 
-/// A scenario being checked.
+/// The context for validating one scenario.
 struct Check<'a> {
     document: &'a Document,
     scenario: &'a Scenario,
     facts: &'a Facts,
     roster: Roster,
-    /// Whether drawn faults are among those that it has.
+    /// Whether the input is a plan, which may contain generated faults.
     drawn_too: bool,
 }
 
 impl Check<'_> {
-    /// An error about the value at `steps`.
+    /// Returns an error that points to the value at `path`.
     fn wrong(&self, steps: &[Step], message: impl Into<String>) -> Result<(), ScenarioError> {
         Err(self.document.error(steps, message))
     }
 
-    /// An error about the key at `steps`.
+    /// Returns an error that points to the key at `path`.
     fn wrong_key(&self, steps: &[Step], message: impl Into<String>) -> Result<(), ScenarioError> {
         Err(self.document.key_error(steps, message))
     }
 
-    /// An error about a name at `steps` that is none of `known`.
+    /// Returns an error for a value at `path` that is not one of the `known` names.
     fn unknown(
         &self,
         steps: &[Step],
@@ -98,7 +100,7 @@ impl Check<'_> {
         Err(unknown(self.document.error(steps, message), name, known))
     }
 
-    /// As [`Check::unknown`], where the name is a key.
+    /// Returns an error for a key at `path` that is not one of the `known` names.
     fn unknown_key(
         &self,
         steps: &[Step],
@@ -109,7 +111,7 @@ impl Check<'_> {
         Err(unknown(self.document.key_error(steps, message), name, known))
     }
 
-    /// When the storm ends and the calm begins.
+    /// Returns the time at which the storm ends and the calm begins.
     fn storm_end(&self) -> Span {
         let heading = &self.scenario.scenario;
         heading.duration.saturating_sub(heading.calm)
@@ -118,7 +120,7 @@ impl Check<'_> {
     fn heading(&self) -> Result<(), ScenarioError> {
         let heading = &self.scenario.scenario;
         if self.scenario.format != 1 {
-            let message = format!("format {} is not known; this is format 1", self.scenario.format);
+            let message = format!("unsupported format {}; expected format 1", self.scenario.format);
             return self.wrong(&steps!["format"], message);
         }
         if heading.protocol != self.facts.protocol {
@@ -170,13 +172,13 @@ impl Check<'_> {
             return self.wrong(&nodes, "`nodes` must be at least 1");
         }
         if cluster.spares > 0 && self.facts.has_kinds() {
-            let message = "only a cluster of one kind of nodes has spares";
+            let message = "spares require a cluster with a single node kind";
             return self.wrong(&steps!["cluster", "spares"], message);
         }
         let count = count + u64::from(cluster.spares);
         if count + u64::from(cluster.clients) > PARTICIPANTS_MAX {
             let message = format!(
-                "{count} nodes and {} clients are more than {PARTICIPANTS_MAX}",
+                "{count} nodes and {} clients exceed the limit of {PARTICIPANTS_MAX}",
                 cluster.clients
             );
             let at = if count > PARTICIPANTS_MAX { "nodes" } else { "clients" };
@@ -184,7 +186,7 @@ impl Check<'_> {
         }
         if cluster.clients > 0 && self.facts.operations.is_empty() {
             let message =
-                format!("{} has no operations for clients to ask for", self.facts.protocol);
+                format!("{} has no operations for clients to invoke", self.facts.protocol);
             return self.wrong(&steps!["cluster", "clients"], message);
         }
         self.client_kind()?;
@@ -201,10 +203,10 @@ impl Check<'_> {
         if kind.is_empty() || known.contains(&kind.as_str()) {
             return Ok(());
         }
-        self.unknown(&at, format!("no kind of nodes is called `{kind}`"), kind, &known)
+        self.unknown(&at, format!("no node kind is called `{kind}`"), kind, &known)
     }
 
-    /// How many nodes of all kinds there are.
+    /// Validates the node kinds in `cluster.nodes` and returns the total number of nodes.
     fn kinds(&self, counts: &BTreeMap<String, u32>) -> Result<u64, ScenarioError> {
         let nodes = steps!["cluster", "nodes"];
         let facts = self.facts;
@@ -212,19 +214,19 @@ impl Check<'_> {
             return Ok(counts.values().map(|count| u64::from(*count)).sum());
         }
         if !facts.has_kinds() {
-            let message = format!("{} has one kind of nodes: write a number", facts.protocol);
+            let message = format!("{} has a single node kind: write a number", facts.protocol);
             self.wrong(&nodes, message)?;
         }
         for kind in counts.keys() {
             if !facts.kinds.contains(&kind.as_str()) {
-                let message = format!("{} has no kind of nodes called `{kind}`", facts.protocol);
+                let message = format!("{} has no node kind `{kind}`", facts.protocol);
                 self.unknown_key(&steps!["cluster", "nodes", kind], message, kind, &facts.kinds)?;
             }
         }
         let needed = |kind: &&&str| !facts.kinds_optional.contains(kind);
         let missing = |kind: &&&str| !counts.contains_key(**kind);
         if let Some(kind) = facts.kinds.iter().filter(needed).find(missing) {
-            self.wrong(&nodes, format!("missing kind `{kind}`: how many are there?"))?;
+            self.wrong(&nodes, format!("missing node count for kind `{kind}`"))?;
         }
         Ok(counts.values().map(|count| u64::from(*count)).sum())
     }
@@ -234,7 +236,7 @@ impl Check<'_> {
         for (kind, every) in chaos.rates() {
             let most = FAULTS_MAX as u64;
             if self.storm_end().as_nanos() / every.as_nanos().max(1) > most {
-                let message = format!("one `{kind}` every {every} is more than {most} in a storm");
+                let message = format!("one `{kind}` every {every} exceeds the limit of {most} per storm");
                 return self.wrong(&steps!["chaos", kind, "every"], message);
             }
         }
@@ -242,7 +244,7 @@ impl Check<'_> {
     }
 }
 
-/// The error with what could have been meant by `name`.
+/// Adds a hint to `error` that suggests valid alternatives to `name`.
 fn unknown(error: ScenarioError, name: &str, known: &[&str]) -> ScenarioError {
     let help = help(name, known).or_else(|| Some("there are none".to_string()));
     ScenarioError { help, ..error }

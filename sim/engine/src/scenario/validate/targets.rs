@@ -1,4 +1,4 @@
-//! The words of targets and groups.
+//! Validates the selectors in fault targets and partition groups.
 
 use super::Check;
 use crate::scenario::error::{ScenarioError, nearest};
@@ -7,7 +7,7 @@ use crate::scenario::target::Word;
 use crate::scenario::tree::{Step, steps};
 
 impl Check<'_> {
-    /// The words of a target, none of which may be a client.
+    /// Validates a target that must not select clients.
     pub(super) fn target(
         &self,
         at: &[Step],
@@ -17,7 +17,7 @@ impl Check<'_> {
         self.participants(at, target, index, false)
     }
 
-    /// The words of a target, which may be clients if `takes_clients`.
+    /// Validates a target that may select clients if `takes_clients` is true.
     pub(super) fn participants(
         &self,
         at: &[Step],
@@ -35,11 +35,11 @@ impl Check<'_> {
             };
             match self.word(&at, word, index)? {
                 Word::Name(id) if id.is_client() && !takes_clients => {
-                    self.wrong(&at, format!("`{word}` is a client; only nodes can be struck"))?;
+                    self.wrong(&at, format!("`{word}` is a client, but this fault can only target nodes"))?;
                 }
-                Word::Others => self.wrong(&at, "`others` has a meaning only in a group")?,
+                Word::Others => self.wrong(&at, "`others` is only valid in a partition group")?,
                 Word::Spare if !self.scenario.faults[index].behaviour().takes_spares() => {
-                    self.wrong(&at, "`spare` has a meaning only where a node joins or is added")?;
+                    self.wrong(&at, "`spare` is only valid in a fault that joins or adds a node")?;
                 }
                 _ => {}
             }
@@ -47,7 +47,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// What a word of the fault with this `index` means.
+    /// Parses and validates a selector of the fault at `index`.
     pub(super) fn word<'w>(
         &self,
         at: &[Step],
@@ -61,7 +61,7 @@ impl Check<'_> {
             Word::Random(0) => self.wrong(at, "the number after `random` must be at least 1")?,
             Word::Random(count) if count as usize > self.roster.servers().count() => {
                 let nodes = self.roster.servers().count();
-                self.wrong(at, format!("`random {count}` is more than the {nodes} nodes"))?;
+                self.wrong(at, format!("`random {count}` exceeds the number of nodes ({nodes})"))?;
             }
             Word::Bound(name) => {
                 let faults = &self.scenario.faults[..index];
@@ -109,7 +109,7 @@ impl Check<'_> {
         ScenarioError { help: Some(help), ..self.document.error(at, message) }
     }
 
-    /// The words of a fault, wherever it has them.
+    /// Returns every valid selector that appears anywhere in the fault.
     pub(super) fn all_words<'f>(&self, fault: &'f Fault) -> Vec<Word<'f>> {
         let meaning = |word: &'f str| Word::parse(word, &self.roster, &self.facts.roles);
         fault.words().filter_map(meaning).collect()

@@ -1,4 +1,4 @@
-//! `[workload]` and its phases.
+//! Validates `[workload]` and its phases.
 
 use super::Check;
 use crate::scenario::error::ScenarioError;
@@ -26,7 +26,7 @@ impl Check<'_> {
             }
         }
         if !mix.is_empty() && mix.values().all(|weight| *weight == 0) {
-            return self.wrong(at, "all weights are 0, so no operation can be drawn");
+            return self.wrong(at, "all weights are 0, so no operation can be generated");
         }
         Ok(())
     }
@@ -43,7 +43,7 @@ impl Check<'_> {
         let duration = self.scenario.scenario.duration;
         if end > duration {
             let message =
-                format!("the phase `{}` ends at {end}, after the run of {duration}", phase.name);
+                format!("the phase `{}` ends at {end}, but the run ends at {duration}", phase.name);
             let key = if phase.at >= duration { "at" } else { "for" };
             return self.wrong(&at(key), message);
         }

@@ -1,4 +1,4 @@
-//! `cluster.zones`: names and members.
+//! Validates the zone names and members in `cluster.zones`.
 
 use super::Check;
 use crate::ids::NodeId;
@@ -9,7 +9,8 @@ use crate::scenario::tree::{Step, steps};
 use std::collections::BTreeSet;
 
 impl Check<'_> {
-    /// That every zone has a name of its own and a node, and every node one zone.
+    /// Checks that every zone has a unique name and at least one node, and that every node is in
+    /// exactly one zone.
     pub(super) fn zones(&self) -> Result<(), ScenarioError> {
         let at = steps!["cluster", "zones"];
         match &self.scenario.cluster.zones {
@@ -37,15 +38,15 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// A zone is a word of targets, so that its name may mean nothing else.
+    /// Checks that a zone's name is not ambiguous when it is used as a selector.
     fn zone_name(&self, at: &[Step], name: &str, is_key: bool) -> Result<(), ScenarioError> {
         let message = match Word::parse(name, &self.roster, &self.facts.roles) {
-            Some(Word::Zone(_)) if name.is_empty() => "a zone has a name".to_string(),
+            Some(Word::Zone(_)) if name.is_empty() => "a zone name must not be empty".to_string(),
             Some(Word::Zone(_)) if self.facts.roles.contains(&name) => {
-                format!("`{name}` is a role; a zone needs a name of its own")
+                format!("`{name}` is a role; choose another zone name")
             }
             Some(Word::Zone(_)) => return Ok(()),
-            _ => format!("`{name}` has a meaning already; a zone needs a name of its own"),
+            _ => format!("`{name}` is reserved or already in use; choose another zone name"),
         };
         if is_key { self.wrong_key(at, message) } else { self.wrong(at, message) }
     }
@@ -60,7 +61,7 @@ impl Check<'_> {
                     return Err(self.unknown_word(&at, name));
                 };
                 if !seen.insert(id) {
-                    return self.wrong(&at, format!("`{name}` is in the zones twice"));
+                    return self.wrong(&at, format!("`{name}` is listed in the zones twice"));
                 }
             }
         }

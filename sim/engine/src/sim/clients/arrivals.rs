@@ -1,7 +1,8 @@
-//! When operations are called: one after another, at a rate, in phases, or as a list says.
+//! Schedules client operations: closed-loop, at a given rate, in phases, or at the times listed in
+//! the plan.
 //!
-//! The invariant: an arrival lies within the phase whose rate it was drawn from, and before the
-//! end of the run.
+//! Invariant: an arrival falls within the phase whose rate generated it, and before the end of the
+//! run.
 
 use super::Clients;
 use super::listed::Start;
@@ -11,20 +12,20 @@ use crate::sim::What;
 use crate::sim::core::Core;
 use crate::units::{Rate, Span};
 
-/// When the next operation of a client's list is called.
+/// The start condition of a client's next listed operation.
 pub(super) enum NextListed {
-    /// The client has no list.
+    /// The plan does not list operations for the client.
     None,
-    /// At an instant, whatever the ones before it do.
+    /// Starts at the given time, regardless of earlier operations.
     At(Time),
-    /// When the one before it has ended, but not before this instant.
+    /// Starts when the previous operation has ended, but not before the given time.
     Following(Time),
-    /// Never: that was the last one.
+    /// The client has no listed operations left.
     End,
 }
 
 impl NextListed {
-    /// Before which instant it does not begin.
+    /// Returns the earliest time at which the operation can start.
     pub(super) fn earliest(&self) -> Time {
         match self {
             NextListed::At(at) | NextListed::Following(at) => *at,
@@ -34,7 +35,6 @@ impl NextListed {
 }
 
 impl Clients {
-    /// When the next listed operation of a client is called.
     pub(super) fn next_listed(&self, client: u32) -> NextListed {
         let Some(list) = &self.clients[client as usize].listed else { return NextListed::None };
         match list.front() {
@@ -45,14 +45,14 @@ impl Clients {
     }
 }
 
-/// When a phase begins and when it ends.
+/// Returns the start and end time of a phase.
 fn bounds(phase: &Phase) -> [Time; 2] {
     let begin = Time::ZERO + phase.at;
     [begin, begin + phase.lasts]
 }
 
 impl Core {
-    /// When operations are called at this instant.
+    /// Returns the arrival process that applies at the current time.
     pub(super) fn arrivals(&self) -> Arrivals {
         let workload = &self.plan.workload;
         let phase = workload.phases.iter().rev().find(|phase| {
@@ -62,13 +62,13 @@ impl Core {
         phase.and_then(|phase| phase.arrivals).unwrap_or(workload.arrivals)
     }
 
-    /// The next instant at which a phase begins or ends.
+    /// Returns the next time at which a phase begins or ends.
     fn next_bound(&self) -> Option<Time> {
         let bounds = self.plan.workload.phases.iter().flat_map(bounds);
         bounds.filter(|bound| *bound > self.now).min()
     }
 
-    /// Schedules what the clients begin with.
+    /// Schedules the first operation of each client.
     pub(in crate::sim) fn schedule_clients(&mut self) {
         for client in 0..self.clients.count() as u32 {
             match self.clients.next_listed(client) {
@@ -80,13 +80,13 @@ impl Core {
         }
     }
 
-    /// Schedules an arrival.
     pub(super) fn arrive_at(&mut self, client: u32, at: Time) {
         self.schedule(at, What::Arrival { client });
     }
 
-    /// A phase begins or ends, or the run begins. Gaps have no memory: the wait for the next
-    /// arrival begins anew at the new rate; even arrivals begin at once, one client after another.
+    /// Restarts a client's arrivals at a phase boundary or at the start of the run. Poisson
+    /// arrivals are memoryless, so the gap is resampled at the new rate. Evenly spaced arrivals
+    /// start immediately, staggered by client.
     pub(in crate::sim) fn begin_phase(&mut self, client: u32) {
         self.clients.clients[client as usize].deferred = false;
         match self.arrivals() {
@@ -112,7 +112,7 @@ impl Core {
         self.clients.clients[client as usize].stream.exponential(mean)
     }
 
-    /// Schedules an arrival after a gap, unless its phase ends before.
+    /// Schedules an arrival after `gap`, unless the phase or the run ends first.
     fn arrive_after(&mut self, client: u32, gap: Span) {
         let at = self.now + gap;
         let end = Time::ZERO + self.plan.scenario.duration;
@@ -122,8 +122,8 @@ impl Core {
         }
     }
 
-    /// An operation of an open-loop client, or one that is listed for this instant, arrives.
-    /// Returns the lane on which it is called; `None` if it is kept for the calm or deferred.
+    /// Returns the lane on which to invoke an arriving open-loop or listed operation. Returns
+    /// `None` if the operation is deferred or reserved for the calm.
     pub(in crate::sim) fn arrival(&mut self, client: u32) -> Option<u32> {
         if self.keeps_operation(client) {
             self.arrive_at(client, self.storm_end());
@@ -140,7 +140,8 @@ impl Core {
         Some(free.unwrap_or(lanes.len()) as u32)
     }
 
-    /// The operation with this place in the history arrived: schedules the next one of its client.
+    /// Marks the operation at `index` in the history as an open-loop arrival, and schedules the
+    /// client's next arrival.
     pub(in crate::sim) fn arrived(&mut self, client: u32, place: usize) {
         self.clients.calls[place].arrived = true;
         if self.clients.clients[client as usize].listed.is_some() {

@@ -1,5 +1,6 @@
-//! Clients in the calm of a scenario with `progress_within`: each keeps one operation for it, and
-//! goes on until one is answered. Operations that a plan lists are called as they are listed.
+//! Client behaviour in the calm when `progress_within` is set. Each client reserves one operation
+//! for the calm and keeps issuing operations until it gets a response. Operations listed in a plan
+//! are invoked exactly as listed.
 
 use super::Clients;
 use crate::ids::Time;
@@ -7,7 +8,8 @@ use crate::sim::core::Core;
 use crate::sim::progress::Waiting;
 
 impl Clients {
-    /// Everybody who waits for an answer, and since when in the calm that begins at `calm`.
+    /// Returns the operations that are waiting for a response. Waiting time counts from `calm`, the
+    /// start of the calm, at the earliest.
     pub(in crate::sim) fn waiting(&self, calm: Time) -> impl Iterator<Item = Waiting> {
         self.clients.iter().enumerate().flat_map(move |(client, state)| {
             let lanes = state.lanes.iter().filter_map(|lane| lane.waiting);
@@ -20,13 +22,14 @@ impl Clients {
         })
     }
 
-    /// A client had an answer: what it gave up before was bad luck.
+    /// Clears a client's abandoned operations after it gets a response, because they no longer
+    /// indicate a lack of progress.
     pub(in crate::sim) fn forget_given_up(&mut self, client: u32) {
         self.clients[client as usize].given_up = None;
     }
 
-    /// The position of the first operation that was called at or after an instant; beyond all if
-    /// there is none.
+    /// Returns the history position of the first operation invoked at or after `at`, or `u64::MAX`
+    /// if there is none.
     pub(in crate::sim) fn position_at(&self, at: Time) -> u64 {
         let place = self.calls.partition_point(|call| call.called_at < at);
         self.calls.get(place).map_or(u64::MAX, |call| call.called.0)
@@ -34,7 +37,7 @@ impl Clients {
 }
 
 impl Core {
-    /// Whether a client has one operation left, which it keeps for the calm.
+    /// Returns true if the client has only one operation left and must reserve it for the calm.
     pub(super) fn keeps_operation(&self, client: u32) -> bool {
         let state = &self.clients.clients[client as usize];
         self.progress.within.is_some()
@@ -43,7 +46,8 @@ impl Core {
             && !self.is_calm()
     }
 
-    /// Whether a client that has issued all its operations goes on, since it gave up the last.
+    /// Returns true if the client has issued all its operations but must issue another because it
+    /// abandoned the last one.
     pub(super) fn owes_operation(&self, client: u32) -> bool {
         let state = &self.clients.clients[client as usize];
         self.progress.within.is_some()
@@ -52,7 +56,8 @@ impl Core {
             && state.given_up.is_some()
     }
 
-    /// An operation was given up: if that was in the calm, its client waits until one is answered.
+    /// Records an abandoned operation. In the calm, the client then counts as waiting until it gets
+    /// a response.
     pub(super) fn give_up(&mut self, waiting: Waiting) {
         if self.is_calm() {
             let state = &mut self.clients.clients[waiting.client as usize];

@@ -1,4 +1,4 @@
-//! What the extension of a run needs of clients.
+//! Client support for extending a run beyond its planned duration.
 
 use super::{Clients, Ended};
 use crate::event::EventKind;
@@ -11,24 +11,25 @@ impl Clients {
         self.workload_calls = Some(self.calls.len());
     }
 
-    /// The number of operations that the workload called. Final reads and probes come after them.
+    /// Returns the number of operations that the workload invoked. Final reads and probes follow
+    /// them in the history.
     pub(in crate::sim) fn workload_calls(&self) -> usize {
         self.workload_calls.unwrap_or(self.calls.len())
     }
 
-    /// Whether a client has an operation in flight.
+    /// Returns true if the client has an operation in flight.
     pub(in crate::sim) fn is_busy(&self, client: usize) -> bool {
         self.clients[client].lanes.iter().any(|lane| lane.ongoing.is_some())
     }
 
-    /// Lets a client choose a node afresh for its next operation.
+    /// Clears the client's preferred node, so that it chooses a node again for its next operation.
     pub(in crate::sim) fn forget_node(&mut self, client: usize) {
         self.clients[client].last = None;
     }
 }
 
 impl Core {
-    /// Gives up on all operations in flight; their outcome stays unknown.
+    /// Abandons all operations in flight. Their outcome remains unknown.
     pub(in crate::sim) fn abandon_operations(&mut self) {
         for client in 0..self.clients.count() as u32 {
             for lane in 0..self.clients.clients[client as usize].lanes.len() as u32 {

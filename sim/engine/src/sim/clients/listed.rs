@@ -1,5 +1,5 @@
-//! Operations that a plan lists, and the list of those that a run drew: a plan with that list calls
-//! the same operations at the same instants.
+//! Replays the operations listed in a plan, and exports a run's generated operations as such a
+//! list. A plan with the exported list invokes the same operations at the same times.
 
 use super::Clients;
 use crate::decider::Decider;
@@ -11,16 +11,17 @@ use crate::stream::StreamKind;
 use serde_json::Value;
 use std::collections::VecDeque;
 
-/// When a listed operation begins.
+/// The start condition of a listed operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Start {
-    /// At an instant, whatever the ones before it do.
+    /// Starts at the given time, regardless of earlier operations.
     At(Time),
-    /// When the one before it has ended, but not before this instant.
+    /// Starts when the previous operation has ended, but not before the given time.
     Following(Time),
 }
 
-/// When the operations of the client with this index begin, if the plan lists operations at all.
+/// Returns the start conditions of a client's operations, or `None` if the plan does not list
+/// operations.
 pub(super) fn starts(plan: &Plan, index: usize) -> Option<VecDeque<Start>> {
     let list = plan.operations.as_ref()?.get(index).map_or(&[][..], Vec::as_slice);
     let start = |planned: &PlannedOperation| match (planned.at, planned.not_before) {
@@ -31,8 +32,8 @@ pub(super) fn starts(plan: &Plan, index: usize) -> Option<VecDeque<Start>> {
 }
 
 impl Clients {
-    /// The operations of each client so far, as a plan lists them; `value` is what the one with
-    /// this place in the history asked.
+    /// Returns each client's operations so far, in plan format. `serialize` returns the operation
+    /// at a given history index.
     pub(super) fn listed_calls(
         &self,
         value: &dyn Fn(usize) -> Value,
@@ -50,7 +51,7 @@ impl Clients {
         lists
     }
 
-    /// Listed operations that were never called, in a sentence for each client.
+    /// Returns one message for each client that has listed operations that were never invoked.
     pub(in crate::sim) fn not_called(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         for (index, client) in self.clients.iter().enumerate() {
@@ -66,7 +67,8 @@ impl Clients {
 }
 
 impl Core {
-    /// Draws all operations that have not begun; lists no longer count.
+    /// Discards the listed operations and generates all remaining operations from new random
+    /// streams.
     pub(in crate::sim) fn draw_operations_anew(&mut self, decider: &mut dyn Decider) {
         let clients = 0..self.clients.count() as u32;
         let next: Vec<NextListed> =
@@ -76,7 +78,8 @@ impl Core {
             client.listed = None;
         }
         for (client, next) in clients.zip(next) {
-            // Without a list, or with an arrival on its way, its operations go on by themselves.
+            // A client that had no list, or that has an arrival scheduled, continues without being
+            // restarted.
             match next {
                 NextListed::None | NextListed::At(_) => {}
                 NextListed::Following(_) | NextListed::End => self.begin_phase(client),

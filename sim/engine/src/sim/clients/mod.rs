@@ -1,8 +1,8 @@
-//! Clients: when they call operations, how long they wait for an answer and how they go on.
+//! Simulated clients: scheduling of operations, timeouts, retries and redirects.
 //!
-//! The invariant: the operations of a client come from its own stream and what it was told, or from
-//! its list alone; whom it asks and how long it waits before it asks again depend on the number and
-//! attempt of the operation.
+//! Invariant: a client's operations depend only on its own random stream and the responses it
+//! received, or only on its list in the plan. The choice of node and the retry backoff depend on
+//! the operation's sequence number and attempt.
 
 mod arrivals;
 mod calm;
@@ -30,152 +30,157 @@ use listed::Start;
 use squall_check::{Kind, Process};
 use std::collections::VecDeque;
 
-/// All clients of a run, and what is known of their operations but what they are.
+/// The state of all clients in a run, with protocol-independent metadata about their operations.
 pub(in crate::sim) struct Clients {
     clients: Vec<Client>,
-    /// The operations that were called, in order.
+    /// The invoked operations, in invocation order.
     calls: Reused<Call>,
-    /// How many of them the workload called, once it has stopped; the rest are the extension's.
+    /// Number of operations that the workload invoked, set when it stops. Later operations belong
+    /// to the run's extension.
     workload_calls: Option<usize>,
 }
 
 struct Client {
     stream_id: u64,
     stream: Stream,
-    /// How many operations are still to be drawn; `None`: no end.
+    /// Total number of operations to generate, or `None` for no limit.
     left: Option<u64>,
     drawn: u64,
-    /// When the operations that a plan lists begin.
+    /// Start conditions of the remaining operations listed in the plan.
     listed: Option<VecDeque<Start>>,
     lanes: Vec<Lane>,
-    /// With `workload.one_at_a_time`: an arrival waits for the operation under way to end.
+    /// Whether an arrival is waiting for the in-flight operation to end (`workload.one_at_a_time`).
     deferred: bool,
-    /// The lane of the last operation.
+    /// The lane of the most recent operation.
     lane: u32,
-    /// How many messages it sent.
+    /// Number of messages that the client has sent.
     sent: u64,
     clock: Clock,
-    /// The last timestamp that it gave.
+    /// The most recent timestamp that the client issued.
     stamped: WallTime,
-    /// Who answered it last, or whom it was referred to.
+    /// The node that last responded to the client, or to which the client was redirected.
     last: Option<NodeId>,
-    /// Whom it asked last.
+    /// The node to which the client sent its most recent request.
     asked: Option<NodeId>,
-    /// Operations of the calm that it gave up and after which none was answered: since when the
-    /// first of them waited, and the place of the last.
+    /// Set if the client abandoned operations in the calm and has had no response since. Holds the
+    /// time at which the first began waiting and the history index of the last.
     given_up: Option<(Time, usize)>,
 }
 
-/// One sequential process of a client.
+/// A sequential process within a client, with at most one operation in flight.
 #[derive(Default)]
 struct Lane {
     number: u64,
     ongoing: Option<Ongoing>,
-    /// Since when the call under way, or one that was given up before it, has had no answer; and
-    /// the place of the call.
+    /// The time since which the lane has been waiting for a response, including earlier abandoned
+    /// operations, and the history index of the in-flight operation.
     waiting: Option<(Time, usize)>,
-    /// The queue entry with which it begins its next operation, 0 for none.
+    /// Sequence number of the queue entry that starts the next operation, or 0 if there is none.
     begins: u64,
-    /// When it wakes over the operation under way, and under which number.
+    /// Time of the next wake-up for the in-flight operation. `wake_sequence` is its queue sequence
+    /// number.
     wake_at: Time,
     wake_as: u64,
-    /// The live queue entry that will wake it, 0 for none, and its instant.
+    /// Sequence number of the queue entry that will wake the lane, or 0 if there is none. The entry
+    /// is due at `entry_at`.
     entry: u64,
     entry_at: Time,
 }
 
-/// An operation under way.
+/// An operation that has been invoked and has not ended.
 struct Ongoing {
-    /// Its place in the history.
+    /// Index of the operation in the history.
     place: usize,
     invoked_at: Time,
     attempt: u32,
-    /// How often the present attempt asked, referrals included.
+    /// Number of requests sent in the current attempt, including redirects.
     tries: u32,
     deadline: Time,
     next: Next,
 }
 
-/// What a lane that wakes does.
+/// The action that a lane takes when it wakes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Next {
-    /// Gives the attempt up.
+    /// Times out the current attempt.
     TimeOut,
-    /// Asks again within the attempt.
+    /// Resends the request within the current attempt.
     AskAgain,
-    /// Begins the next attempt.
+    /// Starts the next attempt.
     Retry,
 }
 
-/// An operation of the history, apart from what was asked and answered.
+/// Metadata of an operation in the history, excluding its arguments and result.
 #[derive(Debug)]
 pub(in crate::sim) struct Call {
     pub(in crate::sim) process: Process,
-    /// The event with which it was called.
+    /// The event that invoked the operation.
     pub(in crate::sim) called: EventId,
     pub(in crate::sim) called_at: Time,
-    /// The event with which its answer came; the one with which it was called if none did.
+    /// The event that delivered a successful response, or the invocation event if there was none.
     pub(in crate::sim) settled: EventId,
-    /// When it ended, however that was; when it was called if it has not.
+    /// Time at which the operation ended with any outcome, or its invocation time if it has not
+    /// ended.
     pub(in crate::sim) ended_at: Time,
-    /// Whether it was called whatever the ones before it did.
+    /// Whether the operation was invoked independently of the completion of earlier operations.
     arrived: bool,
-    /// The index of its kind in the model, if it was drawn.
+    /// Index of the operation's kind in the model, if the operation was generated rather than
+    /// listed.
     kind: Option<u16>,
 }
 
 reusable!(Call);
 
-/// How an operation ended.
+/// The outcome of a client operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
-    /// It took effect, says this participant.
+    /// The given participant reported that the operation took effect.
     Ok(NodeId),
     Failed,
-    /// Its answer says that nobody knows.
+    /// The response reported that the outcome is unknown.
     Unknown,
-    /// No answer came.
+    /// The client gave up without receiving a response.
     GivenUp,
 }
 
-/// What a lane that was woken wants of those who know its operations.
+/// The action that the protocol-specific code must take after a lane wakes.
 pub(super) enum Woken {
     Nothing,
-    /// To call its next operation.
+    /// Invoke the lane's next operation.
     Calls,
-    /// To ask again, as this event says.
+    /// Resend the request, with the given retry event as its cause.
     Asks(EventId),
 }
 
-/// One question of a client.
+/// The parameters of a single client request.
 pub(super) struct Question {
     pub(super) process: Process,
-    /// The number of the operation in its process, and its place in the history.
+    /// Sequence number of the operation within its process.
     pub(super) number: u64,
     pub(super) place: usize,
     pub(super) stream_id: u64,
-    /// Numbers this question among all that the client may ask.
+    /// An id that distinguishes this request from all other requests of the client.
     pub(super) attempt: u64,
-    /// Whom the client was referred to, or who answered it last.
+    /// The node to which the client was redirected, or that last responded to it.
     pub(super) last: Option<NodeId>,
-    /// When it is too late for an answer.
+    /// Time at which the attempt times out.
     pub(super) deadline: Time,
-    /// What the client's wall clock shows, and the last timestamp that it gave.
+    /// The current reading of the client's wall clock.
     pub(super) wall_clock: WallTime,
     pub(super) stamped: WallTime,
 }
 
-/// Where the next operation of a client comes from.
+/// The source of a client's next operation.
 pub(super) enum Source {
-    /// There is none.
+    /// The client has no more operations.
     Nowhere,
-    /// The list of the plan.
+    /// The operation is taken from the plan's list.
     List,
-    /// It is drawn: an operation of the kind with this index.
+    /// An operation of the kind with this index is generated at random.
     Draw(usize),
 }
 
-/// How often an attempt may be referred elsewhere.
+/// Maximum number of redirects in one attempt.
 const REFERRALS: u32 = 16;
 
 impl Clients {
@@ -211,56 +216,57 @@ impl Clients {
         self.clients.len()
     }
 
-    /// The operations that were called, in order.
+    /// Returns the invoked operations in invocation order.
     pub(in crate::sim) fn calls(&self) -> &[Call] {
         &self.calls
     }
 
-    /// Operations that have begun and not ended.
+    /// Returns the number of operations in flight.
     pub(super) fn outstanding(&self) -> u64 {
         let lanes = self.clients.iter().flat_map(|client| &client.lanes);
         lanes.filter(|lane| lane.ongoing.is_some()).count() as u64
     }
 
-    /// The place of the operation that has been under way longest.
+    /// Returns the history index of the oldest operation in flight.
     pub(in crate::sim) fn oldest(&self) -> Option<usize> {
         let lanes = self.clients.iter().flat_map(|client| &client.lanes);
         lanes.filter_map(|lane| Some(lane.ongoing.as_ref()?.place)).min()
     }
 
-    /// A client's clocks.
     pub(super) fn clock(&mut self, client: usize) -> &mut Clock {
         &mut self.clients[client].clock
     }
 
-    /// The node that a client asked last.
+    /// Returns the node to which the client sent its most recent request.
     pub(super) fn last_asked(&self, client: usize) -> Option<NodeId> {
         self.clients[client].asked
     }
 
-    /// A client has asked somebody, and given no timestamp after this one.
+    /// Records the recipient of a client's request and the latest timestamp that the client issued.
     pub(super) fn note_asked(&mut self, client: u32, whom: NodeId, stamped: WallTime) {
         let state = &mut self.clients[client as usize];
         state.asked = (!whom.is_client()).then_some(whom);
         state.stamped = stamped;
     }
 
-    /// The id of a client's streams and the number of its next message.
+    /// Allocates a sequence number for the client's next message. Returns the client's stream id
+    /// and that number.
     pub(super) fn next_message(&mut self, id: NodeId) -> (u64, u64) {
         let client = &mut self.clients[id.index()];
         client.sent += 1;
         (client.stream_id, client.sent - 1)
     }
 
-    /// The stream from which a client draws its next operation, and how many it drew before.
+    /// Counts a newly generated operation. Returns the client's random stream and the number of
+    /// operations generated before it.
     pub(super) fn next_draw(&mut self, client: u32) -> (&mut Stream, u64) {
         let client = &mut self.clients[client as usize];
         client.drawn += 1;
         (&mut client.stream, client.drawn - 1)
     }
 
-    /// The operation under way that a reply to a client is about, by its lane; `None` if it comes
-    /// too late or is meant for somebody else.
+    /// Returns the lane whose in-flight operation matches a reply, or `None` if the reply is stale
+    /// or is meant for another client.
     pub(super) fn awaits(&self, id: NodeId, process: Process, number: u64) -> Option<u32> {
         let lane = process.lane.wrapping_sub(1);
         let state = self.clients[id.index()].lanes.get(lane as usize)?;
@@ -278,7 +284,8 @@ impl Clients {
 }
 
 impl Core {
-    /// Where the next operation of a client comes from; when one is owed, there is one.
+    /// Chooses the source of a client's next operation. A client that needs an extra operation in
+    /// the calm may exceed its quota.
     pub(super) fn next_operation(&mut self, client: u32, kinds: &[Kind]) -> Source {
         if self.extension.is_active() {
             return Source::Nowhere;
@@ -297,7 +304,7 @@ impl Core {
         Source::Draw(kind)
     }
 
-    /// Counts the operation that was called last as one of this kind.
+    /// Records the kind of the most recently invoked operation and counts it in the statistics.
     pub(super) fn count_call(&mut self, kind: usize) {
         self.stats.kind(kind).called += 1;
         if let Some(call) = self.clients.calls.last_mut() {
@@ -305,7 +312,7 @@ impl Core {
         }
     }
 
-    /// Counts the success of the operation with this index in the history, under its kind.
+    /// Counts the operation at `index` in the history as a success for its kind.
     pub(super) fn count_success(&mut self, index: usize, is_read_only: bool) {
         if let Some(kind) = self.clients.calls[index].kind {
             let stats = self.stats.kind(usize::from(kind));
@@ -314,7 +321,7 @@ impl Core {
         }
     }
 
-    /// A lane's queue entry has left.
+    /// Handles a queue entry of a lane that has become due.
     pub(super) fn wake_lane(
         &mut self,
         client: u32,
@@ -358,14 +365,14 @@ impl Core {
         Woken::Asks(self.ask_again(client, lane))
     }
 
-    /// Lets a lane begin an operation at an instant.
+    /// Schedules the start of a lane's next operation at time `at`.
     fn begin_at(&mut self, client: u32, lane: u32, at: Time) {
         let sequence = self.schedule(at, What::Lane { client, lane });
         self.clients.lane(client, lane).begins = sequence;
     }
 
-    /// Wakes a lane over its operation at an instant; an entry that comes no later is kept, and
-    /// pushed again under the number that it has now.
+    /// Schedules a wake-up for the lane's in-flight operation. If a queue entry is already due no
+    /// later than `at`, that entry is reused and requeued with the sequence number allocated here.
     pub(super) fn wake_at(&mut self, client: u32, lane: u32, at: Time) {
         let sequence = self.next_sequence();
         let state = self.clients.lane(client, lane);
@@ -377,7 +384,7 @@ impl Core {
         self.schedule_as(at, sequence, What::Lane { client, lane });
     }
 
-    /// A client has called its next operation on one of its lanes, with this event.
+    /// Records that `event` invoked a new operation on a client's lane.
     pub(super) fn begin_operation(&mut self, client: u32, lane: u32, event: EventId) {
         let now = self.now;
         let place = self.clients.calls.len();
@@ -407,7 +414,7 @@ impl Core {
         });
     }
 
-    /// Schedules the listed operation that follows the one that a client has called.
+    /// Schedules the client's next listed operation if it has a fixed start time.
     pub(super) fn follow_list(&mut self, client: u32, lane: u32) {
         self.clients.clients[client as usize].lane = lane;
         if let NextListed::At(at) = self.clients.next_listed(client) {
@@ -415,13 +422,13 @@ impl Core {
         }
     }
 
-    /// A client asks again: somebody an answer named, or whom the protocol chooses.
+    /// Emits the event for a resent request, after a redirect or a retry.
     fn ask_again(&mut self, client: u32, lane: u32) -> EventId {
         let id = NodeId::client(client);
         self.emit(Some(id), EventKind::Retry, EventId::BEGINNING, lane, None)
     }
 
-    /// What a client is about to ask over the operation under way on this lane.
+    /// Builds the parameters of the next request for the lane's in-flight operation.
     pub(super) fn question(
         &mut self,
         client: u32,
@@ -432,7 +439,7 @@ impl Core {
         let (stream_id, last) = (state.stream_id, referred.or(state.last));
         let (wall_clock, stamped) = (state.clock.wall(self.now), state.stamped);
         let Lane { number, ongoing, .. } = &mut state.lanes[lane as usize];
-        let ongoing = ongoing.as_mut().expect("only an operation under way is asked");
+        let ongoing = ongoing.as_mut().expect("a request requires an in-flight operation");
         ongoing.tries += 1;
         ongoing.next = Next::TimeOut;
         let tries = u64::from(ongoing.attempt) * 64 + u64::from(ongoing.tries);
@@ -449,7 +456,7 @@ impl Core {
         }
     }
 
-    /// An attempt has waited long enough.
+    /// Handles the timeout of an attempt by scheduling a retry or abandoning the operation.
     fn time_out(&mut self, client: u32, lane: u32, decider: &mut dyn Decider) {
         let id = NodeId::client(client);
         let event = self.emit(Some(id), EventKind::TimedOut, EventId::BEGINNING, lane, None);
@@ -457,7 +464,7 @@ impl Core {
         let state = &mut self.clients.clients[client as usize];
         state.last = None;
         let Lane { number, ongoing, .. } = &mut state.lanes[lane as usize];
-        let ongoing = ongoing.as_mut().expect("only an operation under way times out");
+        let ongoing = ongoing.as_mut().expect("only an in-flight operation can time out");
         if ongoing.attempt >= retry.attempts {
             self.end_operation(client, lane, Ended::GivenUp, event);
             return;
@@ -469,8 +476,8 @@ impl Core {
         self.wake_at(client, lane, self.now + wait);
     }
 
-    /// A client was told by `from` to ask somebody else. Returns whom it asks at once, with the
-    /// event that says so.
+    /// Handles a redirect from node `from`. If the client resends immediately, returns the new
+    /// destination and the retry event.
     pub(super) fn refer(
         &mut self,
         client: u32,
@@ -481,7 +488,7 @@ impl Core {
         let soon = self.now + self.plan.workload.retry.backoff.low;
         let state = &mut self.clients.clients[client as usize];
         let ongoing = state.lanes[lane as usize].ongoing.as_mut();
-        let ongoing = ongoing.expect("only an operation under way is referred");
+        let ongoing = ongoing.expect("only an in-flight operation can be redirected");
         if ongoing.tries > REFERRALS || ongoing.next == Next::Retry {
             return None;
         }
@@ -501,7 +508,7 @@ impl Core {
         None
     }
 
-    /// The operation under way on a lane has ended. Returns its place in the history.
+    /// Ends the lane's in-flight operation and returns its index in the history.
     pub(super) fn end_operation(
         &mut self,
         client: u32,
@@ -514,7 +521,7 @@ impl Core {
             state.last = Some(from);
         }
         let state = &mut state.lanes[lane as usize];
-        let ongoing = state.ongoing.take().expect("only an operation under way ends");
+        let ongoing = state.ongoing.take().expect("only an in-flight operation can end");
         if let Some((since, place)) = state.waiting.take() {
             let waiting = Waiting { since, client, place };
             match ended {
@@ -543,7 +550,7 @@ impl Core {
         ongoing.place
     }
 
-    /// Schedules the next operation of a lane whose last one has ended, if it waited for that.
+    /// Schedules the lane's next operation if it was waiting for the previous operation to end.
     fn begin_next(&mut self, client: u32, lane: u32, invoked_at: Time) {
         if std::mem::take(&mut self.clients.clients[client as usize].deferred) {
             return self.arrive_at(client, self.now);
@@ -567,7 +574,7 @@ impl Core {
     }
 }
 
-/// The weight of each kind of operation at an instant.
+/// Returns the weight of each operation kind at time `at`.
 fn weights(workload: &Workload, kinds: &[Kind], at: Time) -> impl Iterator<Item = u32> + Clone {
     let phase = workload.phases.iter().rev().find(|phase| {
         let begin = Time::ZERO + phase.at;
@@ -579,9 +586,9 @@ fn weights(workload: &Workload, kinds: &[Kind], at: Time) -> impl Iterator<Item 
     })
 }
 
-/// How long a client waits after its `attempt`-th attempt: up to the low end of the range, twice
-/// as much after each further attempt, at most the high end; all of it drawn (full jitter, as in
-/// "Exponential Backoff and Jitter", AWS Architecture Blog 2015).
+/// Returns the delay after attempt number `attempt`, sampled uniformly between zero and a cap. The
+/// cap starts at the low end of the range and doubles with each attempt up to the high end (full
+/// jitter, as in "Exponential Backoff and Jitter", AWS Architecture Blog 2015).
 fn backoff(retry: &Retry, attempt: u32, word: u32) -> Span {
     let doubled = retry.backoff.low * (1u64 << (attempt - 1).min(32));
     let most = doubled.min(retry.backoff.high).as_nanos();
@@ -597,8 +604,8 @@ mod tests {
 
     const KINDS: &[Kind] = &[Kind { name: "read", weight: 1 }];
 
-    /// What one client does whom nobody answers but with `referral`: each event with its
-    /// millisecond.
+    /// Runs one client that gets no response other than the optional `redirect`. Returns a log of
+    /// its events with times in milliseconds.
     fn unanswered(workload: &str, referral: Option<Option<NodeId>>) -> String {
         let mut run = core(&format!("[cluster]\nnodes = 2\nclients = 1\n[workload]\n{workload}"));
         let mut decider = Seeded::with(1);

@@ -1,5 +1,5 @@
-//! The operations of clients in the types of the protocol: each is drawn or taken from the plan's
-//! list, sent as a message, and ended by an answer.
+//! The protocol-specific part of the clients. Each operation is generated or taken from the plan's
+//! list, sent as a message, and completed by a response.
 
 use super::{Ended, Source, Woken};
 use crate::decider::Decider;
@@ -18,14 +18,14 @@ use std::collections::VecDeque;
 pub(in crate::sim) type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 pub(in crate::sim) type AnswerOf<P> = <<P as Protocol>::Model as Model>::Answer;
 
-/// Among so many operations of the run, the latest, a client finds what it was answered: however
-/// long the run is, an operation costs no more.
+/// Number of recent operations that are searched for a client's earlier responses. The limit keeps
+/// the cost of generating an operation independent of the length of the run.
 const RECENT: usize = 1000;
 
-/// The operations of a run.
+/// The history of a run and the listed operations that are still to be invoked.
 pub(in crate::sim) struct Operations<P: Protocol> {
     pub(in crate::sim) history: History<OperationOf<P>, AnswerOf<P>>,
-    /// For each client those that the plan lists and that are still to be called.
+    /// For each client, the operations listed in the plan that have not been invoked yet.
     listed: Vec<VecDeque<OperationOf<P>>>,
 }
 
@@ -42,7 +42,7 @@ impl<P: Protocol> Operations<P> {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// A lane's queue entry has left.
+    /// Handles a queue entry of a lane that has become due.
     pub(in crate::sim) fn wake_lane(&mut self, client: u32, lane: u32, entry: u64) {
         match self.core.wake_lane(client, lane, entry, &mut self.decider) {
             Woken::Nothing => {}
@@ -53,7 +53,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// An operation of an open-loop client, or one that is listed for this instant, arrives.
+    /// Handles the arrival of an open-loop operation or of a listed operation with a fixed start
+    /// time.
     pub(in crate::sim) fn arrival(&mut self, client: u32) {
         let Some(lane) = self.core.arrival(client) else { return };
         let place = self.operations.history.operations.len();
@@ -62,7 +63,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Calls the next operation of a client on one of its lanes; false if it has none.
+    /// Invokes a client's next operation on the given lane. Returns false if the client has none
+    /// left.
     fn call(&mut self, client: u32, lane: u32) -> bool {
         let id = NodeId::client(client);
         self.core.running = Some(id);
@@ -77,7 +79,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         true
     }
 
-    /// Adds an operation to the history and sends it. Returns the event of its invocation.
+    /// Adds an operation to the history and sends it. Returns the invocation event.
     pub(in crate::sim) fn issue(
         &mut self,
         client: u32,
@@ -99,7 +101,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         event
     }
 
-    /// The operation, and the index of its kind if it was drawn.
+    /// Returns the client's next operation and, if it was generated, the index of its kind.
     fn next_operation(&mut self, client: u32) -> Option<(OperationOf<P>, Option<usize>)> {
         match self.core.next_operation(client, P::Model::KINDS) {
             Source::Nowhere => None,
@@ -119,8 +121,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Asks somebody the operation under way on a lane: whom the client was referred to, or whom
-    /// the protocol chooses.
+    /// Sends a request for the lane's in-flight operation, either to the redirect target or to the
+    /// node that the protocol chooses.
     fn ask(&mut self, client: u32, lane: u32, referred: Option<NodeId>, event: EventId) {
         let id = NodeId::client(client);
         let question = self.core.question(client, lane, referred);
@@ -150,7 +152,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.wake_at(client, lane, question.deadline);
     }
 
-    /// A message has reached a client.
+    /// Delivers a message to a client.
     pub(in crate::sim) fn deliver_to_client(&mut self, envelope: u32) {
         let message = self.take_message(envelope);
         let (from, to) = (message.from, message.to);
@@ -171,7 +173,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// A client is told something about one of its operations.
+    /// Applies a reply to the matching in-flight operation, if there is one.
     fn take_reply(&mut self, from: NodeId, to: NodeId, reply: Reply<P::Model>, event: EventId) {
         let Some(lane) = self.core.clients.awaits(to, reply.process, reply.number) else { return };
         let client = to.index() as u32;
@@ -199,28 +201,28 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// The history of the clients' operations so far.
+    /// Returns the history of client operations so far.
     #[must_use]
     pub fn history(&self) -> &History<OperationOf<P>, AnswerOf<P>> {
         &self.operations.history
     }
 
-    /// The history of a run that has ended; all else of the run goes.
+    /// Consumes a finished run and returns its history.
     pub(crate) fn into_history(self) -> History<OperationOf<P>, AnswerOf<P>> {
         self.operations.history
     }
 
-    /// The operations of each client so far, as a plan lists them.
+    /// Returns each client's operations so far, in plan format.
     #[must_use]
     pub fn issued_operations(&self) -> Vec<Vec<PlannedOperation>> {
         let operations = &self.operations.history.operations;
         self.core.clients.listed_calls(&|place| {
             let value = serde_json::to_value(&operations[place].operation);
-            value.expect("an operation is plain data")
+            value.expect("an operation can be serialized")
         })
     }
 
-    /// Operations that have begun and not ended.
+    /// Returns the number of operations in flight.
     #[must_use]
     pub fn outstanding(&self) -> u64 {
         self.core.clients.outstanding()

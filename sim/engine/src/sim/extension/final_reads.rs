@@ -1,5 +1,5 @@
-//! `checks.final_reads`: everything that was written is read once more, so that the history shows
-//! lost writes.
+//! `checks.final_reads`: reads back all written data at the end of a run, so that lost writes
+//! appear in the history.
 
 use super::Observe;
 use super::retries::{Batch, TimedOut};
@@ -43,7 +43,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// The distinct reads for all operations that may have taken effect, in their order.
+    /// Returns the distinct reads that cover all operations that may have taken effect, in history
+    /// order.
     fn final_reads(&self) -> Vec<OperationOf<P>> {
         let mut reads: Vec<OperationOf<P>> = Vec::new();
         let mut by_hash: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
@@ -66,8 +67,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 impl Core {
     fn final_reads_failed(&mut self, failed: &TimedOut, total: usize, example: &str, limit: Span) {
         let sentence = format!(
-            "{} of {total} final reads did not succeed within {limit}, such as `{example}`, so \
-             lost writes would go unnoticed{}",
+            "{} of {total} final reads did not succeed within {limit} (for example `{example}`), so lost writes would go unnoticed{}",
             failed.tasks.len(),
             self.lost_nodes()
         );
@@ -75,7 +75,7 @@ impl Core {
             return self.warn("final-reads-unanswered", sentence);
         }
         self.extension.final_reads = Some(Progress::Failed);
-        let sentence = format!("{sentence}; `checks.final_reads` takes a longer limit, or false");
+        let sentence = format!("{sentence}; set `checks.final_reads` to a longer limit or to false");
         let breach = Breach::new("unanswered", sentence).witnessed(failed.witness);
         self.fail_extension(FINAL_READS.name, breach);
     }

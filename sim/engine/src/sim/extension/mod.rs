@@ -1,9 +1,9 @@
-//! The extension of a run beyond `scenario.duration`, for checks that need time of their own.
+//! Extends a run beyond `scenario.duration` for checks that need extra time.
 //!
 //! All faults end and the workload stops. The run then waits for nodes that are starting, lets
 //! pending operations finish, issues the final reads, and probes whether the cluster has recovered.
-//! What it issues is derived from the history, so a plan never lists it. Statistics and measures
-//! cover the planned duration only.
+//! These extra operations are derived from the history, so a plan never lists them. Statistics and
+//! measures cover only the planned duration.
 
 mod final_reads;
 mod readiness;
@@ -24,19 +24,20 @@ use crate::scenario::facts::FINAL_READS;
 #[derive(Default)]
 pub(super) struct Extension {
     active: bool,
-    /// The statistics as they were at the planned end, while scratch copies take their place.
+    /// The statistics at the planned end of the run. The extension updates scratch copies instead.
     frozen: Option<Box<(Stats, Ledger)>>,
-    /// How the final reads went, if there were any.
+    /// The result of the final reads, if there were any.
     final_reads: Option<Progress>,
-    /// Reported only if the history has no violation, which would say more.
+    /// A failure that is reported only if the history has no violation, since a violation is more
+    /// informative.
     failure: Option<Violation>,
 }
 
-/// Called after every step, to pass its events on.
+/// A callback that runs after every step to forward the step's events.
 type Observe<'a, S> = &'a mut dyn FnMut(&mut S);
 
 impl Extension {
-    /// Whether the run has gone beyond its planned duration.
+    /// Returns true if the run has continued beyond its planned duration.
     pub(super) fn is_active(&self) -> bool {
         self.active
     }
@@ -58,21 +59,21 @@ impl Core {
         self.progress.stop_recording();
     }
 
-    /// Puts the statistics of the planned duration back.
+    /// Restores the statistics that were saved at the planned end of the run.
     pub(super) fn restore_statistics(&mut self) {
         if let Some(frozen) = self.extension.frozen.take() {
             (self.stats, self.ledger) = *frozen;
         }
     }
 
-    /// Reports a failure of the final reads or of recovery, unless there is another violation.
+    /// Reports a failure of the final reads or of recovery, unless a violation is already recorded.
     pub(super) fn judge_extension(&mut self) {
         if self.violation.is_none() {
             self.violation = self.extension.failure.take();
         }
     }
 
-    /// Records a failure for [`Core::judge_extension`], in place of an earlier one.
+    /// Stores a failure for [`Core::report_extension_failure`], replacing any earlier failure.
     fn fail_extension(&mut self, property: &str, breach: Breach) {
         self.extension.failure = Some(Violation {
             property: property.to_string(),
@@ -84,8 +85,8 @@ impl Core {
         });
     }
 
-    /// Whether half or more of the servers of some kind are down for good. No cluster is expected
-    /// to be available then.
+    /// Returns true if at least half of the servers of some kind are permanently down. No cluster
+    /// is expected to be available in that case.
     fn has_lost_quorum(&self) -> bool {
         (0..self.roster.kinds().count()).any(|kind| {
             let lost = self.roster.members(kind).filter(|node| self.is_lost(*node));
@@ -98,19 +99,20 @@ impl Core {
         self.nodes.get(node.index()).is_some_and(|state| state.lost)
     }
 
-    /// `; down for good: n1, n2`, or nothing.
+    /// Returns a message suffix such as `; permanently down: n1, n2`, or an empty string if no node
+    /// is permanently down.
     fn lost_nodes(&self) -> String {
         let lost = self.roster.nodes().filter(|node| self.is_lost(*node));
         let names: Vec<String> = lost.map(|node| self.roster.name(node)).collect();
         if names.is_empty() {
             return String::new();
         }
-        format!("; down for good: {}", names.join(", "))
+        format!("; permanently down: {}", names.join(", "))
     }
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Continues a run that has reached its planned end, as far as its checks ask for that.
+    /// Continues a run past its planned end if any of its checks require that.
     #[cold]
     pub(crate) fn extend(&mut self, observe: Observe<'_, Self>) {
         let plan = &self.core.plan;
@@ -120,7 +122,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let final_reads = plan.checks.final_reads.and_then(|limit| limit.span(&plan.workload));
         let recovery = plan.checks.recovers_within.and_then(|limit| limit.span(&plan.workload));
 
-        // A node that never becomes ready explains missing progress, so it is reported instead.
+        // A node that never becomes ready explains a lack of progress, so the readiness failure is
+        // reported instead.
         self.judge_calm();
         if !self.core.may_go_on() && self.starting_nodes().is_empty() {
             return;
@@ -139,13 +142,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if let Some(limit) = final_reads {
             self.read_finally(limit, observe);
         }
-        // After the final reads: a probe could overwrite a lost write.
+        // Probes run after the final reads, because a probe could overwrite and hide a lost write.
         if let Some(limit) = recovery {
             self.check_recovery(limit, observe);
         }
     }
 
-    /// Takes one step that is due by `until`. If there is none, lets time pass and returns false.
+    /// Runs one step if one is due by `until`. Otherwise advances the time to `until` and returns
+    /// false.
     fn step_or_wait(&mut self, until: Time, observe: Observe<'_, Self>) -> bool {
         let stepped = self.advance(until);
         if stepped {

@@ -1,5 +1,5 @@
-//! `checks.wait_for_ready`: a run does not end while a node is starting, and the time during which
-//! faults are in force does not count against a node's readiness limit.
+//! `checks.wait_for_ready`: keeps a run going while a node is still starting. Time during which
+//! faults are active does not count against a node's readiness limit.
 
 use super::Observe;
 use crate::decider::Decider;
@@ -9,7 +9,7 @@ use crate::protocol::Protocol;
 use crate::sim::Sim;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Updates the nodes' fault clocks after the storm has acted.
+    /// Updates each node's fault clock after faults have started or ended.
     pub(in crate::sim) fn track_faults(&mut self) {
         if self.core.plan.checks.wait_for_ready != Some(true) {
             return;
@@ -19,7 +19,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.nodes.iter_mut().for_each(|node| node.seat.faults.set(in_force, now));
     }
 
-    /// The nodes that the run has to wait for, each with the number of its present boot.
+    /// Returns the nodes that the run must wait for, each with its current boot number.
     pub(super) fn starting_nodes(&self) -> Vec<(NodeId, u32)> {
         if self.core.plan.checks.wait_for_ready != Some(true) {
             return Vec::new();
@@ -28,7 +28,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         starting.map(|node| (node, self.boot_number(node))).collect()
     }
 
-    /// Runs until every node is ready, or one has violated its readiness limit.
+    /// Runs until every node is ready or a node exceeds its readiness limit.
     pub(super) fn wait_for_ready(&mut self, observe: Observe<'_, Self>) {
         let mut starting = self.starting_nodes();
         if !starting.is_empty() && self.core.has_lost_quorum() {

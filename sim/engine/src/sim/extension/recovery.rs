@@ -1,8 +1,8 @@
-//! `checks.recovers_within`: after the faults, each class of operation in the workload (reads,
-//! writes) has to succeed again.
+//! `checks.recovers_within`: after the faults end, each class of operation in the workload (reads,
+//! writes) must succeed again.
 //!
-//! The workload usually shows that in the calm. If the calm was too short, or the workload had
-//! ended, probes decide.
+//! The workload usually demonstrates recovery during the calm. If the calm was too short or the
+//! workload had already ended, probe operations are issued instead.
 
 use super::Observe;
 use super::retries::Batch;
@@ -20,25 +20,29 @@ use crate::units::Span;
 use squall_check::Generate;
 use std::collections::BTreeMap;
 
-/// The property of programs that a cluster violates if it does not recover.
+/// Name of the property that a cluster of real programs violates if it does not recover.
 const SERVES: &str = "serves";
 
-/// Fewer failed operations than this may be bad luck, however long they took.
+/// Minimum number of failed operations that counts as an outage. Fewer failures may be due to
+/// chance, regardless of their duration.
 const FAILURES_MIN: usize = 5;
 
-/// Values of probes begin here: above those that a workload draws, and within an `i32`.
+/// The first value that probes use. It is larger than any value that a workload generates, and fits
+/// in an `i32`.
 const VALUES_FROM: u64 = 1_000_000_000;
 
-/// What the history shows of one class of operations.
+/// A summary of the history for one class of operations.
 #[derive(Default)]
 struct Class {
-    /// The operation that probes imitate: the last that succeeded, or else the last.
+    /// History index of the operation that probes imitate: the last successful operation, or the
+    /// last operation if none succeeded.
     template: usize,
     ever_succeeded: bool,
-    /// Whether the workload, or a final read, succeeded after the faults.
+    /// Whether a workload operation succeeded after the faults ended.
     workload_succeeded: bool,
     final_read_succeeded: bool,
-    /// The operations of the workload that were called after the faults and did not succeed.
+    /// History indices of the workload operations that were invoked after the faults ended and did
+    /// not succeed.
     failures: Vec<usize>,
 }
 
@@ -57,7 +61,8 @@ impl Class {
         }
     }
 
-    /// The first failure, if the workload went on failing for `limit` and never succeeded.
+    /// Returns the first failed operation if the workload kept failing for `limit` and never
+    /// succeeded.
     fn kept_failing<'c>(&self, calls: &'c [Call], limit: Span) -> Option<&'c Call> {
         if self.workload_succeeded || self.failures.len() < FAILURES_MIN {
             return None;
@@ -72,7 +77,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Some(probes) = P::PROCESSES.and_then(|processes| processes.probes) else { return };
         let since = self.faults_ended();
         let calm_limit = self.core.plan.checks.progress_within.map_or(limit, |it| it.min(limit));
-        // The workload's clients may have been stuck on such a node; probes try others.
+        // The workload's clients may have been stuck on a permanently failed node. Probes try other
+        // nodes.
         let any_lost = self.core.nodes.iter().any(|node| node.lost);
         for (name, class) in self.classes(&probes, since) {
             if !self.may_go_on() {
@@ -96,7 +102,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// When the calm began or the last fault ended, whichever is later.
+    /// Returns the start of the calm or the end of the last fault, whichever is later.
     fn faults_ended(&self) -> Time {
         let has_calm = self.core.plan.scenario.calm > Span::ZERO;
         let calm = if has_calm { self.core.storm_end() } else { Time::ZERO };
@@ -118,7 +124,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         classes
     }
 
-    /// Issues operations like the one at `template` until one succeeds.
+    /// Issues operations modelled on the one at history index `template` until one succeeds.
+    /// Returns the outage if none does.
     fn probe(
         &mut self,
         probes: &Probes<P>,
@@ -127,10 +134,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         observe: Observe<'_, Self>,
     ) -> Option<Outage> {
         let template = self.operations.history.operations[template].operation.clone();
-        // Convergence is judged by the reads after the last write: one more would hide them.
+        // Convergence is checked on the reads that follow the last write, so another write would
+        // hide those reads.
         let converges = self.core.plan.checks.consistency == Some(Consistency::Convergent);
         if converges && !P::Model::final_reads(&template).is_empty() {
-            let sentence = "none is tried after the reads that `convergent` checks".to_string();
+            let sentence = "no probe is sent after the reads that `convergent` checks".to_string();
             return Some(Outage { sentence, witness: None, is_excused: true });
         }
         let batch = Batch::<P> {
@@ -148,11 +156,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 }
 
-/// Why a class of operations counts as not recovered.
+/// The evidence that a class of operations did not recover.
 struct Outage {
     sentence: String,
     witness: Option<EventId>,
-    /// Whether it is only a warning.
+    /// Whether the outage is reported as a warning rather than a violation.
     is_excused: bool,
 }
 
@@ -175,7 +183,8 @@ impl Core {
         }
         self.watch.mark_failed(SERVES);
         let sentence = format!("{sentence}; `checks.recovers_within = false` turns this check off");
-        // Two reasons, so that shrinking cannot trade one for the other by removing the faults.
+        // Distinct reason codes prevent shrinking from turning one failure into the other by
+        // removing the faults.
         let reason = if class.ever_succeeded { "not-recovered" } else { "never-served" };
         let breach = Breach::new(reason, sentence).witnessed(outage.witness);
         self.fail_extension(SERVES, breach);
