@@ -1,14 +1,15 @@
-//! Values in numbered places that are used again: what is in flight.
+//! A slab allocator with reusable, indexed slots for values that are in flight.
 //!
-//! The invariant: memory is what was in flight at once, at most; a freed place is the next used.
+//! Invariant: memory use is bounded by the peak number of values stored at the same time. The most
+//! recently freed slot is reused first.
 
 use crate::prefetch::prefetch;
 use std::mem::ManuallyDrop;
 
-/// A slab of values.
+/// A vector of slots with a free list, giving each stored value a stable index.
 ///
-/// Its places are dropped by hand, so that a value is written once, where it stays: a place that
-/// had to drop what it held before would let it be written to the stack first.
+/// Slots are dropped manually so that a value can be written directly into its slot. If assignment
+/// had to drop the old contents, the compiler would build the new value on the stack first.
 #[derive(Debug)]
 pub(crate) struct Slab<T> {
     places: Vec<ManuallyDrop<Place<T>>>,
@@ -29,12 +30,12 @@ impl<T> Slab<T> {
         Slab { places: Vec::new(), free: NONE, used: 0 }
     }
 
-    /// How many places are used.
+    /// Returns the number of occupied slots.
     pub(crate) fn len(&self) -> u32 {
         self.used
     }
 
-    /// Puts a value into a place and says which. It is made when the place is found.
+    /// Inserts a value and returns its index. `value` is called after the slot has been chosen.
     #[inline(always)]
     pub(crate) fn insert(&mut self, value: impl FnOnce() -> T) -> u32 {
         self.used += 1;
@@ -43,7 +44,7 @@ impl<T> Slab<T> {
         }
         let at = self.free;
         let place = &mut self.places[at as usize];
-        let Place::Free { next } = **place else { unreachable!("the free list holds free places") };
+        let Place::Free { next } = **place else { unreachable!("the free list contains only free slots") };
         self.free = next;
         *place = ManuallyDrop::new(Place::Used(value()));
         at
@@ -55,26 +56,26 @@ impl<T> Slab<T> {
         self.places.push(ManuallyDrop::new(Place::Free { next: NONE }));
     }
 
-    /// The value in a used place.
+    /// Returns the value in an occupied slot.
     #[inline]
     pub(crate) fn get(&self, at: u32) -> &T {
         match &*self.places[at as usize] {
             Place::Used(value) => value,
-            Place::Free { .. } => unreachable!("a place is read before it is freed"),
+            Place::Free { .. } => unreachable!("attempted to read a free slot"),
         }
     }
 
-    /// Asks for the memory of a place, if there is one.
+    /// Prefetches a slot into the CPU cache, if the index is in bounds.
     #[inline]
     pub(crate) fn prefetch(&self, at: u32) {
         if let Some(place) = self.places.get(at as usize) {
             prefetch(place);
-            // It may end in the cache line in which the next begins.
+            // The slot may extend into the cache line where the next slot starts.
             prefetch(self.places.get(at as usize + 1).unwrap_or(place));
         }
     }
 
-    /// Takes the value out of a used place.
+    /// Removes and returns the value in an occupied slot.
     #[inline(always)]
     pub(crate) fn remove(&mut self, at: u32) -> T {
         self.used -= 1;
@@ -82,7 +83,7 @@ impl<T> Slab<T> {
         self.free = at;
         match ManuallyDrop::into_inner(std::mem::replace(&mut self.places[at as usize], free)) {
             Place::Used(value) => value,
-            Place::Free { .. } => unreachable!("a place is freed once"),
+            Place::Free { .. } => unreachable!("attempted to free a slot twice"),
         }
     }
 }

@@ -1,41 +1,41 @@
-//! Named streams of random words: everything that a seed decides is drawn from one of them.
+//! Named random number streams. Every random decision in a run comes from one of these streams.
 //!
-//! The invariant: a stream's words depend on the run's seed, its kind and its id alone, so drawing
-//! from one never moves another. Ranges, shuffles and distributions are computed here from raw
-//! 32-bit words with integers only, and pinned by tests.
+//! Invariant: a stream's output depends only on the run's seed and the stream's kind and id, so
+//! reading from one stream never advances another. Ranges, shuffles and distributions are computed
+//! here from raw 32-bit values with integer arithmetic only, and tests pin the results.
 
 use crate::misuse::blame_protocol;
 use crate::units::{DriftRange, FactorRange, OffsetRange, Span, SpanRange};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// What a stream is for; with an id it names the stream.
+/// The purpose of a random stream. A kind and an id together identify a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u32)]
 pub enum StreamKind {
-    /// Variation of one key of the scenario, before the run.
+    /// Varies one key of the scenario, before the run.
     Vary = 1,
-    /// The operations of one client.
+    /// Generates the operations of one client.
     Workload = 2,
-    /// One kind of drawn faults, before the run.
+    /// Generates the random faults of one kind, before the run.
     Chaos = 3,
-    /// Everything one fault draws.
+    /// Makes the random choices of one fault.
     Fault = 4,
-    /// The fates of one sender's messages.
+    /// Makes the delivery decisions for one sender's messages.
     Network = 5,
-    /// What one node draws for itself.
+    /// Supplies the random numbers that one node requests.
     Node = 6,
-    /// What one node's disk draws.
+    /// Makes the random choices of one node's disk.
     Disk = 7,
-    /// How far one node's clock is off.
+    /// Chooses the offset and drift of one node's clock.
     Clock = 8,
-    /// One cooperative fault point.
+    /// Decides when one cooperative fault point fires.
     Chance = 9,
-    /// Where and when one client sends its attempts.
+    /// Chooses the destination and timing of one client's requests.
     Client = 10,
 }
 
-/// The id of a name: its FNV-1a hash in 64 bits (Fowler, Noll and Vo; RFC 9923).
+/// Returns the id for a name, which is its 64-bit FNV-1a hash (Fowler, Noll and Vo; RFC 9923).
 #[must_use]
 pub fn name_id(name: &str) -> u64 {
     name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
@@ -43,9 +43,10 @@ pub fn name_id(name: &str) -> u64 {
     })
 }
 
-/// A stream of random words: ChaCha8 keyed by (seed, kind, id), made when its first word is drawn.
+/// A random number stream: a ChaCha8 generator keyed by (seed, kind, id) and initialised on first
+/// use.
 ///
-/// Its next words are at hand: most draws touch one cache line and no generator.
+/// Output is buffered inline, so most reads touch one cache line and do not call the generator.
 #[derive(Clone, Debug)]
 #[repr(C)]
 pub struct Stream {
@@ -54,10 +55,10 @@ pub struct Stream {
     source: Source,
 }
 
-/// As many as fill a cache line with the position.
+/// Number of buffered values, chosen so that the buffer and its cursor fill one cache line.
 const WORDS: usize = 15;
 
-/// Where further words come from.
+/// The source from which a stream refills its buffer.
 #[derive(Clone, Debug)]
 enum Source {
     Unopened { seed: u64, kind: StreamKind, id: u64 },
@@ -66,7 +67,7 @@ enum Source {
 }
 
 impl Stream {
-    /// The stream of this kind and id under `seed`, at its first word.
+    /// Creates the stream for the given seed, kind and id, positioned at its start.
     #[must_use]
     pub const fn new(seed: u64, kind: StreamKind, id: u64) -> Stream {
         Stream::of(Source::Unopened { seed, kind, id })
@@ -76,19 +77,19 @@ impl Stream {
         Stream { words: [0; WORDS], next: WORDS as u32, source }
     }
 
-    /// The stream of a named entity.
+    /// Creates the stream whose id is the hash of `name`.
     #[must_use]
     pub fn named(seed: u64, kind: StreamKind, name: &str) -> Stream {
         Stream::new(seed, kind, name_id(name))
     }
 
-    /// A stream of these words, and zeros after them.
+    /// Creates a stream that yields the given values, followed by zeros.
     #[must_use]
     pub fn scripted(words: Vec<u32>) -> Stream {
         Stream::of(Source::Script(Box::new(words.into_iter())))
     }
 
-    /// The next raw word.
+    /// Returns the next 32 random bits.
     #[inline]
     pub fn word(&mut self) -> u32 {
         if self.next as usize >= WORDS {
@@ -119,14 +120,15 @@ impl Stream {
         self.next = 0;
     }
 
-    /// The next two raw words, the first one low.
+    /// Returns 64 random bits, built from the next two `u32` values with the low half first.
     #[inline]
     pub fn long(&mut self) -> u64 {
         let low = u64::from(self.word());
         low | u64::from(self.word()) << 32
     }
 
-    /// A number below `bound`; 0 if `bound` is 0. One word for a bound that fits one, else two.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0. Consumes one `u32` if `bound`
+    /// fits in a `u32`, and two otherwise.
     #[inline]
     pub fn below(&mut self, bound: u64) -> u64 {
         match u32::try_from(bound) {
@@ -135,42 +137,45 @@ impl Stream {
         }
     }
 
-    /// A span in the range, both ends included, to the nanosecond. Always two words.
+    /// Samples a duration from an inclusive range, with nanosecond resolution. Always consumes two
+    /// `u32` values.
     #[inline]
     pub fn span(&mut self, range: SpanRange) -> Span {
         let width = u128::from(blame_protocol(|| range.high.as_nanos() - range.low.as_nanos())) + 1;
         range.low + Span::nanos(((u128::from(self.long()) * width) >> 64) as u64)
     }
 
-    /// An offset in the range, both ends included, in nanoseconds. Always two words.
+    /// Samples an offset in nanoseconds from an inclusive range. Always consumes two `u32` values.
     pub fn offset(&mut self, range: OffsetRange) -> i64 {
         let width = u128::from(range.high.abs_diff(range.low)) + 1;
         let step = ((u128::from(self.long()) * width) >> 64) as u64;
         range.low.wrapping_add_unsigned(step)
     }
 
-    /// A drift in the range, both ends included, in parts per billion. Always two words.
+    /// Samples a drift in parts per billion from an inclusive range. Always consumes two `u32`
+    /// values.
     pub fn drift(&mut self, range: DriftRange) -> i64 {
         self.offset(OffsetRange { low: range.low, high: range.high })
     }
 
-    /// A factor in the range, both ends included, in thousandths. One word.
+    /// Samples a factor in thousandths from an inclusive range. Consumes one `u32`.
     pub fn factor(&mut self, range: FactorRange) -> u32 {
         range.low + self.below(u64::from(blame_protocol(|| range.high - range.low)) + 1) as u32
     }
 
-    /// An exponential span with this mean, by table; see [`crate::latency`]. Two words.
+    /// Samples an exponentially distributed duration with the given mean, using a lookup table (see
+    /// [`crate::latency`]). Consumes two `u32` values.
     pub fn exponential(&mut self, mean: Span) -> Span {
         crate::latency::exponential(mean, self.long())
     }
 
-    /// Whether something with this probability happens. One word.
+    /// Returns true with the given probability. Consumes one `u32`.
     #[inline]
     pub fn chance(&mut self, share: crate::units::Ratio) -> bool {
         share.takes(self.word())
     }
 
-    /// Puts `items` into a random order (Fisher and Yates; Durstenfeld, CACM 1964).
+    /// Shuffles `items` with the Fisher-Yates algorithm (Durstenfeld, CACM 1964).
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             let other = self.below(last as u64 + 1) as usize;
@@ -178,12 +183,13 @@ impl Stream {
         }
     }
 
-    /// A number drawn by `weights`; 0 if all are zero. One or two words.
+    /// Returns a random index with probability proportional to its weight, or 0 if all weights are
+    /// zero. Consumes one or two `u32` values.
     pub fn weighted(&mut self, weights: &[u32]) -> usize {
         self.weighted_by(weights.iter().copied())
     }
 
-    /// As [`Stream::weighted`], by weights that are made as they are looked at.
+    /// Like [`Stream::weighted`], but takes the weights from an iterator.
     pub(crate) fn weighted_by(&mut self, weights: impl Iterator<Item = u32> + Clone) -> usize {
         let total: u64 = weights.clone().map(u64::from).sum();
         let mut at = self.below(total);
@@ -206,15 +212,16 @@ fn generator(seed: u64, kind: StreamKind, id: u64) -> ChaCha8Rng {
     ChaCha8Rng::from_seed(key)
 }
 
-/// The four words that the `count`-th message of a sender owns: Philox2x64-10 keyed by the seed,
-/// its counter made of count and the sender's id (Salmon et al., SC 2011, section 5).
+/// Returns the four random values for the `count`-th message of a sender. Uses Philox2x64-10 with
+/// the seed as the key, and `count` and the sender's id as the counter (Salmon et al., SC 2011,
+/// section 5).
 #[must_use]
 #[inline]
 pub fn keyed_words(seed: u64, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
     Key::new(seed).words(kind, id, count)
 }
 
-/// A key of Philox, as each round uses it.
+/// A Philox key, expanded into its ten round keys.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Key([u64; 10]);
 
@@ -226,7 +233,7 @@ impl Key {
         }))
     }
 
-    /// As [`keyed_words`].
+    /// Like [`keyed_random_values`], but uses this precomputed key.
     #[inline]
     pub(crate) fn words(&self, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
         let id = id ^ (kind as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -243,15 +250,15 @@ impl Key {
     }
 }
 
-/// Four words that follow from four others and a key: Philox as a hash, for what a message needs
-/// beyond the words that it owns.
+/// Derives four new random values from `values` and `key`, using Philox as a hash. Used when a
+/// message needs more than its own four random values.
 #[must_use]
 pub fn hashed(words: [u32; 4], key: u64) -> [u32; 4] {
     let long = |low: u32, high: u32| u64::from(low) | u64::from(high) << 32;
     halves(philox([long(words[0], words[1]), long(words[2], words[3])], key))
 }
 
-/// Two long words as four, the low half of each first.
+/// Splits two `u64` values into four `u32` values, low half first.
 #[inline]
 fn halves([first, second]: [u64; 2]) -> [u32; 4] {
     [first as u32, (first >> 32) as u32, second as u32, (second >> 32) as u32]
@@ -266,7 +273,7 @@ fn philox(counter: [u64; 2], key: u64) -> [u64; 2] {
 mod tests {
     use super::*;
 
-    /// The known answers of Random123 1.14 (`kat_vectors`, philox 2x64 10).
+    /// Uses the known-answer test vectors of Random123 1.14 (`kat_vectors`, philox 2x64 10).
     #[test]
     fn philox_gives_its_published_answers() {
         let zero = [0xca00_a045_9843_d731, 0x66c2_4222_c9a8_45b5];

@@ -1,4 +1,5 @@
-//! A protocol without its type: what a command line needs to plan, run and describe any of them.
+//! [`Subject`], the type-erased interface that the command line uses to plan, run and describe any
+//! protocol.
 
 use crate::decider::Decider;
 use crate::digest::Digest;
@@ -28,69 +29,72 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-/// A run's outcome with the history of its clients as text.
+/// A run's outcome, together with the client history in text form.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Report {
-    /// What came of the run.
+    /// The outcome of the run.
     pub outcome: Outcome,
-    /// What the clients asked and were told.
+    /// The clients' operations and their results.
     pub history: Vec<Recorded>,
-    /// The faults that struck, as they did, for [`Plan::pinned`].
+    /// The injected faults, with their times and targets resolved, for use with [`Plan::pinned`].
     pub faults: Vec<Fault>,
-    /// What the plan says and the run had no use for, in a sentence each.
+    /// One message for each part of the plan that the run never applied.
     pub unapplied: Vec<String>,
 }
 
-/// What a run decided as it went, for a plan that says it beforehand.
+/// The decisions made during a run, recorded so that a plan can specify them in advance.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Decisions {
-    /// The operations of each client that were issued.
+    /// The operations that each client issued.
     pub operations: Vec<Vec<PlannedOperation>>,
-    /// Every message, and what became of it.
+    /// Every message that was sent, with its delivery outcome.
     pub sends: Vec<Sent>,
 }
 
-/// What to observe and record in a run. No option changes the run or its outcome.
+/// Options that select what to observe and record in a run. No option changes the run or its
+/// outcome.
 #[non_exhaustive]
 pub struct RunOptions<'a> {
-    /// Sees every event.
+    /// Observer that receives every event.
     pub reader: Option<&'a mut dyn Reader>,
-    /// Is notified of every handler, so that a watchdog can name one that never returns.
+    /// Tracker that is notified of every handler call, so that a watchdog can identify a handler
+    /// that never returns.
     pub pulse: Option<Rc<dyn Pulse>>,
-    /// Whether the report of a run that passes has the history. That of any other run always does.
+    /// Whether to include the history in the report of a passing run. The reports of other runs
+    /// always include the history.
     pub history: bool,
     /// Whether to record the run's [`Decisions`].
     pub decisions: bool,
 }
 
 impl Default for RunOptions<'_> {
-    /// The history, and nothing else.
+    /// Returns options that record only the history.
     fn default() -> Self {
         RunOptions { reader: None, pulse: None, history: true, decisions: false }
     }
 }
 
 impl RunOptions<'_> {
-    /// Sets the reader.
+    /// Sets the reader that receives every event.
     #[must_use]
     pub fn with_reader<'a>(self, reader: Option<&'a mut (dyn Reader + '_)>) -> RunOptions<'a> {
         let reader = reader.map(|reader| reader as &mut dyn Reader);
         RunOptions { reader, pulse: self.pulse, history: self.history, decisions: self.decisions }
     }
 
-    /// Sets the pulse.
+    /// Sets the tracker that is notified of every handler call.
     #[must_use]
     pub fn with_pulse(self, pulse: Option<Rc<dyn Pulse>>) -> Self {
         RunOptions { pulse, ..self }
     }
 
-    /// Leaves out the history of a run that passes.
+    /// Omits the history from the report of a passing run.
     #[must_use]
     pub fn without_history(self) -> Self {
         RunOptions { history: false, ..self }
     }
 
-    /// Records the run's [`Decisions`].
+    /// Enables recording of the run's [`Decisions`].
     #[must_use]
     pub fn with_decisions(self) -> Self {
         RunOptions { decisions: true, ..self }
@@ -101,22 +105,22 @@ impl RunOptions<'_> {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RunOutput {
-    /// The outcome and the history.
+    /// The run's outcome and client history.
     pub report: Report,
-    /// Present if [`RunOptions::decisions`] was set.
+    /// The run's decisions. Present if [`RunOptions::decisions`] was set.
     pub decisions: Option<Decisions>,
 }
 
 impl RunOutput {
-    /// A report, with the decisions if they were recorded.
+    /// Creates a run output from a report and, if they were recorded, the decisions.
     #[must_use]
     pub fn new(report: Report, decisions: Option<Decisions>) -> RunOutput {
         RunOutput { report, decisions }
     }
 }
 
-/// Implements the hidden, required methods of [`Subject`] by calling [`Subject::run_with`], which
-/// the implementation must then override.
+/// Implements the hidden required methods of [`Subject`] by forwarding them to
+/// [`Subject::run_with`]. An implementation that uses this macro must override `run_with`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! forward_to_run_with {
@@ -155,40 +159,43 @@ macro_rules! forward_to_run_with {
     };
 }
 
-/// A protocol, whatever its type.
+/// A type-erased protocol.
 pub trait Subject: Send + Sync {
-    /// What it is about, in one sentence.
+    /// Returns a one-sentence summary of the protocol.
     fn about(&self) -> &'static str;
 
-    /// What the model has and what it leaves out, in paragraphs; empty if it does not say.
+    /// Returns a longer description of what is and is not modelled, or an empty string if the
+    /// protocol provides none.
     fn page(&self) -> &'static str;
 
-    /// The names that a scenario may use.
+    /// Returns the names that a scenario may refer to, such as roles, properties and measures.
     fn facts(&self) -> Facts;
 
-    /// The scenario and configuration that a document says, checked.
+    /// Parses and validates the scenario and the protocol configuration in a document.
     ///
     /// # Errors
-    /// The document says something that is not known, not possible or not allowed.
+    /// Returns an error if the document contains an unknown, impossible or disallowed setting.
     fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError>;
 
-    /// Checks a plan that somebody wrote: what it says, as what a scenario says, and that its
-    /// configuration and operations are of this protocol. `name` is what errors call it.
+    /// Validates a user-supplied plan with the same rules as a scenario, and checks that its
+    /// configuration and operations belong to this protocol. `name` identifies the plan in error
+    /// messages.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// Returns the first validation error.
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError>;
 
-    /// [`Subject::check`], and the protocol's own rules for a scenario, such as
-    /// [`Protocol::check_config`]. Shrinking keeps to them, but a stored repro need not.
+    /// Runs [`Subject::check`] and also the protocol's own scenario rules, such as
+    /// [`Protocol::check_config`]. Shrinking obeys these rules, but a stored repro does not have
+    /// to.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// Returns the first validation error.
     fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
         self.check(name, plan)
     }
 
-    /// The keys of `[config]` that shrinking may change: see [`Protocol::SHRINKABLE`].
+    /// Returns the `[config]` keys that shrinking may change. See [`Protocol::SHRINKABLE`].
     fn shrinkable_keys(&self) -> &'static [&'static str] {
         &[]
     }
@@ -196,9 +203,10 @@ pub trait Subject: Send + Sync {
     /// Runs a plan.
     ///
     /// # Errors
-    /// The plan's configuration or operations are not of this protocol. Nothing was run.
+    /// Returns an error, without running anything, if the plan's configuration or operations do not
+    /// belong to this protocol.
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
-        // For implementations that have only the hidden methods.
+        // Fallback for implementations that only provide the hidden methods.
         let RunOptions { reader, pulse, history, decisions } = options;
         if decisions {
             let (report, decisions) = self.record(plan, reader)?;
@@ -212,13 +220,13 @@ pub trait Subject: Send + Sync {
         Ok(RunOutput::new(report, None))
     }
 
-    /// [`Subject::run_with`] with a reader.
+    /// Equivalent to [`Subject::run_with`] with a reader.
     #[doc(hidden)]
     fn run(&self, plan: &Plan, reader: Option<&mut dyn Reader>) -> Result<Report, PlanError> {
         self.run_told(plan, reader, None)
     }
 
-    /// [`Subject::run_with`] with a reader and a pulse.
+    /// Equivalent to [`Subject::run_with`] with a reader and a handler tracker.
     #[doc(hidden)]
     fn run_told(
         &self,
@@ -227,13 +235,13 @@ pub trait Subject: Send + Sync {
         pulse: Option<Rc<dyn Pulse>>,
     ) -> Result<Report, PlanError>;
 
-    /// [`Subject::run_with`] with a pulse and without the history.
+    /// Equivalent to [`Subject::run_with`] with a handler tracker and no history.
     #[doc(hidden)]
     fn judge(&self, plan: &Plan, pulse: Option<Rc<dyn Pulse>>) -> Result<Report, PlanError> {
         self.run_told(plan, None, pulse)
     }
 
-    /// [`Subject::run_with`] with a reader and the decisions.
+    /// Equivalent to [`Subject::run_with`] with a reader and with decision recording enabled.
     #[doc(hidden)]
     fn record(
         &self,
@@ -241,57 +249,58 @@ pub trait Subject: Send + Sync {
         reader: Option<&mut dyn Reader>,
     ) -> Result<(Report, Decisions), PlanError>;
 
-    /// Whether a run starts real programs. Such a run takes seconds and may write files, so squall
-    /// repeats it only when the user asks for that.
+    /// Returns true if a run starts real programs. Such a run takes seconds and may write files, so
+    /// squall only repeats it at the user's request.
     fn starts_programs(&self) -> bool {
         false
     }
 
-    /// The configuration of a scenario that says nothing of it.
+    /// Returns the configuration used when a scenario has no `[config]` table.
     fn default_config(&self) -> Value;
 
-    /// The JSON schema of a scenario for this protocol.
+    /// Returns the JSON schema of this protocol's scenario files.
     fn schema(&self) -> Value;
 
-    /// The keys of `[config]`, with what they mean.
+    /// Returns the documentation of the `[config]` keys.
     fn config_keys(&self) -> crate::scenario::schema::TableDoc;
 
-    /// What a run of so many events costs, in events of a protocol that runs within this process:
-    /// whoever tries many runs counts by that.
+    /// Returns the cost of a run with `events` events, measured in events of an in-process
+    /// protocol. Callers that try many runs use this to limit their work.
     fn cost(&self, events: u64) -> u64 {
         events
     }
 
-    /// What a look at this machine finds that runs depend on; nothing for most protocols.
+    /// Checks the host for the prerequisites of a run. Most protocols have none and return an empty
+    /// list.
     fn findings(&self) -> Vec<Finding> {
         Vec::new()
     }
 }
 
-/// Something that runs depend on, and what to do if it is not there.
+/// The result of checking one prerequisite on the host, with a remedy if it is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What was found, in words.
+    /// Description of the check's result.
     pub what: String,
-    /// What gives what is missing; `None` if nothing is.
+    /// Instructions for satisfying the prerequisite, or `None` if it is already satisfied.
     pub remedy: Option<String>,
 }
 
 impl Finding {
-    /// Something is there.
+    /// Creates a finding for a prerequisite that is satisfied.
     #[must_use]
     pub fn good(what: &str) -> Finding {
         Finding { what: what.to_string(), remedy: None }
     }
 
-    /// Something is missing, and this gives it.
+    /// Creates a finding for a missing prerequisite, with its remedy.
     #[must_use]
     pub fn lacks(what: &str, remedy: &str) -> Finding {
         Finding { what: what.to_string(), remedy: Some(remedy.to_string()) }
     }
 }
 
-/// A plan does not fit its protocol.
+/// The error returned when a plan is not valid for its protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanError(pub String);
 
@@ -303,12 +312,12 @@ impl Display for PlanError {
 
 impl std::error::Error for PlanError {}
 
-/// The protocol `P` as a subject.
+/// Adapter that implements [`Subject`] for the protocol `P`.
 #[derive(Debug)]
 pub struct Of<P>(PhantomData<fn() -> P>);
 
 impl<P: Protocol> Of<P> {
-    /// The protocol as a subject.
+    /// Creates the [`Subject`] adapter for `P`.
     #[must_use]
     pub const fn new() -> Of<P> {
         Of(PhantomData)
@@ -365,7 +374,8 @@ impl<P: Protocol> Subject for Of<P> {
         crate::scenario::validate_plan(name, plan, &self.facts())?;
         let fits = config_of::<P>(plan).and_then(|_| check_operations(plan, &is_operation::<P>));
         let fits = fits.and_then(|()| check_names(plan, P::KINDS));
-        // `check_cluster` is left out: a stored repro may be shrunk to a cluster that it refuses.
+        // Skip `check_cluster`, because a stored repro may have been shrunk to a cluster that it
+        // would reject.
         let fits = fits.and_then(|()| check_ranges(plan, enforced_schema::<P>()));
         fits.map_err(|PlanError(message)| ScenarioError {
             name: name.to_string(),
@@ -404,7 +414,7 @@ impl<P: Protocol> Subject for Of<P> {
         let (faults, unapplied) = (listed(sim.pinned_faults()), sim.unapplied());
         let mut history = Vec::new();
         if options.history || outcome.ending != Ending::Passed {
-            // Frees the rest of the run first, which lowers the peak memory.
+            // Drop the rest of the simulator first to reduce peak memory use.
             let operations = sim.into_history().operations;
             history = operations.iter().map(recorded::<P>).collect();
         }
@@ -426,30 +436,31 @@ impl<P: Protocol> Subject for Of<P> {
     }
 }
 
-/// A run of a plan at its beginning.
+/// Validates a plan's configuration and operations, and creates a simulator for it.
 fn begun<P: Protocol>(plan: &Plan) -> Result<Sim<P>, PlanError> {
     let config = config_of::<P>(plan)?;
     check_operations(plan, &is_operation::<P>)?;
     Ok(Sim::new(copied(plan), config))
 }
 
-/// The same plan: copied here, it is not in each protocol's crate.
+/// Clones a plan. This function is not generic, so the cloning code is not compiled into every
+/// protocol crate.
 fn copied(plan: &Plan) -> Plan {
     plan.clone()
 }
 
 fn config_value(config: &impl Serialize) -> Value {
     let value = serde_json::to_value(config);
-    blame_protocol(|| value.expect("a configuration is plain data"))
+    blame_protocol(|| value.expect("a configuration must be serializable as JSON"))
 }
 
-/// That the keys which a protocol declares shrinkable exist.
+/// Checks that every key that the protocol declares as shrinkable exists.
 fn check_shrinkable(
     document: &Document,
     subject: &dyn Subject,
     config: &Value,
 ) -> Result<(), ScenarioError> {
-    // The schema takes long to make, and is needed only for a key that is not serialised.
+    // Building the schema is slow, so it is only consulted for keys that are not serialised.
     let exists = |key: &str| {
         config.get(key).is_some() || subject.config_keys().keys.iter().any(|doc| doc.name == key)
     };
@@ -469,7 +480,7 @@ fn listed(faults: &[Fault]) -> Vec<Fault> {
     faults.to_vec()
 }
 
-/// Runs to the end.
+/// Runs the simulation to completion.
 fn finished<P: Protocol>(sim: &mut Sim<P>, reader: Option<&mut dyn Reader>) -> Outcome {
     match reader {
         None => run(sim, &mut Unwatched),
@@ -477,7 +488,7 @@ fn finished<P: Protocol>(sim: &mut Sim<P>, reader: Option<&mut dyn Reader>) -> O
     }
 }
 
-/// The names that a scenario may use.
+/// Collects the names that a scenario may refer to.
 fn facts(declared: &Declared, model: &'static str, properties: Vec<PropertyFact>) -> Facts {
     let measure = |measure: &Measure| MeasureFact {
         name: measure.name,
@@ -508,12 +519,13 @@ fn facts(declared: &Declared, model: &'static str, properties: Vec<PropertyFact>
     }
 }
 
-/// The JSON schema of a protocol's configuration, if its ranges are enforced.
+/// Returns the JSON schema of a protocol's configuration, if the protocol enforces its ranges.
 fn enforced_schema<P: Protocol>() -> Option<Value> {
     P::ENFORCE_RANGES.then(|| schemars::schema_for!(P::Config).to_value())
 }
 
-/// Checks the integers of a plan's configuration, and of those that its restarts bring.
+/// Checks the integer ranges in a plan's configuration and in the configuration overrides of its
+/// restart faults.
 fn check_ranges(plan: &Plan, schema: Option<Value>) -> Result<(), PlanError> {
     let Some(schema) = schema else { return Ok(()) };
     let check = |config: &Value, path: &str| {
@@ -530,7 +542,8 @@ fn check_ranges(plan: &Plan, schema: Option<Value>) -> Result<(), PlanError> {
     Ok(())
 }
 
-/// Points to the key of a configuration that makes no sense; `steps` lead to its table.
+/// Converts a configuration error to a scenario error that points at the invalid key. `steps` is
+/// the path to the configuration table.
 fn check_config(
     document: &Document,
     steps: &[Step],
@@ -543,7 +556,7 @@ fn check_config(
     })
 }
 
-/// Where a scenario says with which configuration nodes restart.
+/// Returns the paths of the scenario's tables that override the configuration on restart.
 fn overrides(scenario: &Scenario) -> Vec<Vec<Step>> {
     let restarts = scenario.faults.iter().enumerate().filter(|(_, fault)| fault.restart.is_some());
     let faults = restarts.map(|(index, _)| steps!["faults", index, "restart", "config"].to_vec());
@@ -552,7 +565,8 @@ fn overrides(scenario: &Scenario) -> Vec<Vec<Step>> {
     faults.chain(chaos).collect()
 }
 
-/// What a protocol's histories can be judged by, its own first; nothing if it has no clients.
+/// Returns the consistency models that a protocol's histories can be checked against, starting with
+/// its default. The list is empty if the protocol has no clients.
 fn consistencies(declared: &Declared) -> Vec<Consistency> {
     let own = declared.consistency;
     if declared.operations.is_empty() {
@@ -567,7 +581,7 @@ fn consistencies(declared: &Declared) -> Vec<Consistency> {
     std::iter::once(own).chain(others).collect()
 }
 
-/// Whether a value is an operation of a protocol's clients.
+/// Checks that a JSON value is a valid client operation for the protocol.
 fn is_operation<P: Protocol>(value: &Value) -> Result<(), serde_json::Error> {
     <P::Model as Model>::Operation::deserialize(value).map(drop)
 }
@@ -586,7 +600,7 @@ fn check_operations(
     Ok(())
 }
 
-/// That the clients and messages that a plan names may exist.
+/// Checks that the clients and messages that a plan refers to can exist.
 fn check_names(plan: &Plan, kinds: &[&str]) -> Result<(), PlanError> {
     let roster = Roster::new(&plan.cluster, kinds);
     let (lists, clients) = (plan.operations.as_ref().map_or(0, Vec::len), roster.client_count());
@@ -601,7 +615,7 @@ fn check_names(plan: &Plan, kinds: &[&str]) -> Result<(), PlanError> {
     for (index, one) in plan.overrides.iter().enumerate() {
         for (key, name) in [("from", &one.from), ("to", &one.to)] {
             if roster.find(name).is_none() {
-                let message = format!("plan.overrides[{index}].{key}: nobody is called `{name}`");
+                let message = format!("plan.overrides[{index}].{key}: no node or client is called `{name}`");
                 return Err(PlanError(message));
             }
         }
@@ -620,7 +634,7 @@ fn check_names(plan: &Plan, kinds: &[&str]) -> Result<(), PlanError> {
     Ok(())
 }
 
-/// An operation of a history as a trace has it.
+/// Converts an operation from the history to its trace record.
 fn recorded<P: Protocol>(
     operation: &Operation<<P::Model as Model>::Operation, <P::Model as Model>::Answer>,
 ) -> Recorded {
@@ -643,7 +657,7 @@ fn recorded<P: Protocol>(
     }
 }
 
-/// Lets a reader observe.
+/// Adapts a [`Reader`] to the [`Observer`] trait.
 struct Reading<'a>(&'a mut dyn Reader);
 
 impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for Reading<'_> {

@@ -1,5 +1,5 @@
-//! A recorded run as data: events with their causes and text, what nodes showed at rest, the
-//! clients' history and the outcome. It can be read without the protocol's code.
+//! The trace format. A trace holds a run's events with their causes and text, the views of idle
+//! nodes, the client history and the outcome. It can be read without the protocol's code.
 
 use crate::digest::Digest;
 use crate::event::{Event, EventKind};
@@ -17,32 +17,33 @@ use squall_check::txn::TxnOp;
 /// The version of the trace format.
 pub const TRACE_VERSION: u32 = 2;
 
-/// One line of a trace file, `{"event": {…}}`. The header comes first, the outcome last.
+/// One line of a trace file, such as `{"event": {…}}`. The header is the first line and the outcome
+/// is the last.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Line {
-    /// What was run.
+    /// The plan and participants of the run.
     Header(Box<Header>),
-    /// Something happened.
+    /// An event of the run.
     Event(Event),
-    /// A node came to rest and shows something new.
+    /// A node became idle and its view changed.
     View(Shown),
-    /// Cuts have begun, turned or ended.
+    /// A network partition started, changed or ended.
     Sides(Sides),
-    /// An operation of a client.
+    /// A client operation.
     Operation(Recorded),
-    /// How the run ended.
+    /// The outcome of the run.
     Outcome(Box<Outcome>),
 }
 
-/// What was run.
+/// The first line of a trace, which identifies the plan and participants of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Header {
-    /// [`TRACE_VERSION`].
+    /// The trace format version. See [`TRACE_VERSION`].
     pub version: u32,
-    /// The version of squall that recorded it.
+    /// The version of squall that recorded the trace.
     pub squall: String,
-    /// The plan.
+    /// The plan that was run.
     pub plan: Plan,
     /// The names of all nodes, in order.
     pub nodes: Vec<String>,
@@ -51,7 +52,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// The header of a run of `plan`, whose protocol has these kinds of node.
+    /// Creates the header for a run of `plan`. `kinds` lists the protocol's node kinds.
     #[must_use]
     pub fn new(plan: &Plan, kinds: &[&str]) -> Header {
         let roster = Roster::new(&plan.cluster, kinds);
@@ -65,68 +66,70 @@ impl Header {
     }
 }
 
-/// What a node showed after an event.
+/// A node's view after an event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shown {
-    /// The event after which it was at rest.
+    /// The event after which the node became idle.
     pub event: EventId,
-    /// The node.
+    /// The node that the view belongs to.
     pub node: NodeId,
-    /// What it showed.
+    /// The node's view at that point.
     pub view: View,
 }
 
-/// Who is on which side of the cuts in force, from an event on.
+/// The assignment of participants to the sides of the active network partitions, starting at an
+/// event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sides {
-    /// The event.
+    /// The event at which the assignment changed.
     pub event: EventId,
-    /// The letters of all that are on a side; the others are on none.
+    /// The side labels of each participant, one character per side. Participants without a label
+    /// are omitted.
     pub sides: Vec<(NodeId, String)>,
 }
 
-/// An operation of a client, as text.
+/// A client operation and its result, in text form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recorded {
-    /// The process that asked, `c1` or `c1.2`.
+    /// The client process that invoked the operation, such as `c1` or `c1.2`.
     pub process: String,
-    /// What it asked.
+    /// The operation, formatted as text.
     pub operation: String,
-    /// The event with which it began.
+    /// The event at which the operation was invoked.
     pub invoked: EventId,
-    /// The event with which it ended, if it is known to have.
+    /// The event at which the operation completed, or `None` if its outcome is unknown.
     pub completed: Option<EventId>,
-    /// `ok`, `failed` or `unknown`.
+    /// The completion status: `ok`, `failed` or `unknown`.
     pub ended: String,
-    /// What it was told, if it took effect.
+    /// The result as text, if the operation succeeded.
     pub answer: Option<String>,
-    /// What it asked, in the model's own form.
+    /// The operation in the model's own JSON representation.
     pub call: Plain,
-    /// What it was told, in the model's own form.
+    /// The result in the model's own JSON representation.
     pub told: Option<Plain>,
-    /// What it did as a transaction, if it was one.
+    /// The operation's reads and writes, if it is a transaction.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub transaction: Vec<TxnOp<Datum>>,
 }
 
-/// Plain data as JSON. It is held as text: as a tree it would take more memory than all else of a
-/// long run.
+/// A JSON value stored as a string. In a long run, parsed values would use more memory than
+/// everything else combined.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Value", into = "Value")]
 pub struct Plain(Box<str>);
 
 impl Plain {
-    /// An operation or an answer.
+    /// Serialises an operation or a result.
     pub(crate) fn of(data: &impl Serialize) -> Plain {
         let text = serde_json::to_string(data);
-        let text = blame_protocol(|| text.expect("operations and answers are plain data"));
+        let text = blame_protocol(|| text.expect("operations and results must be serializable as JSON"));
         Plain(text.into_boxed_str())
     }
 
-    /// The data as a tree.
+    /// Parses the stored string into a JSON value.
     #[must_use]
     pub fn value(&self) -> Value {
-        serde_json::from_str(&self.0).expect("what was written as JSON can be read")
+        serde_json::from_str(&self.0).expect("the stored string is valid JSON")
     }
 }
 
@@ -142,46 +145,48 @@ impl From<Plain> for Value {
     }
 }
 
-/// What can be seen of a run between two steps, whatever the protocol.
+/// Type-erased, read-only access to the state of a run between two steps.
 pub trait Scene {
-    /// What a participant is called.
+    /// Returns the name of a participant.
     fn name(&self, id: NodeId) -> String;
-    /// Writes over a view with what a node shows, if it is up and at rest; whether it is.
+    /// Overwrites `view` with the node's view and returns true if the node is up and idle.
+    /// Otherwise returns false.
     fn show(&self, node: NodeId, view: &mut View) -> bool;
-    /// What a node that is up and at rest shows.
+    /// Returns the node's view if the node is up and idle.
     fn view(&self, node: NodeId) -> Option<View> {
         let mut view = View::default();
         self.show(node, &mut view).then_some(view)
     }
-    /// The letters of the sides on which the cuts in force put a participant.
+    /// Returns the labels of the sides that a participant is on in the active partitions, one
+    /// character per side.
     fn sides(&self, id: NodeId) -> String;
-    /// All nodes and clients.
+    /// Returns the ids of all nodes and clients.
     fn everybody(&self) -> Vec<NodeId>;
-    /// The digest of everything that has happened.
+    /// Returns the digest of the run so far.
     fn digest(&self) -> Digest;
 }
 
-/// Reads the events of a run, whatever the protocol.
+/// A type-erased observer of a run's events.
 pub trait Reader {
-    /// Whether events carry text, which takes time to make.
+    /// Returns true if events should include descriptive text, which is slow to format.
     fn wants_text(&self) -> bool {
         self.words()
     }
 
-    /// The former name of [`Reader::wants_text`], which asks it.
+    /// The former name of [`Reader::wants_text`], whose default implementation calls this method.
     #[doc(hidden)]
     fn words(&self) -> bool {
         true
     }
 
-    /// An event happened; the run stands between two steps.
+    /// Called after each event, while the run is between two steps.
     fn event(&mut self, event: &Event, scene: &dyn Scene);
 }
 
-/// Records events and views, up to a limit.
+/// A [`Reader`] that records events and views as trace lines, up to a limit.
 #[derive(Debug)]
 pub struct Recorder {
-    /// The lines so far: events and views.
+    /// The trace lines recorded so far.
     pub lines: Vec<Line>,
     shown: Vec<Option<View>>,
     sides: Vec<(NodeId, String)>,
@@ -189,7 +194,7 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// A recorder that stops after `limit` lines.
+    /// Creates a recorder that stops recording after `limit` lines.
     #[must_use]
     pub fn new(limit: usize) -> Recorder {
         Recorder { lines: Vec::new(), shown: Vec::new(), sides: Vec::new(), limit }
@@ -218,7 +223,8 @@ impl Reader for Recorder {
 }
 
 impl Recorder {
-    /// Records the sides alone: a fault that began, turned or ended may have changed them.
+    /// Records only the partition sides, if `event` started, changed or ended a fault and the sides
+    /// have changed.
     pub fn sides(&mut self, event: &Event, scene: &dyn Scene) {
         let changes = matches!(
             event.kind,

@@ -1,44 +1,46 @@
-//! What a node shows of its state: a role and named fields. A view is made only when somebody
-//! looks.
+//! Views: the state that a node exposes to observers, as a role and named fields. A view is only
+//! built on demand.
 
 use crate::misuse::blame_protocol;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt::{self, Write};
 
-/// A node's state as it wants to be seen.
+/// The state that a node exposes to observers: a role and a list of named fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Written", into = "Written")]
 pub struct View {
     role: Cow<'static, str>,
-    /// The fields, each with where in `text` its value ends; it begins where the one before ends.
+    /// Each field's name and the end offset of its value in `text`. A value starts where the
+    /// previous value ends.
     fields: Vec<(Cow<'static, str>, u32)>,
     text: String,
 }
 
-/// A view as traces have it.
+/// The representation of a view in trace files.
 #[derive(Serialize, Deserialize)]
 struct Written {
     role: Cow<'static, str>,
     fields: Vec<(Cow<'static, str>, String)>,
 }
 
-/// Room for what most nodes show: a view is made at every event that is recorded.
+/// Initial capacities that fit most views. Preallocating matters because a view is built for every
+/// recorded event.
 const FIELDS: usize = 12;
 const LETTERS: usize = 96;
 
 impl View {
-    /// Says which role the node plays, such as `leader`.
+    /// Sets the node's role, such as `leader`.
     pub fn role(&mut self, role: &'static str) {
         self.role = Cow::Borrowed(role);
     }
 
-    /// Shows one field under a name.
+    /// Adds a named field to the view.
     pub fn field(&mut self, name: &'static str, value: impl fmt::Display) {
         self.show(Cow::Borrowed(name), value);
     }
 
-    /// Shows nothing any more, and keeps its room.
+    /// Clears the view but keeps its allocated capacity.
     pub(crate) fn clear(&mut self) {
         self.role = Cow::Borrowed("");
         self.fields.clear();
@@ -52,23 +54,24 @@ impl View {
         }
         let written = write!(self.text, "{value}");
         blame_protocol(|| written.expect("writing to a string succeeds"));
-        let end = u32::try_from(self.text.len()).expect("what a node shows is shorter than 4 GiB");
+        let end = u32::try_from(self.text.len()).expect("a view's text is shorter than 4 GiB");
         self.fields.push((name, end));
     }
 
-    /// The role, or nothing.
+    /// Returns the role, or an empty string if no role was set.
     #[must_use]
     pub fn shown_role(&self) -> &str {
         &self.role
     }
 
-    /// What a program printed just now: the field `prints`, or nothing.
+    /// Returns the `prints` field, which holds a program's most recent output, or an empty string
+    /// if the field is absent.
     #[must_use]
     pub fn prints(&self) -> &str {
         self.fields().find(|(name, _)| *name == "prints").map_or("", |(_, value)| value)
     }
 
-    /// The fields in the order in which they were shown.
+    /// Returns the fields in the order in which they were added.
     pub fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut start = 0;
         self.fields.iter().map(move |(name, end)| {
@@ -78,8 +81,8 @@ impl View {
         })
     }
 
-    /// The term or epoch that the view shows, or 0: of several nodes in a role, the one with the
-    /// highest is meant.
+    /// Returns the value of the `term` or `epoch` field, or 0 if there is none. When several nodes
+    /// have the same role, a role selector picks the node with the highest term.
     #[must_use]
     pub fn term(&self) -> u64 {
         let term = self.fields().find(|(name, _)| matches!(*name, "term" | "epoch"));

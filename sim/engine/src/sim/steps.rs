@@ -1,7 +1,7 @@
-//! Steps: the disk effects and sends of a node, counted since the run began, before and after which
-//! faults may strike.
+//! Injects faults before or after a node's steps. A step is a disk effect or a send, and steps are
+//! numbered from the start of the run.
 //!
-//! The invariant: a step is counted when it is taken; one that a crash drops is not.
+//! Invariant: a step is counted when it is performed, so a step dropped by a crash is not counted.
 
 use super::Sim;
 use crate::decider::Decider;
@@ -11,14 +11,15 @@ use crate::ids::EventId;
 use crate::protocol::Protocol;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Whether a fault waits for a step of this node.
+    /// Returns true if a fault or trigger is waiting for a step of this node.
     #[inline(always)]
     pub(super) fn waits_for_steps(&self, node: usize) -> bool {
         let state = &self.core.nodes[node];
         self.storm.waits_for_steps() || !(state.is_at_leisure() || state.strikes.is_empty())
     }
 
-    /// Lets the faults strike that wait for a node's next step. Returns whether it still runs.
+    /// Injects the faults that are due before the node's next step. Returns true if the node is
+    /// still running afterwards.
     #[cold]
     pub(super) fn before_step(
         &mut self,
@@ -32,7 +33,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.nodes[node].runs()
     }
 
-    /// Lets the faults begin that wait for this place among a node's steps.
+    /// Starts the faults scheduled at or before `position` in the node's step sequence.
     fn begin_faults_at(&mut self, node: usize, place: u64) {
         while let Some((_, fault)) = self.core.nodes[node].strikes.pop_if(|(at, _)| *at <= place) {
             self.core.nodes[node].look_at_leisure();
@@ -40,7 +41,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Performs an effect; after a step the faults strike that wait for it.
+    /// Performs an effect. If the effect is a step, then injects the faults that are due after that
+    /// step.
     #[inline(never)]
     pub(super) fn take_watched_step(
         &mut self,

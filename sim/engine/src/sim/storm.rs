@@ -1,4 +1,5 @@
-//! The storm and the run: when the storm looks at what happens, and what it does to nodes.
+//! Connects the storm (the fault injector) to the simulator: notifies the storm of events, and
+//! implements `System` so that faults can act on nodes.
 
 use super::core::Core;
 use super::{Sim, Travelling, What};
@@ -27,15 +28,15 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-/// From here on sequence numbers stand behind all others of their instant.
+/// Base for sequence numbers that sort after all other events with the same timestamp.
 const LAST: u64 = u64::MAX / 2;
 
-/// The name of the stream that a node's disk draws from while a fault holds it.
+/// Returns the name of the random stream that a node's disk uses while a disk fault is active.
 pub(super) fn held_disk(fault: &str, node: &str) -> String {
     format!("{fault} {node}")
 }
 
-/// What triggers see of a handler's input.
+/// Converts a handler's input to the type-erased form that triggers match against.
 #[cold]
 pub(super) fn handler_input<P: Protocol>(input: &Input<MessageOf<P>, TimerOf<P>>) -> HandlerInput {
     let event = match input {
@@ -54,7 +55,8 @@ pub(super) fn handler_input<P: Protocol>(input: &Input<MessageOf<P>, TimerOf<P>>
     HandlerInput { event, message, ticket }
 }
 
-/// What triggers see of an effect, if it is a step that they may wait for.
+/// Converts an effect to a [`Step`], or returns `None` if triggers cannot wait for this kind of
+/// effect.
 fn step_of<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Step> {
     match effect {
         Effect::Send { message, .. } | Effect::Broadcast { message } => {
@@ -68,7 +70,8 @@ fn step_of<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Ste
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Lets the storm act on the run. Nothing that it does comes back to it before it returns.
+    /// Calls `action` with the storm and the simulator. The storm is moved out of `self` during the
+    /// call, so it is never re-entered.
     #[cold]
     pub(super) fn with_storm<R>(
         &mut self,
@@ -76,19 +79,21 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     ) -> R {
         let (mut act, mut acted) = (Some(act), None);
         self.lend_storm(&mut |storm, sim| acted = act.take().map(|act| act(storm, sim)));
-        acted.expect("it has acted")
+        acted.expect("the callback runs exactly once")
     }
 
     fn lend_storm(&mut self, act: &mut dyn FnMut(&mut Storm, &mut dyn System)) {
         let mut storm = std::mem::replace(&mut self.storm, Storm::lent());
-        // A monitor or the protocol may panic: what is known of the faults outlives that.
+        // Put the storm back even if a monitor or the protocol panics, so that the fault records
+        // survive.
         let acted = catch_unwind(AssertUnwindSafe(|| act(&mut storm, self)));
         self.storm = storm;
         self.track_faults();
         acted.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
-    /// A handler has returned: what waits for what it did begins, before its effects.
+    /// Starts the faults that were waiting for this handler to return, before its effects are
+    /// performed.
     #[cold]
     pub(super) fn handler_returned(&mut self, node: usize, event: EventId) {
         let Some(input) = self.told.take() else { return };
@@ -102,19 +107,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.with_storm(|storm, sim| storm.handler_returned(sim, node, event, &input, &marks));
     }
 
-    /// What an effect is to triggers; nothing without triggers that wait for a point.
+    /// Returns the step that an effect represents, or `None` if it is not a step or no trigger is
+    /// armed.
     #[inline]
     pub(super) fn passed(&self, effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Step> {
         if self.storm.waits_for_steps() { step_of::<P>(effect) } else { None }
     }
 
-    /// Lets the triggers look that wait for the point before a step, or after it.
+    /// Evaluates the triggers that wait for the point just before or just after `step`.
     pub(super) fn pass(&mut self, node: usize, step: &Step, after: bool) {
         let (id, steps) = (NodeId::node(node as u32), self.core.nodes[node].steps);
         self.with_storm(|storm, sim| storm.at_step(sim, id, step, after, steps));
     }
 
-    /// Crashes a node that runs, and puts another disk in the place of its own.
+    /// Crashes the node if it is running, and replaces its disk.
     fn lose_disk(&mut self, node: NodeId, cause: EventId, replace: impl FnOnce(&mut Disk)) {
         let event = self.core.nodes[node.index()].up.then(|| self.take_down(node, cause));
         let disk = &mut self.core.nodes[node.index()].seat.disk;
@@ -125,14 +131,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// The storm is over: all faults end.
+    /// Starts the calm phase, which ends the active faults.
     pub(super) fn calm(&mut self) {
         self.core.emit(None, EventKind::Calm, EventId::BEGINNING, (), None);
         self.with_storm(|storm, sim| storm.calm(sim));
         self.look_for_eventually();
     }
 
-    /// The id of an outsider's streams and the number of its next message.
+    /// Returns the stream id and the next message sequence number of a client or the operator.
     #[inline(never)]
     pub(super) fn next_message_outside(&mut self, from: NodeId) -> (u64, u64) {
         if from == self.core.roster.operator() {
@@ -141,7 +147,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.clients.next_message(from)
     }
 
-    /// A message has reached a client or the operator.
+    /// Delivers a message to a client or the operator.
     #[inline(never)]
     pub(super) fn deliver_outside(&mut self, envelope: u32, to: NodeId) {
         if to != self.core.roster.operator() {
@@ -158,13 +164,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// The faults as they happened so far, in the order in which they began.
+    /// Returns the faults injected so far, with their times and targets resolved, in start order.
     #[must_use]
     pub fn pinned_faults(&self) -> &[Fault] {
         self.storm.pinned()
     }
 
-    /// The faults whose trigger nobody pulled.
+    /// Returns the names of the faults whose trigger has not fired.
     #[must_use]
     pub fn unfired(&self) -> Vec<String> {
         self.storm.untriggered()
@@ -405,21 +411,21 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
 }
 
 impl Core {
-    /// The id of the operator's streams and the number of its next message.
+    /// Returns the operator's stream id and the sequence number of its next message.
     fn next_message_of_operator(&mut self) -> (u64, u64) {
         self.sent_by_operator += 1;
         (self.roster.stream_id(self.roster.operator()), self.sent_by_operator - 1)
     }
 
-    /// Makes a node's clocks faster by so many parts per billion.
+    /// Speeds up a node's clocks by `by` parts per billion.
     fn drift(&mut self, node: NodeId, by: i64) {
         let state = &mut self.nodes[node.index()];
-        // A handler that blocks has read the clock ahead, as far as its last effect.
+        // A blocking handler has already read the clock up to the time of its last effect.
         let seen = state.later.back().map(|later| later.at);
         state.seat.clock.drift_by(self.now, by, seen);
     }
 
-    /// The operator asks a node for a change.
+    /// Records the event in which the operator requests a membership change from a node.
     fn request_event(&mut self, change: Change, to: NodeId, cause: EventId) -> EventId {
         let text = self.watched.then(|| {
             let verb = if let Change::Add(_) = change { "add" } else { "remove" };
@@ -431,7 +437,7 @@ impl Core {
     }
 }
 
-/// A configuration with the values of these keys, within nested tables as well.
+/// Returns a copy of `config` with `keys` overridden. Nested tables are merged recursively.
 fn overlaid(config: &Value, keys: &BTreeMap<String, Value>) -> Value {
     fn overlay(config: &mut Value, over: &Value) {
         match (config, over) {

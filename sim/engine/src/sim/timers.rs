@@ -1,8 +1,9 @@
-//! A node's timers: a deadline beside each, and at most one live queue entry.
+//! Per-node timers. Each timer has a deadline and at most one live entry in the event queue.
 //!
-//! The invariant: a timer is kept by its node's clock and never fires before that clock shows its
-//! deadline. Arming it again for a later instant, or a clock that slows down, adds nothing to the
-//! queue; its entry is pushed again when it leaves too early, under the number of the arming.
+//! Invariant: a timer follows its node's clock and never fires before that clock reaches the
+//! deadline. Re-arming a timer for a later time, or slowing the clock, adds no queue entry.
+//! Instead, an entry that is popped too early is pushed again with the sequence number assigned
+//! when the timer was armed.
 
 use super::nodes::Waiting;
 use super::progress::hash;
@@ -16,19 +17,19 @@ use crate::units::Span;
 use std::collections::BTreeSet;
 use std::hash::Hash;
 
-/// One timer. A slot whose timer is not pending but whose entry is still queued keeps its key, so
-/// that arming the key again uses the entry.
+/// Storage for one timer. A cancelled timer keeps its key while its entry is still queued, so that
+/// re-arming the same key reuses the entry.
 #[derive(Debug)]
 struct Slot<T> {
     key: Option<T>,
     pending: bool,
-    /// When it is due, in true time as the clock goes now.
+    /// Expiry time in simulated time, assuming the clock's current rate.
     due: Time,
     deadline: LocalTime,
-    /// The sequence number of its arming.
+    /// Sequence number assigned when the timer was last armed.
     sequence: u64,
     armed_by: EventId,
-    /// The live queue entry: its instant and sequence number, 0 for none.
+    /// Time and sequence number of the live queue entry. `entry` is 0 if there is no live entry.
     entry_at: Time,
     entry: u64,
 }
@@ -46,26 +47,26 @@ impl<T> Slot<T> {
     };
 }
 
-/// The timers of one node. Most nodes have one or two: the first lies in the one cache line that a
-/// delivery touches.
+/// The timers of one node. Most nodes have only one or two timers, so the first is stored inline,
+/// in the one cache line that a delivery touches.
 #[derive(Debug)]
 #[repr(C, align(64))]
 pub(super) struct Timers<T> {
-    /// Slot 0.
+    /// The inline timer slot, which has index 0.
     first: Slot<T>,
     others: Option<Box<Others<T>>>,
 }
 
-/// Slot 1 and all after it.
+/// Heap storage for timer slots 1 and above.
 #[derive(Debug)]
 struct Others<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
-    /// Absent while there are few.
+    /// Hash index of the slots, built once there are `INDEX_THRESHOLD` slots.
     index: Option<Index>,
 }
 
-/// The slots that have a key, by its hash.
+/// Maps key hashes to the indices of occupied slots.
 #[derive(Debug, Default)]
 struct Index(BTreeSet<(u64, u32)>);
 
@@ -78,13 +79,13 @@ impl Index {
         self.0.remove(&(hash, at));
     }
 
-    /// The first slot from `at` on whose key has this hash.
+    /// Returns the first slot index at or after `at` whose key has the given hash.
     fn next(&self, hash: u64, at: u32) -> Option<u32> {
         self.0.range((hash, at)..=(hash, u32::MAX)).next().map(|(_, at)| *at)
     }
 }
 
-/// From this many slots on a key is looked up by its hash.
+/// Minimum number of slots at which keys are looked up by hash instead of by linear search.
 const MANY: usize = 32;
 
 impl<T> Default for Timers<T> {
@@ -93,13 +94,14 @@ impl<T> Default for Timers<T> {
     }
 }
 
-/// What to do about a queue entry that has left.
+/// The state of a timer whose entry was just popped from the event queue.
 enum Expiry {
-    /// The entry is nobody's any more.
+    /// The entry no longer belongs to a pending timer.
     Stale,
-    /// The timer was armed again for later, or its clock has slowed: push the entry again.
+    /// The timer was re-armed for a later time or its clock slowed down, so the entry must be
+    /// pushed again.
     Early { due: Time, sequence: u64 },
-    /// The timer is due.
+    /// The timer has reached its deadline.
     Due { sequence: u64 },
 }
 
@@ -117,7 +119,7 @@ impl<T: Eq + Hash> Others<T> {
         alike
     }
 
-    /// A slot that nobody uses.
+    /// Returns the index of an unused slot, adding a slot if necessary.
     fn free_slot(&mut self) -> u32 {
         let at = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Slot::EMPTY);
@@ -137,12 +139,12 @@ impl<T: Eq + Hash> Others<T> {
 }
 
 impl<T: Eq + Hash> Timers<T> {
-    /// Forgets all timers, as a crash does.
+    /// Removes all timers, as happens on a crash.
     pub(super) fn clear(&mut self) {
         *self = Timers::default();
     }
 
-    /// The keys of the timers that are pending.
+    /// Returns the keys of the pending timers.
     pub(super) fn pending(&self) -> impl Iterator<Item = &T> {
         self.slots().filter(|slot| slot.pending).filter_map(|slot| slot.key.as_ref())
     }
@@ -169,11 +171,11 @@ impl<T: Eq + Hash> Timers<T> {
         self.others.as_ref()?.find(key)
     }
 
-    /// Arms a timer. Returns its slot, and whether it needs a queue entry of its own.
+    /// Arms a timer. Returns its slot index and whether a new queue entry is needed.
     #[inline]
     fn arm(&mut self, key: T, armed: Armed) -> (u32, bool) {
         let at = self.find(&key).unwrap_or_else(|| self.free_slot(&key));
-        let slot = self.slot(at).expect("a slot that was found or made");
+        let slot = self.slot(at).expect("the slot was just found or allocated");
         slot.key = Some(key);
         slot.pending = true;
         slot.due = armed.due;
@@ -187,7 +189,7 @@ impl<T: Eq + Hash> Timers<T> {
         (at, needs_entry)
     }
 
-    /// A slot for a key that has none.
+    /// Allocates a slot for a new key.
     #[inline]
     fn free_slot(&mut self, key: &T) -> u32 {
         if self.first.key.is_none() { 0 } else { self.other_slot(key) }
@@ -204,7 +206,7 @@ impl<T: Eq + Hash> Timers<T> {
         at
     }
 
-    /// Takes the key out of a slot, which nobody uses any more.
+    /// Frees a slot and returns its key.
     #[inline]
     fn vacate(&mut self, at: u32) -> Option<T> {
         let key = self.slot(at)?.key.take()?;
@@ -221,7 +223,7 @@ impl<T: Eq + Hash> Timers<T> {
 
     fn cancel(&mut self, key: &T) {
         let Some(at) = self.find(key) else { return };
-        let slot = self.slot(at).expect("a slot that was found");
+        let slot = self.slot(at).expect("the slot was just found");
         slot.pending = false;
         if slot.entry == 0 {
             self.vacate(at);
@@ -244,14 +246,15 @@ impl<T: Eq + Hash> Timers<T> {
         Expiry::Due { sequence: slot.sequence }
     }
 
-    /// Follows a clock whose rate has changed. Returns the slots that need an earlier queue entry,
-    /// each with its instant and the sequence number of its arming.
+    /// Recomputes expiry times after the clock rate has changed. Returns the index, time and
+    /// sequence number of each slot that needs an earlier queue entry.
     fn retime(&mut self, due: &dyn Fn(LocalTime) -> Time) -> Vec<(u32, Time, u64)> {
         let mut sooner = Vec::new();
         let others = self.others.as_mut().map_or(&mut [][..], |others| &mut others.slots);
         let slots = std::iter::once(&mut self.first).chain(others);
         for (at, slot) in slots.enumerate() {
-            // A pending timer without an entry has expired and waits for its node.
+            // A pending timer with no queue entry has already expired and is waiting for its node
+            // to run.
             if !slot.pending || slot.entry == 0 {
                 continue;
             }
@@ -264,8 +267,8 @@ impl<T: Eq + Hash> Timers<T> {
         sooner
     }
 
-    /// Takes a timer that is due and was armed under this number, unless it was cancelled or armed
-    /// again meanwhile.
+    /// Removes and returns the expired timer that was armed with `sequence`. Returns `None` if the
+    /// timer has since been cancelled or re-armed.
     fn fire(&mut self, at: u32, sequence: u64) -> Option<(T, EventId)> {
         let slot = self.slot(at)?;
         if !slot.pending || slot.sequence != sequence || slot.entry != 0 {
@@ -277,7 +280,7 @@ impl<T: Eq + Hash> Timers<T> {
     }
 }
 
-/// An arming.
+/// Parameters for arming a timer.
 struct Armed {
     due: Time,
     deadline: LocalTime,
@@ -310,7 +313,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.schedule_as(due, sequence, what);
     }
 
-    /// The rate of a node's clock has changed: its timers are due at other instants.
+    /// Reschedules a node's timers after its clock rate has changed.
     pub(super) fn retime(&mut self, node: usize) {
         let (now, clock) = (self.core.now, &self.core.nodes[node].seat.clock);
         let sooner = self.timers[node].retime(&|deadline| clock.due(deadline).max(now));
@@ -319,7 +322,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// A timer's queue entry has left.
+    /// Handles a timer entry that was popped from the event queue.
     pub(super) fn expire(&mut self, node: usize, slot: u32, entry: u64) {
         match self.timers[node].entry_left(slot, entry) {
             Expiry::Stale => {}
@@ -331,7 +334,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Runs the handler of a timer that is due, unless it was cancelled or armed again.
+    /// Runs the handler of an expired timer, unless the timer was cancelled or re-armed.
     pub(super) fn fire_timer(&mut self, node: usize, slot: u32, sequence: u64) {
         let Some((timer, armed_by)) = self.timers[node].fire(slot, sequence) else { return };
         if self.core.progress.records() {
@@ -352,7 +355,7 @@ mod tests {
 
     thread_local!(static COMPARED: Cell<u64> = const { Cell::new(0) });
 
-    /// A key that counts how often it is compared.
+    /// A timer key that counts equality comparisons.
     #[derive(Clone, Debug)]
     struct Key(u64);
 
@@ -380,7 +383,7 @@ mod tests {
     fn a_timer_is_found_among_many_without_looking_at_all_of_them() {
         const MANY: u64 = 5_000;
         let mut timers = Timers::default();
-        // Each is armed, armed again and either cancelled or fired, and makes room for the next.
+        // Arm each timer twice, then cancel or fire it, which frees its slot for the next round.
         for round in 0..2 {
             let mut slots = Vec::new();
             for key in 0..MANY {
@@ -397,11 +400,11 @@ mod tests {
                 }
                 assert!(matches!(timers.entry_left(slot, entry), Expiry::Early { .. }));
                 assert!(matches!(timers.entry_left(slot, entry + 1), Expiry::Due { .. }));
-                let (fired, _) = timers.fire(slot, entry + 1).expect("it is due");
+                let (fired, _) = timers.fire(slot, entry + 1).expect("the timer is due");
                 assert_eq!(fired.0, key);
             }
             assert_eq!(timers.pending().count(), 0);
-            assert_eq!(timers.slots().count() as u64, MANY, "slots are used again");
+            assert_eq!(timers.slots().count() as u64, MANY, "slots are reused");
         }
         assert!(COMPARED.get() < 10 * 2 * MANY + 4 * 32 * 32, "{} comparisons", COMPARED.get());
     }

@@ -1,4 +1,4 @@
-//! The monitors of a run, what is known of its properties, and the first violation.
+//! Runs the monitors, tracks the status of each property, and records the first violation.
 
 use super::Sim;
 use super::clients::Call;
@@ -20,65 +20,65 @@ use crate::scenario::roster::Roster;
 use crate::units::Span;
 use serde::{Deserialize, Serialize};
 
-/// A property that failed.
+/// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// Which property.
+    /// Name of the violated property.
     pub property: String,
-    /// The code of the way in which it failed, free of names and numbers.
+    /// Reason code that classifies the failure. It contains no node names or numbers.
     pub reason: String,
-    /// What is wrong, in one sentence.
+    /// One-sentence description of the failure.
     pub sentence: String,
-    /// The event that showed it.
+    /// The event at which the violation was detected.
     pub event: EventId,
-    /// When that was.
+    /// Simulated time of the violation.
     pub at: Time,
-    /// Further events that the sentence speaks of.
+    /// Other events that the description refers to.
     pub witnesses: Vec<EventId>,
 }
 
 impl Violation {
-    /// The property and its reason code: what shrinking keeps.
+    /// Returns `property/reason`, the identifier of the failure that shrinking preserves.
     #[must_use]
     pub fn signature(&self) -> String {
         format!("{}/{}", self.property, self.reason)
     }
 }
 
-/// How a property stands.
+/// The status of one property in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// Its name.
+    /// Name of the property.
     pub name: String,
-    /// When it must hold.
+    /// Kind of the property: always, sometimes or eventually.
     pub form: Form,
-    /// What is known of it.
+    /// Result of checking the property so far.
     pub progress: Progress,
 }
 
-/// What is known of a property.
+/// The result of checking a property so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Progress {
-    /// It has held so far, at this many looks.
+    /// The property has held in every check so far. The value is the number of checks.
     Held(u64),
-    /// It was reached first at this event.
+    /// The property first became true at this event.
     Reached(EventId),
-    /// It has not been reached.
+    /// The property has not become true yet.
     NotReached,
-    /// It is not judged before the calm, and there was none.
+    /// The property is only checked in the calm phase, which the run did not reach.
     NotDue,
-    /// It failed.
+    /// The property was violated.
     Failed,
 }
 
-/// What is known of the properties and marks of a run.
+/// Tracks the state of the properties and marks of a run.
 #[derive(Debug)]
 pub(super) struct Watched {
     properties: Vec<Known>,
-    /// How many moments monitors have had to look at.
+    /// Number of times that the monitors have been run.
     moments: u64,
-    /// The marks that the protocol declares, with the events that reached them first.
+    /// The marks that the protocol declares, each with the event that first reached it.
     marks: Vec<(&'static str, Option<EventId>)>,
 }
 
@@ -86,7 +86,7 @@ pub(super) struct Watched {
 struct Known {
     name: &'static str,
     form: Form,
-    /// How often it was judged at the end; `None` if it is watched at every moment.
+    /// Number of end-of-run checks, or `None` if the property is monitored throughout the run.
     looks: Option<u64>,
     reached: Option<EventId>,
     failed: bool,
@@ -106,14 +106,14 @@ impl Watched {
         reached.get_or_insert(event);
     }
 
-    /// Notes that the kernel has found a property of the protocol violated.
+    /// Records that the kernel found one of the protocol's properties violated.
     pub(super) fn mark_failed(&mut self, name: &str) {
         if let Some(known) = self.properties.iter_mut().find(|known| known.name == name) {
             known.failed = true;
         }
     }
 
-    /// How every property stands.
+    /// Returns the status of every tracked property and mark.
     fn standings(&self, calm: bool) -> Vec<Standing> {
         let properties = self.properties.iter().map(|known| {
             let progress = match (known.form, known.reached) {
@@ -135,7 +135,8 @@ impl Watched {
 }
 
 impl Core {
-    /// Whether the plan's checks ask for a property; if so, what is known of it is kept.
+    /// Starts tracking a property if the plan's checks enable it. Returns true if the property is
+    /// enabled.
     fn watches(&mut self, &PropertyFact { name, form, .. }: &PropertyFact, at_end: bool) -> bool {
         let checks = &self.plan.checks;
         let asked = |list: &Option<Vec<String>>| {
@@ -154,7 +155,7 @@ impl Core {
         watches
     }
 
-    /// How every property stands.
+    /// Returns the status of every property, including the kernel's built-in properties.
     pub(super) fn standings(&self) -> Vec<Standing> {
         let calm = self.is_calm();
         let mut standings = self.watch.standings(calm);
@@ -165,14 +166,14 @@ impl Core {
         standings
     }
 
-    /// When an operation was called or ended with this event, if one was.
+    /// Returns the time of `event` if it invoked or completed a client operation.
     fn time_of_call(&self, event: EventId) -> Option<Time> {
         let ends = |call: &Call| [(call.called, call.called_at), (call.settled, call.ended_at)];
         let mut ends = self.clients.calls().iter().flat_map(ends);
         ends.find(|(other, _)| *other == event).map(|(_, at)| at)
     }
 
-    /// Adds what monitors said to the measures.
+    /// Adds the counts and samples that monitors recorded in `gauge` to the run's measures.
     fn add_measured(&mut self, node: Option<NodeId>, gauge: &mut Gauge) {
         for (measure, added) in gauge.said.drain(..) {
             match added {
@@ -182,7 +183,8 @@ impl Core {
         }
     }
 
-    /// The first property that must hold in the calm and never did has failed; its place.
+    /// Marks the first `eventually` property that never became true as failed, and returns its
+    /// index.
     fn fail_overdue(&mut self) -> Option<usize> {
         let overdue = |known: &Known| known.form == Form::Eventually && known.reached.is_none();
         let place = self.watch.properties.iter().position(overdue)?;
@@ -191,24 +193,26 @@ impl Core {
     }
 }
 
-/// The monitors of a run.
+/// The property checks and measurement callbacks that observe a run.
 pub(super) struct Monitors<P: Protocol> {
-    /// Whether anything looks at nodes that come to rest.
+    /// Whether any monitor needs to run when a node becomes idle.
     pub(super) any: bool,
-    /// Whether those for `always` and `sometimes` are asked about a node at rest.
+    /// Change detector that decides whether the `always` and `sometimes` monitors need to run for
+    /// an idle node.
     news: Option<Box<News<P>>>,
-    /// In the order of [`Watched::properties`].
+    /// The enabled properties, in the same order as [`PropertyTracker::properties`].
     properties: Vec<Property<P>>,
-    /// Without news, none before this one is asked.
+    /// Index of the first `eventually` property. Earlier properties are skipped when a node has not
+    /// changed.
     first_eventually: usize,
     measuring: Vec<Box<Measuring<P>>>,
     at_end: Vec<Box<AtEnd<P>>>,
-    /// What those that measure say, in room that is used again.
+    /// Reusable buffer for the values that measuring monitors record.
     gauge: Gauge,
 }
 
 impl<P: Protocol> Monitors<P> {
-    /// The properties that the plan's checks ask for.
+    /// Creates the monitors for the properties that the plan's checks enable.
     pub(super) fn new(properties: Properties<P>, core: &mut Core) -> Monitors<P> {
         let Properties { news, list: mut properties, measuring, at_end } = properties;
         properties.retain(|property| {
@@ -223,7 +227,7 @@ impl<P: Protocol> Monitors<P> {
     }
 }
 
-/// The cluster as monitors see it.
+/// The read-only cluster state that is passed to monitors.
 struct Seen<'a, P: Protocol, H: Host<P>> {
     now: Time,
     event: EventId,
@@ -231,12 +235,12 @@ struct Seen<'a, P: Protocol, H: Host<P>> {
     roster: &'a Roster,
     nodes: &'a Nodes,
     host: &'a H,
-    /// The node that has just come to rest: nearly all that monitors ask for.
+    /// The node that just became idle, cached because most monitor lookups are for this node.
     rested: Option<(NodeId, &'a P::Node)>,
 }
 
-/// What monitors see of a run at an event. It borrows those parts alone, so that the monitors,
-/// which are another one, may remember what they see.
+/// Builds a [`Seen`] for an event. This is a macro so that it borrows only the fields it needs,
+/// which leaves the stateful monitors free to be borrowed mutably.
 macro_rules! seen {
     ($sim:ident, $event:expr) => {
         Seen {
@@ -252,7 +256,7 @@ macro_rules! seen {
 }
 
 impl<P: Protocol, H: Host<P>> Seen<'_, P, H> {
-    /// The same at this moment.
+    /// Caches the node that became idle at `moment`, if any.
     fn at(self, moment: Moment) -> Self {
         let rested = match moment {
             Moment::Rest(id) => at_rest(self.nodes, self.host, id).map(|node| (id, node)),
@@ -262,7 +266,7 @@ impl<P: Protocol, H: Host<P>> Seen<'_, P, H> {
     }
 }
 
-/// The memory of a node that is up and at rest.
+/// Returns a node's in-memory state if the node is up and idle.
 fn at_rest<'a, P: Protocol, H: Host<P>>(
     nodes: &Nodes,
     host: &'a H,
@@ -310,7 +314,7 @@ impl<P: Protocol, H: Host<P>> World<P> for Seen<'_, P, H> {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Lets every monitor look.
+    /// Runs all monitors for `moment`.
     #[inline(never)]
     pub(super) fn look(&mut self, moment: Moment, event: EventId) {
         if let Moment::Mark(_, name) = moment {
@@ -323,7 +327,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.look_beside(moment, event);
     }
 
-    /// Lets every monitor look at a node that has come to rest, as far as there is news for it.
+    /// Runs the monitors for a node that has become idle. The `always` and `sometimes` monitors are
+    /// skipped if the node has not changed.
     #[inline(never)]
     pub(super) fn look_at_rest(&mut self, id: NodeId, event: EventId) {
         let node = || at_rest(&self.core.nodes, &self.host, id);
@@ -332,7 +337,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.look_beside(Moment::Rest(id), event);
     }
 
-    /// Lets those look that watch no property of the protocol.
+    /// Runs the monitors that do not check a protocol property: measurements and the role check.
     #[inline(always)]
     fn look_beside(&mut self, moment: Moment, event: EventId) {
         if !self.monitors.measuring.is_empty() {
@@ -343,7 +348,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Lets the monitors look that only measure.
+    /// Runs the monitors that only record measurements.
     #[inline(never)]
     fn look_and_measure(&mut self, moment: Moment, event: EventId) {
         let world = seen!(self, event).at(moment);
@@ -354,7 +359,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.add_measured(Some(node), &mut self.monitors.gauge);
     }
 
-    /// Lets the monitors look that measure when the run has ended.
+    /// Runs the monitors that record measurements at the end of the run.
     pub(crate) fn look_at_end(&mut self) {
         let mut gauge = Gauge::default();
         let world = seen!(self, self.core.last);
@@ -364,8 +369,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.add_measured(None, &mut gauge);
     }
 
-    /// Lets the protocol judge what its clients asked and were told. Returns a sentence if
-    /// something of it could not be decided.
+    /// Runs the protocol's own checks on the client history. Returns the reason if a check was
+    /// undecided.
     pub(super) fn judge_past(&mut self) -> Option<String> {
         let times: Vec<[Time; 2]> =
             self.core.clients.calls().iter().map(|call| [call.called_at, call.ended_at]).collect();
@@ -423,20 +428,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// The violation, if there is one.
+    /// Returns the run's violation, if any.
     #[must_use]
     pub fn violation(&self) -> Option<&Violation> {
         self.core.violation.as_ref()
     }
 
-    /// How every property stands.
+    /// Returns the status of every property.
     #[must_use]
     pub fn standings(&self) -> Vec<Standing> {
         self.core.standings()
     }
 
-    /// Lets monitors of what the calm must bring look at every node at rest, whatever happens to
-    /// it: what holds already may never change again.
+    /// Runs the `eventually` monitors on every idle node. A condition that is already true must be
+    /// detected even if the node never handles another event.
     pub(super) fn look_for_eventually(&mut self) {
         let event = self.core.last;
         let world = seen!(self, event);
@@ -454,7 +459,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Judges the properties that are judged when a run has ended; the first one broken counts.
+    /// Checks the end-of-run properties and reports the first violation.
     pub(crate) fn judge_at_end(&mut self) {
         let event = self.core.last;
         let world = seen!(self, event);
@@ -470,7 +475,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Judges, at the end of a run, the properties that the calm had to bring.
+    /// Reports a violation at the end of a run if an `eventually` property never became true in the
+    /// calm phase.
     pub(crate) fn judge_eventually(&mut self) {
         let calm = self.core.plan.scenario.calm;
         if calm == Span::ZERO || self.core.violation.is_some() {
@@ -480,7 +486,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Some(place) = self.core.fail_overdue() else { return };
         let Property { fact, hindrance, .. } = &self.monitors.properties[place];
         let world = seen!(self, self.core.last);
-        // Monitors see nodes at rest alone: one that never was explains more than those do.
+        // Monitors only observe idle nodes, so a node that was never idle is a better explanation
+        // than the property's own diagnostic.
         let held_up = self.core.held_up(self.core.storm_end());
         let (why, witnesses) = match held_up {
             Some(HeldUp { nodes, events }) => (Some(nodes), events),
@@ -488,7 +495,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         };
         let why = why.map(|why| format!(": {why}"));
         let sentence =
-            format!("it held at no moment of the {calm} calm{}", why.unwrap_or_default());
+            format!("never became true during the {calm} calm{}", why.unwrap_or_default());
         let breach = Breach::new("never", sentence).witnessed(witnesses);
         self.core.violated(fact.name, breach, self.core.last);
     }

@@ -1,7 +1,7 @@
-//! Whom a fault strikes, settled when it begins.
+//! Resolves a fault's target selectors to nodes and links when the fault starts.
 //!
-//! A fault strikes all that its words name or nobody. What it draws to choose comes from its own
-//! stream, and only once every role that it names is played.
+//! Resolution is all or nothing: it fails if any selector matches no node. Random choices use the
+//! fault's own stream, and are made only after every named role has been matched to a node.
 
 use super::{Operator, System};
 use crate::ids::NodeId;
@@ -10,29 +10,30 @@ use crate::scenario::target::Word;
 use crate::stream::Stream;
 use std::collections::BTreeMap;
 
-/// Whom a fault strikes.
+/// The nodes or links that a fault affects.
 pub(crate) enum Aim {
-    /// These nodes.
+    /// A set of nodes.
     Nodes(Vec<NodeId>),
-    /// The links that this cut blocks.
+    /// The links blocked by a network partition.
     Cut {
         cut: Cut,
-        /// The nodes that are cut off: isolated, drawn, or in the first group alone.
+        /// The nodes that are cut off: the isolated or randomly chosen nodes, or those that are
+        /// only in the first group.
         chosen: Vec<NodeId>,
-        /// Those from which a cut that changes takes the next.
+        /// The candidate nodes from which a changing partition picks the next nodes to cut off.
         pool: Vec<NodeId>,
     },
-    /// These links.
+    /// A set of links.
     Links {
         links: LinkSet,
         words: String,
-        /// The first of their ends.
+        /// The nodes at the first endpoint of the links.
         chosen: Vec<NodeId>,
     },
 }
 
 impl Aim {
-    /// The nodes that were chosen, which `bind` keeps.
+    /// Returns the selected nodes, which the fault's `bind` key stores under a name.
     pub(crate) fn chosen(&self) -> &[NodeId] {
         match self {
             Aim::Nodes(nodes) => nodes,
@@ -40,7 +41,7 @@ impl Aim {
         }
     }
 
-    /// Whom it means, for a sentence.
+    /// Formats the targets for use in a message.
     pub(crate) fn describe(&self, system: &dyn System) -> String {
         match self {
             Aim::Nodes(nodes) => names(system, nodes),
@@ -50,21 +51,21 @@ impl Aim {
     }
 }
 
-/// Finds whom the words of a fault mean now.
+/// Resolves target selectors against the current state of the cluster.
 pub(crate) struct Search<'a> {
     pub(crate) system: &'a dyn System,
     pub(crate) operator: &'a Operator,
-    /// What the fault draws to choose.
+    /// The fault's random stream for choosing targets.
     pub(crate) draws: &'a mut Stream,
-    /// The nodes that earlier faults have bound, by name.
+    /// The nodes selected by earlier faults, keyed by their `bind` name.
     pub(super) bound: &'a BTreeMap<String, Vec<NodeId>>,
-    /// The node that pulled the fault's trigger.
+    /// The node that fired the fault's trigger.
     pub(super) it: Option<NodeId>,
 }
 
 impl Search<'_> {
-    /// The nodes that some words mean, and clients by name, in order and each once; `None` if a
-    /// word means nobody.
+    /// Resolves selectors to a sorted, deduplicated list of nodes and explicitly named clients.
+    /// Returns `None` if any selector matches nothing.
     pub(crate) fn nodes<'w>(
         &mut self,
         words: impl IntoIterator<Item = &'w String>,
@@ -72,7 +73,8 @@ impl Search<'_> {
         self.members(words, false)
     }
 
-    /// As [`Search::nodes`]. With `clients`, `$name` also means the clients that it is bound to.
+    /// Like [`TargetResolver::resolve_nodes`], but if `clients` is true, `$name` also matches the
+    /// clients bound to that name.
     pub(crate) fn members<'w>(
         &mut self,
         words: impl IntoIterator<Item = &'w String>,
@@ -84,7 +86,8 @@ impl Search<'_> {
         self.find(words, &pool, spare, clients)
     }
 
-    /// As [`Search::nodes`], with the clients and client programs of the zones that are named.
+    /// Like [`TargetResolver::resolve_nodes`], but a zone name also matches the clients and client
+    /// programs in that zone.
     pub(crate) fn participants<'w>(
         &mut self,
         words: impl IntoIterator<Item = &'w String>,
@@ -103,8 +106,8 @@ impl Search<'_> {
         Some(found)
     }
 
-    /// As [`Search::nodes`], where words for several nodes mean those in `pool`, and `spare` this
-    /// node.
+    /// Like [`TargetResolver::resolve_nodes`], but multi-node selectors only match nodes in `pool`,
+    /// and the `spare` selector matches the given node.
     pub(crate) fn among<'w>(
         &mut self,
         words: impl IntoIterator<Item = &'w String>,
@@ -150,7 +153,7 @@ impl Search<'_> {
             }
             found.extend(members);
         }
-        // Draws come after everything else is found.
+        // Make the random choices only after all other selectors have resolved.
         for count in draws {
             let mut nodes: Vec<NodeId> = roster.nodes().collect();
             self.draws.shuffle(&mut nodes);
@@ -163,19 +166,21 @@ impl Search<'_> {
     }
 }
 
-/// The node in this role; of several, the one with the highest term or epoch.
+/// Returns the node that has `role`. If several do, returns the node with the highest term or
+/// epoch.
 fn in_role(system: &dyn System, role: &str) -> Option<NodeId> {
     let views = system.roster().nodes().map(|node| (node, system.view(node)));
     let holders = views.filter(|(_, view)| view.shown_role() == role);
     holders.max_by_key(|(node, view)| (view.term(), std::cmp::Reverse(*node))).map(|(id, _)| id)
 }
 
-/// Nodes by name, for a sentence.
+/// Formats nodes as a comma-separated list of names.
 pub(crate) fn names(system: &dyn System, nodes: &[NodeId]) -> String {
     nodes.iter().map(|node| system.roster().name(*node)).collect::<Vec<_>>().join(", ")
 }
 
-/// A cut for a sentence: its sides, `n1 | n2, n3`, or the links that it cuts.
+/// Formats a partition as its sides, such as `n1 | n2, n3`, or as a list of blocked links if it has
+/// no sides.
 pub(crate) fn describe_cut(system: &dyn System, cut: &Cut) -> String {
     if !cut.has_sides() {
         return describe_cut_links(system, cut);
@@ -190,7 +195,7 @@ pub(crate) fn describe_cut(system: &dyn System, cut: &Cut) -> String {
     sides.into_values().map(|names| names.join(", ")).collect::<Vec<_>>().join(between)
 }
 
-/// The links between nodes that a cut cuts, or how many if they are many.
+/// Lists the node-to-node links that a partition blocks, or just counts them if there are many.
 fn describe_cut_links(system: &dyn System, cut: &Cut) -> String {
     const LISTED: usize = 12;
     const LOOKED_AT: u32 = 1_000;

@@ -1,6 +1,6 @@
-//! The budget at the instant of a strike: a fault that would break it is skipped.
+//! Checks the fault budget at injection time. A fault that would exceed the budget is skipped.
 //!
-//! What counts is the run as it is, not as it was planned.
+//! The check uses the actual state of the run, not the planned state.
 
 use super::{Aim, System};
 use crate::ids::NodeId;
@@ -8,7 +8,7 @@ use crate::network::{Cut, Passage};
 use crate::scenario::budget::{Budget, Claim, DRAWN};
 use crate::scenario::fault::Fault;
 
-/// Why a fault may not strike, if it would break the budget.
+/// Returns the reason for skipping a fault if injecting it would exceed the budget.
 pub(super) fn excess(
     budget: &Budget,
     system: &dyn System,
@@ -28,7 +28,8 @@ pub(super) fn excess(
     None
 }
 
-/// The nodes that would then be down, wiped or cut off.
+/// Returns the nodes that would be down, wiped or cut off (depending on `claim`) after the
+/// injection.
 fn claimed(system: &dyn System, claim: Claim, aim: &Aim) -> Vec<NodeId> {
     let (struck, cut) = match aim {
         Aim::Nodes(nodes) => (nodes.as_slice(), None),
@@ -47,7 +48,7 @@ fn claimed(system: &dyn System, claim: Claim, aim: &Aim) -> Vec<NodeId> {
     }
 }
 
-/// The nodes that the best connected one does not reach both ways.
+/// Returns the nodes that lack a two-way connection to the best-connected server.
 fn cut_off(system: &dyn System, members: &[NodeId], cut: Option<&Cut>) -> Vec<NodeId> {
     let network = system.network();
     let blocked = |from: NodeId, to: NodeId| {
@@ -59,7 +60,8 @@ fn cut_off(system: &dyn System, members: &[NodeId], cut: Option<&Cut>) -> Vec<No
         let apart = others.filter(|other| blocked(one, *other) || blocked(*other, one));
         apart.collect::<Vec<NodeId>>()
     };
-    // A client program may be on all sides of a cut, so it is no reference.
+    // A client program may be on every side of a partition, so it cannot serve as the reference
+    // node.
     let roster = system.roster();
     let count =
         |apart: &Vec<NodeId>| apart.iter().filter(|id| !roster.is_client_program(**id)).count();

@@ -1,5 +1,5 @@
-//! Recognises faults that begin but change nothing, so that they are not counted as injected.
-//! They keep their events, and with that the run keeps its digest.
+//! Detects faults that start but have no effect, so that they are not counted as injected. Such
+//! faults still emit their events, so the run's digest is unchanged.
 
 use super::{Aim, Strike, System};
 use crate::ids::NodeId;
@@ -8,7 +8,8 @@ use crate::run::Outcome;
 use crate::scenario::fault::{Fault, FaultKind, Shape};
 use crate::units::{ONCE, Ratio, Span};
 
-/// Why a fault that is about to begin will have no effect, if that is certain.
+/// Returns the reason why a fault that is about to start will have no effect, or `None` if it may
+/// have one.
 pub(super) fn why_none(
     fault: &Fault,
     aim: &Aim,
@@ -19,19 +20,19 @@ pub(super) fn why_none(
     let is_member = |node: NodeId| node.is_client() || system.is_member(node);
     let is_up = |node: NodeId| node.is_client() || system.is_up(node);
     match (fault.kind(), aim) {
-        (kind, _) if has_no_strength(kind) => Some("it makes nothing worse"),
+        (kind, _) if has_no_strength(kind) => Some("its magnitude is zero"),
         (FaultKind::Join(_) | FaultKind::Membership(_), _) => None,
         (_, Aim::Nodes(_)) if none(&is_member) => Some("its nodes are not in the cluster"),
         (FaultKind::Crash(crash), _) => {
             (!crash.for_good && none(&is_up)).then_some("its nodes are already down")
         }
         (FaultKind::Pause(_), _) if none(&is_up) => Some("its nodes are already down"),
-        // These do something at once, however soon they end.
+        // These faults take effect immediately, however short their duration.
         (
             FaultKind::Wipe(_) | FaultKind::Restart(_) | FaultKind::Clock(_) | FaultKind::Disk(_),
             _,
         ) => None,
-        _ if lasts == Some(Span::ZERO) => Some("it lasts no time"),
+        _ if lasts == Some(Span::ZERO) => Some("its duration is zero"),
         (FaultKind::Partition(partition), Aim::Cut { cut, pool, .. }) => {
             let moves = matches!(partition.shape, Some(Shape::Rolling | Shape::Swizzle));
             let cuts_later = moves && pool.len() > 1;
@@ -41,7 +42,8 @@ pub(super) fn why_none(
     }
 }
 
-/// Whether every amount in the fault's table is neutral, as in `loss = "0%"` or `cpu = "1x"`.
+/// Returns true if all of the fault's parameters are neutral, such as `loss = "0%"` or `cpu =
+/// "1x"`.
 fn has_no_strength(kind: FaultKind<'_>) -> bool {
     match kind {
         FaultKind::Lag(lag) => lag.by.high == Span::ZERO,
@@ -63,7 +65,7 @@ fn has_no_strength(kind: FaultKind<'_>) -> bool {
     }
 }
 
-/// Whether a cut blocks a link between two members, or between a member and a client.
+/// Returns true if a partition blocks a link between two members, or between a member and a client.
 fn cuts_a_link(cut: &Cut, system: &dyn System) -> bool {
     let roster = system.roster();
     let members = || roster.nodes().filter(|node| system.is_member(*node));
@@ -75,8 +77,8 @@ fn cuts_a_link(cut: &Cut, system: &dyn System) -> bool {
 }
 
 impl Outcome {
-    /// Why one of this run's [`Outcome::strikes`] does not count as an injected fault: it was
-    /// skipped, or it had no effect.
+    /// Returns the reason why an entry of [`Outcome::strikes`] does not count as an injected fault:
+    /// the fault was skipped or had no effect.
     #[must_use]
     pub fn why_not_injected<'a>(&self, strike: &'a Strike) -> Option<&'a str> {
         let why = strike.skipped.as_deref().or(strike.no_effect.as_deref());

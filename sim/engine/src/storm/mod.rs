@@ -1,8 +1,8 @@
-//! The storm: faults begin, strike and end.
+//! The storm: schedules, injects and ends the faults of a run.
 //!
-//! It knows no protocol and no message: the cluster that it strikes is a [`System`]. What a fault
-//! draws comes from streams of its own, so that whether its start, its nodes or its length are
-//! drawn changes nothing else. When the calm begins, every fault ends.
+//! The storm is independent of protocols and message types, and acts on the cluster through the
+//! [`System`] trait. Each fault has its own random streams, so randomising its start time, targets
+//! or duration affects nothing else. Faults end when the calm phase begins.
 
 mod aim;
 mod budget;
@@ -38,92 +38,95 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// The faults of a run.
+/// The fault injector, which holds the state of every fault in a run.
 #[derive(Default)]
 pub struct Storm {
     faults: Vec<FaultState>,
-    /// When the calm begins, if there is one.
+    /// Start time of the calm phase, if the run has one.
     calm: Option<Time>,
-    /// When even the faults that outlast the calm end, if the run is extended.
+    /// Time at which even the faults that continue through the calm phase end. Only set if the run
+    /// is extended.
     last_end: Option<Time>,
     budget: Budget,
-    /// Faults that wait for a node of their role.
+    /// Faults that are waiting for a node to take their target role.
     waiting: Vec<u32>,
-    /// The nodes that faults have bound, by name.
+    /// The nodes selected by faults, keyed by their `bind` name.
     bound: BTreeMap<String, Vec<NodeId>>,
     strikes: Vec<Strike>,
     /// Triggers that have not fired.
     armed: Vec<trigger::Armed>,
-    /// Faults that begin when the handler of an event has returned, the next one last.
+    /// Faults that start when a given event's handler returns, as (event, fault) pairs in
+    /// descending order.
     handlers: Vec<(u64, u32)>,
-    /// Faults that begin after an event of their instant, the next one last.
+    /// Faults deferred until a given event with the same timestamp has happened, as (event, fault)
+    /// pairs in descending order.
     late: Vec<(u64, u32)>,
-    /// The events of faults that could not strike.
+    /// The events that record skipped faults.
     skips: Vec<EventId>,
-    /// The faults that struck, as they did.
+    /// The injected faults, with their times and targets resolved.
     pinned: Vec<Fault>,
     operator: Operator,
     speeds: Speeds,
 }
 
-/// What is known of one fault while the run goes on.
+/// The runtime state of one fault.
 struct FaultState {
     fault: Rc<Fault>,
-    /// Its name, as the digest has it.
+    /// Hash of the fault's name, which identifies the fault in the digest.
     id: u64,
-    /// When it begins and how long it lasts.
+    /// Random stream for the fault's start time and duration.
     timing: Stream,
-    /// Whom it strikes.
+    /// Random stream for choosing the fault's targets.
     whom: Stream,
-    /// What it does to them.
+    /// Random stream for the fault's effects on its targets.
     effect: Stream,
-    /// The node that pulled its trigger.
+    /// The node that fired the fault's trigger.
     it: Option<NodeId>,
     place: Place,
-    /// The queue entry with which it begins, if it begins at a time.
+    /// Sequence number of the queue entry that starts the fault, if the fault is scheduled by time.
     entry: u64,
     phase: Phase,
-    /// The event with which it began.
+    /// The event that started the fault.
     begun: EventId,
-    /// When it ends at the latest.
+    /// Latest time at which the fault ends.
     until: Time,
-    /// Whether the calm ends it before its time.
+    /// Whether the calm phase ends the fault early.
     cut_short: bool,
-    /// Its place among the strikes.
+    /// Index of the fault's record in `Storm::injections`.
     strike: usize,
-    /// What there is to undo when it ends.
+    /// The state needed to undo the fault. Present while the fault is active.
     in_force: Option<Box<dyn InForce>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Planned,
-    /// It is due, and waits for a node of its role.
+    /// The fault is due, but is waiting for a node to take its target role.
     Waiting,
-    /// It has struck or was skipped.
+    /// The fault has been injected or skipped.
     Settled,
 }
 
-/// A fault that struck, or could not.
+/// A record of a fault that was injected or skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Strike {
     /// The fault's name.
     pub fault: String,
-    /// Its place in the plan.
+    /// Index of the fault in the plan.
     pub number: u32,
-    /// The key of its kind.
+    /// The fault's kind, as its key in the scenario file (such as `crash`).
     pub kind: String,
-    /// The event with which it began, or was skipped.
+    /// The event at which the fault started or was skipped.
     pub event: EventId,
-    /// When that was.
+    /// Time at which the fault started or was skipped.
     pub at: Time,
-    /// When it ended.
+    /// Time at which the fault ended, if it has ended.
     pub until: Option<Time>,
-    /// Whom it struck, in words; empty if it was skipped.
+    /// Description of the fault's targets. Empty if the fault was skipped.
     pub whom: String,
-    /// Why it was skipped.
+    /// The reason why the fault was skipped, if it was.
     pub skipped: Option<String>,
-    /// Why it changed nothing, although it began.
+    /// The reason why the fault had no effect even though it started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_effect: Option<String>,
 }
@@ -150,12 +153,12 @@ impl FaultState {
 }
 
 impl Storm {
-    /// What a run has while the storm acts on it.
+    /// Returns an empty storm that replaces the real one while that is moved out of the simulator.
     pub(crate) fn lent() -> Storm {
         Storm::default()
     }
 
-    /// The storm of a plan, before the run begins.
+    /// Creates the storm for a plan, in its state before the run starts.
     #[must_use]
     pub fn new(plan: &Plan, roster: &Roster, decider: &mut dyn Decider) -> Storm {
         let mut stream = |name: &str| decider.stream(StreamKind::Fault, name_id(name));
@@ -176,53 +179,54 @@ impl Storm {
         }
     }
 
-    /// The faults that have struck or were skipped.
+    /// Returns a record of each fault that has been injected or skipped.
     #[must_use]
     pub fn strikes(&self) -> &[Strike] {
         &self.strikes
     }
 
-    /// The faults as they happened so far, in the order in which they began.
+    /// Returns the faults injected so far, with their times and targets resolved, in start order.
     #[must_use]
     pub fn pinned(&self) -> &[Fault] {
         &self.pinned
     }
 
-    /// The faults whose trigger nobody pulled.
+    /// Returns the names of the faults whose trigger has not fired.
     #[must_use]
     pub fn untriggered(&self) -> Vec<String> {
         let waits = |state: &&FaultState| state.fault.when.is_some() && state.it.is_none();
         self.faults.iter().filter(waits).map(|state| state.fault.name.clone()).collect()
     }
 
-    /// By node: whether it is in the cluster, as far as the operator knows.
+    /// Returns, for each node, whether the operator believes it to be a cluster member.
     #[must_use]
     pub fn members(&self) -> &[bool] {
         self.operator.members()
     }
 
-    /// Whether a trigger may wait for a point among the steps of a handler.
+    /// Returns true if any trigger is armed, and so may need to be notified of a handler's steps.
     #[inline]
     #[must_use]
     pub fn waits_for_steps(&self) -> bool {
         !self.armed.is_empty()
     }
 
-    /// Whether anything waits for what handlers do.
+    /// Returns true if any fault or trigger needs to be notified when a handler returns.
     #[inline]
     #[must_use]
     pub fn waits_for_handlers(&self) -> bool {
         !(self.waiting.is_empty() && self.armed.is_empty() && self.handlers.is_empty())
     }
 
-    /// Whether a fault waits for an event of its instant.
+    /// Returns true if a fault is deferred until another event with the same timestamp has
+    /// happened.
     #[inline]
     #[must_use]
     pub fn is_late(&self) -> bool {
         !self.late.is_empty()
     }
 
-    /// Schedules the faults that begin at a time or at a step.
+    /// Schedules the faults that start at a given time or step.
     pub fn schedule(&mut self, system: &mut dyn System) {
         for number in 0..self.faults.len() as u32 {
             let state = &mut self.faults[number as usize];
@@ -248,8 +252,8 @@ impl Storm {
         self.faults[fault as usize].entry = system.schedule(at, Alarm::Begin { fault });
     }
 
-    /// Begins the streams of every fault anew, and draws again when those begin that have not: one
-    /// whose time is not drawn keeps it, and none begins in the past.
+    /// Restarts the random streams of every fault, and resamples the start times of faults that
+    /// have not started. Fixed start times are unchanged, and no fault is scheduled in the past.
     pub fn draw_anew(&mut self, system: &mut dyn System) {
         let now = system.now().since(Time::ZERO);
         for number in 0..self.faults.len() as u32 {
@@ -268,10 +272,11 @@ impl Storm {
         }
     }
 
-    /// An alarm comes that was scheduled as the queue entry with this number.
+    /// Handles an alarm. `entry` is the sequence number of the alarm's queue entry.
     pub fn wake(&mut self, system: &mut dyn System, alarm: Alarm, entry: u64) {
         match alarm {
-            // Another entry has taken the place of this one if its time was drawn anew.
+            // Ignore a stale entry: the fault's start time was resampled and a newer entry replaced
+            // it.
             Alarm::Begin { fault } if entry != self.faults[fault as usize].entry => {}
             Alarm::Begin { fault } => self.begin_on_time(system, fault),
             Alarm::BeginLast { fault } => self.begin(system, fault),
@@ -282,12 +287,14 @@ impl Storm {
         }
     }
 
-    /// The number of the last event, without those of skipped faults: a pinned plan has neither.
+    /// Returns the number of the last event, not counting skip events, because a pinned plan omits
+    /// skipped faults and their events.
     fn counted_events(&self, system: &dyn System) -> u64 {
         system.last_event().0 - self.skips.len() as u64
     }
 
-    /// Begins a fault, unless the event of this instant that comes before it is still to happen.
+    /// Starts a fault, or defers it if an event that must precede it at the same timestamp has not
+    /// happened yet.
     fn begin_on_time(&mut self, system: &mut dyn System, fault: u32) {
         let past = self.faults[fault as usize].fault.past.unwrap_or(0);
         if self.counted_events(system) >= past {
@@ -295,12 +302,12 @@ impl Storm {
         }
         self.late.push((past, fault));
         self.late.sort_by_key(|late| Reverse(*late));
-        // Whatever else happens at this instant, it comes before the next one.
+        // As a fallback, start the fault before time advances, even if that event never happens.
         system.schedule_last(fault);
     }
 
-    /// Begins the next fault that waited for what has happened; returns whether an event came of
-    /// it.
+    /// Starts the next deferred fault whose preceding event has happened. Returns true if this
+    /// produced an event.
     pub fn begin_late(&mut self, system: &mut dyn System) -> bool {
         let events = self.counted_events(system);
         let Some((_, fault)) = self.late.pop_if(|(past, _)| *past <= events) else {
@@ -311,8 +318,8 @@ impl Storm {
         system.last_event() > before
     }
 
-    /// A handler has returned, and made these marks: what waited for what it did begins, before its
-    /// effects.
+    /// Starts the faults that were waiting for this handler to return, before its effects are
+    /// performed. `marks` lists the marks that the handler reached.
     pub fn handler_returned(
         &mut self,
         system: &mut dyn System,
@@ -333,7 +340,8 @@ impl Storm {
         }
     }
 
-    /// A fault is due.
+    /// Starts a fault that is due. If the fault cannot be injected, it is skipped or waits for its
+    /// target role.
     pub fn begin(&mut self, system: &mut dyn System, number: u32) {
         if self.faults[number as usize].phase != Phase::Planned {
             return;
@@ -358,11 +366,11 @@ impl Storm {
     fn give_up(&mut self, system: &mut dyn System, number: u32) {
         if self.faults[number as usize].phase == Phase::Waiting {
             self.waiting.retain(|other| *other != number);
-            self.skip(system, number, "no node came into that role");
+            self.skip(system, number, "no node took that role in time");
         }
     }
 
-    /// Lets faults that wait for a node of their role look at one whose handler has returned.
+    /// Retries the faults that are waiting for a role, after a handler of `node` has returned.
     fn retry_waiting(&mut self, system: &mut dyn System, node: NodeId, event: EventId) {
         let view = system.view(node);
         if view.shown_role().is_empty() {
@@ -378,7 +386,8 @@ impl Storm {
         }
     }
 
-    /// Strikes, or skips a fault that would break the budget; false if the fault finds nobody.
+    /// Injects a fault, or skips it if it would exceed the budget. Returns false if its targets
+    /// cannot be resolved.
     fn strike(&mut self, system: &mut dyn System, number: u32) -> bool {
         let state = &mut self.faults[number as usize];
         let fault = state.fault.clone();
@@ -404,7 +413,8 @@ impl Storm {
         let whom = aim.describe(system);
         let begun = self.note_beginning(system, number, whom);
         let state = &mut self.faults[number as usize];
-        // Drawn before what the strike itself draws, which depends on the nodes' disks.
+        // Sample the duration first, because the random values that the injection consumes depend
+        // on the nodes' disks.
         let lasts = fault.length().map(|range| state.timing.span(range));
         self.strikes[state.strike].no_effect =
             effect::why_none(&fault, &aim, lasts, system).map(String::from);
@@ -424,7 +434,8 @@ impl Storm {
         true
     }
 
-    /// What a fault has at hand for what it does now, because of `cause`.
+    /// Builds the context through which a fault acts on the cluster. `cause` is the event that its
+    /// actions are attributed to.
     fn scene<'a>(
         &'a mut self,
         system: &'a mut dyn System,
@@ -492,7 +503,8 @@ impl Storm {
         });
     }
 
-    /// A fault in force goes on as it asked to; it may be over then.
+    /// Passes an alarm to the active fault that scheduled it, and ends the fault if it has
+    /// finished.
     fn go_on(&mut self, system: &mut dyn System, number: u32, alarm: u32) {
         let state = &mut self.faults[number as usize];
         let (begun, in_force) = (state.begun, state.in_force.take());
@@ -504,7 +516,7 @@ impl Storm {
         }
     }
 
-    /// A fault ends: what it did is undone.
+    /// Ends a fault and undoes its effects.
     fn end(&mut self, system: &mut dyn System, number: u32) {
         let state = &mut self.faults[number as usize];
         let Some(mut in_force) = state.in_force.take() else { return };
@@ -518,7 +530,7 @@ impl Storm {
         self.schedule_followers(system, number);
     }
 
-    /// Schedules the faults that begin after this one.
+    /// Schedules the faults whose `after` key names this fault.
     fn schedule_followers(&mut self, system: &mut dyn System, number: u32) {
         let name = self.faults[number as usize].fault.name.clone();
         for other in 0..self.faults.len() as u32 {
@@ -531,7 +543,7 @@ impl Storm {
         }
     }
 
-    /// An answer to the operator has come.
+    /// Handles a node's response to the operator's membership change request.
     pub fn operator_answered(
         &mut self,
         system: &mut dyn System,
@@ -549,12 +561,12 @@ impl Storm {
         self.operator.ask_next(system);
     }
 
-    /// Whether any fault has begun and not ended.
+    /// Returns true if any fault is active.
     pub(crate) fn any_in_force(&self) -> bool {
         self.faults.iter().any(|state| state.in_force.is_some())
     }
 
-    /// The run is extended: every fault ends, and no other begins.
+    /// Ends every fault and prevents new faults from starting. Called when the run is extended.
     pub(crate) fn end_all(&mut self, system: &mut dyn System) {
         if self.calm.is_none() {
             self.calm = Some(system.now());
@@ -565,12 +577,12 @@ impl Storm {
         }
     }
 
-    /// The calm begins: all faults end but those that go on in it.
+    /// Starts the calm phase, which ends all faults except those marked `through_calm`.
     pub fn calm(&mut self, system: &mut dyn System) {
         self.operator.dismiss();
         self.armed.clear();
         system.network_mut().level();
-        // In the order in which they began, wherever they stand in the plan.
+        // End the faults in start order, regardless of their order in the plan.
         for strike in 0..self.strikes.len() {
             let number = self.strikes[strike].number;
             if !self.faults[number as usize].fault.through_calm {

@@ -1,7 +1,8 @@
-//! The operator: asks the cluster, from outside, to add nodes and to remove nodes.
+//! The operator: an external client that sends the cluster requests to add and remove nodes.
 //!
-//! It asks for one change at a time, again and elsewhere after a while, until the change is done or
-//! the fault that wants it ends. What it sends passes through the network like any message.
+//! The operator requests one change at a time. After a timeout it retries with another node, until
+//! the change completes or the fault that needs it ends. Its requests go through the simulated
+//! network like any other message.
 
 use super::{Alarm, System};
 use crate::ids::{EventId, NodeId};
@@ -10,36 +11,36 @@ use crate::scenario::roster::Roster;
 use crate::units::Span;
 use std::collections::VecDeque;
 
-/// What the operator knows and wants.
+/// The operator's view of the membership, and its queue of pending changes.
 #[derive(Debug, Default)]
 pub(crate) struct Operator {
-    /// By node: whether it is in the cluster, as far as the operator knows.
+    /// For each node, whether the operator believes it to be a cluster member.
     members: Vec<bool>,
-    /// The first is under way.
+    /// Queue of membership changes. The first change is in progress.
     wanted: VecDeque<Wanted>,
     asking: bool,
-    /// Numbers its waits.
+    /// Attempt counter, used to ignore stale timeouts.
     turn: u32,
-    /// Who did what it asked last, or whom it was referred to.
+    /// The node that completed the last change, or to which the operator was last redirected.
     last: Option<NodeId>,
-    /// Which member it asks if it knows nobody better.
+    /// Round-robin counter that selects the member to contact when there is no preferred node.
     next: u32,
     referrals: u32,
 }
 
-/// A change that a fault wants.
+/// A membership change requested by a fault.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
     pub(crate) fault: u32,
-    /// The event with which the fault began.
+    /// The event that started the fault.
     pub(crate) cause: EventId,
     pub(crate) change: Change,
-    /// Whether the node's process is stopped when the change is done.
+    /// Whether to stop the node's process once the change completes.
     pub(crate) stop: bool,
     pub(crate) retry: Span,
 }
 
-/// How often the operator may be referred elsewhere before it waits.
+/// Maximum number of redirects that the operator follows before it waits for the retry timeout.
 const REFERRALS: u32 = 16;
 
 impl Operator {
@@ -48,17 +49,18 @@ impl Operator {
         Operator { members, ..Operator::default() }
     }
 
-    /// By node: whether it is in the cluster, as far as the operator knows.
+    /// Returns, for each node, whether the operator believes it to be a cluster member.
     pub(super) fn members(&self) -> &[bool] {
         &self.members
     }
 
-    /// Whether a node is in the cluster, as far as the operator knows.
+    /// Returns true if the operator believes `node` to be a cluster member.
     pub(crate) fn knows(&self, node: NodeId) -> bool {
         self.members[node.index()]
     }
 
-    /// Whether the cluster has as many nodes as `most`, once all that is wanted is done.
+    /// Returns true if the cluster will have at least `max_size` nodes once all pending changes
+    /// complete.
     pub(crate) fn is_full(&self, most: u32) -> bool {
         let members = self.members.iter().filter(|member| **member).count();
         let adds = |wanted: &&Wanted| matches!(wanted.change, Change::Add(_));
@@ -67,8 +69,8 @@ impl Operator {
         size as u64 >= u64::from(most)
     }
 
-    /// Whether no more than `least` nodes are left that live, if what is to be removed is and what
-    /// is to be added is not.
+    /// Returns true if at most `min_size` live members remain, counting pending removals but not
+    /// pending additions.
     pub(crate) fn has_few(&self, least: u32, system: &dyn System) -> bool {
         let removed = |node| self.wanted.iter().any(|one| one.change == Change::Remove(node));
         let nodes = (0..self.members.len() as u32).map(NodeId::node);
@@ -76,17 +78,17 @@ impl Operator {
         nodes.filter(lives).count() as u64 <= u64::from(least)
     }
 
-    /// Whether a fault wants anything.
+    /// Returns true if `fault` has a pending change.
     pub(super) fn wants(&self, fault: u32) -> bool {
         self.wanted.iter().any(|wanted| wanted.fault == fault)
     }
 
-    /// A fault wants a change. [`Operator::ask_next`] sets about it.
+    /// Queues a change. Call [`Operator::start_next_change`] to send the request.
     pub(crate) fn want(&mut self, wanted: Wanted) {
         self.wanted.push_back(wanted);
     }
 
-    /// A fault wants nothing any more.
+    /// Cancels the pending changes of `fault`.
     pub(crate) fn forget(&mut self, system: &mut dyn System, fault: u32) {
         let first = self.wanted.front().is_some_and(|wanted| wanted.fault == fault);
         self.wanted.retain(|wanted| wanted.fault != fault);
@@ -96,13 +98,13 @@ impl Operator {
         self.ask_next(system);
     }
 
-    /// Nothing is wanted any more.
+    /// Cancels all pending changes.
     pub(super) fn dismiss(&mut self) {
         self.wanted.clear();
         self.asking = false;
     }
 
-    /// Asks for the next change that is wanted, if the one before is done.
+    /// Requests the next pending change, unless a change is already in progress.
     pub(crate) fn ask_next(&mut self, system: &mut dyn System) {
         if !self.asking && !self.wanted.is_empty() {
             self.asking = true;
@@ -120,7 +122,7 @@ impl Operator {
         system.schedule(system.now() + retry, Alarm::Operator { turn: self.turn });
     }
 
-    /// Whom to ask.
+    /// Returns the node that should receive the next request.
     fn whom(&self) -> NodeId {
         let members = || (0..self.members.len()).filter(|node| self.members[*node]);
         let turn = self.next as usize % members().count().max(1);
@@ -128,7 +130,7 @@ impl Operator {
         self.last.unwrap_or(NodeId::node(member as u32))
     }
 
-    /// It has waited long enough for an answer.
+    /// Handles a request timeout by retrying with the next member.
     pub(super) fn waited(&mut self, system: &mut dyn System, turn: u32) {
         if self.asking && self.turn == turn {
             self.last = None;
@@ -138,7 +140,7 @@ impl Operator {
         }
     }
 
-    /// An answer has come; returns the change that the operator asked for if that is done.
+    /// Handles a response. Returns the current change if the response completes it.
     pub(super) fn answered(
         &mut self,
         system: &mut dyn System,

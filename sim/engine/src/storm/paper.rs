@@ -1,4 +1,4 @@
-//! A cluster on paper, for tests: it writes down what faults do to it, and when.
+//! A mock cluster for tests, which logs each fault action with its time.
 
 use super::{Alarm, Storm, System};
 use crate::clock::{Clock, WALL_EPOCH};
@@ -18,12 +18,13 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
 
-/// What a storm of these `[[faults]]` does to three nodes and a spare, a line for each thing, in a
-/// run of 30s whose last 10s are calm. `n1` leads.
+/// Runs the given `[[faults]]` against a mock cluster and returns the log, one line per action. The
+/// cluster has three nodes and a spare, and `n1` is the leader. The run lasts 30s, of which the
+/// last 10s are calm.
 pub(crate) fn storm_on_paper(faults: &str) -> String {
     let text = format!("[cluster]\nnodes = 3\nspares = 1\nclients = 1\n{faults}");
-    let document = Document::parse_in_test("paper", &text, "paper").expect("it is TOML");
-    let scenario = document.scenario().expect("it is a scenario");
+    let document = Document::parse_in_test("paper", &text, "paper").expect("the text is valid TOML");
+    let scenario = document.scenario().expect("the scenario is valid");
     let plan = Plan::new("paper", 1, scenario, Value::Null, Vec::new(), Vec::new());
     let roster = Roster::new(&plan.cluster, &[]);
     let mut decider = Seeded::of(&plan);
@@ -43,7 +44,6 @@ pub(crate) fn storm_on_paper(faults: &str) -> String {
     paper.lines
 }
 
-/// The cluster.
 struct Paper {
     roster: Roster,
     network: Network,

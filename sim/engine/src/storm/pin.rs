@@ -1,7 +1,8 @@
-//! Pinning: each fault as it happened, so that it happens again without its trigger, role or draw.
+//! Pinning: records each fault exactly as it was injected, so that it can be replayed without
+//! triggers, roles or random choices.
 //!
-//! A pinned fault begins between the same two things that happened as it did, lasts as long and
-//! strikes the same, whatever other faults are taken out of the plan.
+//! A pinned fault starts between the same two events, lasts equally long and has the same targets,
+//! even if other faults are removed from the plan.
 
 use super::{Aim, Storm, System};
 use crate::ids::{EventId, NodeId, Time};
@@ -10,22 +11,22 @@ use crate::scenario::fault::{ClientSide, Fault, Partition, Target};
 use crate::scenario::target::Word;
 use crate::units::SpanRange;
 
-/// Where in a run a fault begins.
+/// The point in a run at which a fault starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Place {
-    /// Between two steps of the run.
+    /// Between two steps of the event loop.
     #[default]
     Between,
-    /// When the handler of this event has returned, before its effects.
+    /// After this event's handler has returned, but before its effects are performed.
     Handler(EventId),
-    /// Before this step of who pulled the trigger or is named.
+    /// Just before the given step of the node that fired the trigger or that the fault names.
     BeforeStep(u64),
-    /// After it, before anything else.
+    /// Immediately after the given step, before anything else happens.
     AfterStep(u64),
 }
 
 impl Storm {
-    /// A fault that is about to begin, as it will have happened but for its length.
+    /// Returns the pinned form of a fault that is about to start. The caller fills in the duration.
     pub(super) fn pin(&self, system: &dyn System, number: u32, aim: &Aim) -> Fault {
         let state = &self.faults[number as usize];
         let fault = &*state.fault;
@@ -43,7 +44,7 @@ impl Storm {
             bind: None,
             ..fault.clone()
         };
-        // Skipped faults are no part of a pinned plan, and neither are their events.
+        // A pinned plan omits skipped faults, so their events must not be counted.
         let counted =
             |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;
         let it = || state.it.map(|it| system.roster().name(it)).or_else(|| fault.of.clone());
@@ -57,13 +58,15 @@ impl Storm {
             Place::AfterStep(step) => (pinned.after_step, pinned.of) = (Some(step), it()),
         }
         match aim {
-            // What a change of the cluster names is looked up again and again.
+            // The targets of a membership change are resolved repeatedly, so they are not pinned
+            // here.
             Aim::Nodes(nodes) if fault.nodes.is_some() => {
                 pinned.nodes = Some(named(system, nodes));
             }
-            // What changes while it lasts, or cuts single links, is drawn again as it was.
+            // A partition that changes over time or blocks individual links is not pinned: the
+            // replay regenerates it from the same random stream.
             Aim::Cut { cut, .. } if cut.has_sides() => {
-                let partition = fault.partition.as_ref().expect("only partitions aim at cuts");
+                let partition = fault.partition.as_ref().expect("only partition faults resolve to a cut");
                 if partition.shape.is_none() || partition.phases().is_none() {
                     let period = partition.period;
                     pinned.partition = Some(Partition { period, ..groups_of(system, cut) });
@@ -78,7 +81,8 @@ impl Storm {
         pinned
     }
 
-    /// Replaces `it` and `$name` with node names: a pinned plan has no triggers and no bindings.
+    /// Replaces `it` and `$name` with node names, because a pinned plan has no triggers or
+    /// bindings.
     fn resolve(&self, system: &dyn System, it: Option<NodeId>, clients: bool, target: &mut Target) {
         let mut words = Vec::new();
         for word in target.words() {
@@ -99,7 +103,7 @@ impl Storm {
     }
 }
 
-/// The targets of a fault that are looked up when it begins.
+/// Returns the target specs that are resolved when the fault starts.
 fn targets(fault: &mut Fault) -> Vec<&mut Target> {
     let mut targets: Vec<&mut Target> = fault.nodes.iter_mut().collect();
     targets.extend(fault.partition.as_mut().and_then(|it| it.among.as_mut()));
@@ -126,7 +130,8 @@ fn named(system: &dyn System, nodes: &[NodeId]) -> Target {
     }
 }
 
-/// A cut as groups by name. Who is in none is on all sides.
+/// Converts a cut to a partition with explicitly named groups. A participant that is in no group is
+/// on every side.
 fn groups_of(system: &dyn System, cut: &Cut) -> Partition {
     let roster = system.roster();
     let mut groups: Vec<Vec<String>> = Vec::new();
@@ -148,7 +153,7 @@ fn groups_of(system: &dyn System, cut: &Cut) -> Partition {
     }
     let mut groups = distinct;
     if groups.len() < 2 {
-        // The cut blocks no link. A valid partition that does the same leaves `others` empty.
+        // The cut blocks no link. Express this as a valid partition whose `others` group is empty.
         groups = vec![roster.nodes().map(|id| roster.name(id)).collect(), vec!["others".into()]];
     }
     let one_way = if cut.is_one_way() { std::mem::take(&mut groups) } else { Vec::new() };

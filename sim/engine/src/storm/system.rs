@@ -1,4 +1,4 @@
-//! The running cluster, as the storm sees it.
+//! The interface through which the storm observes and manipulates a running cluster.
 
 use crate::clock::Clock;
 use crate::event::EventKind;
@@ -15,69 +15,70 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What the storm is woken for. A fault is known by its number, its place in the plan.
+/// A scheduled wake-up of the storm. Faults are identified by their index in the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alarm {
-    /// A fault begins.
+    /// Starts a fault.
     Begin {
-        /// Which.
+        /// Index of the fault in the plan.
         fault: u32,
     },
-    /// A fault begins that let everything else at this instant go first.
+    /// Starts a deferred fault after all other events with the same timestamp.
     BeginLast {
-        /// Which.
+        /// Index of the fault in the plan.
         fault: u32,
     },
-    /// A fault has waited long enough for a node of its role.
+    /// Skips a fault that has timed out waiting for a node to take its target role.
     GiveUp {
-        /// Which.
+        /// Index of the fault in the plan.
         fault: u32,
     },
-    /// A fault in force goes on, as it asked to.
+    /// Wakes an active fault at a time that it requested.
     GoOn {
-        /// Which.
+        /// Index of the fault in the plan.
         fault: u32,
-        /// What it set the alarm for, in its own numbers.
+        /// Fault-specific code that identifies the purpose of the alarm.
         alarm: u32,
     },
-    /// A fault ends.
+    /// Ends a fault.
     End {
-        /// Which.
+        /// Index of the fault in the plan.
         fault: u32,
     },
-    /// The operator has waited long enough for an answer.
+    /// The operator's request has timed out.
     Operator {
-        /// Which of its waits it was.
+        /// Number of the attempt that timed out.
         turn: u32,
     },
 }
 
-/// A running cluster: what faults ask of it, and what they do to it.
+/// A running cluster that faults can inspect and manipulate.
 ///
-/// The simulator is one. Implement this to put nodes that run in another way under the same storm.
-/// What is done under the number of a fault is undone under that number.
+/// The simulator implements this trait. Implement it to inject the same faults into nodes that run
+/// in some other way. An action that is applied with a fault's index is undone with the same index.
 pub trait System {
-    /// Who takes part.
+    /// Returns the roster of nodes and clients.
     fn roster(&self) -> &Roster;
-    /// The roles that nodes may show in their views.
+    /// Returns the roles that nodes may report in their views.
     fn roles(&self) -> &[&'static str];
-    /// The fault points that nodes declare.
+    /// Returns the fault points that the protocol declares.
     fn points(&self) -> &[&'static str];
 
-    /// The present instant.
+    /// Returns the current simulated time.
     fn now(&self) -> Time;
-    /// The last event.
+    /// Returns the id of the most recent event.
     fn last_event(&self) -> EventId;
-    /// The last event, if something happened at the present instant before the step at hand.
+    /// Returns the most recent event if the previous simulation step had the same timestamp as the
+    /// current step.
     fn tied_with(&self) -> Option<EventId>;
-    /// Wakes the storm at an instant; returns the number of the queue entry.
+    /// Schedules an alarm and returns the sequence number of its queue entry.
     fn schedule(&mut self, at: Time, alarm: Alarm) -> u64;
-    /// Wakes the storm for [`Alarm::BeginLast`] when all else has happened at this instant.
+    /// Schedules [`Alarm::BeginLast`] after all other events at the current time.
     fn schedule_last(&mut self, fault: u32);
-    /// The stream of this name, at its beginning.
+    /// Returns the random stream with the given name, positioned at its start.
     fn stream(&mut self, name: &str) -> Stream;
-    /// Records an event of a fault; `id` is what the digest knows the fault by. `words` are read
-    /// only if somebody watches.
+    /// Records a fault event. `id` identifies the fault in the digest. `description` is only
+    /// formatted if an observer needs event text.
     fn emit(
         &mut self,
         kind: EventKind,
@@ -85,87 +86,91 @@ pub trait System {
         id: u64,
         words: fmt::Arguments<'_>,
     ) -> EventId;
-    /// Records an event that is no part of the run itself, so of no digest.
+    /// Records an informational event that does not affect the run and is excluded from the digest.
     fn remark(&mut self, kind: EventKind, words: fmt::Arguments<'_>) -> EventId;
-    /// A fault of this name has ended: measures may count from here.
+    /// Reports that the named fault has ended, so that measures can be timed from this point.
     fn fault_ended(&mut self, name: &str);
 
-    /// The links.
+    /// Returns the network.
     fn network(&self) -> &Network;
-    /// The links, to cut and to worsen them.
+    /// Returns the network mutably, so that faults can block and degrade links.
     fn network_mut(&mut self) -> &mut Network;
-    /// The node that a client asked last.
+    /// Returns the node to which a client last sent a request.
     fn last_asked(&self, client: NodeId) -> Option<NodeId>;
 
-    /// Whether a node is in the cluster.
+    /// Returns true if the node is a cluster member.
     fn is_member(&self, node: NodeId) -> bool;
-    /// Whether a node's process runs.
+    /// Returns true if the node's process is running.
     fn is_up(&self, node: NodeId) -> bool;
-    /// Whether a node will never be what it was: it stays down, or its disk is gone or has
-    /// forgotten something.
+    /// Returns true if the node has permanently lost state: it will never restart, or its disk was
+    /// wiped or lost durable data.
     fn is_lost(&self, node: NodeId) -> bool;
-    /// What a node shows of itself, in the middle of a handler too; nothing if it does not run.
+    /// Returns the node's view, even in the middle of a handler. The view is empty if the node is
+    /// not running.
     fn view(&self, node: NodeId) -> View;
-    /// Whether a node's disk holds a change of this file that is not durable.
+    /// Returns true if the node's disk has changes to `file` that are not yet durable.
     fn has_unsynced(&self, node: NodeId, file: &str) -> bool;
 
-    /// Lets a spare boot and be a member.
+    /// Boots a spare node and makes it a member.
     fn join(&mut self, node: NodeId, cause: EventId);
-    /// Ends the membership of a node, and its process.
+    /// Removes a node from the cluster and stops its process.
     fn leave(&mut self, node: NodeId, cause: EventId);
-    /// Crashes a node that runs; `draws` decides what of its unsynced writes survives.
+    /// Crashes the node if it is running. `rng` decides which unsynced writes survive.
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, draws: &mut Stream, cause: EventId);
-    /// Crashes a node that runs, and empties its disk in any case.
+    /// Crashes the node if it is running, and erases its disk whether or not it was running.
     fn wipe(&mut self, node: NodeId, cause: EventId);
-    /// Crashes a node that runs, and puts a backup of this age in the place of its disk. Who keeps
-    /// none empties it.
+    /// Crashes the node if it is running, and replaces its disk with a backup of the given age. The
+    /// default implementation has no backups and erases the disk.
     fn restore(&mut self, node: NodeId, age: Span, cause: EventId) {
         let _ = age;
         self.wipe(node, cause);
     }
-    /// Stops a node that runs in good order: what it has written is kept.
+    /// Gracefully stops the node if it is running. All of its writes are preserved.
     fn stop(&mut self, node: NodeId, cause: EventId);
-    /// Pauses a node that runs.
+    /// Pauses the node if it is running.
     fn pause(&mut self, node: NodeId, cause: EventId);
-    /// Keeps a node as it is, down or paused, until [`System::release`].
+    /// Keeps a node down or paused until [`System::release`] is called.
     fn hold(&mut self, node: NodeId, fault: u32);
-    /// Ends a [`System::hold`]. When no other fault holds the node it boots, or goes on.
+    /// Undoes [`System::hold`]. The node boots or resumes once no other fault holds it.
     fn release(&mut self, node: NodeId, fault: u32, cause: EventId);
-    /// Keeps a node from ever booting again.
+    /// Prevents a node from ever booting again.
     fn bury(&mut self, node: NodeId);
-    /// Changes keys of the configuration with which a node boots from now on.
+    /// Overrides configuration keys for all future boots of a node.
     fn configure(&mut self, node: NodeId, keys: &BTreeMap<String, Value>);
-    /// Begins a fault at this place among a node's steps: twice a step's number is before it, one
-    /// more is after it.
+    /// Schedules a fault at a position in a node's step sequence. Position `2 * n` is just before
+    /// step `n`, and `2 * n + 1` is just after it.
     fn begin_at_step(&mut self, node: NodeId, place: u64, fault: u32);
 
-    /// Makes a node's work and its disk take this many thousandths of their time.
+    /// Sets a node's CPU and disk slowdown factors, in thousandths (1000 is normal speed).
     fn set_speed(&mut self, node: NodeId, cpu: u32, disk: u32);
-    /// Makes a node as slow as the worst of these that has not ended. Says all that slows it now,
-    /// whenever that changes; whoever runs ahead of time reads there when it will be faster.
+    /// Slows a node down by the largest unexpired factors in `slowness`. Called with the full list
+    /// of active slowdowns whenever that list changes, so an implementation that runs ahead of
+    /// simulated time can tell when each slowdown ends.
     fn set_slowness(&mut self, node: NodeId, slowness: &[Slowness]) {
         let worst = |part: fn(&Slowness) -> u32| slowness.iter().map(part).max().unwrap_or(ONCE);
         self.set_speed(node, worst(|slow| slow.cpu), worst(|slow| slow.disk));
     }
-    /// The clocks of a node or client. Their rate changes by [`System::drift`] alone.
+    /// Returns the clock of a node or client. Its rate must only be changed through
+    /// [`System::drift`].
     fn clock(&mut self, node: NodeId) -> &mut Clock;
-    /// Makes the clocks of a node or client faster by so many parts per billion; a node's timers
-    /// follow.
+    /// Speeds up the clock of a node or client by `by` parts per billion. A node's timers are
+    /// rescheduled to match.
     fn drift(&mut self, node: NodeId, by: i64);
-    /// Lets a fault take hold of a node's disk; `draws` decides what it spoils at once.
+    /// Applies a disk fault to a node. `rng` decides which data is corrupted immediately.
     fn trouble_disk(&mut self, node: NodeId, fault: u32, kind: &Disk, draws: &mut Stream);
-    /// Says until when a fault will have let a node's disk go, for whoever runs ahead of time:
-    /// [`System::relieve_disk`] comes all the same.
+    /// Announces the latest time at which a disk fault ends, for implementations that run ahead of
+    /// simulated time. [`System::relieve_disk`] is still called.
     fn expect_relief(&mut self, node: NodeId, fault: u32, until: Time) {
         let _ = (node, fault, until);
     }
-    /// Lets a fault's hold of a node's disk go.
+    /// Removes a fault from a node's disk.
     fn relieve_disk(&mut self, node: NodeId, fault: u32);
-    /// Lets a node take a fault point with this probability whenever it reaches it.
+    /// Enables a fault point on a node. The point fires with probability `taken` each time the node
+    /// reaches it.
     fn enable_point(&mut self, node: NodeId, fault: u32, point: u32, taken: Ratio);
-    /// Ends every [`System::enable_point`] of a fault.
+    /// Disables all fault points that `fault` enabled with [`System::enable_point`].
     fn disable_points(&mut self, node: NodeId, fault: u32);
 
-    /// Sends a node the operator's request for a change of the cluster.
+    /// Sends the operator's membership change request to a node.
     fn request_change(&mut self, change: Change, to: NodeId, cause: EventId);
 }

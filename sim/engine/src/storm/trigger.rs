@@ -1,7 +1,7 @@
-//! Triggers: what nodes do is looked at, and pulls them.
+//! Triggers: conditions on node activity that start a fault.
 //!
-//! A trigger fires once, at the instant and place that the run decides. A run without triggers
-//! spends one branch on each handler and each step.
+//! A trigger fires at most once, at a time and node that depend on the run. In a run without
+//! triggers, the overhead is one branch per handler and per step.
 
 use super::pin::Place;
 use super::{Storm, System};
@@ -18,19 +18,19 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Armed {
     fault: u32,
     trigger: Trigger,
-    /// How often what it waits for has happened.
+    /// Number of times that the trigger's condition has matched.
     count: u64,
-    /// What each node showed when its last handler returned.
+    /// The watched role or field value of each node when its last handler returned.
     shown: BTreeMap<NodeId, String>,
-    /// The nodes whose present handler is one that counts.
+    /// The nodes whose current handler matches the trigger.
     open: BTreeSet<NodeId>,
-    /// Whether the sync that is being passed counts.
+    /// Whether the sync in progress matches the trigger.
     covered: bool,
-    /// Asynchronous syncs that count once their node is told of them.
+    /// Asynchronous syncs that will count as a match when their node is notified of completion.
     begun: BTreeSet<(NodeId, Ticket)>,
 }
 
-/// The triggers of a plan.
+/// Creates an armed trigger for each fault in the plan that has a `when` condition.
 pub(super) fn armed(plan: &Plan) -> Vec<Armed> {
     let mut armed = Vec::new();
     for (number, fault) in plan.faults.iter().enumerate() {
@@ -49,30 +49,30 @@ pub(super) fn armed(plan: &Plan) -> Vec<Armed> {
     armed
 }
 
-/// What a handler was called for, as triggers see it.
+/// The input of a handler, in the type-erased form that triggers match against.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HandlerInput {
-    /// One of [`TOLD`](crate::scenario::fault::TOLD).
+    /// The kind of event, which is one of [`TOLD`](crate::scenario::fault::TOLD).
     pub event: &'static str,
-    /// The kind of message that arrived.
+    /// The kind of the received message, if the input is a message.
     pub message: Option<String>,
-    /// The asynchronous sync that is complete.
+    /// The ticket of the completed asynchronous sync, if the input is a sync completion.
     pub ticket: Option<Ticket>,
 }
 
-/// A step of a node, as triggers see it.
+/// A send or sync performed by a node, in the form that triggers match against.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// A message of this kind leaves.
+    /// The node sends a message of the given kind.
     Send(String),
-    /// A sync is complete: of everything, or of one file.
+    /// A sync completes, for one file or (if `None`) for the whole disk.
     Sync(Option<Box<str>>),
-    /// An asynchronous sync begins, of what was written before it.
+    /// An asynchronous sync starts. It covers all earlier writes.
     SyncBegun(Ticket),
 }
 
 impl Armed {
-    /// Whether a handler is one that counts, as far as its input and the node's view say.
+    /// Returns true if a handler's input and marks and the node's view match the trigger.
     fn counts_handler(
         &mut self,
         node: NodeId,
@@ -98,8 +98,8 @@ impl Armed {
             && (!changed || is_new)
     }
 
-    /// Whether a step is at the point that the trigger waits for. What a sync covers is looked at
-    /// before it, while it is not durable yet.
+    /// Returns true if a step is at the point that the trigger waits for. The files that a sync
+    /// covers are checked before the sync, while their writes are still unsynced.
     fn counts_step(&mut self, system: &dyn System, node: NodeId, step: &Step, after: bool) -> bool {
         let Trigger { point: Some(point), file, message, .. } = &self.trigger else {
             return false;
@@ -111,7 +111,8 @@ impl Armed {
                     && point.is_after() == after
                     && message.as_ref().is_none_or(|message| message == kind)
             }
-            // A sync that begins makes nothing durable yet: after it is when its node is told.
+            // Starting an asynchronous sync makes nothing durable. Its "after" point is when the
+            // node is notified of completion.
             Step::SyncBegun(_) => !point.is_send() && !after && covers(),
             Step::Sync(_) if after => point.is_after() && std::mem::take(&mut self.covered),
             Step::Sync(synced) => {
@@ -129,7 +130,7 @@ impl Armed {
         }
     }
 
-    /// Counts that what it waits for happened; whether that was often enough.
+    /// Records a match. Returns true if this is the `nth` match, which fires the trigger.
     fn pull(&mut self) -> bool {
         self.count += 1;
         self.count == self.trigger.nth.unwrap_or(1)
@@ -140,20 +141,20 @@ impl Armed {
     }
 }
 
-/// The value of the field that `term` or `term=5` names.
+/// Returns the value of the view field named by a pattern such as `term` or `term=5`.
 fn value_of(view: &View, field: &str) -> Option<String> {
     let name = field.split_once('=').map_or(field, |(name, _)| name).trim();
     view.fields().find(|(other, _)| *other == name).map(|(_, value)| value.to_string())
 }
 
-/// Whether a view shows the field, with its value if `field` names one.
+/// Returns true if the view has the field and, for a `name=value` pattern, the given value.
 fn shows(view: &View, field: &str) -> bool {
     let wanted = field.split_once('=').map(|(_, value)| value.trim());
     value_of(view, field).is_some_and(|value| wanted.is_none_or(|wanted| wanted == value))
 }
 
 impl Storm {
-    /// A handler has returned: what triggers wait for may have happened.
+    /// Evaluates the armed triggers after a handler has returned, and fires those that match.
     pub(super) fn pull_triggers(
         &mut self,
         system: &mut dyn System,
@@ -185,7 +186,7 @@ impl Storm {
         self.fire(system, &pulled, node, Place::Handler(event));
     }
 
-    /// Whether a trigger looks at what this node does.
+    /// Returns true if the trigger's node selectors include `node`.
     fn is_watched(
         &self,
         system: &dyn System,
@@ -211,8 +212,8 @@ impl Storm {
         words.is_empty() || words.iter().any(is_meant)
     }
 
-    /// A node is before a step, or after it: triggers may wait for that point. `steps` is how many
-    /// the node has taken.
+    /// Evaluates the armed triggers just before or just after a node's step. `steps` is the number
+    /// of steps that the node has performed.
     pub fn at_step(
         &mut self,
         system: &mut dyn System,

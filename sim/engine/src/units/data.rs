@@ -1,6 +1,6 @@
-//! Amounts of data and their rates.
+//! Data sizes and data rates.
 //!
-//! Both are whole bytes; `kB`, `MB` and `GB` are powers of a thousand.
+//! Both are stored in whole bytes. The units `kB`, `MB` and `GB` are powers of 1000.
 
 use super::{decimal, quantity};
 use schemars::JsonSchema;
@@ -9,30 +9,30 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-/// An amount of data, written `"64kB"`.
+/// A data size, written as `"64kB"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bytes(u64);
 
 impl Bytes {
-    /// So many bytes.
+    /// Creates a size of `count` bytes.
     #[must_use]
     pub const fn new(count: u64) -> Bytes {
         Bytes(count)
     }
 
-    /// How many bytes they are.
+    /// Returns the number of bytes.
     #[must_use]
     pub const fn count(self) -> u64 {
         self.0
     }
 }
 
-/// A rate of data, written `"10MB/s"`; never zero.
+/// A non-zero data rate, written as `"10MB/s"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DataRate(u64);
 
 impl DataRate {
-    /// Bytes per second.
+    /// Returns the rate in bytes per second.
     #[must_use]
     pub const fn as_bytes_per_second(self) -> u64 {
         self.0

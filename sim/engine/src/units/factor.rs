@@ -1,35 +1,35 @@
-//! How many times slower: factors as a scenario writes them.
+//! Slowdown factors, as written in scenario files.
 //!
-//! The invariant: a factor is at least one, in thousandths.
+//! Invariant: a factor is at least 1, and is stored in thousandths.
 
 use super::{Span, decimal, trimmed};
 use std::fmt;
 use std::str::FromStr;
 
-/// A range of factors, written `"20x"` or `"2x..20x"`.
+/// A range of slowdown factors, written as `"20x"` or `"2x..20x"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FactorRange {
-    /// The least, in thousandths.
+    /// The lower bound, in thousandths.
     pub low: u32,
-    /// The most, in thousandths.
+    /// The upper bound, in thousandths.
     pub high: u32,
 }
 
-/// One, in thousandths.
+/// The factor `1x` (no slowdown), in thousandths.
 pub const ONCE: u32 = 1_000;
 
 /// The largest factor, in thousandths.
 const MOST: u32 = 1_000_000_000;
 
 impl FactorRange {
-    /// Only this factor, in thousandths.
+    /// Creates a range that contains only `factor`, given in thousandths.
     #[must_use]
     pub const fn exactly(factor: u32) -> FactorRange {
         FactorRange { low: factor, high: factor }
     }
 }
 
-/// The span a factor (in thousandths) longer.
+/// Multiplies `span` by `factor`, given in thousandths.
 #[must_use]
 pub fn stretched(span: Span, factor: u32) -> Span {
     if factor == ONCE {
@@ -39,10 +39,10 @@ pub fn stretched(span: Span, factor: u32) -> Span {
     Span::nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
-/// The span of which [`stretched`] makes this one.
+/// Divides `span` by `factor`, given in thousandths. This is the inverse of [`scale_span`].
 pub(crate) fn unstretched(span: Span, factor: u32) -> Span {
     let nanos = u128::from(span.as_nanos()) * u128::from(ONCE) / u128::from(factor);
-    Span::nanos(nanos as u64) // a factor is at least one
+    Span::nanos(nanos as u64) // Cannot overflow, because the factor is at least 1.
 }
 
 fn factor(text: &str) -> Result<u32, String> {

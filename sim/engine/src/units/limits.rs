@@ -1,14 +1,15 @@
-//! Limits that a value keeps from the moment it is read: what is wrong never gets a type.
+//! Non-zero constraints that are enforced during parsing, so that an invalid value is never
+//! constructed.
 
 use super::{Span, SpanRange};
 use serde::{Deserialize, Deserializer, de};
 use std::fmt;
 use std::str::FromStr;
 
-/// What is said of a span that must take time.
+/// Error message for a zero duration where a positive duration is required.
 const LONGER: &str = "must be longer than 0s";
 
-/// A span longer than 0s: a timeout, a period, whatever repeats.
+/// A duration longer than 0s, such as a timeout or the period of a repeating action.
 ///
 /// ```
 /// use squall_engine::units::{NonZeroSpan, Span};
@@ -21,13 +22,13 @@ const LONGER: &str = "must be longer than 0s";
 pub struct NonZeroSpan(Span);
 
 impl NonZeroSpan {
-    /// The span, unless it is 0s.
+    /// Creates a non-zero span, or returns `None` if `span` is 0s.
     #[must_use]
     pub const fn new(span: Span) -> Option<NonZeroSpan> {
         if span.as_nanos() == 0 { None } else { Some(NonZeroSpan(span)) }
     }
 
-    /// The span.
+    /// Returns the value as a [`Span`].
     #[inline]
     #[must_use]
     pub const fn get(self) -> Span {
@@ -55,9 +56,9 @@ impl FromStr for NonZeroSpan {
     }
 }
 
-/// What can be zero where it must not be.
+/// A value that [`not_zero`] can check for being zero.
 pub(crate) trait Zero: Sized {
-    /// What is said of one that is zero.
+    /// Error message for a zero value.
     const LIMIT: &'static str;
 
     fn is_zero(&self) -> bool;
@@ -103,10 +104,10 @@ impl<T: Zero> Zero for Option<T> {
     }
 }
 
-/// Reads a field that must not be zero.
+/// Deserialises a field that must not be zero.
 ///
 /// # Errors
-/// The value cannot be read, or is zero.
+/// Returns an error if the value cannot be deserialised or is zero.
 pub(crate) fn not_zero<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,

@@ -1,7 +1,8 @@
-//! Quantities as a scenario writes them: spans of time, ranges, ratios, rates and drifts.
+//! Quantities with units, as written in scenario files: durations, ranges, ratios, rates and clock
+//! drifts.
 //!
-//! The invariant: every quantity is an integer (nanoseconds, parts per million or billion), and
-//! what [`Display`](fmt::Display) prints parses back to the same value.
+//! Invariant: every quantity is stored as an integer (nanoseconds, parts per million or parts per
+//! billion), and its [`Display`](fmt::Display) output parses back to the same value.
 
 mod factor;
 mod limits;
@@ -19,47 +20,47 @@ use std::fmt;
 use std::ops::{Add, AddAssign, Div, Mul, Sub};
 use std::str::FromStr;
 
-/// A length of time in nanoseconds, written `"150ms"`.
+/// A duration in nanoseconds, written as `"150ms"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span(u64);
 
 impl Span {
-    /// No time.
+    /// A span of zero length.
     pub const ZERO: Span = Span(0);
     /// The longest span, about 584 years.
     pub const MAX: Span = Span(u64::MAX);
 
-    /// A span of nanoseconds.
+    /// Creates a span of `count` nanoseconds.
     #[must_use]
     pub const fn nanos(count: u64) -> Span {
         Span(count)
     }
 
-    /// A span of microseconds.
+    /// Creates a span of `count` microseconds.
     #[must_use]
     pub const fn micros(count: u64) -> Span {
         Span(count * 1_000)
     }
 
-    /// A span of milliseconds.
+    /// Creates a span of `count` milliseconds.
     #[must_use]
     pub const fn millis(count: u64) -> Span {
         Span(count * 1_000_000)
     }
 
-    /// A span of seconds.
+    /// Creates a span of `count` seconds.
     #[must_use]
     pub const fn secs(count: u64) -> Span {
         Span(count * 1_000_000_000)
     }
 
-    /// The span in nanoseconds.
+    /// Returns the span in nanoseconds.
     #[must_use]
     pub const fn as_nanos(self) -> u64 {
         self.0
     }
 
-    /// The longer part that is left, or zero.
+    /// Returns `self - other`, or zero if `other` is longer.
     #[must_use]
     pub const fn saturating_sub(self, other: Span) -> Span {
         Span(self.0.saturating_sub(other.0))
@@ -134,11 +135,12 @@ impl fmt::Display for Span {
 impl FromStr for Span {
     type Err = String;
 
-    /// Reads `150ms`, `1.5s`, `2m`: a number with at most nine decimals and a unit.
+    /// Parses a number with at most nine decimal places followed by a unit, such as `150ms`, `1.5s`
+    /// or `2m`.
     fn from_str(text: &str) -> Result<Span, String> {
         let bad = || format!("`{text}` is not a duration such as `150ms`, `2s` or `5m`");
         if text.starts_with('-') {
-            return Err(format!("`{text}` is negative; a duration is not"));
+            return Err(format!("`{text}` is negative; a duration must be 0s or more"));
         }
         let (number, unit) = quantity(text);
         if unit.is_empty() && number == "0" {
@@ -151,14 +153,14 @@ impl FromStr for Span {
     }
 }
 
-/// A number and its unit, with or without a space between them.
+/// Splits a quantity into its number and its unit, which may be separated by whitespace.
 fn quantity(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
     (number, unit.trim_start())
 }
 
-/// Reads a plain decimal number as an integer scaled by ten to the `digits`.
+/// Parses an unsigned decimal number and returns it multiplied by `10^digits`.
 fn decimal(text: &str, digits: u32) -> Option<u128> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let part_digits = u32::try_from(part.len()).ok()?;
@@ -174,23 +176,23 @@ fn decimal(text: &str, digits: u32) -> Option<u128> {
     Some(whole.parse::<u128>().ok()? * scale + fraction * 10u128.pow(digits - part_digits))
 }
 
-/// A range of spans, both ends included, written `"150ms..300ms"` or as a bare span.
+/// An inclusive range of durations, written as `"150ms..300ms"` or as a single duration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpanRange {
-    /// The shortest.
+    /// The lower bound, inclusive.
     pub low: Span,
-    /// The longest.
+    /// The upper bound, inclusive.
     pub high: Span,
 }
 
 impl SpanRange {
-    /// The range from `low` to `high`.
+    /// Creates the inclusive range from `low` to `high`.
     #[must_use]
     pub const fn new(low: Span, high: Span) -> SpanRange {
         SpanRange { low, high }
     }
 
-    /// The span in the range, both ends included, that a raw word draws.
+    /// Maps 32 random bits to a span in this range, including both ends.
     #[must_use]
     #[track_caller]
     pub fn at(self, word: u32) -> Span {
@@ -198,7 +200,7 @@ impl SpanRange {
         Span(self.low.0 + ((u128::from(word) * width) >> 32) as u64)
     }
 
-    /// The range that holds `span` alone.
+    /// Creates a range that contains only `span`.
     #[must_use]
     pub const fn exactly(span: Span) -> SpanRange {
         SpanRange { low: span, high: span }
@@ -229,12 +231,12 @@ impl FromStr for SpanRange {
     }
 }
 
-/// A range of signed offsets in nanoseconds, written `"-50ms..50ms"` or as a bare one.
+/// A range of signed offsets in nanoseconds, written as `"-50ms..50ms"` or as a single offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OffsetRange {
-    /// The least, in nanoseconds.
+    /// The lower bound, in nanoseconds.
     pub low: i64,
-    /// The greatest, in nanoseconds.
+    /// The upper bound, in nanoseconds.
     pub high: i64,
 }
 
@@ -278,29 +280,29 @@ impl FromStr for OffsetRange {
     }
 }
 
-/// A share in parts per million, written `"1%"` or `"5ppm"`.
+/// A fraction in parts per million, written as `"1%"` or `"5ppm"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ratio(u32);
 
 impl Ratio {
-    /// Nothing.
+    /// A ratio of 0%.
     pub const ZERO: Ratio = Ratio(0);
-    /// Everything.
+    /// A ratio of 100%.
     pub const ONE: Ratio = Ratio(1_000_000);
 
-    /// A share of `parts` in a million, at most all.
+    /// Creates a ratio of `parts` per million, capped at 100%.
     #[must_use]
     pub const fn ppm(parts: u32) -> Ratio {
         Ratio(if parts > 1_000_000 { 1_000_000 } else { parts })
     }
 
-    /// The share in parts per million.
+    /// Returns the ratio in parts per million.
     #[must_use]
     pub const fn as_ppm(self) -> u32 {
         self.0
     }
 
-    /// Whether a raw `word` falls into the share.
+    /// Maps 32 random bits to a boolean that is true with this probability.
     #[inline]
     #[must_use]
     pub fn takes(self, word: u32) -> bool {
@@ -317,7 +319,7 @@ impl fmt::Display for Ratio {
     }
 }
 
-/// `value / scale` as a decimal without trailing zeros.
+/// Formats `value / scale` as a decimal without trailing zeros.
 fn trimmed(value: u64, scale: u64, digits: usize) -> String {
     let text = format!("{}.{:0digits$}", value / scale, value % scale);
     text.trim_end_matches('0').trim_end_matches('.').to_string()
@@ -349,12 +351,12 @@ impl FromStr for Ratio {
     }
 }
 
-/// A range of clock drifts in parts per billion, written `"-100ppm..100ppm"` or `"-10%"`.
+/// A range of clock drifts in parts per billion, written as `"-100ppm..100ppm"` or `"-10%"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DriftRange {
-    /// The slowest, in parts per billion.
+    /// The lower bound (the slowest clock), in parts per billion.
     pub low: i64,
-    /// The fastest, in parts per billion.
+    /// The upper bound (the fastest clock), in parts per billion.
     pub high: i64,
 }
 
@@ -397,18 +399,18 @@ impl FromStr for DriftRange {
     }
 }
 
-/// A rate in thousandths of an event per second, written `"800/s"`.
+/// A rate in thousandths of an event per second, written as `"800/s"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rate(u64);
 
 impl Rate {
-    /// The rate in thousandths of an event per second; never zero.
+    /// Returns the rate in thousandths of an event per second. The result is never zero.
     #[must_use]
     pub const fn as_millis_per_second(self) -> u64 {
         self.0
     }
 
-    /// The mean gap between two events.
+    /// Returns the mean interval between two events.
     #[must_use]
     pub const fn gap(self) -> Span {
         Span(1_000_000_000_000 / self.0)
@@ -459,7 +461,7 @@ macro_rules! ratio {
     };
 }
 
-/// The pattern of one part, or of two that make a range.
+/// Builds a regular expression that matches a single value or a `low..high` range.
 macro_rules! range {
     ($sign:literal, $part:expr) => {
         concat!("^", $sign, $part, r"( *\.\. *", $sign, $part, ")?$")
