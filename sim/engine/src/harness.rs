@@ -1,6 +1,8 @@
-//! One node in the hands of a test, which delivers messages, fires timers and looks at what the
-//! node sends. Nothing else happens to the node. What a handler asks for takes place when it
-//! returns; by then the clock has moved on by the time that the handler took.
+//! A harness for unit-testing a single node. The test delivers messages, fires timers and inspects
+//! the messages that the node sends; the node receives no other input.
+//!
+//! A handler's effects are applied when it returns, and the clock advances by the simulated time
+//! that the handler took.
 
 use crate::chance::Points;
 use crate::decider::{Decider, Seeded};
@@ -20,7 +22,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 
-/// One node of the protocol `P`, by itself, in the hands of a test.
+/// A single node of protocol `P`, driven manually by a test.
 pub struct Harness<P: Protocol> {
     config: P::Config,
     host: Native<P>,
@@ -45,10 +47,10 @@ impl<P: Protocol> fmt::Debug for Harness<P> {
 }
 
 impl<P: Protocol> Harness<P> {
-    /// Boots node `id` of a cluster; `seed` decides what it draws.
+    /// Boots node `id` of a cluster. `seed` determines the node's random numbers.
     ///
     /// # Panics
-    /// If the cluster has no such node.
+    /// Panics if the cluster has no node `id`.
     #[must_use]
     pub fn new(config: P::Config, nodes: Nodes, id: NodeId, seed: u64) -> Harness<P> {
         let cluster = Cluster::new(nodes, 0);
@@ -77,15 +79,15 @@ impl<P: Protocol> Harness<P> {
         harness
     }
 
-    /// A message arrives.
+    /// Delivers a message to the node.
     pub fn deliver(&mut self, from: NodeId, message: MessageOf<P>) {
         self.handle(Input::Message { from, message });
     }
 
-    /// A timer fires now, whenever it was to fire.
+    /// Fires a pending timer immediately, regardless of its deadline.
     ///
     /// # Panics
-    /// If it is not pending.
+    /// Panics if the timer is not pending.
     pub fn fire(&mut self, timer: TimerOf<P>) {
         let pending = self.timers.iter().position(|(other, _)| *other == timer);
         let Some(index) = pending else { panic!("the timer {timer:?} is not pending") };
@@ -93,33 +95,33 @@ impl<P: Protocol> Harness<P> {
         self.handle(Input::Timer(timer));
     }
 
-    /// The first sync that was begun and not waited for is complete.
+    /// Completes the oldest pending asynchronous sync.
     ///
     /// # Panics
-    /// If there is none.
+    /// Panics if no asynchronous sync is pending.
     pub fn complete_sync(&mut self) {
         let synced = self.seat.disk.complete().expect("no sync is under way");
         self.handle(Input::Disk { ticket: synced.ticket, result: synced.result });
     }
 
-    /// A session with another participant is up or down.
+    /// Notifies the node that its session with `peer` went up or down.
     pub fn session(&mut self, peer: NodeId, session: Session) {
         self.handle(Input::Session { peer, session });
     }
 
-    /// Time passes; no timer fires by itself.
+    /// Advances the clock without firing any timers.
     pub fn wait(&mut self, time: impl Into<Span>) {
         self.seat.started = self.seat.started + time.into();
     }
 
-    /// The node crashes and boots again: memory and timers are gone, and of what was not synced
-    /// what `unsynced` says.
+    /// Crashes and reboots the node. Memory and timers are lost, and `unsynced` determines which
+    /// unsynced writes survive.
     pub fn crash(&mut self, unsynced: Unsynced) {
         self.seat.disk.crash(unsynced, &mut self.crashes);
         self.reboot();
     }
 
-    /// The node crashes, loses its disk and boots again with an empty one.
+    /// Crashes the node and reboots it with an empty disk.
     pub fn wipe(&mut self) {
         self.seat.disk.wipe();
         self.reboot();
@@ -131,43 +133,44 @@ impl<P: Protocol> Harness<P> {
         self.boot();
     }
 
-    /// A request as the first client makes it, to be wrapped in a message of the protocol.
+    /// Creates a request from the first client, for the test to wrap in a protocol message.
     pub fn request(&mut self, operation: <P::Model as Model>::Operation) -> Request<P::Model> {
         self.asked += 1;
         RequestOf::new(Process { client: 1, lane: 1 }, self.asked, operation)
     }
 
-    /// Takes everything that it sent since somebody last asked, in order.
+    /// Removes and returns the messages sent since the last call, in order.
     #[must_use]
     pub fn sent(&mut self) -> Vec<(NodeId, MessageOf<P>)> {
         std::mem::take(&mut self.sent)
     }
 
-    /// Takes the marks that it made since somebody last asked, in order.
+    /// Removes and returns the marks recorded since the last call, in order.
     #[must_use]
     pub fn marks(&mut self) -> Vec<&'static str> {
         std::mem::take(&mut self.marks)
     }
 
-    /// The timers that are pending, with when they are due by its clock, in the order of arming.
+    /// Returns the pending timers and their deadlines in local time, in the order they were set.
     #[must_use]
     pub fn timers(&self) -> &[(TimerOf<P>, LocalTime)] {
         &self.timers
     }
 
-    /// What its monotonic clock says.
+    /// Returns the current time of the node's monotonic clock.
     #[must_use]
     pub fn now(&self) -> LocalTime {
         self.seat.clock.now(self.seat.instant())
     }
 
-    /// Its memory; none if it has ended its own process and was not booted again by a crash.
+    /// Returns the node's in-memory state, or `None` if the node has halted and has not been
+    /// rebooted.
     #[must_use]
     pub fn node(&self) -> Option<&P::Node> {
         self.host.node(self.seat.id).filter(|_| self.up)
     }
 
-    /// Its disk.
+    /// Returns the node's disk.
     #[must_use]
     pub fn disk(&self) -> &crate::disk::Disk {
         &self.seat.disk
@@ -179,19 +182,19 @@ impl<P: Protocol> Harness<P> {
         let boot = Boot { id, restarts, founder: true, disk_lost, membership };
         self.boots += 1;
         self.up = true;
-        self.host.boot(&self.config, boot).expect("a native node boots");
+        self.host.boot(&self.config, boot).expect("booting a native node cannot fail");
         self.handle(Input::Start);
     }
 
     fn handle(&mut self, input: Input<MessageOf<P>, TimerOf<P>>) {
-        assert!(self.up, "{} has ended its process; `crash` boots it again", self.seat.id);
+        assert!(self.up, "{} has halted; call `crash` to reboot it", self.seat.id);
         self.seat.effects_left = Limits::default().effects;
         let Harness { host, seat, staged, .. } = self;
         match catch_unwind(AssertUnwindSafe(|| host.handle(input, seat, staged))) {
-            Ok(handled) => handled.expect("a native node runs its handlers"),
+            Ok(handled) => handled.expect("a native host cannot fail to run a handler"),
             Err(panic) if panic.is::<Halted>() => self.up = false,
             Err(panic) if panic.is::<TooManyEffects>() => {
-                panic!("a handler of {} said more than a handler may", self.seat.id)
+                panic!("a handler of {} exceeded the limit on effects", self.seat.id)
             }
             Err(panic) => resume_unwind(panic),
         }
@@ -234,7 +237,7 @@ impl<P: Protocol> Harness<P> {
                 disk.begin(ticket, fate, (EventId::BEGINNING, self.seat.started));
             }
             PlainEffect::Mark(name) => self.marks.push(name),
-            PlainEffect::Broken(name) => panic!("the claim `{name}` of the node does not hold"),
+            PlainEffect::Broken(name) => panic!("the node's `always` assertion `{name}` failed"),
             PlainEffect::Halt(_)
             | PlainEffect::Count { .. }
             | PlainEffect::Sample { .. }

@@ -1,5 +1,5 @@
-//! Hosts: where the nodes of a run live. The kernel hands a host plain inputs and gets plain
-//! effects back; time, messages, disks and faults stay with the kernel.
+//! Hosts, which store the nodes of a run and execute their handlers. The kernel passes inputs to a
+//! host and receives effects; time, messages, disks and faults remain in the kernel.
 
 use crate::disk::{DiskError, Ticket};
 use crate::effect::Staged;
@@ -14,61 +14,62 @@ pub type MessageOf<P> = <<P as Protocol>::Node as Node>::Message;
 /// The timer type of a protocol.
 pub type TimerOf<P> = <<P as Protocol>::Node as Node>::Timer;
 
-/// What a node is told.
+/// An event that is passed to a node's handler.
 #[derive(Debug)]
 pub enum Input<M, T> {
-    /// It has booted.
+    /// The node has booted.
     Start,
     /// A message arrived.
     Message {
-        /// Its sender.
+        /// The sender of the message.
         from: NodeId,
-        /// The message.
+        /// The message payload.
         message: M,
     },
     /// A timer fired.
     Timer(T),
-    /// An asynchronous sync is complete.
+    /// An asynchronous sync has completed.
     Disk {
-        /// Which.
+        /// The ticket that identifies the sync.
         ticket: Ticket,
-        /// How it went.
+        /// The result of the sync.
         result: Result<(), DiskError>,
     },
     /// A session with another participant began or ended.
     Session {
-        /// With whom.
+        /// The participant at the other end of the session.
         peer: NodeId,
-        /// Whether it is up or down.
+        /// Whether the session is up or down.
         session: Session,
     },
 }
 
-/// Why a host could not boot a node or run its handler. The run ends with the violation
-/// `host/failed`, which says this.
+/// An error from booting a node or running its handler. The run ends with the violation
+/// `host/failed`, which includes this message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostError(pub String);
 
-/// Keeps the nodes of a run and runs their handlers.
+/// Stores the nodes of a run and executes their handlers.
 ///
-/// Write one to run nodes that are no Rust values in this thread, such as programs of their own. In
-/// [`Host::handle`] make a [`Context`] of `seat` and `out` and speak through it for the node: send
-/// messages, use its disk, take time. A node that sleeps until a deadline sets a timer; setting the
-/// same timer again moves the deadline.
+/// Implement this trait for nodes that are not Rust values in the current thread, such as external
+/// programs. In [`Host::handle`], build a [`Context`] from `env` and `out`, and use it on the
+/// node's behalf to send messages, access the disk and consume time. To sleep until a deadline, set
+/// a timer; setting the same timer again moves the deadline.
 pub trait Host<P: Protocol> {
-    /// Whether two runs of one plan are equal on this host.
+    /// Whether running the same plan twice on this host gives identical runs.
     const REPRODUCIBLE: bool;
 
     /// Boots a node, for the first time or after a crash.
     ///
     /// # Errors
-    /// If the host cannot.
+    /// Returns an error if the node cannot be booted.
     fn boot(&mut self, config: &P::Config, boot: Boot) -> Result<(), HostError>;
 
-    /// Runs a handler of a node that is up. What it asks for goes to `out`.
+    /// Runs a handler of a node that is up, and writes the handler's effects to `out`.
     ///
     /// # Errors
-    /// If the host cannot. What is in `out` by then takes place all the same.
+    /// Returns an error if the handler cannot be run. Effects already written to `out` are still
+    /// applied.
     fn handle(
         &mut self,
         input: Input<MessageOf<P>, TimerOf<P>>,
@@ -76,20 +77,20 @@ pub trait Host<P: Protocol> {
         out: &mut Staged<MessageOf<P>, TimerOf<P>>,
     ) -> Result<(), HostError>;
 
-    /// Ends a node's process: its memory is gone.
+    /// Kills a node's process, discarding its in-memory state.
     fn crash(&mut self, node: NodeId);
 
-    /// The memory of a node that is up, for monitors; by default there is none to be seen.
+    /// Returns the in-memory state of a running node, for monitors. The default returns `None`.
     fn node(&self, node: NodeId) -> Option<&P::Node> {
         let _ = node;
         None
     }
 
-    /// Writes what a node that is up shows of itself into an empty view. Faults aim at roles that
-    /// nodes show, and the replay shows all of it.
+    /// Writes the exposed state of a running node into an empty view. Faults select targets by the
+    /// roles in the view, and the replay displays the whole view.
     fn show(&self, node: NodeId, view: &mut View);
 
-    /// What a node that is up shows of itself.
+    /// Returns the exposed state of a running node.
     fn view(&self, node: NodeId) -> View {
         let mut view = View::default();
         self.show(node, &mut view);
@@ -97,7 +98,7 @@ pub trait Host<P: Protocol> {
     }
 }
 
-/// The host of nodes that are Rust values in this thread.
+/// The host for nodes that are Rust values in the current thread.
 #[derive(Debug)]
 pub struct Native<P: Protocol> {
     nodes: Vec<Option<P::Node>>,
@@ -128,7 +129,7 @@ impl<P: Protocol> Host<P> for Native<P> {
         seat: &mut Seat,
         out: &mut Staged<MessageOf<P>, TimerOf<P>>,
     ) -> Result<(), HostError> {
-        let node = self.nodes[seat.id.index()].as_mut().expect("only a node that is up is told");
+        let node = self.nodes[seat.id.index()].as_mut().expect("only running nodes receive input");
         let mut cx = Context::new(seat, out);
         match input {
             Input::Start => node.on_start(&mut cx),

@@ -1,49 +1,49 @@
-//! Identifiers and instants: who, which event, when, and by whose clock.
+//! Identifiers for participants and events, and timestamp types.
 //!
-//! The invariant: true time, a node's own clock and its wall clock are different types; only a
-//! clock turns one into another.
+//! True simulated time, a node's monotonic time and its wall-clock time are distinct types. Only a
+//! clock converts between them.
 
 use crate::units::Span;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 use std::ops::{Add, Sub};
 
-/// A participant: a node (`n1`, `n2`, …, counted over all kinds) or a client (`c1`, `c2`, …).
+/// The id of a node (`n1`, `n2`, …, numbered across all node kinds) or a client (`c1`, `c2`, …).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(u32);
 
 const CLIENT: u32 = 1 << 31;
 
 impl NodeId {
-    /// The node with this index, from 0: `n1` has index 0.
+    /// Returns the id of the node with this zero-based index (`n1` has index 0).
     #[inline]
     #[must_use]
     pub const fn node(index: u32) -> NodeId {
         NodeId(index)
     }
 
-    /// The client with this index, from 0: `c1` has index 0.
+    /// Returns the id of the client with this zero-based index (`c1` has index 0).
     #[inline]
     #[must_use]
     pub const fn client(index: u32) -> NodeId {
         NodeId(index | CLIENT)
     }
 
-    /// Whether this is a client.
+    /// Returns true if the id belongs to a client.
     #[inline]
     #[must_use]
     pub const fn is_client(self) -> bool {
         self.0 & CLIENT != 0
     }
 
-    /// The index among nodes, or among clients, from 0.
+    /// Returns the zero-based index. Nodes and clients are numbered separately.
     #[inline]
     #[must_use]
     pub const fn index(self) -> usize {
         (self.0 & !CLIENT) as usize
     }
 
-    /// The number as stored: nodes by index, clients with the top bit set.
+    /// Returns the raw representation: the index, with the top bit set for clients.
     #[inline]
     #[must_use]
     pub const fn raw(self) -> u32 {
@@ -56,7 +56,7 @@ impl fmt::Display for NodeId {
         let letter = if self.is_client() { 'c' } else { 'n' };
         let number = self.index() + 1;
         match f.width() {
-            // Texts are full of these, most are not padded, and most have one digit.
+            // Fast path: ids are formatted very often, usually unpadded and with one digit.
             None => {
                 f.write_char(letter)?;
                 match number {
@@ -75,14 +75,15 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// The number of an event in its run, from 1, printed `#412`; 0 stands for the run's beginning.
+/// The sequence number of an event in its run, starting at 1 and printed as `#412`. Zero denotes
+/// the start of the run.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct EventId(pub u64);
 
 impl EventId {
-    /// The beginning of the run, the cause of what has no other.
+    /// The start of the run, used as the cause of events that have no other cause.
     pub const BEGINNING: EventId = EventId(0);
 }
 
@@ -100,26 +101,26 @@ macro_rules! instant {
         pub struct $name(u64);
 
         impl $name {
-            /// Zero on this clock.
+            /// The zero point of this clock.
             pub const ZERO: $name = $name(0);
-            /// The last instant there is.
+            /// The latest representable instant.
             pub const MAX: $name = $name(u64::MAX);
 
-            /// The instant `nanos` nanoseconds after zero.
+            /// Returns the instant `nanos` nanoseconds after zero.
             #[inline]
             #[must_use]
             pub const fn from_nanos(nanos: u64) -> $name {
                 $name(nanos)
             }
 
-            /// Nanoseconds since zero.
+            /// Returns the number of nanoseconds since zero.
             #[inline]
             #[must_use]
             pub const fn as_nanos(self) -> u64 {
                 self.0
             }
 
-            /// The span since `earlier`, or zero if that is later.
+            /// Returns the time elapsed since `earlier`, saturating at zero.
             #[inline]
             #[must_use]
             pub const fn since(self, earlier: $name) -> Span {
@@ -144,7 +145,7 @@ macro_rules! instant {
         }
 
         impl fmt::Display for $name {
-            /// Milliseconds with microseconds as decimals, `820.050`.
+            /// Formats the time in milliseconds with three decimals, such as `820.050`.
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 let micros = self.0 / 1_000;
                 f.pad(&format!("{}.{:03}", micros / 1_000, micros % 1_000))
@@ -154,16 +155,17 @@ macro_rules! instant {
 }
 
 instant! {
-    /// An instant of true simulated time, in nanoseconds since the run began. No node sees it.
+    /// True simulated time, in nanoseconds since the start of the run. Nodes cannot observe it.
     Time
 }
 
 instant! {
-    /// An instant by a node's monotonic clock: it drifts, never goes back and survives a crash.
+    /// A reading of a node's monotonic clock, which drifts, never goes backwards and survives
+    /// crashes.
     LocalTime
 }
 
 instant! {
-    /// An instant by a node's wall clock: it has an offset, drifts, and may jump.
+    /// A reading of a node's wall clock, which has an offset, drifts and may jump.
     WallTime
 }

@@ -1,7 +1,7 @@
-//! Latency distributions as tables of integers, made when a scenario loads.
+//! Latency distributions, precomputed as integer tables when a scenario is loaded.
 //!
-//! The invariant: sampling is integer arithmetic alone, so that every machine draws the same
-//! nanoseconds from the same words; the mathematics behind a table is `libm`, pinned.
+//! Sampling uses only integer arithmetic, so the same random bits give the same latency on every
+//! machine. The tables are computed with a pinned version of `libm`.
 
 use crate::scenario::tables::Latency;
 use crate::units::Span;
@@ -9,10 +9,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-/// Quantiles of the exponential distribution with mean 1, scaled by 2^32.
+/// The number of equal-probability slices in a quantile table.
 const STEPS: usize = 1024;
 
-/// A latency ready to be drawn.
+/// A latency distribution, precomputed for fast sampling.
 #[derive(Clone, Debug)]
 pub struct LatencyTable {
     form: Form,
@@ -26,7 +26,7 @@ enum Form {
 }
 
 impl LatencyTable {
-    /// The table of a latency.
+    /// Builds the table for a latency distribution.
     #[must_use]
     pub fn new(latency: &Latency) -> LatencyTable {
         let form = match *latency {
@@ -44,7 +44,7 @@ impl LatencyTable {
         LatencyTable { form }
     }
 
-    /// The latency that a word draws, in nanoseconds.
+    /// Maps 32 random bits to a latency in nanoseconds.
     #[inline(always)]
     #[must_use]
     pub fn sample(&self, word: u32) -> u64 {
@@ -60,7 +60,7 @@ impl LatencyTable {
     }
 }
 
-/// An exponential span with this mean, from 64 random bits.
+/// Maps 64 random bits to an exponentially distributed duration with the given mean.
 #[must_use]
 pub fn exponential(mean: Span, bits: u64) -> Span {
     Span::nanos(scaled(mean.as_nanos(), Quantiles::point(bits)))
@@ -70,9 +70,9 @@ fn scaled(mean: u64, quantile: u64) -> u64 {
     u64::try_from((u128::from(mean) * u128::from(quantile)) >> 32).unwrap_or(u64::MAX)
 }
 
-/// Quantiles of the exponential distribution with mean 1 in 32.32 fixed point, at the bounds of
-/// `STEPS` equal slices of probability. The distribution has no memory, so the last slice is the
-/// whole of it again, shifted.
+/// Quantiles of the exponential distribution with mean 1, in 32.32 fixed point, at the boundaries
+/// of `SLICES` equal-probability slices. The distribution is memoryless, so the last slice is a
+/// shifted copy of the whole table.
 #[derive(Clone, Debug)]
 struct Quantiles([u64; STEPS + 1]);
 
@@ -86,14 +86,14 @@ impl Quantiles {
         Quantiles(table)
     }
 
-    /// The quantile at probability `bits / 2^64`.
+    /// Computes the quantile at probability `bits / 2^64` directly, without the table.
     fn point(bits: u64) -> u64 {
         let rest = (u64::MAX - bits) as f64 / 18_446_744_073_709_551_616.0;
         let rest = if rest <= 0.0 { 1.0 / 18_446_744_073_709_551_616.0 } else { rest };
         (-libm::log(rest) * 4_294_967_296.0) as u64
     }
 
-    /// The quantile at probability `bits / 2^64`, interpolated within a slice.
+    /// Returns the quantile at probability `bits / 2^64`, interpolated within a slice.
     fn at(&self, bits: u64) -> u64 {
         let slice = (bits >> 54) as usize;
         if slice == STEPS - 1 && bits << 10 != 0 {
@@ -105,23 +105,23 @@ impl Quantiles {
     }
 }
 
-/// The quantile of the standard normal distribution at 99 %.
+/// The 99th percentile of the standard normal distribution.
 const NORMAL_P99: f64 = 2.326_347_874_040_841;
 
-/// Quantiles of a log-normal distribution in nanoseconds, at the bounds of `STEPS` equal slices of
-/// probability; the last slice, whose values grow without bound, is halved again and again.
+/// Quantiles of a log-normal distribution in nanoseconds, at the boundaries of `SLICES`
+/// equal-probability slices. The last slice is unbounded, so it is subdivided by repeated halving.
 #[derive(Clone, Debug)]
 struct LogNormal {
     body: [u64; STEPS],
     tail: [u64; TAIL],
 }
 
-/// Bounds within the last slice: at each the probability beyond is half of that at the one before,
-/// down to that of the last word.
+/// The number of boundaries within the last slice. The tail probability halves at each boundary,
+/// down to 2^-32.
 const TAIL: usize = 23;
 
-/// Quantiles of the standard normal distribution, at the same bounds. They take longer to find than
-/// a short run takes, and are the same for all runs.
+/// Quantiles of the standard normal distribution, at the same boundaries as [`LogNormal`]. All runs
+/// share them, because computing them takes longer than a short run.
 struct Normal {
     body: [f64; STEPS],
     tail: [f64; TAIL],
@@ -131,7 +131,7 @@ impl Normal {
     fn new() -> Normal {
         let mut table = Normal { body: [0.0; STEPS], tail: [0.0; TAIL] };
         let mut normal = 0.0;
-        // The distribution is symmetric: from the middle outwards, each from the one before.
+        // Use symmetry and work outwards from the median, starting each search at the last result.
         for step in 0..STEPS / 2 {
             normal = upper(0.5 - step as f64 / STEPS as f64, normal);
             table.body[STEPS / 2 + step] = normal;
@@ -146,16 +146,17 @@ impl Normal {
     }
 }
 
-/// How many log-normal tables a thread keeps for later runs.
+/// The maximum number of log-normal tables that a thread caches for later runs.
 const KEPT_MAX: usize = 64;
 
 thread_local! {
-    /// The tables that this thread has made, by median and 99th percentile.
+    /// This thread's log-normal tables, keyed by median and 99th percentile.
     static KEPT: RefCell<BTreeMap<(Span, Span), Arc<LogNormal>>> = RefCell::default();
 }
 
 impl LogNormal {
-    /// Making a table takes half as long as a short run, and most runs of a sweep need the same.
+    /// Returns the table from the thread's cache, building it on a miss. Building a table takes
+    /// half as long as a short run, and most runs of a sweep use the same tables.
     fn shared(median: Span, p99: Span) -> Arc<LogNormal> {
         KEPT.with_borrow_mut(|kept| {
             if kept.len() == KEPT_MAX {
@@ -174,13 +175,13 @@ impl LogNormal {
         LogNormal { body: NORMAL.body.map(quantile), tail: NORMAL.tail.map(quantile) }
     }
 
-    /// The quantile at probability `word / 2^32`, interpolated within a slice.
+    /// Returns the quantile at probability `bits / 2^32`, interpolated within a slice.
     fn at(&self, word: u32) -> u64 {
         let slice = (word >> 22) as usize;
         if slice < STEPS - 1 {
             return between(self.body[slice], self.body[slice + 1], word << 10);
         }
-        // Of the 2^22 words of the last slice so many are beyond this one.
+        // Count how many of the 2^22 values in the last slice are greater than or equal to `bits`.
         let beyond: u32 = (1 << 22) - (word & ((1 << 22) - 1));
         let power = u32::ilog2(beyond);
         let high = self.tail[22 - power as usize];
@@ -194,13 +195,13 @@ impl LogNormal {
     }
 }
 
-/// The value at `part / 2^32` of the way from one to another.
+/// Interpolates linearly from `low` to `high` by `fraction / 2^32`.
 fn between(low: u64, high: u64, part: u32) -> u64 {
     low + ((u128::from(high - low) * u128::from(part)) >> 32) as u64
 }
 
-/// Beyond which value of the standard normal distribution this probability lies: Newton's method
-/// from a value that is below it.
+/// Returns the value that a standard normal variable exceeds with probability `tail_probability`.
+/// Uses Newton's method from `start`, which must be below the result.
 fn upper(beyond: f64, from: f64) -> f64 {
     const ROOT_TWO: f64 = std::f64::consts::SQRT_2;
     const HEIGHT: f64 = 0.398_942_280_401_432_7;

@@ -1,4 +1,5 @@
-//! The kernel of squall: it runs a protocol once, under faults that a seed decides.
+//! The simulation kernel of squall. It executes one run of a protocol under faults determined by a
+//! seed.
 
 pub mod chance;
 pub mod chaos;
@@ -40,7 +41,7 @@ pub mod trace;
 pub mod units;
 pub mod view;
 
-/// Proptest with a fixed generator seed: the same cases on every machine.
+/// Returns a proptest config with a fixed seed, so that every machine generates the same cases.
 #[cfg(test)]
 fn proptest_config(cases: u32) -> proptest::test_runner::Config {
     proptest::test_runner::Config {

@@ -1,14 +1,14 @@
-//! Measures: counts and distributions of what a run reports.
+//! Histograms for the measures that a run reports.
 //!
-//! The invariant: memory does not grow with the number of samples; a quantile is at most 1/64
-//! above the true one, and the greatest sample is exact.
+//! Memory use does not grow with the number of samples. A reported quantile is at most 1/64 above
+//! the true value, and the maximum is exact.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 const DIVISIONS: u64 = 64;
 
-/// How samples are distributed: counts in buckets whose width grows with their value.
+/// A histogram of samples, with buckets that grow wider for larger values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Distribution {
     count: u64,
@@ -42,32 +42,33 @@ impl Distribution {
         }
     }
 
-    /// How many samples there are.
+    /// Returns the number of samples.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.count
     }
 
-    /// The least sample; `None` without samples.
+    /// Returns the smallest sample, or `None` if there are no samples.
     #[must_use]
     pub fn min(&self) -> Option<u64> {
         (self.count > 0).then_some(self.min)
     }
 
-    /// The greatest sample; `None` without samples.
+    /// Returns the largest sample, or `None` if there are no samples.
     #[must_use]
     pub fn max(&self) -> Option<u64> {
         (self.count > 0).then_some(self.max)
     }
 
-    /// The mean, rounded down; `None` without samples.
+    /// Returns the mean rounded down, or `None` if there are no samples.
     #[must_use]
     pub fn mean(&self) -> Option<u64> {
         let mean = self.sum.checked_div(u128::from(self.count))?;
         Some(u64::try_from(mean).unwrap_or(u64::MAX))
     }
 
-    /// The least value that at least `per_mille` in a thousand samples do not exceed.
+    /// Returns the `per_mille / 1000` quantile by the nearest-rank method, or `None` if there are
+    /// no samples.
     #[must_use]
     pub fn quantile(&self, per_mille: u64) -> Option<u64> {
         if self.count == 0 {
@@ -85,7 +86,8 @@ impl Distribution {
     }
 }
 
-/// The bucket of a sample: exact below 64, then 64 to each doubling.
+/// Returns the bucket for a sample. Values below 64 have a bucket each; above that, there are 64
+/// buckets per power of two.
 fn bucket(sample: u64) -> u32 {
     if sample < DIVISIONS {
         return sample as u32;
@@ -95,7 +97,7 @@ fn bucket(sample: u64) -> u32 {
     (u64::from(octave + 1) * DIVISIONS + within) as u32
 }
 
-/// The greatest sample of a bucket.
+/// Returns the largest value that falls into `bucket`.
 fn upper(bucket: u32) -> u64 {
     let (octave, within) = (u64::from(bucket) / DIVISIONS, u64::from(bucket) % DIVISIONS);
     if octave == 0 {

@@ -1,21 +1,21 @@
-//! Panics in squall's code that report a mistake of its caller, such as a mark that the protocol
-//! does not declare.
+//! Attribution of panics that report misuse of squall's API, such as a mark that the protocol does
+//! not declare.
 //!
 //! Such a panic is a violation. Any other panic in squall's source files is a bug in squall. The
-//! panic hook of `squall-explore` tells them apart with [`blame`].
+//! panic hook of `squall-explore` distinguishes the two with [`blame`].
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, Location, catch_unwind};
 
-/// Who is responsible for a panic in squall's code.
+/// The party responsible for a panic in squall's code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Blame {
     /// The protocol under test.
     Protocol,
-    /// The code in this source file, which may be one of squall's.
+    /// The calling code in the given source file, which may be part of squall.
     Caller(&'static str),
-    /// Squall, which was planning a run. The message names the scenario and the seed.
+    /// Squall's planner. The panic message includes the scenario and the seed.
     Planner,
 }
 
@@ -23,28 +23,29 @@ thread_local! {
     static BLAME: Cell<Option<Blame>> = const { Cell::new(None) };
 }
 
-/// Who is responsible if this thread panics now; `None`: the code that panics.
+/// Returns the party responsible if this thread panics now. `None` means that the panicking code
+/// itself is at fault.
 #[must_use]
 pub fn blame() -> Option<Blame> {
     BLAME.get()
 }
 
-/// Runs `check`, which panics only if the protocol has made a mistake.
+/// Runs `check` and attributes any panic in it to the protocol.
 #[inline]
 pub fn blame_protocol<T>(check: impl FnOnce() -> T) -> T {
     with(Blame::Protocol, check)
 }
 
-/// Runs `check`, which panics only if the caller has made a mistake. For `#[track_caller]`
-/// functions that squall calls too.
+/// Runs `check` and attributes any panic in it to the caller. Intended for `#[track_caller]`
+/// functions that squall itself also calls.
 #[inline]
 #[track_caller]
 pub(crate) fn blame_caller<T>(check: impl FnOnce() -> T) -> T {
     with(Blame::Caller(Location::caller().file()), check)
 }
 
-/// Runs `draw`, which calls no code of the protocol. If it panics, so does this, with the scenario
-/// and the seed in the message.
+/// Runs `plan`, which must not call protocol code. If it panics, panics again with the scenario and
+/// the seed added to the message.
 pub(crate) fn blame_planner<T>(scenario: &str, seed: u64, draw: impl FnOnce() -> T) -> T {
     catch_unwind(AssertUnwindSafe(draw)).unwrap_or_else(|payload| {
         let message = payload.downcast_ref::<String>().map(String::as_str);

@@ -1,7 +1,7 @@
-//! Monitors: properties over all nodes, watched while a run goes on.
+//! Monitors, which check cluster-wide properties while a run is in progress.
 //!
-//! The invariant: a monitor sees nodes at rest and through `&`. It may keep memory of its own, but
-//! it draws nothing and changes nothing of the run.
+//! A monitor sees only nodes that are at rest, and only through shared references. It may keep its
+//! own state, but it cannot generate random numbers or affect the run.
 
 use crate::disk::Disk;
 use crate::ids::{EventId, NodeId, Time};
@@ -11,20 +11,20 @@ use crate::scenario::facts::PropertyFact;
 use squall_check::{History, Model};
 use std::fmt::Display;
 
-/// What has just happened that a monitor may look at.
+/// The event that caused a monitor to be called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// This node has come to rest: its last handler's effects are all performed.
+    /// The node is now at rest: all effects of its last handler have been applied.
     Rest(NodeId),
-    /// This node marked a named point, in the middle of a handler perhaps.
+    /// The node reached a mark, possibly in the middle of a handler.
     Mark(NodeId, &'static str),
-    /// This node has crashed; its memory is gone.
+    /// The node crashed and lost its in-memory state.
     Down(NodeId),
 }
 
 impl Moment {
-    /// The node that has just come to rest; nothing at any other moment. Most monitors look at no
-    /// more than that.
+    /// Returns the id and state of the node for [`Moment::Rest`], and `None` for any other event.
+    /// Most monitors need only this.
     #[must_use]
     pub fn rested<P: Protocol>(self, world: &dyn World<P>) -> Option<(NodeId, &P::Node)> {
         match self {
@@ -34,69 +34,69 @@ impl Moment {
     }
 }
 
-/// How an `always` property was broken.
+/// A violation of an `always` property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Breach {
-    /// A short code for this way of breaking it, free of names and numbers.
+    /// A short code for the kind of violation, without node names or numbers.
     pub reason: &'static str,
-    /// One sentence that says what is wrong, with names and numbers.
+    /// A one-sentence description of the violation, including node names and numbers.
     pub sentence: String,
-    /// Earlier events that the sentence speaks of.
+    /// Earlier events that the description refers to.
     pub witnesses: Vec<EventId>,
 }
 
 impl Breach {
-    /// A breach with its reason code and sentence.
+    /// Creates a failure from a reason code and a message.
     #[must_use]
     pub fn new(reason: &'static str, sentence: impl Display) -> Breach {
         Breach { reason, sentence: sentence.to_string(), witnesses: Vec::new() }
     }
 
-    /// The same breach, with earlier events that the sentence speaks of: stories and the replay
-    /// lead to them.
+    /// Attaches the earlier events that the message refers to. Stories and the replay link to these
+    /// events.
     #[must_use]
     pub fn witnessed(self, witnesses: impl IntoIterator<Item = EventId>) -> Breach {
         Breach { witnesses: witnesses.into_iter().collect(), ..self }
     }
 }
 
-/// The cluster as a monitor sees it.
+/// A monitor's read-only view of the cluster.
 pub trait World<P: Protocol> {
-    /// True simulated time.
+    /// Returns the true simulated time.
     fn time(&self) -> Time;
-    /// The event that has brought this moment.
+    /// Returns the event that caused the monitor to be called.
     fn event(&self) -> EventId;
-    /// The configuration of the run.
+    /// Returns the configuration of the run.
     fn config(&self) -> &P::Config;
-    /// How many nodes there are.
+    /// Returns the number of nodes.
     fn size(&self) -> u32;
-    /// What a node is called.
+    /// Returns the name of a node.
     fn name(&self, node: NodeId) -> String;
-    /// A node's memory, if it is up and at rest.
+    /// Returns a node's in-memory state if the node is up and at rest.
     fn node(&self, node: NodeId) -> Option<&P::Node>;
-    /// Whether a node is up, at rest or busy.
+    /// Returns true if the node is up, whether at rest or busy.
     fn is_up(&self, node: NodeId) -> bool;
-    /// A node's disk as it is at this instant.
+    /// Returns the current state of a node's disk.
     fn disk(&self, node: NodeId) -> &Disk;
 }
 
-/// Every node that is up and at rest, in order.
+/// Returns every node that is up and at rest, in id order.
 pub fn at_rest<P: Protocol>(world: &dyn World<P>) -> impl Iterator<Item = (NodeId, &P::Node)> {
     let ids = (0..world.size()).map(NodeId::node);
     ids.filter_map(move |id| world.node(id).map(|node| (id, node)))
 }
 
-/// When a property must hold.
+/// The kind of a property, which determines when it must hold.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Form {
-    /// At every moment.
+    /// The property must hold at all times.
     Always,
-    /// In some run: judged over the seeds of one command.
+    /// The property must hold in at least one run among the seeds of a command.
     Sometimes,
-    /// At some moment of the calm.
+    /// The property must hold at some point during the calm.
     Eventually,
 }
 
@@ -110,15 +110,15 @@ pub(crate) enum Watcher<P: Protocol> {
     AtEnd(Box<Judging<P>>),
     Sometimes(Box<Reached<P>>),
     Eventually(Box<Reached<P>>),
-    /// Until it has judged.
+    /// A history check, which becomes `None` once it has run.
     Judged(Option<Box<Referee<P>>>),
 }
 
-/// One property with its name and the code that watches for it.
+/// A named property and the monitor that checks it.
 pub(crate) struct Property<P: Protocol> {
     pub(crate) fact: PropertyFact,
     pub(crate) watcher: Watcher<P>,
-    /// Says what kept it from holding.
+    /// Explains why an `eventually` property never held.
     pub(crate) hindrance: Option<Box<Hindrance<P>>>,
 }
 
@@ -132,13 +132,13 @@ impl<P: Protocol> Watcher<P> {
     }
 }
 
-/// What a monitor counts and samples, for measures that the protocol declares.
+/// Collects the counts and samples that a monitor adds to the protocol's declared measures.
 #[derive(Debug, Default)]
 pub struct Gauge {
     pub(crate) said: Vec<(&'static str, Added)>,
 }
 
-/// What is added to a measure.
+/// A counter increment or a sample to add to a measure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Added {
     Count(u64),
@@ -146,47 +146,47 @@ pub(crate) enum Added {
 }
 
 impl Gauge {
-    /// Adds to a measure that counts.
+    /// Increments a counter measure.
     pub fn count(&mut self, measure: &'static str, by: u64) {
         self.said.push((measure, Added::Count(by)));
     }
 
-    /// Adds a sample to a measure: nanoseconds, or a plain number.
+    /// Adds a sample to a measure, in nanoseconds for durations or else as a unitless number.
     pub fn sample(&mut self, measure: &'static str, value: u64) {
         self.said.push((measure, Added::Sample(value)));
     }
 }
 
-/// The history of the clients of a protocol.
+/// The history of client operations for protocol `P`.
 pub type HistoryOf<P> = History<
     <<P as Protocol>::Model as Model>::Operation,
     <<P as Protocol>::Model as Model>::Answer,
 >;
 
-/// What clients asked and were told in a run that is over, for [`Properties::judged`].
+/// The client requests and responses of a finished run, passed to [`Properties::check_history`].
 pub struct Past<'a, P: Protocol> {
     /// The configuration of the run.
     pub config: &'a P::Config,
-    /// The history; its positions are the numbers of events.
+    /// The client history, in which positions are event numbers.
     pub history: &'a HistoryOf<P>,
-    /// When each operation of the history was called, and when it ended.
+    /// The invocation and completion time of each operation in the history.
     pub times: &'a [[Time; 2]],
 }
 
 impl<P: Protocol> std::fmt::Debug for Past<'_, P> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Past").field("history", self.history).finish_non_exhaustive()
+        f.debug_struct("RunHistory").field("history", self.history).finish_non_exhaustive()
     }
 }
 
-/// What a protocol says of a [`Past`].
+/// The result of a protocol's check of a [`RunHistory`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Opinion {
-    /// All is as it should be.
+    /// The property holds.
     Holds,
-    /// It cannot tell, for this reason: a whole sentence without its full stop.
+    /// The check could not decide. The reason is a complete sentence without the final full stop.
     Undecided(String),
-    /// Something is wrong. The last witness is the event that shows it.
+    /// The property is violated. The last witness is the event that reveals the violation.
     Broken(Breach),
 }
 
@@ -194,10 +194,11 @@ type Referee<P> = dyn FnOnce(&Past<'_, P>, &mut Gauge) -> Opinion;
 pub(crate) type Measuring<P> = dyn FnMut(&dyn World<P>, Moment, &mut Gauge);
 pub(crate) type AtEnd<P> = dyn FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge);
 
-/// Whether there is anything new in a node that has come to rest; without a node, it has crashed.
+/// Returns true if a node's state has changed since it was last at rest. The state is `None` if the
+/// node has crashed.
 pub(crate) type News<P> = dyn FnMut(NodeId, Option<&<P as Protocol>::Node>) -> bool;
 
-/// What a protocol promises over all its nodes, and what is measured by looking at them.
+/// A protocol's cluster-wide properties and measuring monitors.
 pub struct Properties<P: Protocol> {
     pub(crate) news: Option<Box<News<P>>>,
     pub(crate) list: Vec<Property<P>>,
@@ -212,17 +213,20 @@ impl<P: Protocol> std::fmt::Debug for Properties<P> {
 }
 
 impl<P: Protocol> Properties<P> {
-    /// No properties. In a protocol write `Properties::<Self>::none()`: a monitor that is written
-    /// in place looks into nodes, and the compiler has to know whose (else it says E0282).
+    /// Creates an empty set of properties. In a protocol, write `Properties::<Self>::none()`:
+    /// inline monitor closures access node fields, so the compiler must know the protocol type
+    /// (otherwise it reports E0282).
     #[must_use]
     pub fn none() -> Properties<P> {
         Properties { news: None, list: Vec::new(), measuring: Vec::new(), at_end: Vec::new() }
     }
 
-    /// Makes runs faster: `glance` sums up all that the monitors for `always` and `sometimes` look
-    /// at in a node. They are asked about a node at rest only when that has changed since its last
-    /// rest. Not for monitors that look at the time, at a disk or at several nodes when one comes
-    /// to rest: they would miss what changes there.
+    /// Speeds up runs by skipping monitor calls for unchanged nodes. `key` must return all of the
+    /// node state that the `always` and `sometimes` monitors read. When a node comes to rest, these
+    /// monitors run only if its key has changed since it was last at rest.
+    ///
+    /// Do not use this with monitors that read the time, a disk or other nodes when a node comes to
+    /// rest, because they would miss those changes.
     #[must_use]
     pub fn looking_at<G: PartialEq + 'static>(
         mut self,
@@ -243,7 +247,7 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
-    /// Adds a property that holds at every moment. `about` says it in one sentence.
+    /// Adds a property that must hold at all times. `about` describes it in one sentence.
     #[must_use]
     pub fn always(
         self,
@@ -254,9 +258,9 @@ impl<P: Protocol> Properties<P> {
         self.with(name, about, Watcher::Always(Box::new(monitor)))
     }
 
-    /// Adds a property of what clients asked and were told, judged when a run has ended without a
-    /// violation: for services whose promise is none of the consistencies. What it measures on the
-    /// way is added to the measures.
+    /// Adds a property of the client history, checked after a run ends without a violation. Use
+    /// this for guarantees that no built-in consistency model covers. Values that the check records
+    /// in its [`Gauge`] are added to the measures.
     #[must_use]
     pub fn judged(
         self,
@@ -267,8 +271,8 @@ impl<P: Protocol> Properties<P> {
         self.with(name, about, Watcher::Judged(Some(Box::new(judge))))
     }
 
-    /// Adds a property that is judged once, when the run has ended: of what clients asked and were
-    /// told, the nodes then at rest, and every disk.
+    /// Adds a property that is checked once, at the end of the run. The check sees the client
+    /// history, the nodes that are at rest, and every disk.
     #[must_use]
     pub fn always_at_end(
         self,
@@ -279,7 +283,7 @@ impl<P: Protocol> Properties<P> {
         self.with(name, about, Watcher::AtEnd(Box::new(judge)))
     }
 
-    /// Adds a point that some run should reach.
+    /// Adds a condition that at least one run should reach.
     #[must_use]
     pub fn sometimes(
         self,
@@ -290,7 +294,7 @@ impl<P: Protocol> Properties<P> {
         self.with(name, about, Watcher::Sometimes(Box::new(monitor)))
     }
 
-    /// Adds a property that must hold at some moment of the calm.
+    /// Adds a property that must hold at some point during the calm.
     #[must_use]
     pub fn eventually(
         self,
@@ -301,25 +305,26 @@ impl<P: Protocol> Properties<P> {
         self.with(name, about, Watcher::Eventually(Box::new(monitor)))
     }
 
-    /// Lets the `eventually` property that was added last say what kept it from holding: a clause
-    /// without a full stop, asked for when the run has ended and it never held.
+    /// Attaches an explanation to the most recently added `eventually` property. If the property
+    /// never held, `explain` is called at the end of the run and returns the reason as a clause
+    /// without a full stop.
     ///
     /// # Panics
-    /// If no property was added.
+    /// Panics if no property has been added.
     #[must_use]
     pub fn hindered_by(
         mut self,
         hindrance: impl Fn(&dyn World<P>) -> String + 'static,
     ) -> Properties<P> {
         let last = self.list.last_mut();
-        let last = blame_protocol(|| last.expect("it follows the property it speaks of"));
+        let last = blame_protocol(|| last.expect("a property must be added before its explanation"));
         last.hindrance = Some(Box::new(hindrance));
         self
     }
 
-    /// Adds a monitor that promises nothing but measures: it may have memory of its own, looks at
-    /// every moment and adds to measures that the protocol declares. What it adds counts for the
-    /// node of the moment. It changes nothing of the run.
+    /// Adds a monitor that only records measures that the protocol declares. The monitor is called
+    /// for every [`Moment`] and may keep its own state, but cannot affect the run. Recorded values
+    /// are attributed to the node that caused the call.
     #[must_use]
     pub fn measured(
         mut self,
@@ -329,8 +334,8 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
-    /// Adds a monitor that measures once, when the run has ended: it sees the nodes then at
-    /// rest, every disk, and what the clients asked and were told.
+    /// Adds a monitor that records measures once, at the end of the run. The monitor sees the nodes
+    /// that are at rest, every disk, and the client history.
     #[must_use]
     pub fn measured_at_end(
         mut self,
@@ -351,7 +356,7 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
-    /// Name, form and sentence of each property, in order.
+    /// Returns the name, kind and description of each property, in the order they were added.
     pub fn facts(&self) -> impl Iterator<Item = (&'static str, Form, &'static str)> {
         self.list.iter().map(|Property { fact, .. }| (fact.name, fact.form, fact.about))
     }

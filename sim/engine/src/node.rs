@@ -1,7 +1,7 @@
-//! A member of the cluster as its author writes it, and the context through which its handlers act.
+//! The [`Node`] trait that protocol authors implement, and the [`Context`] passed to its handlers.
 //!
-//! The invariant: a node acts through its [`Context`] alone. What it asks for there are effects
-//! with an offset in time, and only the kernel performs them.
+//! A node acts only through its [`Context`]. Each action is recorded as an effect with a time
+//! offset, and only the kernel applies effects.
 
 use crate::disk::DiskAccess;
 use crate::effect::{Outbox, PlainEffect};
@@ -17,28 +17,30 @@ use std::hash::Hash;
 
 pub use crate::disk::{DiskError, Ticket};
 
-/// One member of the cluster: a state machine that is told what happens and says what to do.
+/// A cluster member, modelled as a state machine that receives events and emits effects.
 pub trait Node: Sized + 'static {
-    /// What nodes and clients send to each other.
+    /// The type of the messages that nodes and clients exchange.
     type Message: Clone + Debug + Hash + 'static;
-    /// The key of a timer: setting a pending key arms it anew. [`Never`] for a node without.
+    /// The key that identifies a timer. Setting a pending key resets that timer. Use [`Never`] for
+    /// a node without timers.
     type Timer: Clone + Debug + Eq + Hash + 'static;
 
-    /// The node has booted, for the first time or after a crash; its disk is as it was left.
+    /// Called when the node boots, for the first time or after a crash. The disk keeps its contents
+    /// across boots.
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         let _ = cx;
     }
 
-    /// A message arrived.
+    /// Called when a message arrives.
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Self::Message);
 
-    /// A timer fired. It is pending no longer. Without this handler a timer that fires is told to
-    /// the author as an oversight.
+    /// Called when a timer fires, after which the timer is no longer pending. The default
+    /// implementation reports the unhandled timer as a protocol warning.
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Self::Timer) {
         cx.plain(PlainEffect::Unhandled(format!("{timer:?}").into_boxed_str()));
     }
 
-    /// A sync that [`DiskAccess::begin_sync`] began is complete.
+    /// Called when a sync started by [`DiskAccess::begin_sync`] completes.
     fn on_disk(
         &mut self,
         cx: &mut Context<'_, Self>,
@@ -48,38 +50,41 @@ pub trait Node: Sized + 'static {
         let _ = (cx, ticket, result);
     }
 
-    /// On streams: a session with a node or client is up, since it was heard of, or down, and with
-    /// it everything that was on its way. What is sent from here on belongs to another session.
+    /// With the stream transport, called when a session with a node or client goes up (on first
+    /// hearing from the peer) or down. Messages in flight are lost when a session goes down, and
+    /// later messages belong to a new session.
     fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
         let _ = (cx, peer, session);
     }
 
-    /// Shows the node's state. Asked only when somebody looks.
+    /// Writes the node's exposed state into `view`. Called only when the view is needed.
     fn view(&self, view: &mut View) {
         let _ = view;
     }
 
-    /// How many bytes it takes on a link of bounded bandwidth, where alone this is asked: by
-    /// default as many as it takes to debug it, which grows with what it carries.
+    /// Returns the size of a message in bytes. Called only for bandwidth-limited links. The default
+    /// is the length of the message's `Debug` output, which grows with the payload.
     fn size(message: &Self::Message) -> u64 {
         format!("{message:?}").len() as u64
     }
 
-    /// What arrives in place of a message that was corrupted on its way, made with words that are
-    /// the message's own; `None`, the default, if a checksum shows it and it is dropped.
+    /// Returns the message to deliver in place of one that was corrupted in transit, using the
+    /// message's own `random` values. The default, `None`, drops the message as if it had failed a
+    /// checksum.
     fn corrupt(message: &Self::Message, words: [u32; 4]) -> Option<Self::Message> {
         let _ = (message, words);
         None
     }
 
-    /// On streams: whether a message travels by itself all the same, and may be lost, doubled and
-    /// overtaken.
+    /// With the stream transport, returns true if the message is sent as a datagram instead, so
+    /// that it may be lost, duplicated or reordered.
     fn is_datagram(message: &Self::Message) -> bool {
         let _ = message;
         false
     }
 
-    /// What kind of message it is: by default the first word of how it is debugged.
+    /// Returns the name of the message's kind. The default is the first identifier of its `Debug`
+    /// output.
     fn kind(message: &Self::Message) -> Cow<'static, str> {
         let text = format!("{message:?}");
         let end = text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len());
@@ -87,32 +92,32 @@ pub trait Node: Sized + 'static {
     }
 }
 
-/// What became of a session.
+/// A change in the state of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Session {
-    /// The other end has been heard: for the first time, or
+    /// The session with the peer is established, for the first time or
     /// [again](Context::had_session).
     Up,
-    /// It is over.
+    /// The session has ended.
     Down,
 }
 
-/// The timer key of a node without timers: it has no values.
+/// An uninhabited timer type for nodes that have no timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Never {}
 
-/// What a handler sees of the world, and its way to act on it.
+/// A handler's interface to the simulation: clocks, network, timers, disk and randomness.
 ///
-/// A handler is a blocking thread: [`work`](Context::work) and a blocking sync take simulated
-/// time, and what is said after them happens later by that much.
+/// A handler behaves like a blocking thread. [`work`](Context::work) and blocking syncs take
+/// simulated time, which delays all later effects of the handler.
 pub struct Context<'a, N: Node> {
     seat: &'a mut Seat,
     out: &'a mut (dyn Outbox<N::Message, N::Timer> + 'a),
 }
 
 impl<'a, N: Node> Context<'a, N> {
-    /// A context for a handler that a [`Host`](crate::host::Host) runs.
+    /// Creates the context for a handler that a [`Host`](crate::host::Host) runs.
     pub fn new(
         seat: &'a mut Seat,
         out: &'a mut (dyn Outbox<N::Message, N::Timer> + 'a),
@@ -120,113 +125,121 @@ impl<'a, N: Node> Context<'a, N> {
         Context { seat, out }
     }
 
-    /// Who this node is.
+    /// Returns this node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.seat.id
     }
 
-    /// Every other node of the cluster as this one knew it at boot, in order: as it was founded.
+    /// Returns the other nodes of the initial cluster, in id order. Later membership changes are
+    /// not reflected.
     #[must_use]
     pub fn peers(&self) -> Peers {
         Peers::new(self.seat.membership.nodes(), self.seat.id)
     }
 
-    /// All nodes of one kind, in order; this one among them if it is of that kind.
+    /// Returns all nodes of the given kind in id order, including this node if it is of that kind.
     #[must_use]
     pub fn members(&self, kind: &str) -> &[NodeId] {
         self.seat.membership.members(kind)
     }
 
-    /// The instant by this node's monotonic clock, the offset of what was done before included.
+    /// Returns the time on this node's monotonic clock, including the time spent so far in this
+    /// handler.
     #[must_use]
     pub fn now(&self) -> LocalTime {
         self.seat.clock.now(self.seat.instant())
     }
 
-    /// For how long any fault has been in force since the run began; zero unless
-    /// `checks.wait_for_ready` is set. It is for readiness limits: no real node could know it.
+    /// Returns the total time during which any fault has been active, or zero unless
+    /// `checks.wait_for_ready` is set. Intended for readiness timeouts only, since a real node
+    /// could not know this value.
     #[doc(hidden)]
     #[must_use]
     pub fn time_under_faults(&self) -> Span {
         self.seat.faults.read(self.seat.instant())
     }
 
-    /// The instant by this node's wall clock, which may be off and jump.
+    /// Returns the time on this node's wall clock, which may be skewed and may jump.
     #[must_use]
     pub fn wall_clock(&self) -> WallTime {
         self.seat.clock.wall(self.seat.instant())
     }
 
-    /// Whether this process had a session with `peer` before: in
-    /// [`on_session`](Node::on_session), what tells a peer that is back from one that is new.
+    /// Returns true if this process has had an earlier session with `peer`. Use this in
+    /// [`on_session`](Node::on_session) to distinguish a reconnecting peer from a new one.
     #[must_use]
     pub fn had_session(&self, peer: NodeId) -> bool {
         self.seat.met.contains(&peer)
     }
 
-    /// This node's own random stream.
+    /// Returns this node's random stream.
     pub fn random(&mut self) -> &mut Stream {
         &mut self.seat.stream
     }
 
-    /// A span drawn from this node's stream: shorthand for an election timeout and its like.
+    /// Samples a duration from `range` with this node's random stream, for example an election
+    /// timeout.
     pub fn random_span(&mut self, range: SpanRange) -> Span {
         self.seat.stream.span(range)
     }
 
-    /// Sends a message to a node or client. A message to oneself arrives at once and surely.
+    /// Sends a message to a node or client. A message that a node sends to itself arrives
+    /// immediately and is never lost.
     pub fn send(&mut self, to: NodeId, message: N::Message) {
         self.seat.count_effect();
         self.out.send(self.seat.offset, to, message);
     }
 
-    /// Sends a message to every other node of the cluster: one effect.
+    /// Sends a message to every other node of the cluster. Counts as a single effect.
     pub fn broadcast(&mut self, message: N::Message) {
         self.seat.count_effect();
         self.out.broadcast(self.seat.offset, message);
     }
 
-    /// Arms a timer to fire `after` the present instant by this node's clock; a pending one with
-    /// the same key is replaced.
+    /// Sets a timer to fire once `after` has elapsed on this node's clock. Replaces any pending
+    /// timer with the same key.
     pub fn set_timer(&mut self, timer: N::Timer, after: impl Into<Span>) {
         self.seat.count_effect();
         self.out.set_timer(self.seat.offset, timer, after.into());
     }
 
-    /// Disarms a timer; one that has expired but whose handler has not run does not fire.
+    /// Cancels a timer. The timer does not fire even if it has already expired and is waiting to be
+    /// handled.
     pub fn cancel_timer(&mut self, timer: N::Timer) {
         self.seat.count_effect();
         self.out.cancel_timer(self.seat.offset, timer);
     }
 
-    /// This node's disk.
+    /// Returns a handle to this node's disk.
     pub fn disk(&mut self) -> DiskAccess<'_> {
         DiskAccess::new(self.seat, &mut *self.out)
     }
 
-    /// Uses the processor for a while.
+    /// Simulates CPU work of the given duration.
     pub fn work(&mut self, time: impl Into<Span>) {
-        // A handler that works for ever is stopped as one that speaks for ever is.
+        // Count this as an effect, so that the effect limit also stops an endless loop of work.
         self.seat.count_effect();
         self.seat.offset += self.seat.work(time.into());
     }
 
-    /// How long work of this length takes here and now, on a processor that the storm may have
-    /// slowed: for a node that does several things at once, and waits for each by a timer.
+    /// Returns how long the given CPU work would take now, including any slowdown from faults.
+    /// Useful for a node that runs several tasks concurrently and waits for each with a timer.
     #[must_use]
     pub fn work_time(&self, time: impl Into<Span>) -> Span {
         self.seat.work(time.into())
     }
 
-    /// Ends this node's process: what it said before is performed, nothing of the handler runs any
-    /// more, and its memory is gone. Its supervisor starts it again after a second.
+    /// Terminates this node's process. Effects emitted so far are applied, the rest of the handler
+    /// does not run, and the in-memory state is lost. A supervisor restarts the node after one
+    /// second.
     pub fn halt(&mut self, reason: &'static str) -> ! {
         halt(self.seat.offset, &mut *self.out, reason)
     }
 
-    /// Whether to do the unlikely here: false, unless the storm has enabled this fault point and it
-    /// is taken this time. The protocol declares it in `CHANCES`.
+    /// Returns true if the handler should take the rare path at this fault point. This happens only
+    /// if a fault has enabled the point and it fires on this call. The protocol must declare `name`
+    /// in `CHANCES`.
     pub fn chance(&mut self, name: &'static str) -> bool {
         let taken = self.seat.points.ask(name, &self.seat.armed);
         if taken {
@@ -235,38 +248,39 @@ impl<'a, N: Node> Context<'a, N> {
         taken
     }
 
-    /// Says that a named point was reached. The protocol declares it in `MARKS`.
+    /// Records that a named point in the code was reached. The protocol must declare `name` in
+    /// `MARKS`.
     pub fn mark(&mut self, name: &'static str) {
         self.plain(PlainEffect::Mark(name));
     }
 
-    /// Adds to a measure that counts. The protocol declares it in `MEASURES`.
+    /// Increments a counter measure. The protocol must declare the measure in `MEASURES`.
     pub fn count(&mut self, measure: &'static str, by: u64) {
         self.plain(PlainEffect::Count { measure, by });
     }
 
-    /// Adds a sample to a measure: nanoseconds for a span, else a plain number. The protocol
-    /// declares it in `MEASURES`.
+    /// Adds a sample to a measure, in nanoseconds for durations or else as a unitless number. The
+    /// protocol must declare the measure in `MEASURES`.
     pub fn sample(&mut self, measure: &'static str, value: u64) {
         self.plain(PlainEffect::Sample { measure, value });
     }
 
-    /// Claims that `condition` holds here: false is a violation of the property `name`.
+    /// Asserts that `condition` is true. Otherwise the run violates the property `name`.
     pub fn always(&mut self, name: &'static str, condition: bool) {
         if !condition {
             self.plain(PlainEffect::Broken(name));
         }
     }
 
-    /// Leaves a note for whoever reads the trace; formatted only if somebody does.
+    /// Adds a note to the trace. The text is formatted only if the run is being observed.
     pub fn note(&mut self, text: impl Display) {
-        // An effect all the same when nobody reads it: watching changes nothing.
+        // Emit the effect even when unobserved, so that tracing does not change the run.
         let text = if self.seat.watched { text.to_string() } else { String::new() };
         self.plain(PlainEffect::Note(text.into_boxed_str()));
     }
 
-    /// Runs a handler of a node that is a part of this one: its messages and timers are wrapped
-    /// into this node's own.
+    /// Runs a handler of a node that is embedded in this one, wrapping its messages and timers in
+    /// this node's types.
     pub fn part<Q: Node, R>(
         &mut self,
         wrap_message: fn(Q::Message) -> N::Message,
@@ -283,7 +297,7 @@ impl<'a, N: Node> Context<'a, N> {
     }
 }
 
-/// Every node of a cluster but one, in order.
+/// An iterator over all nodes of a cluster except one, in id order.
 #[derive(Clone, Debug)]
 pub struct Peers {
     next: u32,
@@ -318,7 +332,8 @@ impl Iterator for Peers {
 
 impl ExactSizeIterator for Peers {}
 
-/// The outbox of a part: wraps what it says and hands it on.
+/// The outbox of an embedded node. Wraps messages and timers and forwards them to the outer node's
+/// outbox.
 struct Wrapped<'a, M, T, PM, PT> {
     out: &'a mut dyn Outbox<M, T>,
     wrap_message: fn(PM) -> M,

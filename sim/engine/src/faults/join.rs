@@ -1,4 +1,4 @@
-//! `join`: makes spares join the cluster: they boot, and stay.
+//! The `join` fault: boots spare nodes and adds them to the cluster permanently.
 
 use super::{InForce, Kind, Scene};
 use crate::scenario::ScenarioError;
@@ -9,12 +9,12 @@ use crate::units::SpanRange;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Spare nodes that boot and join the cluster, for good.
+/// Boots spare nodes and adds them to the cluster permanently.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Join {}
 
-/// Nodes that have joined stay.
+/// An injected `join` fault. Ending the fault does not remove the nodes.
 struct Joined;
 
 impl Kind for Join {
@@ -22,7 +22,7 @@ impl Kind for Join {
         for word in table.fault().words() {
             let is_spare = match table.meaning(word) {
                 Some(Word::Spare) => true,
-                // `spare` may have meant a node that was removed, and a pinned plan names it.
+                // `spare` may have resolved to a removed node, which a pinned plan lists by name.
                 Some(Word::Name(id)) => table.roster().is_spare(id) || table.is_planned(),
                 _ => false,
             };
@@ -32,7 +32,7 @@ impl Kind for Join {
             }
         }
         if table.fault().lasts.is_some() {
-            let message = "a node that joins stays, so `join` has no `for`";
+            let message = "`join` is permanent, so it does not accept `for`";
             return table.wrong_key_beside("for", message);
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! `lag`: makes messages take longer: a latency spike.
+//! The `lag` fault: a latency spike on selected links.
 
 use super::links::{Ends, on_links, worsen};
 use super::{Drawn, InForce, Kind, Scene, Whom};
@@ -15,9 +15,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 on_links! {
-    /// Messages that take longer.
+    /// Adds latency to messages.
     Lag {
-        /// The additional latency, drawn for each message.
+        /// The additional latency, sampled for each message.
         by: SpanRange,
     }
 }
@@ -33,7 +33,7 @@ impl Kind for Lag {
     }
 }
 
-/// `chaos.lag`: messages that take longer, on all links of a node or one of them.
+/// `chaos.lag`: latency spikes on one link or on all links of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosLag {

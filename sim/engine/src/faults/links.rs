@@ -1,5 +1,4 @@
-//! What faults of links have in common: they make some links worse, and the links are as they were
-//! when the fault ends.
+//! Code shared by link faults, which degrade a set of links and restore them when the fault ends.
 
 use super::{InForce, Scene};
 use crate::ids::NodeId;
@@ -7,27 +6,28 @@ use crate::network::{LinkSet, Worsening};
 use crate::scenario::fault::{Fault, Target};
 use crate::storm::{Aim, Search};
 
-/// The keys of a kind of fault that strikes links, with those that name the links.
+/// Defines the config struct of a link fault, adding the keys `between`, `from` and `to`.
 macro_rules! on_links {
     ($(#[$about:meta])* $Kind:ident { $($(#[$said:meta])* $key:ident: $Type:ty,)* }) => {
         $(#[$about])*
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(deny_unknown_fields, default)]
         pub struct $Kind {
-            /// The two ends, for both directions; instead of `nodes`.
+            /// The two endpoints of the links, affecting both directions. An alternative to
+            /// `nodes`.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub between: Option<Vec<Target>>,
-            /// The senders, for one direction; instead of `nodes`.
+            /// The senders, affecting one direction only. An alternative to `nodes`.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub from: Option<Target>,
-            /// The receivers, for one direction; instead of `nodes`.
+            /// The receivers, affecting one direction only. An alternative to `nodes`.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub to: Option<Target>,
             $($(#[$said])* pub $key: $Type,)*
         }
 
         impl $Kind {
-            /// Its links, where its own table names them.
+            /// Returns the link endpoints given by `between`, `from` and `to`.
             #[must_use]
             pub fn ends(&self) -> Ends<'_> {
                 let between = self.between.as_deref();
@@ -38,32 +38,32 @@ macro_rules! on_links {
 }
 pub(super) use on_links;
 
-/// The links that a table names.
+/// The link endpoints specified in a fault's table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ends<'a> {
-    /// Two ends, both directions.
+    /// The two endpoints of a bidirectional link set.
     pub between: Option<&'a [Target]>,
-    /// Senders, one direction.
+    /// The senders of a one-way link set.
     pub from: Option<&'a Target>,
-    /// Receivers, one direction.
+    /// The receivers of a one-way link set.
     pub to: Option<&'a Target>,
 }
 
 impl<'a> Ends<'a> {
-    /// Whether the table names any.
+    /// Returns true if any of `between`, `from` and `to` is set.
     #[must_use]
     pub fn any(&self) -> bool {
         self.between.is_some() || self.from.is_some() || self.to.is_some()
     }
 
-    /// Every word that names an end.
+    /// Returns the selectors of all endpoints.
     pub fn words(self) -> impl Iterator<Item = &'a String> {
         let targets = self.between.into_iter().flatten().chain(self.from).chain(self.to);
         targets.flat_map(Target::words)
     }
 
-    /// The links: those that the table names, or all of the fault's nodes; `None` if one of its
-    /// words means nobody now.
+    /// Resolves the endpoints to a set of links. Without endpoints, selects all links of the
+    /// fault's `nodes`. Returns `None` if a selector currently matches no participant.
     pub(super) fn aim(self, fault: &Fault, search: &mut Search<'_>) -> Option<Aim> {
         let system = search.system;
         let roster = system.roster();
@@ -93,16 +93,16 @@ impl<'a> Ends<'a> {
     }
 }
 
-/// Links that are worse until the fault ends.
+/// An active link fault, which restores its links when it ends.
 struct Worsened;
 
-/// Makes the links of a fault worse until it ends.
+/// Applies `degradation` to the targeted links until the fault ends.
 pub(super) fn worsen(
     aim: Aim,
     scene: &mut Scene<'_>,
     worsening: Worsening,
 ) -> Option<Box<dyn InForce>> {
-    let Aim::Links { links, .. } = aim else { unreachable!("a fault of links aims at links") };
+    let Aim::Links { links, .. } = aim else { unreachable!("a link fault always targets links") };
     scene.system.network_mut().worsen(scene.number, links, worsening);
     Some(Box::new(Worsened))
 }

@@ -1,4 +1,4 @@
-//! `membership`: an operator asks the cluster to add or to remove nodes.
+//! The `membership` fault: a simulated operator asks the cluster to add or remove nodes.
 
 use super::{Drawn, InForce, Kind, Scene, Whom, nobody};
 use crate::chaos::{Intensity, Stage, named};
@@ -13,27 +13,26 @@ use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A change of the cluster that an operator requests from outside until it is done: `add` or
-/// `remove`.
+/// A membership change (`add` or `remove`) that an external operator retries until it completes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Membership {
-    /// The nodes to add, one after another. A node that is not running boots first.
+    /// The nodes to add, one at a time. A node that is not running is booted first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub add: Option<Target>,
-    /// The nodes to remove, one after another.
+    /// The nodes to remove, one at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remove: Option<Target>,
     /// With `remove`: whether a node's process is stopped once it is removed.
     pub stop: bool,
-    /// With `remove`: if the cluster has no more healthy nodes than this, only nodes that are lost
-    /// for good are removed.
+    /// With `remove`: the minimum number of healthy nodes. At or below this size, only permanently
+    /// lost nodes are removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub least: Option<u32>,
-    /// With `add`: no node is added to a cluster that has this many.
+    /// With `add`: the maximum cluster size. No node is added once it is reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub most: Option<u32>,
-    /// How long the operator waits for an answer before it asks another node.
+    /// How long the operator waits for a response before it tries another node.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub retry: Span,
@@ -53,13 +52,13 @@ impl Default for Membership {
 }
 
 impl Membership {
-    /// Whom it is about.
+    /// Returns the targets given in `add` and `remove`.
     pub fn targets(&self) -> impl Iterator<Item = &Target> {
         self.add.iter().chain(&self.remove)
     }
 
-    /// By node: whether it may be added, or removed. Where few are left that live, only those are
-    /// removed that are lost for good.
+    /// Returns, for each node, whether this fault may add or remove it. At the minimum cluster
+    /// size, only permanently lost nodes may be removed.
     fn changeable(&self, system: &dyn System, operator: &Operator) -> Vec<bool> {
         let (small, large) = (self.is_small(system, operator), self.is_large(operator));
         let may = |node| {
@@ -72,27 +71,25 @@ impl Membership {
         system.roster().nodes().map(may).collect()
     }
 
-    /// Whether the cluster has no more nodes that live than it must have.
+    /// Returns true if the number of healthy members is at or below `least` (default 1).
     fn is_small(&self, system: &dyn System, operator: &Operator) -> bool {
         operator.has_few(self.least.unwrap_or(1), system)
     }
 
-    /// Whether the cluster has as many nodes as it may have.
     fn is_large(&self, operator: &Operator) -> bool {
         self.most.is_some_and(|most| operator.is_full(most))
     }
 }
 
-/// That the protocol can change who is in the cluster.
 fn check_protocol(table: &TableCheck<'_>) -> Result<(), ScenarioError> {
     if table.facts().membership {
         return Ok(());
     }
-    let message = format!("{} cannot change who is in the cluster", table.facts().protocol);
+    let message = format!("{} does not support membership changes", table.facts().protocol);
     table.wrong_key(&[], message)
 }
 
-/// The operator asks until the fault ends.
+/// An active `membership` fault. The operator retries its request until the fault ends.
 struct Asking;
 
 impl Kind for Membership {
@@ -104,13 +101,13 @@ impl Kind for Membership {
             _ => return table.wrong(&[], "expected exactly one of `add` and `remove`"),
         }
         if self.remove.is_none() && self.stop {
-            return table.wrong_key(&steps!["stop"], "`stop` belongs to `remove`");
+            return table.wrong_key(&steps!["stop"], "`stop` requires `remove`");
         }
         if self.remove.is_none() && self.least.is_some() {
-            return table.wrong_key(&steps!["least"], "`least` belongs to `remove`");
+            return table.wrong_key(&steps!["least"], "`least` requires `remove`");
         }
         if self.add.is_none() && self.most.is_some() {
-            return table.wrong_key(&steps!["most"], "`most` belongs to `add`");
+            return table.wrong_key(&steps!["most"], "`most` requires `add`");
         }
         Ok(())
     }
@@ -131,7 +128,8 @@ impl Kind for Membership {
         true
     }
 
-    /// Whom the operator is to add or to remove: of those that it knows to be outside or inside.
+    /// Selects non-members to add or members to remove, based on the operator's view of the
+    /// cluster.
     fn aim(&self, _: &Fault, search: &mut Search<'_>) -> Option<Aim> {
         let (system, operator) = (search.system, search.operator);
         let changeable = self.changeable(system, operator);
@@ -142,7 +140,7 @@ impl Kind for Membership {
         let outside = |node: &NodeId| !operator.knows(*node) && !system.is_lost(*node);
         let spare = system.roster().nodes().find(outside);
         let chosen = search.among(words, &|node| changeable[node.index()], spare)?;
-        // One that is called by its name or role is as much needed as any other.
+        // The minimum cluster size also protects nodes that are selected by name or role.
         let needed = |node: &NodeId| operator.knows(*node) && !changeable[node.index()];
         if self.add.is_none() && chosen.iter().any(needed) {
             return None;
@@ -156,7 +154,7 @@ impl Kind for Membership {
         } else {
             self.is_large(operator)
         };
-        if bounded { "the cluster is as small or as large as it may be" } else { nobody(fault) }
+        if bounded { "the cluster is at its minimum or maximum size" } else { nobody(fault) }
     }
 
     fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
@@ -182,7 +180,7 @@ impl InForce for Asking {
     }
 }
 
-/// `chaos.membership`: nodes that an operator adds and removes, each as often as the other.
+/// `chaos.membership`: an operator adds and removes nodes, each with equal probability.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosMembership {
@@ -193,10 +191,10 @@ pub struct ChaosMembership {
     /// How long the operator tries before it gives up.
     #[serde(rename = "for")]
     pub lasts: SpanRange,
-    /// No node is removed from a cluster that has no more than this.
+    /// The minimum cluster size. No node is removed at or below this size.
     #[serde(default = "three")]
     pub least: u32,
-    /// No node is added to a cluster that has this many. Default: all spare nodes may join.
+    /// The maximum cluster size. Default: all spare nodes may join.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub most: Option<u32>,
     /// Whether a node's process is stopped once it is removed.
@@ -222,8 +220,8 @@ impl Drawn for ChaosMembership {
         Ok(())
     }
 
-    /// Whether a node is added or removed is drawn before the run; which, and whether the cluster
-    /// is large enough, is settled when the change begins.
+    /// Chooses between adding and removing before the run. The node is selected, and the size
+    /// limits are checked, only when the change begins.
     fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("membership", self.every);
         let mut faults = Vec::new();
@@ -288,7 +286,7 @@ mod tests {
             membership = { remove = 'n2', least = 3 }",
         );
         expect![[r#"
-            1s: membership-1 skipped: the cluster is as small or as large as it may be
+            1s: membership-1 skipped: the cluster is at its minimum or maximum size
         "#]]
         .assert_eq(&played);
     }

@@ -1,7 +1,7 @@
-//! The kinds of fault. Each file holds all about one: its keys, their check, what it claims of the
-//! budget, how `[chaos]` draws it, and what it does when it strikes and when it ends.
+//! Fault kinds, one per file. Each file defines the kind's config keys, their validation, its
+//! budget claims, how `[chaos]` generates it, and how it is injected and undone.
 //!
-//! A new kind is a file here and a line in the two lists below.
+//! To add a kind, create a file here and add a line to each of the two lists below.
 
 mod chance;
 mod clock;
@@ -56,25 +56,26 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 fault_kinds! {
-    /// Cuts links between groups of nodes and clients.
+    /// Blocks links between groups of nodes and clients.
     partition: Partition,
     /// Stops nodes. They lose their memory and some of their unsynced writes.
     crash: Crash,
     /// Pauses nodes. They keep their memory, and their clocks keep running.
     pause: Pause,
-    /// Makes links worse for a while.
+    /// Degrades links temporarily.
     degrade: Degrade,
-    /// Delays messages: a latency spike.
+    /// Delays messages, causing a latency spike.
     lag: Lag,
-    /// Keeps messages from being sent until the fault ends.
+    /// Prevents messages from being sent until the fault ends.
     clog: Clog,
-    /// Holds messages at the end of their link, and delivers them in one burst when the fault ends.
+    /// Holds messages at the receiving end of their link, and delivers them in one burst when the
+    /// fault ends.
     hold: Hold,
     /// Crashes nodes and erases their disks.
     wipe: Wipe,
-    /// Shuts nodes down cleanly, and starts them with other settings. Ends when all are running.
+    /// Shuts nodes down cleanly and restarts them with new settings. Ends when all are running.
     restart: Restart,
-    /// Slows down the processor or the disk of nodes.
+    /// Slows down the CPU or disk of nodes.
     slow: Slow,
     /// Makes disks return errors, lose or misplace writes, fill up or slow down.
     disk: Disk,
@@ -82,92 +83,93 @@ fault_kinds! {
     clock: Clock,
     /// Triggers fault points in the protocol's code.
     chance: Chance,
-    /// Adds spare nodes to the cluster. They boot, and stay members.
+    /// Boots spare nodes and adds them to the cluster permanently.
     join: Join,
-    /// Lets an operator add or remove members. Ends when the change is done.
+    /// Has an operator add or remove members. Ends when the change is complete.
     membership: Membership,
 }
 
-// In the order in which their faults stand in a plan.
+// The order of this list determines the order of the generated faults in a plan.
 chaos_kinds! {
     /// Crashes, followed by restarts.
     crash: ChaosCrash,
-    /// Partitions.
+    /// Network partitions.
     partition: ChaosPartition,
-    /// Pauses.
+    /// Process pauses.
     pause: ChaosPause,
     /// Clocks that drift or jump.
     clock: ChaosClock,
-    /// Links that get worse for a while.
+    /// Temporarily degraded links.
     degrade: ChaosDegrade,
     /// Latency spikes.
     lag: ChaosLag,
-    /// Links that accept no messages for a while.
+    /// Links that temporarily accept no messages.
     clog: ChaosClog,
-    /// Links that hold messages, and deliver them in one burst.
+    /// Links that hold messages and then deliver them in one burst.
     hold: ChaosHold,
     /// Crashes that also erase the disk.
     wipe: ChaosWipe,
-    /// Clean restarts with other settings.
+    /// Clean restarts with new settings.
     restart: ChaosRestart,
     /// Disks that return errors, lose or misplace writes, fill up or slow down.
     disk: ChaosDisk,
     /// Fault points in the protocol's code.
     chance: ChaosChance,
-    /// Slow nodes.
+    /// Nodes with a slow CPU or disk.
     slow: ChaosSlow,
-    /// Nodes that an operator adds and removes.
+    /// Membership changes requested by an operator.
     membership: ChaosMembership,
 }
 
-/// A kind of fault: what a scenario says of one, and what it does in a run.
+/// The validation and run-time behaviour of one kind of fault.
 pub(crate) trait Kind {
-    /// Checks what the types of its keys leave open.
+    /// Validates the constraints that deserialization does not enforce.
     fn check(&self, _table: &TableCheck<'_>) -> Result<(), ScenarioError> {
         Ok(())
     }
 
-    /// What it claims of `[budget]`: nothing if its nodes lose nothing.
+    /// Returns the `[budget]` limits that the fault counts against, if any.
     fn claims(&self) -> &'static [Claim] {
         &[]
     }
 
-    /// Where it says whom it strikes.
+    /// Returns which config keys specify the fault's targets.
     fn whom(&self) -> Whom<'_> {
         Whom::Nodes
     }
 
-    /// The words of its own keys that name participants, but for ends of links.
+    /// Returns the selectors in the kind's own keys, excluding link endpoints.
     fn words(&self) -> Vec<&String> {
         Vec::new()
     }
 
-    /// Whether its nodes may be clients, by name.
+    /// Returns true if `nodes` may name clients.
     fn takes_clients(&self) -> bool {
         false
     }
 
-    /// Whether it may strike nodes that are not in the cluster.
+    /// Returns true if the fault may target nodes that are not cluster members.
     fn takes_spares(&self) -> bool {
         false
     }
 
-    /// How long it lasts, where `lasts` is what `for` says; `None`: until the calm.
+    /// Returns the fault's duration, given the value of `for` in `lasts`. `None` means that the
+    /// fault lasts until the calm.
     fn length(&self, lasts: Option<SpanRange>) -> Option<SpanRange> {
         lasts
     }
 
-    /// Says in its own keys how long it lasts; false if `for` says that.
+    /// Stores the duration in the kind's own keys. Returns false if the kind uses `for` instead.
     fn set_length(&mut self, _length: Option<SpanRange>) -> bool {
         false
     }
 
-    /// Whether it ends by itself, however long that takes.
+    /// Returns true if the fault ends when its work is complete rather than after a fixed duration.
     fn ends_by_itself(&self) -> bool {
         false
     }
 
-    /// Settles whom it strikes; `None` if one of its words means nobody now.
+    /// Resolves the fault's targets. Returns `None` if a selector currently matches no participant.
     fn aim(&self, fault: &Fault, search: &mut Search<'_>) -> Option<Aim> {
         match self.whom() {
             Whom::Links(ends) => ends.aim(fault, search),
@@ -178,94 +180,95 @@ pub(crate) trait Kind {
         }
     }
 
-    /// Why it finds nobody.
+    /// Returns the reason to report when the fault is skipped because it has no target.
     fn why_nobody(&self, fault: &Fault, _: &dyn System, _: &Operator) -> &'static str {
         nobody(fault)
     }
 
-    /// Strikes. Returns what ends it; `None` if nothing ever does.
+    /// Injects the fault. Returns the state needed to end it, or `None` if it never ends.
     fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>>;
 }
 
-/// Where a kind of fault says whom it strikes.
+/// The config keys in which a fault kind specifies its targets.
 pub(crate) enum Whom<'a> {
-    /// In `nodes`.
+    /// The targets are given in the common `nodes` key.
     Nodes,
-    /// In keys of its own table, called so in a sentence.
+    /// The targets are given in the kind's own keys, which the string lists for error messages.
     Own(&'static str),
-    /// In `nodes`, all links of which it strikes, or in its own table as these links.
+    /// The targets are links: those between the given endpoints, or else all links of `nodes`.
     Links(Ends<'a>),
 }
 
-/// What `[chaos]` says of one kind of fault.
+/// A `[chaos]` table, which generates random faults of one kind.
 pub(crate) trait Drawn: Clone {
-    /// The mean time between two faults.
+    /// Returns the mean interval between two faults.
     fn every(&self) -> Span;
 
-    /// Checks what the types of its keys leave open.
+    /// Validates the constraints that deserialization does not enforce.
     fn check(&self, _table: &TableCheck<'_>) -> Result<(), ScenarioError> {
         Ok(())
     }
 
-    /// The faults of one storm. Every draw comes from the stream of the kind.
+    /// Generates the faults for one run, using only this kind's random stream.
     fn draw(&self, stage: &Stage<'_>) -> Vec<Fault>;
 
-    /// The table for one seed of a swarm. Nothing lasts longer or is worse than it says.
+    /// Scales the table for one swarm seed. Durations and severity never exceed the configured
+    /// values.
     fn with(self, intensity: Intensity) -> Self;
 }
 
-/// Why the words of a fault mean nobody.
+/// Returns the default skip reason for a fault whose selectors match no node.
 fn nobody(fault: &Fault) -> &'static str {
     let spare = fault.words().any(|word| word == "spare");
     if spare { "no spare is left" } else { "no node is in that role" }
 }
 
-/// A fault that has struck and has not ended.
+/// A fault that has been injected and has not yet ended.
 pub(crate) trait InForce {
-    /// Goes on when an alarm comes that it has set; returns whether it is over.
+    /// Handles an alarm that the fault set earlier. Returns true if the fault is now finished.
     fn go_on(&mut self, _alarm: u32, _scene: &mut Scene<'_>) -> bool {
         false
     }
 
-    /// Undoes what it did.
+    /// Undoes the fault's effects.
     fn end(&mut self, scene: &mut Scene<'_>);
 }
 
-/// What a fault has at hand when it strikes, goes on and ends.
+/// The context passed to a fault when it is injected, handles an alarm or ends.
 pub(crate) struct Scene<'a> {
     pub(crate) system: &'a mut dyn System,
     pub(crate) operator: &'a mut Operator,
     pub(crate) speeds: &'a mut Speeds,
-    /// Its place in the plan: under this number the system knows what it does.
+    /// The fault's index in the plan, which identifies its effects in the system.
     pub(crate) number: u32,
     pub(crate) name: &'a str,
-    /// Its name, as the digest has it.
+    /// The hash of the fault's name, as recorded in the digest.
     pub(crate) id: u64,
-    /// What brings about what it does now: its beginning, or its end.
+    /// The fault's start or end event, recorded as the cause of its current effects.
     pub(crate) cause: EventId,
-    /// When it ends at the latest.
+    /// The latest time at which the fault ends.
     pub(crate) until: Time,
-    /// Draws whom it strikes.
+    /// The random stream for choosing targets.
     pub(crate) whom: &'a mut Stream,
-    /// Draws what it does to them.
+    /// The random stream for the fault's parameters, such as durations and slowdown factors.
     pub(crate) effect: &'a mut Stream,
 }
 
 impl Scene<'_> {
-    /// Lets the fault go on after a while.
+    /// Schedules a call to [`ActiveFault::on_alarm`] after the given delay.
     pub(crate) fn set_alarm(&mut self, after: Span, alarm: u32) {
         let at = self.system.now() + after;
         self.system.schedule(at, Alarm::GoOn { fault: self.number, alarm });
     }
 
-    /// Records that the fault goes on in another way.
+    /// Emits an event recording that the fault has entered a new phase.
     pub(crate) fn record_turn(&mut self, words: fmt::Arguments<'_>) {
         let (kind, name) = (EventKind::Turn { fault: self.number }, self.name);
         self.system.emit(kind, self.cause, self.id, format_args!("{name} turns: {words}"));
     }
 }
 
-/// Nodes that a fault keeps down, or paused, until it ends.
+/// Nodes that a fault keeps down or paused until it ends.
 struct Held(Vec<NodeId>);
 
 impl InForce for Held {

@@ -1,4 +1,4 @@
-//! `partition`: cuts links between groups of participants.
+//! The `partition` fault: blocks links between groups of nodes and clients.
 
 use super::{Drawn, InForce, Kind, Scene, Whom};
 use crate::chaos::{Arrivals, Intensity, Room, Stage, named, pick};
@@ -23,101 +23,102 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::fmt;
 
-/// How a partition cuts: exactly one of `isolate`, `groups`, `one_way` and `shape`.
+/// A network partition, defined by exactly one of `isolate`, `groups`, `one_way` and `shape`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Partition {
     /// Separates these nodes from all others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub isolate: Option<Target>,
-    /// Separates these groups from each other; a member of several groups reaches all of them.
+    /// Separates these groups from each other. A member of several groups reaches all of them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<Vec<String>>,
-    /// Two groups: messages from the first to the second are lost, those back arrive.
+    /// Two groups. Messages from the first to the second are lost, but the reverse direction works.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub one_way: Vec<Vec<String>>,
-    /// A shape, whose members are drawn when the partition begins.
+    /// A predefined shape whose members are chosen at random when the partition begins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shape: Option<Shape>,
-    /// The nodes that a shape may cut off. Default: all.
+    /// The nodes that a shape may isolate. Default: all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub among: Option<Target>,
-    /// With the shape `random-graph`: the share of links to cut. Default: 50%.
+    /// With the shape `random-graph`: the fraction of links to block. Default: 50%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share: Option<Ratio>,
     /// With the shape `random-graph`: whether all nodes still reach each other through other nodes.
     /// Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connected: Option<bool>,
-    /// How long each phase of a changing shape lasts; any other partition comes and goes with it.
+    /// The duration of each phase of a changing shape. Any other partition is toggled on and off
+    /// with this period.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub period: Option<SpanRange>,
-    /// Which nodes the clients still reach, unless a group names them.
+    /// Which nodes a client can still reach, unless the client is listed in a group.
     pub clients: ClientSide,
 }
 
 impl Partition {
-    /// How long each phase lasts where the author did not say.
+    /// The default duration of each phase.
     pub const PERIOD: SpanRange = SpanRange::new(Span::millis(100), Span::secs(1));
-    /// The share of links that a random graph cuts where the author did not say.
+    /// The default fraction of links that `random-graph` blocks.
     pub const SHARE: Ratio = Ratio::ppm(500_000);
 
-    /// A partition of this shape.
+    /// Creates a partition with the given shape and default settings.
     #[must_use]
     pub fn shaped(shape: Shape) -> Partition {
         Partition { shape: Some(shape), ..Partition::default() }
     }
 
-    /// How long each phase lasts, if it has phases.
+    /// Returns the duration of each phase, or `None` if the partition does not change over time.
     #[must_use]
     pub fn phases(&self) -> Option<SpanRange> {
         let changes = self.shape.is_some_and(Shape::changes);
         self.period.or(changes.then_some(Partition::PERIOD))
     }
 
-    /// The words that name whom it cuts.
+    /// Returns the selectors in `isolate`, `among`, `groups` and `one_way`.
     pub fn words(&self) -> impl Iterator<Item = &String> {
         let targets = self.isolate.iter().chain(&self.among).flat_map(Target::words);
         targets.chain(self.groups.iter().chain(&self.one_way).flatten())
     }
 }
 
-/// A shape of partition whose members are drawn when it begins.
+/// A predefined partition shape whose members are chosen at random when the partition begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Shape {
-    /// Two sides of equal size, or nearly so.
+    /// Two sides of equal or nearly equal size.
     Halves,
-    /// One node, cut off from the others.
+    /// One node is isolated from the others.
     IsolateOne,
     /// One node that cannot send to the others, or cannot receive from them.
     OneWay,
-    /// Two sides of any size.
+    /// Two sides of random size.
     RandomSplit,
-    /// A random number of nodes, fewer than half, cut off from the others.
+    /// A random minority of the nodes is separated from the others.
     Minority,
-    /// Two halves with one node in common, which reaches both.
+    /// Two halves and one bridge node that can reach both.
     Bridge,
-    /// Every node reaches a majority, but no two reach the same one: the nodes form a ring, and
-    /// each reaches only its nearest neighbours.
+    /// The nodes form a ring in which each reaches only its nearest neighbours, so every node sees
+    /// a different majority.
     MajoritiesRing,
     /// One node whose messages to the others are lost.
     OneWaySend,
     /// One node that receives nothing from the others.
     OneWayReceive,
-    /// A random share of all links.
+    /// A random fraction of all links is blocked.
     RandomGraph,
-    /// One zone, cut off from the others.
+    /// One zone is isolated from the others.
     Zone,
-    /// One node, cut off from the others again and again.
+    /// One node is repeatedly isolated and reconnected.
     Flapping,
-    /// One node after another, cut off from the others.
+    /// The nodes are isolated in turn, one at a time.
     Rolling,
-    /// Several nodes, cut off one by one; they return one by one, in another order.
+    /// Several nodes are cut off one by one, then reconnected one by one in a different order.
     Swizzle,
 }
 
 impl Shape {
-    /// All shapes, in the order of their numbers.
+    /// All shapes, in declaration order.
     pub const ALL: [Shape; 14] = [
         Shape::Halves,
         Shape::IsolateOne,
@@ -135,13 +136,13 @@ impl Shape {
         Shape::Swizzle,
     ];
 
-    /// Whether the cut changes while it lasts.
+    /// Returns true if the set of blocked links changes while the partition is active.
     #[must_use]
     pub fn changes(self) -> bool {
         matches!(self, Shape::Flapping | Shape::Rolling | Shape::Swizzle)
     }
 
-    /// Whether it singles out nodes, which may then be drawn from those of `among`.
+    /// Returns true if the shape isolates individual nodes, which `among` can restrict.
     #[must_use]
     pub fn singles_out(self) -> bool {
         match self {
@@ -163,44 +164,44 @@ impl Shape {
     }
 }
 
-/// Which nodes a client still reaches in a partition, unless a group names it.
+/// Which nodes a client can still reach during a partition, unless the client is listed in a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ClientSide {
-    /// All nodes.
+    /// Clients can reach all nodes.
     #[default]
     Both,
-    /// The side with the most nodes; if several have as many, the first.
+    /// Clients stay with the side that has the most nodes, or the first such side on a tie.
     Stay,
-    /// The side of the node that the client used last when the partition began.
+    /// Each client follows the node that it last contacted before the partition began.
     Follow,
 }
 
-/// A partition as a table.
+/// The table form of a partition.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct PartitionTable {
     /// Separates these nodes from all others.
     isolate: Option<Target>,
-    /// Separates these groups from each other. `others` is every node that no group names, and a
-    /// member of several groups reaches all of them.
+    /// Separates these groups from each other. `others` selects every node that is not listed in a
+    /// group. A member of several groups reaches all of them.
     groups: Option<Vec<Vec<String>>>,
-    /// Two groups: messages from the first to the second are lost, those back arrive.
+    /// Two groups. Messages from the first to the second are lost, but the reverse direction works.
     one_way: Option<Vec<Vec<String>>>,
-    /// A shape, whose members are drawn when the partition begins.
+    /// A predefined shape whose members are chosen at random when the partition begins.
     shape: Option<Shape>,
-    /// The nodes that a shape may cut off. Default: all.
+    /// The nodes that a shape may isolate. Default: all.
     among: Option<Target>,
-    /// With the shape `random-graph`: the share of links to cut. Default: 50%.
+    /// With the shape `random-graph`: the fraction of links to block. Default: 50%.
     share: Option<Ratio>,
     /// With the shape `random-graph`: whether all nodes still reach each other through other nodes.
     /// Default: true.
     connected: Option<bool>,
-    /// How long each phase of `flapping`, `rolling` and `swizzle` lasts. Default: 100 ms to 1 s.
-    /// Any other partition comes and goes with this period.
+    /// The duration of each phase of `flapping`, `rolling` and `swizzle`. Default: 100 ms to 1 s.
+    /// Any other partition is toggled on and off with this period.
     #[serde(default, deserialize_with = "not_zero")]
     period: Option<SpanRange>,
-    /// Which nodes the clients still reach, unless a group names them.
+    /// Which nodes a client can still reach, unless the client is listed in a group.
     #[serde(default)]
     clients: ClientSide,
 }
@@ -253,7 +254,7 @@ impl JsonSchema for Partition {
         let mut table = PartitionTable::json_schema(generator);
         one_of_keys(&mut table, &["isolate", "groups", "one_way", "shape"]);
         json_schema!({
-            "description": "How a partition cuts: a shape, or a table with one of `isolate`, \
+            "description": "A network partition: a shape, or a table with one of `isolate`, \
                             `groups`, `one_way` and `shape`.",
             "anyOf": [bare, table]
         })
@@ -273,13 +274,13 @@ impl Kind for Partition {
         if !self.one_way.is_empty() {
             if self.one_way.len() != 2 {
                 let found = self.one_way.len();
-                let message = format!("`one_way` has two groups, from and to; here are {found}");
+                let message = format!("`one_way` needs two groups (from and to), found {found}");
                 return table.wrong(&steps!["one_way"], message);
             }
             return check_groups(table, "one_way", &self.one_way);
         }
         if self.shape.is_none() && self.groups.len() < 2 {
-            let message = "`groups` needs at least two groups; `others` is every node not named";
+            let message = "`groups` needs at least two groups; `others` selects all unlisted nodes";
             return table.wrong(&steps!["groups"], message);
         }
         check_groups(table, "groups", &self.groups)
@@ -321,7 +322,7 @@ impl Kind for Partition {
     }
 
     fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let Aim::Cut { cut, pool, .. } = aim else { unreachable!("a partition aims at a cut") };
+        let Aim::Cut { cut, pool, .. } = aim else { unreachable!("a partition always targets a cut") };
         let changes = self.phases().map(|period| {
             let way = match self.shape {
                 Some(Shape::Rolling) => Way::Rolling { order: pool, next: 0 },
@@ -339,7 +340,7 @@ impl Kind for Partition {
 }
 
 impl Partition {
-    /// Checks the keys that only some shapes have.
+    /// Validates the keys that apply only to certain shapes.
     fn check_shape(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
         let graph = self.shape == Some(Shape::RandomGraph);
         let own = [("share", self.share.is_some()), ("connected", self.connected.is_some())];
@@ -354,14 +355,14 @@ impl Partition {
         }
         let Some(among) = &self.among else { return Ok(()) };
         if !self.shape.is_some_and(Shape::singles_out) {
-            let message = "`among` is for shapes that single out nodes, such as `isolate-one`";
+            let message = "`among` requires a shape that isolates nodes, such as `isolate-one`";
             return table.wrong_key(&steps!["among"], message);
         }
         table.check_target(&steps!["among"], among)
     }
 }
 
-/// That some node is not isolated, as far as the words say beforehand.
+/// Rejects an `isolate` target that covers every node, if that can be determined before the run.
 fn check_somebody_left(table: &TableCheck<'_>, target: &Target) -> Result<(), ScenarioError> {
     let mut named: Vec<NodeId> = Vec::new();
     for word in target.words() {
@@ -372,7 +373,7 @@ fn check_somebody_left(table: &TableCheck<'_>, target: &Target) -> Result<(), Sc
         }
     }
     if table.roster().nodes().all(|node| named.contains(&node)) {
-        return table.wrong(&steps!["isolate"], "these are all nodes; leave at least one out");
+        return table.wrong(&steps!["isolate"], "cannot isolate all nodes; leave at least one out");
     }
     Ok(())
 }
@@ -383,7 +384,7 @@ fn check_groups(
     groups: &[Vec<String>],
 ) -> Result<(), ScenarioError> {
     if groups.len() > GROUPS_MAX {
-        let message = format!("{} groups are more than {GROUPS_MAX}", groups.len());
+        let message = format!("expected at most {GROUPS_MAX} groups, found {}", groups.len());
         return table.wrong(&steps![key], message);
     }
     let mut others = false;
@@ -413,7 +414,7 @@ fn check_groups(
 }
 
 impl Partition {
-    /// A cut of this shape, its members drawn from a pool.
+    /// Builds a partition of the given shape from nodes chosen at random from `pool`.
     fn shaped_cut(&self, shape: Shape, mut pool: Vec<NodeId>, search: &mut Search<'_>) -> Aim {
         let (system, clients) = (search.system, self.clients);
         let nodes = system.roster().node_count();
@@ -421,7 +422,7 @@ impl Partition {
         let draws = &mut *search.draws;
         draws.shuffle(&mut pool);
         pool.retain(|node| system.is_member(*node));
-        // Drawn for every shape, so that another shape has the same order of nodes.
+        // Sampled for every shape, so that changing the shape does not change the node order.
         let outward = draws.below(2) != 0;
         let size = pool.len() as u64;
         let count = match shape {
@@ -467,14 +468,15 @@ impl Partition {
     }
 }
 
-/// The last of a pool apart from all others, and the rest for later.
+/// Isolates the last node of `pool`, and keeps the pool for later phases.
 fn last_of(system: &dyn System, pool: Vec<NodeId>, clients: ClientSide) -> Aim {
     let chosen: Vec<NodeId> = pool.last().copied().into_iter().collect();
     let cut = Cut::between(sides_of(system, &chosen, clients));
     Aim::Cut { cut, chosen, pool }
 }
 
-/// What these nodes send to the others is lost, or what the others send to them.
+/// Blocks messages from `nodes` to the other nodes if `outbound` is true, or else the reverse
+/// direction.
 fn muted(system: &dyn System, nodes: Vec<NodeId>, outward: bool, clients: ClientSide) -> Aim {
     let mut sides = sides_of(system, &nodes, clients);
     if !outward {
@@ -489,7 +491,7 @@ fn muted(system: &dyn System, nodes: Vec<NodeId>, outward: bool, clients: Client
     Aim::Cut { cut: Cut::one_way(sides), chosen: nodes, pool: Vec::new() }
 }
 
-/// These nodes apart from the others, but for one that is on both sides.
+/// Separates `nodes` from the other nodes. The `bridge` node, if any, is on both sides.
 fn apart(
     system: &dyn System,
     mut nodes: Vec<NodeId>,
@@ -504,7 +506,7 @@ fn apart(
     Aim::Cut { cut: Cut::between(sides), chosen: nodes, pool: Vec::new() }
 }
 
-/// These nodes, and clients, apart from all others.
+/// Separates the given nodes and clients from all other participants.
 fn isolated(system: &dyn System, alone: &[NodeId], clients: ClientSide) -> Aim {
     let cut = Cut::between(sides_of(system, alone, clients));
     let chosen = alone.iter().copied().filter(|node| !node.is_client()).collect();
@@ -522,7 +524,8 @@ fn ring(system: &dyn System, order: &[NodeId], clients: ClientSide) -> Aim {
     Aim::Cut { cut: Cut::ring(ring), chosen: Vec::new(), pool: Vec::new() }
 }
 
-/// A tree over the nodes: each but the first keeps its link to a drawn one before it in `order`.
+/// Returns the parent of each node in a random spanning tree. Every node except the first gets a
+/// parent that precedes it in `order`.
 fn parents(draws: &mut Stream, order: &[NodeId], nodes: u32) -> Vec<u32> {
     let mut parents: Vec<u32> = (0..nodes).collect();
     for (place, node) in order.iter().enumerate().skip(1) {
@@ -532,8 +535,9 @@ fn parents(draws: &mut Stream, order: &[NodeId], nodes: u32) -> Vec<u32> {
     parents
 }
 
-/// At which node each participant stands in a cut without sides. There a client that does not
-/// reach all is beside the node that it asked last, and at first beside the first.
+/// Maps each participant to the node whose connectivity it shares in a ring or graph partition. A
+/// client that cannot reach all nodes maps to the node it last contacted, or initially to the first
+/// server.
 fn places(system: &dyn System, clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
     let stand = |client: NodeId| match clients {
@@ -554,7 +558,8 @@ fn places(system: &dyn System, clients: ClientSide) -> Vec<u32> {
     roster.everybody().map(place).collect()
 }
 
-/// These participants on the first side, all other nodes on the second.
+/// Returns side bitmasks that put the given participants on the first side and all other nodes on
+/// the second.
 fn sides_of(system: &dyn System, alone: &[NodeId], clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
     let mut sides = vec![0; roster.everybody().count()];
@@ -568,8 +573,8 @@ fn sides_of(system: &dyn System, alone: &[NodeId], clients: ClientSide) -> Vec<u
     place_clients(system, sides, clients)
 }
 
-/// Each group on a side of its own, and the nodes of the first group alone; `None` if a word in one
-/// of them means nobody.
+/// Assigns each group its own side. Returns the side bitmasks and the nodes that are only in the
+/// first group, or `None` if a selector matches no participant.
 fn sides_of_groups(
     search: &mut Search<'_>,
     groups: &[Vec<String>],
@@ -602,8 +607,8 @@ fn sides_of_groups(
     Some((sides, chosen))
 }
 
-/// If no server is left for the side of the others, the unnamed client programs are on it: the cut
-/// could otherwise separate nobody.
+/// Moves unlisted client programs to `side` if it has no server. Otherwise the partition might not
+/// block any link.
 fn fill_empty_side(roster: &Roster, sides: &mut [u32], side: u32) {
     if roster.servers().any(|server| sides[server.index()] & side != 0) {
         return;
@@ -616,7 +621,7 @@ fn fill_empty_side(roster: &Roster, sides: &mut [u32], side: u32) {
     }
 }
 
-/// Puts clients and client programs that no group names on their side.
+/// Assigns a side to each client and client program that is not listed in a group.
 fn place_clients(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
     let on = |bit: u32| {
@@ -625,7 +630,7 @@ fn place_clients(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) 
     };
     let used = (0..32).map(|bit| 1 << bit).filter(|bit| on(*bit) > 0);
     let largest = used.max_by_key(|bit| (on(*bit), Reverse(*bit))).unwrap_or(ALL_SIDES);
-    // No cut separates a client from its program: naming either places both.
+    // A client is never separated from its program, so listing either one assigns both.
     let pairs = || roster.clients().filter_map(|client| Some((client, roster.program_of(client)?)));
     for (client, program) in pairs() {
         if sides[program.index()] == 0 {
@@ -651,10 +656,10 @@ fn place_clients(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) 
     sides
 }
 
-/// A partition in force, with how it changes if it does.
+/// An active partition, with its phase schedule if it changes over time.
 struct Partitioned(Option<Changes>);
 
-/// How a cut changes while it lasts.
+/// The timing and pattern of a partition that changes over time.
 struct Changes {
     period: SpanRange,
     clients: ClientSide,
@@ -662,23 +667,23 @@ struct Changes {
 }
 
 enum Way {
-    /// The cut comes and goes.
+    /// The partition is alternately applied and healed.
     Flapping { cut: Cut, whole: bool },
-    /// Each of these is cut off in turn.
+    /// Each node in `order` is isolated in turn.
     Rolling { order: Vec<NodeId>, next: usize },
-    /// Some of these are cut off one by one, and let back one by one.
+    /// Some nodes of `pool` are cut off one by one, then reconnected one by one.
     Swizzle { pool: Vec<NodeId>, all: bool, to_cut: Vec<NodeId>, out: Vec<NodeId> },
 }
 
 impl Way {
-    /// The first round of a swizzle, in which the last of the pool is cut off already.
+    /// Starts the first swizzle round, in which the last node of `pool` is already cut off.
     fn swizzle(pool: Vec<NodeId>, all: bool, draws: &mut Stream) -> Way {
         let mut to_cut = swizzle_round(&pool, all, draws);
         let out = to_cut.pop().into_iter().collect();
         Way::Swizzle { pool, all, to_cut, out }
     }
 
-    /// The nodes that are apart in the next phase; the cut itself where that stays the same.
+    /// Advances to the next phase and returns it.
     fn next(&mut self, draws: &mut Stream) -> Phase {
         match self {
             Way::Flapping { cut, whole } => {
@@ -706,14 +711,15 @@ impl Way {
     }
 }
 
-/// A phase of a cut that changes.
+/// One phase of a partition that changes over time.
 enum Phase {
     Cut(Cut),
-    /// These nodes apart from the others; the network is whole if there are none.
+    /// The listed nodes are separated from the others. An empty list means the network is healed.
     Apart(Vec<NodeId>),
 }
 
-/// The last of the pool, up to all of it.
+/// Returns the nodes to cut off in one swizzle round: a random suffix of `pool`, or the entire pool
+/// if `use_all` is true.
 fn swizzle_round(pool: &[NodeId], all: bool, draws: &mut Stream) -> Vec<NodeId> {
     let first = draws.below(pool.len() as u64) as usize;
     pool[if all { 0 } else { first }..].to_vec()
@@ -725,7 +731,7 @@ impl Changes {
         scene.set_alarm(after, 0);
     }
 
-    /// The cut of the next phase; `None` while the network is whole.
+    /// Advances to the next phase and returns its cut, or `None` if the network is healed.
     fn next(&mut self, scene: &mut Scene<'_>) -> Option<Cut> {
         match self.way.next(scene.whom) {
             Phase::Cut(cut) => Some(cut),
@@ -757,7 +763,7 @@ impl InForce for Partitioned {
     }
 }
 
-/// `chaos.partition`: partitions that come and go.
+/// `chaos.partition`: temporary network partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosPartition {
@@ -768,13 +774,13 @@ pub struct ChaosPartition {
     /// How long a partition lasts.
     #[serde(rename = "for")]
     pub lasts: SpanRange,
-    /// The shapes to draw from. Default: all that are possible in the cluster.
+    /// The shapes to choose from. Default: all shapes that the cluster supports.
     #[serde(default)]
     pub shapes: Vec<Shape>,
-    /// How long each phase of `flapping`, `rolling` and `swizzle` lasts. Default: 100 ms to 1 s.
+    /// The duration of each phase of `flapping`, `rolling` and `swizzle`. Default: 100 ms to 1 s.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
     pub period: Option<SpanRange>,
-    /// Which nodes the clients still reach.
+    /// Which nodes the clients can still reach.
     #[serde(default)]
     pub clients: ClientSide,
 }
@@ -791,8 +797,8 @@ impl Drawn for ChaosPartition {
         }
     }
 
-    /// A cut keeps at most a minority of each kind of nodes apart; a ring and a graph, in which
-    /// nobody is apart, come when nobody else is.
+    /// Isolates at most a minority of each node kind at a time. Ring and graph partitions isolate
+    /// no particular node, so they are generated only while no other node is isolated.
     fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("partition", self.every);
         let zones = !stage.roster.zones().is_empty();
@@ -829,7 +835,7 @@ impl Drawn for ChaosPartition {
     }
 }
 
-/// A partition of this shape, if there is room for one.
+/// Generates a partition of the given shape, or returns `None` if the budget does not allow it.
 fn drawn(
     stage: &Stage<'_>,
     shape: Shape,
@@ -880,8 +886,8 @@ fn drawn(
     }
 }
 
-/// A minority, or a part of it, on one side, and the others on the other; with one of those on both
-/// if it is a bridge.
+/// Generates a partition between the minority `cut` (or a subset of it) and the other nodes. For
+/// the `bridge` shape, one node is on both sides.
 fn drawn_sides(
     stage: &Stage<'_>,
     shape: Shape,
@@ -896,7 +902,8 @@ fn drawn_sides(
             let rest = roster.servers().filter(|node| !roster.is_spare(*node));
             let rest: Vec<NodeId> = rest.filter(|node| !cut.contains(node)).collect();
             let bridge = if rest.is_empty() {
-                // The budget covers every node: one is the bridge, and half of the others are cut.
+                // The budget covers every node, so make one the bridge and cut off half of the
+                // rest.
                 let bridge = cut.remove(pick(word, cut.len()));
                 stream.shuffle(&mut cut);
                 cut.truncate(cut.len() / 2);
@@ -918,7 +925,8 @@ fn drawn_sides(
     (!cut.is_empty()).then(|| Partition { groups: sides.to_vec(), ..Partition::default() })
 }
 
-/// What this node sends to the others is lost, or what they send to it.
+/// Returns a partition that blocks the named node's outbound messages if `outbound` is true, or
+/// else its inbound messages.
 fn drawn_one_way(name: String, outward: bool) -> Partition {
     let (names, others) = (vec![name], vec!["others".to_string()]);
     let one_way = if outward { vec![names, others] } else { vec![others, names] };

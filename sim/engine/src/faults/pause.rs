@@ -1,4 +1,5 @@
-//! `pause`: stops nodes for a while; they keep their memory, and clocks go on.
+//! The `pause` fault: suspends nodes temporarily. They keep their memory, and their clocks keep
+//! running.
 
 use super::{Drawn, Held, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage};
@@ -8,7 +9,7 @@ use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A pause.
+/// Suspends nodes. They keep their memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {}
@@ -25,7 +26,7 @@ impl Kind for Pause {
     }
 }
 
-/// `chaos.pause`: nodes that stop for a while and keep their memory.
+/// `chaos.pause`: nodes are suspended temporarily and keep their memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosPause {

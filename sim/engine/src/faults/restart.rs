@@ -1,5 +1,5 @@
-//! `restart`: stops nodes in good order, one after another or at once, and starts them with another
-//! configuration.
+//! The `restart` fault: shuts nodes down cleanly, either in sequence or all together, and restarts
+//! them with a new configuration.
 
 use super::{Drawn, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage};
@@ -20,10 +20,10 @@ use std::collections::{BTreeMap, VecDeque};
 pub struct Restart {
     /// How long a node stays down.
     pub down: SpanRange,
-    /// How long after one node the next is shut down. Default: all are shut down at once.
+    /// The delay between shutting down consecutive nodes. Default: all shut down together.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gap: Option<Span>,
-    /// Keys of `[config]` with their new values.
+    /// The `[config]` keys to change, with their new values.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, serde_json::Value>,
 }
@@ -34,16 +34,16 @@ impl Default for Restart {
     }
 }
 
-/// A restart under way.
+/// The state of a restart that is in progress.
 struct Rolling {
     restart: Restart,
-    /// Nodes that are still to be stopped.
+    /// Nodes that have not been stopped yet.
     waiting: VecDeque<NodeId>,
-    /// Nodes that are stopped.
+    /// Nodes that are currently stopped.
     down: Vec<NodeId>,
 }
 
-/// The alarm for the next node to be stopped; any other is for the node of that number to boot.
+/// The alarm value that stops the next node. Any other value is the index of a node to boot.
 const NEXT: u32 = u32::MAX;
 
 impl Kind for Restart {
@@ -72,7 +72,7 @@ impl Kind for Restart {
 }
 
 impl Rolling {
-    /// Stops the next node, or all of them if there is no gap between them.
+    /// Stops the next node, or all remaining nodes if no `gap` is configured.
     fn stop_next(&mut self, scene: &mut Scene<'_>) {
         while let Some(node) = self.waiting.pop_front() {
             self.down.push(node);
@@ -110,7 +110,7 @@ impl InForce for Rolling {
     }
 }
 
-/// `chaos.restart`: nodes that shut down cleanly, one at a time, and restart.
+/// `chaos.restart`: nodes shut down cleanly and restart, one at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosRestart {
@@ -120,7 +120,7 @@ pub struct ChaosRestart {
     pub every: Span,
     /// How long a node stays down.
     pub down: SpanRange,
-    /// Keys of `[config]` with their new values.
+    /// The `[config]` keys to change, with their new values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, serde_json::Value>,
 }

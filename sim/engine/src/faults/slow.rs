@@ -1,4 +1,4 @@
-//! `slow`: makes nodes slow: their processor, their disk or both.
+//! The `slow` fault: slows down the CPU, the disk or both on selected nodes.
 
 use super::{Drawn, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage};
@@ -13,26 +13,26 @@ use crate::units::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A slow node. Ranges are drawn for each node.
+/// Slows down nodes. Ranges are sampled separately for each node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Slow {
-    /// How many times longer the node's work takes.
+    /// The factor by which the node's CPU work takes longer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu: Option<FactorRange>,
-    /// How many times longer the node's disk takes.
+    /// The factor by which the node's disk operations take longer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<FactorRange>,
 }
 
 const NOTHING_SLOW: &str = "expected `cpu`, `disk` or both";
 
-/// How slow faults make nodes. A node is as slow as the worst of its faults says: factors that
-/// multiplied could keep a sync going long after the storm.
+/// The slowdowns of all active `slow` faults. Overlapping faults use the largest factor, because
+/// multiplying the factors could keep a sync running long after the storm.
 #[derive(Debug, Default)]
 pub(crate) struct Speeds(Vec<Speed>);
 
-/// How slow one fault makes one node.
+/// The slowdown that one fault applies to one node.
 #[derive(Clone, Copy, Debug)]
 struct Speed {
     fault: u32,
@@ -40,19 +40,19 @@ struct Speed {
     slowness: Slowness,
 }
 
-/// How slow a node is, and for how long.
+/// A node's CPU and disk slowdown factors, and the time at which they expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slowness {
-    /// How many thousandths of its time its work takes.
+    /// The CPU slowdown factor in thousandths (1000 is normal speed).
     pub cpu: u32,
-    /// How many thousandths of its time its disk takes.
+    /// The disk slowdown factor in thousandths (1000 is normal speed).
     pub disk: u32,
-    /// When that ends at the latest.
+    /// The latest time at which the slowdown ends.
     pub until: Time,
 }
 
-/// How long it takes from `begin` on to do what takes `time` at full speed, where `part` of what
-/// slows the node counts.
+/// Returns the duration of work that starts at `begin` and takes `time` at full speed. `factor_of`
+/// selects the CPU or disk factor of each slowdown.
 pub(crate) fn slowed(
     slowness: &[Slowness],
     part: fn(&Slowness) -> u32,
@@ -84,7 +84,7 @@ impl Speeds {
     }
 }
 
-/// Nodes that are slow until the fault ends.
+/// An active `slow` fault and the nodes that it affects.
 struct Slowed(Vec<NodeId>);
 
 impl Kind for Slow {
@@ -113,21 +113,21 @@ impl InForce for Slowed {
     }
 }
 
-/// `chaos.slow`: nodes that are slow for a while, one at a time.
+/// `chaos.slow`: nodes slow down temporarily, one at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosSlow {
-    /// The mean time between two such faults (exponentially distributed).
+    /// The mean time between two slowdowns (exponentially distributed).
     #[serde(deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub every: Span,
     /// How long each fault lasts.
     #[serde(rename = "for")]
     pub lasts: SpanRange,
-    /// How many times longer a node's work takes.
+    /// The factor by which a node's CPU work takes longer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<FactorRange>,
-    /// How many times longer the node's disk takes.
+    /// The factor by which a node's disk operations take longer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk: Option<FactorRange>,
 }

@@ -1,4 +1,4 @@
-//! `wipe`: stops nodes and empties their disks.
+//! The `wipe` fault: crashes nodes and erases their disks.
 
 use super::{Drawn, Held, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage};
@@ -11,7 +11,7 @@ use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A crash that also loses the disk.
+/// A crash that also erases the node's disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Wipe {
@@ -24,7 +24,7 @@ pub struct Wipe {
 }
 
 impl Wipe {
-    /// Whether the disks of the run have to be kept as they were.
+    /// Returns true if the run must retain earlier disk states to restore a backup from.
     pub(crate) fn needs_backup(&self) -> bool {
         self.backup.is_some()
     }
@@ -62,11 +62,11 @@ impl Kind for Wipe {
     }
 }
 
-/// `chaos.wipe`: nodes that crash, lose their disk and restart.
+/// `chaos.wipe`: nodes crash, lose their disk and restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosWipe {
-    /// The mean time between two such crashes (exponentially distributed).
+    /// The mean time between two wipes (exponentially distributed).
     #[serde(deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub every: Span,

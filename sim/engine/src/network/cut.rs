@@ -1,50 +1,52 @@
-//! Cuts: who may not reach whom while a partition is in force.
+//! Cuts: the sets of links that active partitions block.
 //!
-//! The invariant: a cut is a label, a place or a set of bits for each participant and a rule over
-//! two of them; its memory is linear in the number of participants, whatever it cuts.
+//! A cut stores one label, position or bitmask per participant, plus a rule that compares two of
+//! them. Its memory use is therefore linear in the number of participants, however many links it
+//! blocks.
 
 use crate::stream::hashed;
 use crate::units::Ratio;
 
-/// A cut in force: who may not reach whom.
+/// The set of links blocked by an active partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut(Rule);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Rule {
-    /// For each participant (nodes, then clients) the sides it is on, as bits: two participants
-    /// without a side in common cannot reach each other.
+    /// A bitmask of sides for each participant (nodes first, then clients). Two participants that
+    /// share no side cannot reach each other.
     Sides(Vec<u32>),
-    /// As before, but only what the first side sends to the second is lost.
+    /// Like `Sides`, but only messages from the first side to the second are lost.
     OneWay(Vec<u32>),
-    /// Nodes stand in a ring and reach their nearest neighbours.
+    /// The nodes form a ring and reach only their nearest neighbours.
     Ring(Ring),
-    /// Links are cut one by one.
+    /// Each link is blocked or left open independently.
     Graph(Graph),
 }
 
-/// The side of who is on all sides.
+/// The side bitmask of a participant that is on every side.
 pub const ALL_SIDES: u32 = u32::MAX;
 
-/// The place of who reaches everybody.
+/// The position of a participant that can reach all others.
 pub const EVERYWHERE: u32 = u32::MAX;
 
-/// The most groups that a cut can have: each has a letter.
+/// The maximum number of groups in a cut. Each group is labelled with a letter from A to Z.
 pub const GROUPS_MAX: usize = 26;
 
-/// A ring of nodes in which each reaches a majority, and no two the same one.
+/// A ring of nodes in which every node reaches a different majority.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ring {
-    /// For each participant its place in the ring; a client has that of a node, or
+    /// Each participant's position in the ring. A client has the position of a node, or
     /// [`EVERYWHERE`].
     pub places: Vec<u32>,
-    /// How many places there are.
+    /// The number of positions in the ring.
     pub size: u32,
 }
 
 impl Ring {
-    /// Of three nodes each is everybody's neighbour, so there the ring is opened. Otherwise a node
-    /// reaches as many neighbours on either side as it takes for a majority.
+    /// Returns true if the link is blocked. A node reaches just enough neighbours on each side to
+    /// form a majority. A ring of three nodes would be fully connected, so one of its links is
+    /// blocked.
     fn blocks(&self, from: usize, to: usize) -> bool {
         let (from, to) = (place(&self.places, from), place(&self.places, to));
         if from == EVERYWHERE || to == EVERYWHERE {
@@ -59,17 +61,18 @@ impl Ring {
     }
 }
 
-/// Links that are cut one by one, in both directions.
+/// A partition that blocks randomly chosen links in both directions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Graph {
-    /// For each participant the node where it stands: a node at itself, a client at a node or
-    /// [`EVERYWHERE`].
+    /// The node whose links each participant uses. A node maps to itself, and a client maps to a
+    /// node or to [`EVERYWHERE`].
     pub places: Vec<u32>,
-    /// What decides over each link.
+    /// The hash key that determines which links are blocked.
     pub key: u64,
-    /// The share of links that are cut.
+    /// The fraction of links that are blocked.
     pub share: Ratio,
-    /// For each node one to which its link holds in any case: a tree, if the rest is connected.
+    /// Each node's parent in a spanning tree whose links are never blocked. Empty if the graph need
+    /// not stay connected.
     pub parents: Vec<u32>,
 }
 
@@ -88,37 +91,37 @@ impl Graph {
     }
 }
 
-/// The place of a participant; one who is not listed, as an operator, reaches everybody.
+/// Returns a participant's position. Unlisted participants, such as the operator, reach all others.
 fn place(places: &[u32], participant: usize) -> u32 {
     places.get(participant).copied().unwrap_or(EVERYWHERE)
 }
 
 impl Cut {
-    /// A cut between sides. Sides are bits, one word per participant.
+    /// Creates a cut between sides, given one bitmask of sides per participant.
     #[must_use]
     pub fn between(sides: Vec<u32>) -> Cut {
         Cut(Rule::Sides(sides))
     }
 
-    /// A cut from side 1 to side 2.
+    /// Creates a cut that blocks only messages from side 1 to side 2.
     #[must_use]
     pub fn one_way(sides: Vec<u32>) -> Cut {
         Cut(Rule::OneWay(sides))
     }
 
-    /// A cut that leaves a ring.
+    /// Creates a cut that leaves the nodes connected in a ring.
     #[must_use]
     pub fn ring(ring: Ring) -> Cut {
         Cut(Rule::Ring(ring))
     }
 
-    /// A cut of links one by one.
+    /// Creates a cut that blocks randomly chosen links.
     #[must_use]
     pub fn graph(graph: Graph) -> Cut {
         Cut(Rule::Graph(graph))
     }
 
-    /// Whether it keeps what `from` sends from `to`; both are places among all participants.
+    /// Returns true if messages from `from` to `to` are blocked. Both are participant indices.
     #[must_use]
     pub fn blocks(&self, from: usize, to: usize) -> bool {
         let side = |sides: &[u32], at: usize| sides.get(at).copied().unwrap_or(ALL_SIDES);
@@ -130,26 +133,27 @@ impl Cut {
         }
     }
 
-    /// Whether only one direction is cut.
+    /// Returns true if only one direction is blocked.
     #[must_use]
     pub fn is_one_way(&self) -> bool {
         matches!(self.0, Rule::OneWay(_))
     }
 
-    /// Whether it has sides, which have letters.
+    /// Returns true if the cut divides participants into sides, unlike a ring or a graph.
     #[must_use]
     pub fn has_sides(&self) -> bool {
         matches!(self.0, Rule::Sides(_) | Rule::OneWay(_))
     }
 
-    /// The sides of a participant, as bits.
+    /// Returns the bitmask of the sides that a participant is on.
     #[must_use]
     pub(crate) fn sides_of(&self, participant: usize) -> u32 {
         let (Rule::Sides(sides) | Rule::OneWay(sides)) = &self.0 else { return ALL_SIDES };
         sides.get(participant).copied().unwrap_or(ALL_SIDES)
     }
 
-    /// The letters of a participant's sides; empty for who is on all, or where there are none.
+    /// Returns the labels (`A`, `B`, …) of a participant's sides. The string is empty if the
+    /// participant is on every side or the cut has no sides.
     #[must_use]
     pub fn letters(&self, participant: usize) -> String {
         let (Rule::Sides(sides) | Rule::OneWay(sides)) = &self.0 else { return String::new() };

@@ -1,7 +1,7 @@
-//! Which links a thing is about: those that differ for good, and those that a fault makes worse.
+//! Sets of links, used for permanent per-link settings and for link faults.
 //!
-//! The invariant: participants carry labels and a rule looks at two of them; no list of pairs is
-//! kept, so that memory is linear in the number of participants.
+//! A set stores one label per participant rather than a list of pairs, so its memory use is linear
+//! in the number of participants.
 
 use super::profile::{Link, Partial, Profile};
 use super::zones;
@@ -14,12 +14,12 @@ use crate::stream::hashed;
 use crate::units::SpanRange;
 use std::collections::BTreeMap;
 
-/// Links from some participants to others.
+/// The links from one group of participants to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkSet {
-    /// For each participant, as bits: whether it is among the first, among the second.
+    /// For each participant, a bitmask of the groups (`FIRST`, `SECOND`) that it belongs to.
     labels: Vec<u8>,
-    /// Whether the links from the second to the first belong to it.
+    /// Whether the set also includes the links from the second group to the first.
     both: bool,
 }
 
@@ -27,8 +27,8 @@ const FIRST: u8 = 1;
 const SECOND: u8 = 2;
 
 impl LinkSet {
-    /// Links from the places `first` to the places `second` among `count` participants; with
-    /// `both`, and back.
+    /// Creates the set of links from the participant indices in `first` to those in `second`, out
+    /// of `count` participants. If `bidirectional` is true, the reverse links are included.
     #[must_use]
     pub fn new(count: usize, first: &[usize], second: &[usize], both: bool) -> LinkSet {
         let mut labels = vec![0; count];
@@ -37,7 +37,7 @@ impl LinkSet {
         LinkSet { labels, both }
     }
 
-    /// Whether the link from one place to another belongs to it.
+    /// Returns true if the set contains the link between the given participant indices.
     #[must_use]
     pub fn covers(&self, from: usize, to: usize) -> bool {
         let label = |place: usize| self.labels.get(place).copied().unwrap_or_default();
@@ -47,26 +47,26 @@ impl LinkSet {
     }
 }
 
-/// What a fault makes of links.
+/// The effect of a fault on a set of links.
 #[derive(Clone, Debug)]
 pub enum Worsening {
-    /// They have other properties.
+    /// Overrides link settings such as loss or latency.
     Degrade(Partial),
-    /// Their messages take longer.
+    /// Adds latency to each message.
     Lag {
-        /// By how much.
+        /// The range of the additional latency.
         by: SpanRange,
-        /// What the words of a message are hashed with.
+        /// The key for hashing a message's random bits to sample its delay.
         key: u64,
     },
-    /// Their messages set out when it ends.
+    /// Delays sending each message until the fault ends.
     Clog {
-        /// When that is.
+        /// The time at which the fault ends.
         until: Time,
     },
-    /// Their messages travel, and wait at the end of the link until it ends.
+    /// Lets messages travel, but holds them at the receiving end until the fault ends.
     Hold {
-        /// When that is.
+        /// The time at which the fault ends.
         until: Time,
     },
 }
@@ -78,7 +78,8 @@ impl Worsening {
         }
     }
 
-    /// When a message arrives that would arrive `after` so many nanoseconds.
+    /// Returns a message's delay in nanoseconds with this fault applied, given its delay without
+    /// it.
     pub(super) fn put_off(&self, after: u64, now: Time, words: [u32; 4]) -> u64 {
         match self {
             Worsening::Degrade(_) => after,
@@ -91,7 +92,7 @@ impl Worsening {
     }
 }
 
-/// A fault in force on links.
+/// An active fault on a set of links.
 #[derive(Clone, Debug)]
 pub(super) struct Worse {
     pub(super) number: u32,
@@ -99,19 +100,20 @@ pub(super) struct Worse {
     pub(super) worsening: Worsening,
 }
 
-/// Links that differ from `[network]` for good: participants of which the same is said are of one
-/// class, and a table over classes leads to what a link is like.
+/// The profiles of links that permanently differ from `[network]`. Participants that match the same
+/// entries form a class, and a table maps each pair of classes to a link profile.
 #[derive(Clone, Debug)]
 pub(super) struct Overrides {
     classes: Vec<u32>,
     count: usize,
-    /// For each pair of classes the number of a profile, from 1; 0 for the base.
+    /// The one-based index into `profiles` for each pair of classes, or 0 for the base profile.
     table: Vec<u32>,
     profiles: Vec<Profile>,
 }
 
 impl Overrides {
-    /// What the zones and `[[network.links]]` say; `None` if all links are alike.
+    /// Builds the table from the zones and `[[network.links]]`. Returns `None` if all links use the
+    /// base profile.
     pub(super) fn new(
         table: &tables::Network,
         roster: &Roster,
@@ -157,7 +159,8 @@ impl Overrides {
         Some(overrides)
     }
 
-    /// The number of the profile on which these entries were laid, the last one uppermost.
+    /// Returns the one-based index of the profile that results from applying the `covering` entries
+    /// to `base` in order, or 0 if there are none. Creates the profile if needed.
     fn number(
         &mut self,
         merged: &mut BTreeMap<Vec<usize>, u32>,
@@ -177,7 +180,7 @@ impl Overrides {
         })
     }
 
-    /// What the link from one place to another is like, if it is not as the base.
+    /// Returns the profile of a link, or `None` if the link uses the base profile.
     #[inline]
     pub(super) fn profile(&self, from: usize, to: usize) -> Option<&Profile> {
         let class = |place: usize| self.classes.get(place).map(|class| *class as usize);
@@ -186,16 +189,16 @@ impl Overrides {
     }
 }
 
-/// The two ends of links, and whether both directions are meant.
+/// Returns the two endpoints of a link entry and whether the entry applies to both directions.
 fn ends(link: &tables::Link) -> (&Target, &Target, bool) {
     match (link.between.as_deref(), &link.from, &link.to) {
         (Some([first, second]), _, _) => (first, second, true),
         (_, Some(from), Some(to)) => (from, to, false),
-        _ => unreachable!("validation lets no link pass without its two ends"),
+        _ => unreachable!("validation ensures that a link has both endpoints"),
     }
 }
 
-/// The places of those whom the words of a link mean.
+/// Returns the indices of the participants that `target` selects.
 fn members(target: &Target, roster: &Roster) -> Vec<usize> {
     let members = |word: &String| -> Vec<NodeId> {
         match Word::parse(word, roster, &[]) {
@@ -203,7 +206,7 @@ fn members(target: &Target, roster: &Roster) -> Vec<usize> {
             Some(Word::Name(id)) => vec![id],
             Some(Word::Kind(kind)) => roster.members_of(kind).into_iter().flatten().collect(),
             Some(Word::Zone(zone)) => roster.in_zone(zone),
-            _ => unreachable!("validation lets only such words pass"),
+            _ => unreachable!("validation rejects all other selectors"),
         }
     };
     target.words().iter().flat_map(members).map(|id| roster.place(id)).collect()

@@ -1,10 +1,9 @@
-//! The links between participants: what becomes of a message is decided here, once, when it is
-//! sent.
+//! The simulated network. Each message's outcome is decided here, once, when the message is sent.
 //!
-//! The invariant: what links make of a message is a function of the links as they are at that
-//! instant, of what queues before it where bandwidth is bounded, and of the four words it owns;
-//! every message uses up its words, whatever is switched on, and what more it needs is hashed from
-//! them.
+//! The outcome depends only on the current state of the links, on the backlog of a
+//! bandwidth-limited link, and on four random values that belong to the message. Every message
+//! consumes all four values, whichever features are enabled. Any further randomness is derived from
+//! them by hashing.
 
 mod cut;
 mod links;
@@ -26,78 +25,79 @@ use priorities::Priorities;
 use profile::Profile;
 use std::collections::BTreeMap;
 
-/// What becomes of a message.
+/// The decision on whether, when and in what form a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fate<M> {
-    /// After how many nanoseconds it arrives, or why it does not.
+    /// The delivery delay in nanoseconds, or the reason why the message is lost.
     pub arrival: Result<u64, Loss>,
-    /// After how many nanoseconds a second copy of it arrives, as it was sent.
+    /// The delay in nanoseconds of an unmodified duplicate, if there is one.
     pub copy: Option<u64>,
-    /// What arrives in its place.
+    /// A message to deliver instead of the original.
     pub replace: Option<M>,
 }
 
-/// A message about to leave.
+/// A message that is about to be sent, with its sender, recipient and send time.
 #[derive(Clone, Copy, Debug)]
 pub struct Envelope<'a, M> {
-    /// The sender.
+    /// The sender of the message.
     pub from: NodeId,
-    /// The addressee.
+    /// The recipient of the message.
     pub to: NodeId,
-    /// The instant of true time.
+    /// The true simulated time at which the message is sent.
     pub at: Time,
-    /// The message.
+    /// The message payload.
     pub message: &'a M,
 }
 
-/// A network of a protocol's own, or a liar in it: may change the fate of any message.
+/// A protocol's custom network model or Byzantine adversary, which can override the delivery
+/// decision for any message.
 ///
-/// It draws from the message's words alone ([`hashed`] makes more of them), so that a run stays a
-/// function of its plan; it may remember what it has seen.
+/// An implementation may keep state, but must take all randomness from the message's random values,
+/// so that a run remains a function of its plan. Use [`hashed`] to derive more values.
 pub trait NetworkModel<M> {
-    /// What becomes of a message of which the links would make `fate`.
+    /// Returns the final delivery decision for a message, given the built-in network's `decision`.
     fn fate(&mut self, envelope: Envelope<'_, M>, words: [u32; 4], fate: Fate<M>) -> Fate<M>;
 }
 
-/// What the links make of a message.
+/// The outcome of sending a message over a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Course {
-    /// After how many nanoseconds it arrives, or why it does not.
+    /// The delivery delay in nanoseconds, or the reason why the message is lost.
     pub arrival: Result<u64, Loss>,
-    /// After how many nanoseconds a second copy of it arrives.
+    /// The delay in nanoseconds of a duplicate, if there is one.
     pub copy: Option<u64>,
-    /// Whether it is corrupted on the way.
+    /// Whether the message is corrupted in transit.
     pub corrupted: bool,
 }
 
-/// Why a message does not arrive.
+/// The reason why a message was not delivered.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Loss {
-    /// The network lost it.
+    /// The network dropped the message at random.
     Dropped,
-    /// A partition is between sender and addressee.
+    /// A partition separates the sender from the recipient.
     Cut,
-    /// The addressee was down when it arrived.
+    /// The recipient was down when the message arrived.
     Down,
-    /// The addressee was busy and its inbox full.
+    /// The recipient was busy and its inbox was full.
     Full,
-    /// There is no such addressee.
+    /// The recipient does not exist.
     Nobody,
-    /// It was corrupted, and its checksum showed it.
+    /// The message was corrupted and failed its checksum.
     Corrupted,
-    /// The queue before its link was full.
+    /// The link's queue was full.
     Congested,
-    /// Its session is over, though its sender did not know yet.
+    /// The session had ended, but the sender had not yet noticed.
     Reset,
-    /// Too much of what its sender sent before is not acknowledged.
+    /// The sender had too much unacknowledged data.
     Overflow,
 }
 
 impl Loss {
-    /// What became of the message, and why: `lost: cut off`.
+    /// Returns a short description for display, such as `lost: cut off`.
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
@@ -120,19 +120,19 @@ impl Loss {
     }
 }
 
-/// A message on its way, as the links see it.
+/// The sender and recipient of a message in transit.
 #[derive(Clone, Copy, Debug)]
 pub struct Passage {
-    /// The sender.
+    /// The sender of the message.
     pub from: NodeId,
-    /// The addressee.
+    /// The recipient of the message.
     pub to: NodeId,
 }
 
-/// What the words of a message are hashed with for whether it is corrupted.
+/// The key for hashing a message's random bits to decide whether it is corrupted.
 const CORRUPTION: u64 = 0x636f_7272_7570_7431;
 
-/// All links: what `[network]` says of each, and the faults in force.
+/// The state of all links: their `[network]` settings and the active faults.
 #[derive(Clone, Debug)]
 pub struct Network {
     base: Profile,
@@ -140,16 +140,16 @@ pub struct Network {
     cuts: Vec<(u32, Cut)>,
     worse: Vec<Worse>,
     priorities: Option<Box<Priorities>>,
-    /// Until when each link of bounded bandwidth is busy; those that have never been are not here.
+    /// The time until which each bandwidth-limited link is busy. Unused links have no entry.
     busy: BTreeMap<(u32, u32), Time>,
     nodes: usize,
-    /// Whether all links are alike and nothing but latency, loss, duplication and reordering is
-    /// on.
+    /// Whether the fast path applies: all links are identical and use only latency, loss,
+    /// duplication and reordering.
     plain: bool,
 }
 
 impl Network {
-    /// Links as `[network]` says, without faults.
+    /// Creates a fault-free network from the `[network]` table.
     #[must_use]
     pub fn new(table: &tables::Network, roster: &Roster) -> Network {
         let base = Profile::new(table);
@@ -167,7 +167,7 @@ impl Network {
         network
     }
 
-    /// Makes of links without faults what another network makes of them.
+    /// Replaces the link profiles with those of `other`, keeping the active faults.
     pub(crate) fn become_like(&mut self, other: Network) {
         (self.base, self.overrides) = (other.base, other.overrides);
         self.refresh();
@@ -181,52 +181,54 @@ impl Network {
             && self.base.is_plain();
     }
 
-    /// The place of a participant among all: nodes first, then clients.
+    /// Returns a participant's index among all participants, with nodes first and then clients.
     #[must_use]
     pub fn place(&self, id: NodeId) -> usize {
         if id.is_client() { self.nodes + id.index() } else { id.index() }
     }
 
-    /// Puts a cut into force under a number.
+    /// Activates a cut on behalf of the fault `fault_index`.
     pub fn cut(&mut self, number: u32, cut: Cut) {
         self.cuts.push((number, cut));
         self.refresh();
     }
 
-    /// Makes links worse under a number.
+    /// Degrades a set of links on behalf of the fault `fault_index`.
     pub fn worsen(&mut self, number: u32, links: LinkSet, worsening: Worsening) {
         self.worse.push(Worse { number, links, worsening });
         self.refresh();
     }
 
-    /// Ends the cut, or what makes links worse, with this number.
+    /// Removes the cuts and link degradations of the fault `fault_index`.
     pub fn heal(&mut self, number: u32) {
         self.cuts.retain(|(other, _)| *other != number);
         self.worse.retain(|other| other.number != number);
         self.refresh();
     }
 
-    /// Ends the priorities of links.
+    /// Disables link priorities.
     pub fn level(&mut self) {
         self.priorities = None;
         self.refresh();
     }
 
-    /// The cuts in force, in the order in which they began.
+    /// Returns the active cuts, oldest first.
     pub fn cuts(&self) -> impl Iterator<Item = &Cut> {
         self.cuts.iter().map(|(_, cut)| cut)
     }
 
-    /// Whether a cut keeps what `from` sends from `to`.
+    /// Returns true if an active cut blocks messages from the sender to the recipient.
     #[must_use]
     pub fn blocked(&self, passage: Passage) -> bool {
         let (from, to) = (self.place(passage.from), self.place(passage.to));
         self.cuts.iter().any(|(_, cut)| cut.blocks(from, to))
     }
 
-    /// Decides what the links make of a message that leaves `now`, from its four words: loss;
-    /// latency; duplication (high half) and being held back (low half); the latency of the copy,
-    /// or for how long it is held. `size` is asked only where bandwidth is bounded.
+    /// Decides the outcome of a message sent at `now`.
+    ///
+    /// The four `random` values determine, in order: loss; latency; duplication (high half) and
+    /// reordering (low half); and the duplicate's latency or the reordering delay. `size` is called
+    /// only if the link is bandwidth-limited.
     #[inline]
     #[must_use]
     pub fn course(
@@ -246,8 +248,8 @@ impl Network {
         self.uneven(passage, now, words, &mut || size.take().map_or(0, |size| size()))
     }
 
-    /// After how many nanoseconds a message arrives, if that is all of its [`Network::course`]
-    /// and changes nothing of its link. So it is with most.
+    /// Fast path for [`Network::transmit`], which covers most messages. Returns the delay in
+    /// nanoseconds if the message is simply delivered once and the link's state does not change.
     #[inline(always)]
     pub(crate) fn plain_arrival(&self, passage: Passage, words: [u32; 4]) -> Option<u64> {
         if passage.from == passage.to {
@@ -257,7 +259,7 @@ impl Network {
         profile.plain_arrival(words)
     }
 
-    /// What a link is like, if the words of a message alone decide what becomes of it there.
+    /// Returns the link's profile if outcomes on the link depend only on a message's random values.
     #[inline]
     fn plain_profile(&self, passage: Passage) -> Option<&Profile> {
         let (from, to) = (self.place(passage.from), self.place(passage.to));
@@ -269,13 +271,15 @@ impl Network {
         Some(profile.unwrap_or(&self.base)).filter(|profile| profile.is_plain())
     }
 
-    /// Whether a fault holds the link from one place to another.
+    /// Returns true if a cut or a link fault affects the link between the given participant
+    /// indices.
     fn is_held(&self, from: usize, to: usize) -> bool {
         self.cuts.iter().any(|(_, cut)| cut.blocks(from, to))
             || self.worse.iter().any(|worse| worse.links.covers(from, to))
     }
 
-    /// The course of a message where links differ.
+    /// Slow path for [`Network::transmit`], which handles faults, per-link profiles, priorities,
+    /// bandwidth limits and corruption.
     fn uneven(
         &mut self,
         passage: Passage,

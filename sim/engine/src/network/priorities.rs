@@ -1,21 +1,22 @@
-//! Priorities of links: some are always slower than others, until a message makes its link the
-//! slowest of all. There are none in the calm.
+//! Link priorities. Each link has a fixed extra delay, until a selected message demotes its link to
+//! be the slowest. Priorities are disabled during the calm.
 //!
-//! The invariant: how long a message waits depends on its link and its number alone, on no draw.
+//! A message's delay depends only on its link and its sequence number, and consumes no random
+//! numbers.
 
 use crate::ids::Time;
 use crate::scenario::tables;
 use crate::stream::{StreamKind, keyed_words};
 
-/// The priorities of all links, and which have fallen.
+/// The priority order of all links, and the links that have been demoted.
 #[derive(Clone, Debug)]
 pub(super) struct Priorities {
     hold: u64,
     order: u64,
     demote: Vec<u64>,
-    /// How many messages have left.
+    /// The number of messages sent so far.
     sent: u64,
-    /// Links that have fallen, in the order in which they first did.
+    /// The demoted links, in the order of their first demotion.
     fallen: Vec<(usize, usize)>,
 }
 
@@ -26,7 +27,7 @@ impl Priorities {
         Priorities { hold, order, demote, sent: 0, fallen: Vec::new() }
     }
 
-    /// Counts a message that leaves; how many nanoseconds it waits.
+    /// Counts an outgoing message and returns its extra delay in nanoseconds.
     pub(super) fn wait(&mut self, from: usize, to: usize) -> u64 {
         self.sent += 1;
         if self.demote.contains(&self.sent) && !self.fallen.contains(&(from, to)) {

@@ -1,5 +1,4 @@
-//! The properties of one link: those that are given for it, and for all others those of
-//! `[network]`.
+//! Link profiles: the settings of one link, with `[network]` supplying any that are not overridden.
 
 use super::{Course, Loss};
 use crate::ids::Time;
@@ -8,7 +7,7 @@ use crate::scenario::tables::{self, Bandwidth, Latency, Reordering};
 use crate::units::{Ratio, Span};
 use std::rc::Rc;
 
-/// What a link is like, in full.
+/// The complete settings of a link.
 #[derive(Clone, Debug)]
 pub(super) struct Profile {
     latency: Rc<LatencyTable>,
@@ -19,7 +18,7 @@ pub(super) struct Profile {
     bandwidth: Option<Bandwidth>,
 }
 
-/// What is said of a link that is not as all others, or not for now.
+/// Settings that override a link's profile, either permanently or during a fault.
 #[derive(Clone, Debug, Default)]
 pub struct Partial {
     latency: Option<Rc<LatencyTable>>,
@@ -31,13 +30,13 @@ pub struct Partial {
 }
 
 impl Partial {
-    /// A link of which only the latency is said.
+    /// Creates overrides that set only the latency.
     pub(super) fn latency(latency: &Latency) -> Partial {
         let latency = Some(Rc::new(LatencyTable::new(latency)));
         Partial { latency, ..Partial::default() }
     }
 
-    /// What `[[network.links]]` says of links.
+    /// Creates overrides from a `[[network.links]]` entry.
     pub(super) fn of_link(link: &tables::Link) -> Partial {
         Partial {
             latency: link.latency.as_ref().map(|latency| Rc::new(LatencyTable::new(latency))),
@@ -49,7 +48,7 @@ impl Partial {
         }
     }
 
-    /// What a fault makes of links.
+    /// Creates overrides from a `degrade` fault.
     #[must_use]
     pub fn of_fault(fault: &crate::scenario::fault::Degrade) -> Partial {
         Partial {
@@ -62,7 +61,7 @@ impl Partial {
         }
     }
 
-    /// A link that is as it was but for this.
+    /// Returns a copy of `profile` with these overrides applied.
     pub(super) fn over(&self, profile: &Profile) -> Profile {
         Profile {
             latency: self.latency.clone().unwrap_or_else(|| profile.latency.clone()),
@@ -96,12 +95,12 @@ impl Profile {
         }
     }
 
-    /// Whether its words alone decide over a message.
+    /// Returns true if the link has neither corruption nor a bandwidth limit.
     pub(super) fn is_plain(&self) -> bool {
         self.corruption == Ratio::ZERO && self.bandwidth.is_none()
     }
 
-    /// The latency of a message, unless it is lost, held back or copied.
+    /// Returns a message's latency, or `None` if the message is lost, reordered or duplicated.
     #[inline(always)]
     pub(super) fn plain_arrival(&self, words: [u32; 4]) -> Option<u64> {
         let link = self.link();
@@ -122,7 +121,7 @@ impl Profile {
     }
 }
 
-/// What a link is like at one instant.
+/// The effective settings of a link at one point in time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Link<'a> {
     latency: &'a LatencyTable,
@@ -150,7 +149,7 @@ impl Link<'_> {
         self.duplication != Ratio::ZERO && self.duplication.takes(words[2])
     }
 
-    /// Loss, latency, duplication and reordering of a message with these words.
+    /// Decides a message's loss, latency, duplication and reordering from its random values.
     pub(super) fn course(&self, words: [u32; 4]) -> Course {
         if self.loses(words) {
             return Course { arrival: Err(Loss::Dropped), copy: None, corrupted: false };
@@ -169,15 +168,17 @@ impl Link<'_> {
 }
 
 impl Bandwidth {
-    /// Until when the link is busy with a message of `size` bytes that joins its queue `now`.
+    /// Returns the time at which a message of `size` bytes has been transmitted if it starts at
+    /// `start`.
     fn enqueue_until(&self, free: Time, size: u64) -> Time {
         let nanos = u128::from(size) * 1_000_000_000;
         let nanos = nanos.div_ceil(u128::from(self.rate.as_bytes_per_second()));
         free + Span::nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// Puts a message of `size` bytes into the queue of a link that is busy until `busy`. An idle
-    /// link takes any message, a busy one only what fits into its queue.
+    /// Queues a message of `size` bytes on a link, and returns the new time until which the link is
+    /// busy. An idle link accepts any message; a busy link rejects one that would overflow its
+    /// queue.
     pub(super) fn enqueue(&self, busy: Time, now: Time, size: u64) -> Result<Time, Loss> {
         let waiting = u128::from(busy.since(now).as_nanos());
         let backlog = waiting * u128::from(self.rate.as_bytes_per_second()) / 1_000_000_000;

@@ -1,12 +1,14 @@
-//! Latencies between zones, from measured round trips.
+//! Latencies between zones, based on measured round-trip times.
 //!
-//! A one-way latency is uniform within a tenth of half the cited mean round trip.
+//! A one-way latency is uniformly distributed within 10% of half the cited mean round-trip time.
 //!
-//! All figures are mean round trips of pings between instances of Amazon EC2. Within one
-//! availability zone of us-east, and from it to two others: ten pings each, April 2014,
-//! <https://gist.github.com/josephmisiti/10312241>; the two others are taken to be as far from each
-//! other as the farther of them, which was not measured. Between the regions Virginia, Ireland and
-//! Tokyo: <https://acomputerscientistlearnsaws.blogspot.com/2017/04/aws-regions.html>.
+//! All figures are mean ping times between Amazon EC2 instances.
+//!
+//! * Within one availability zone of us-east, and from that zone to two others: ten pings each,
+//!   April 2014, <https://gist.github.com/josephmisiti/10312241>. The time between the two other
+//!   zones was not measured, and is assumed to equal the larger of the two cross-zone times.
+//! * Between the regions Virginia, Ireland and Tokyo:
+//!   <https://acomputerscientistlearnsaws.blogspot.com/2017/04/aws-regions.html>.
 
 use super::links::LinkSet;
 use super::profile::Partial;
@@ -14,8 +16,8 @@ use crate::scenario::roster::Roster;
 use crate::scenario::tables::{self, Latency, ZoneLatencies};
 use crate::units::{Span, SpanRange};
 
-/// Round trips in microseconds: within a zone, and between the first and second, the first and
-/// third, and the second and third.
+/// Round-trip times in microseconds, within a zone and for the zone pairs (1, 2), (1, 3) and (2,
+/// 3).
 struct RoundTrips {
     within: u64,
     between: [u64; 3],
@@ -31,7 +33,7 @@ fn round_trips(preset: ZoneLatencies) -> RoundTrips {
     }
 }
 
-/// The links between each two zones, with their latency.
+/// Returns the latency overrides for the links within and between zones.
 pub(super) fn entries(table: &tables::Network, roster: &Roster) -> Vec<(LinkSet, Partial)> {
     let Some(preset) = table.zones else { return Vec::new() };
     let trips = round_trips(preset);
@@ -52,11 +54,11 @@ pub(super) fn entries(table: &tables::Network, roster: &Roster) -> Vec<(LinkSet,
     entries
 }
 
-/// The names by which a zone is known to be in Virginia, Ireland or Tokyo.
+/// The zone names that are recognised as Virginia, Ireland and Tokyo, respectively.
 const REGIONS: [[&str; 2]; 3] = [["us", "virginia"], ["eu", "ireland"], ["asia", "tokyo"]];
 
-/// The zones in the order of the figures: those that are called after a region are there, and the
-/// others take the regions that are left, as they are listed.
+/// Returns the zone indices in the order of the preset's figures. A zone named after a region is
+/// assigned to that region, and the other zones fill the remaining regions in listed order.
 fn in_order(preset: ZoneLatencies, roster: &Roster) -> [usize; 3] {
     if preset != ZoneLatencies::ThreeContinents {
         return [0, 1, 2];
