@@ -1,7 +1,7 @@
-//! Fault points: places where a protocol asks the storm whether to do something unlikely.
+//! Fault points: named branches at which a protocol lets the simulator trigger unlikely behaviour.
 //!
-//! A point that no fault has enabled draws nothing and is never taken; each point draws from a
-//! stream of its own.
+//! A fault point that is not enabled is never taken and consumes no randomness. Each fault point
+//! has its own random stream.
 
 use crate::decider::Decider;
 use crate::misuse::blame_protocol;
@@ -13,15 +13,14 @@ use std::cell::{Cell, RefCell};
 /// How often a fault point was reached and taken in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chances {
-    /// Its name.
+    /// The name of the fault point.
     pub name: String,
-    /// How often a handler asked.
+    /// The number of times that a handler reached the fault point.
     pub reached: u64,
-    /// How often it was told to do it.
+    /// The number of times that the fault point was taken.
     pub taken: u64,
 }
 
-/// The fault points of a run.
 #[derive(Debug, Default)]
 pub(crate) struct Points(Vec<Point>);
 
@@ -33,7 +32,7 @@ struct Point {
     stream: RefCell<Stream>,
 }
 
-/// A point that a fault has enabled for one node.
+/// A fault point that a fault has enabled on one node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Armed {
     pub(crate) fault: u32,
@@ -52,14 +51,15 @@ impl Points {
         Points(names.iter().map(point).collect())
     }
 
-    /// Begins every stream anew.
+    /// Restarts the random stream of every fault point.
     pub(crate) fn draw_anew(&self, decider: &mut dyn Decider) {
         for point in &self.0 {
             *point.stream.borrow_mut() = decider.stream(StreamKind::Chance, name_id(point.name));
         }
     }
 
-    /// A handler of a node with these points enabled asks.
+    /// Returns true if the fault point `name` is taken this time, and updates its counters.
+    /// `enabled` lists the fault points that are enabled on the calling node.
     pub(crate) fn ask(&self, name: &str, armed: &[Armed]) -> bool {
         let index = self.0.iter().position(|point| point.name == name);
         let index = index.unwrap_or_else(|| {

@@ -1,7 +1,7 @@
-//! The clocks of a node or client: a monotonic one that drifts, and a wall clock with an offset.
+//! The clocks of a node or client: a monotonic clock that drifts, and a wall clock with an offset.
 //!
-//! The invariant: both are integer functions of true time; the monotonic clock never goes back, and
-//! [`Clock::due`] is the first true instant at which it shows a given reading or more.
+//! Invariant: both clocks are integer functions of true time, and the monotonic clock never goes
+//! backwards. [`Clock::due`] returns the earliest true time at which it reaches a given reading.
 
 use crate::ids::{LocalTime, Time, WallTime};
 use crate::scenario::tables::Clocks;
@@ -10,37 +10,37 @@ use crate::units::Span;
 
 const BILLION: i64 = 1_000_000_000;
 
-/// The slowest and the fastest drift of a clock, in parts per billion beyond true time.
+/// The minimum clock drift relative to true time, in parts per billion.
 pub const SLOWEST: i64 = -900_000_000;
-/// See [`SLOWEST`].
+/// The maximum clock drift relative to true time, in parts per billion.
 pub const FASTEST: i64 = 9_000_000_000;
 
-/// The reading of a wall clock without offset when a run begins: 2025-01-01T00:00:00Z.
+/// The wall-clock time at the start of a run, before any offset: 2025-01-01T00:00:00Z.
 pub const WALL_EPOCH: WallTime = WallTime::from_nanos(1_735_689_600_000_000_000);
 
-/// The clocks of one node or client.
+/// The monotonic clock and the wall clock of one node or client.
 #[derive(Clone, Debug)]
 #[repr(C)]
 pub struct Clock {
     since: Time,
     reading: LocalTime,
-    /// Parts per billion beyond true time, all drifts together.
+    /// The sum of all active drifts, in parts per billion relative to true time.
     drift: i64,
-    /// What somebody has been shown already, ahead of true time.
+    /// The highest reading that a handler may have observed while running ahead of true time.
     shown: LocalTime,
-    /// What the wall clock shows beyond the monotonic one, in nanoseconds.
+    /// The offset of the wall clock from the monotonic clock, in nanoseconds.
     wall: i64,
     strobes: Vec<(u32, Strobe)>,
 }
 
-/// A wall clock that jumps to and fro.
+/// A periodic back-and-forth jump of the wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Strobe {
-    /// Since when.
+    /// The time at which the strobe started.
     pub since: Time,
-    /// By how many nanoseconds it jumps.
+    /// The size of the jump, in nanoseconds.
     pub by: i64,
-    /// After how long it jumps again: it is off for the first half.
+    /// The length of one cycle. The clock is offset during the first half of each cycle.
     pub period: Span,
 }
 
@@ -53,8 +53,9 @@ impl Strobe {
 }
 
 impl Clock {
-    /// Clocks that show `reading` and the epoch plus `offset` nanoseconds when the run begins, and
-    /// go faster than true time by `drift` parts per billion.
+    /// Creates clocks that run `drift` parts per billion faster than true time. At the start of the
+    /// run, the monotonic clock reads `reading` and the wall clock reads the epoch plus `offset`
+    /// nanoseconds.
     #[must_use]
     pub fn new(reading: LocalTime, offset: i64, drift: i64) -> Clock {
         let epoch = WALL_EPOCH.as_nanos().wrapping_sub(reading.as_nanos()) as i64;
@@ -63,23 +64,24 @@ impl Clock {
         Clock { since, reading, drift, shown, wall, strobes: Vec::new() }
     }
 
-    /// The clocks of somebody as `[clocks]` wants them, drawn from their own stream.
+    /// Creates clocks with a random offset and drift from the ranges in `[clocks]`.
     pub(crate) fn drawn(mut stream: Stream, clocks: &Clocks) -> Clock {
-        // Monotonic clocks of two nodes have nothing to do with each other: up to 1,000 s apart.
+        // The monotonic clocks of different nodes are unrelated, so they start up to 1,000 s apart.
         let reading = LocalTime::from_nanos(stream.below(Span::secs(1000).as_nanos()));
         let offset = stream.offset(clocks.offset);
         let drift = stream.drift(clocks.drift);
         Clock::new(reading, offset, drift)
     }
 
-    /// What the monotonic clock shows at a true instant not before its last change.
+    /// Returns the monotonic reading at true time `at`, which must not precede the last rate
+    /// change.
     #[inline]
     #[must_use]
     pub fn now(&self, at: Time) -> LocalTime {
         (self.reading + self.gone(at)).max(self.shown)
     }
 
-    /// How far it has gone since its last change.
+    /// Returns the local time that has elapsed since the last rate change.
     #[inline]
     fn gone(&self, at: Time) -> Span {
         let elapsed = at.since(self.since);
@@ -92,13 +94,14 @@ impl Clock {
         }
     }
 
-    /// Local nanoseconds in a true second.
+    /// Returns the number of local nanoseconds per true second.
     #[inline]
     fn rate(&self) -> u64 {
         (BILLION + self.drift.clamp(SLOWEST, FASTEST)) as u64
     }
 
-    /// What the wall clock shows at a true instant not before its last change.
+    /// Returns the wall-clock reading at true time `at`, which must not precede the last change to
+    /// the clock.
     #[must_use]
     pub fn wall(&self, at: Time) -> WallTime {
         let strobes = self.strobes.iter().map(|(_, strobe)| strobe.off(at));
@@ -106,8 +109,8 @@ impl Clock {
         WallTime::from_nanos(self.now(at).as_nanos().wrapping_add_signed(off))
     }
 
-    /// The first true instant, not before the last change, at which the monotonic clock shows
-    /// `reading` or more.
+    /// Returns the earliest true time at which the monotonic clock reads at least `reading`. The
+    /// result is never before the last rate change.
     #[inline]
     #[must_use]
     pub fn due(&self, reading: LocalTime) -> Time {
@@ -122,9 +125,10 @@ impl Clock {
         self.since + scaled(ahead, BILLION as u64, rate, rate - 1)
     }
 
-    /// From `at` on, the clocks go faster than before by `drift` parts per billion. A handler
-    /// whose thread is ahead may have been shown what the clock was to show at `seen`: it stands
-    /// there until it has caught up.
+    /// Increases the drift by `drift` parts per billion, starting at `at`.
+    ///
+    /// A handler that runs ahead of true time may already have read the clock at the later time
+    /// `seen`. The clock stays at that reading until it catches up, so it never goes backwards.
     pub fn drift_by(&mut self, at: Time, drift: i64, seen: Option<Time>) {
         self.shown = self.shown.max(self.now(seen.unwrap_or(at)));
         self.reading = self.reading + self.gone(at);
@@ -132,23 +136,24 @@ impl Clock {
         self.drift += drift;
     }
 
-    /// From now on, the wall clock shows `nanos` more than before.
+    /// Moves the wall clock forward by `nanos` nanoseconds, or backward if `nanos` is negative.
     pub fn jump(&mut self, nanos: i64) {
         self.wall = self.wall.wrapping_add(nanos);
     }
 
-    /// The wall clock jumps to and fro, under a number.
+    /// Starts a wall-clock strobe with the given id.
     pub fn strobe(&mut self, number: u32, strobe: Strobe) {
         self.strobes.push((number, strobe));
     }
 
-    /// The strobe with this number ends.
+    /// Stops the strobe with the given id.
     pub fn steady(&mut self, number: u32) {
         self.strobes.retain(|(other, _)| *other != number);
     }
 }
 
-/// A span times `by` and `plus`, divided by `of`: in 64 bits where they hold it, which is faster.
+/// Computes `(span * multiplier + addend) / divisor`, using faster 64-bit arithmetic unless it
+/// overflows.
 #[inline]
 fn scaled(span: Span, by: u64, of: u64, plus: u64) -> Span {
     let small = span.as_nanos().checked_mul(by).and_then(|product| product.checked_add(plus));

@@ -1,6 +1,6 @@
-//! The consistencies by which a history of clients is judged, and the quiet phase at the end of a
-//! run that convergence needs. The quiet phase is part of the plan: judging by another consistency
-//! does not change the run.
+//! The consistency models that client histories are checked against, and the read-only phases that
+//! the convergence check needs at the end of a run. These phases are part of the plan, so checking
+//! against a different consistency model does not change the run.
 
 use crate::monitor::Form;
 use crate::plan::Plan;
@@ -14,7 +14,7 @@ use squall_check::{
 use std::collections::BTreeMap;
 
 impl Consistency {
-    /// All by which a history can be judged, the stronger before the weaker.
+    /// All consistency models that a history can be checked against, from strongest to weakest.
     pub const ALL: [Consistency; 9] = [
         Consistency::Linearizable,
         Consistency::Sequential,
@@ -27,7 +27,7 @@ impl Consistency {
         Consistency::Convergent,
     ];
 
-    /// What scenarios and verdicts call it.
+    /// Returns the name used in scenarios and verdicts.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -44,13 +44,13 @@ impl Consistency {
         }
     }
 
-    /// The one by which histories are judged under this name.
+    /// Returns the checkable consistency model with the given name, if there is one.
     #[must_use]
     pub fn named(name: &str) -> Option<Consistency> {
         Consistency::ALL.into_iter().find(|one| one.name() == name)
     }
 
-    /// The property that the clients' history has it; nothing is promised by `none`.
+    /// Returns the property that checks this consistency model, or `None` for `Consistency::None`.
     #[must_use]
     pub const fn property(self) -> Option<PropertyFact> {
         let about = match self {
@@ -58,32 +58,32 @@ impl Consistency {
                 "every operation takes effect at one instant between its call and its return"
             }
             Consistency::Sequential => {
-                "all operations fit into one order that keeps the order of each process"
+                "all operations fit one total order that respects each process's order"
             }
             Consistency::Causal => {
                 "a process that sees a write also sees everything that happened before it"
             }
             Consistency::Pram => {
-                "every process sees the writes of any other process in their order"
+                "every process sees each other process's writes in the order issued"
             }
-            Consistency::ReadYourWrites => "a read sees what its process wrote before",
-            Consistency::MonotonicReads => "a read sees what earlier reads of its process saw",
+            Consistency::ReadYourWrites => "a read sees all earlier writes of the same process",
+            Consistency::MonotonicReads => "a read sees all writes that the process's earlier reads saw",
             Consistency::MonotonicWrites => {
-                "a process that sees a write also sees what its writer wrote before it"
+                "a process that sees a write also sees the writer's earlier writes"
             }
             Consistency::WritesFollowReads => {
-                "a process that sees a write also sees what its writer had read before it"
+                "a process that sees a write also sees the writes that the writer had read"
             }
             Consistency::Convergent => {
-                "once writes have stopped, all readers agree, and find every acknowledged write \
-                 or what replaced it"
+                "once writes have stopped, all readers agree and see every acknowledged write that was not overwritten"
             }
             Consistency::None => return None,
         };
         Some(PropertyFact { name: self.name(), form: Form::Always, about })
     }
 
-    /// Whether a model whose parts hold values, or do not, can be judged by it.
+    /// Returns true if a data model with the given capabilities can be checked against this
+    /// consistency model.
     pub(crate) const fn fits(self, holds_values: bool, has_reads: bool) -> bool {
         match self {
             Consistency::Linearizable | Consistency::Sequential | Consistency::None => true,
@@ -97,7 +97,8 @@ impl Consistency {
         }
     }
 
-    /// Judges a history; `settled` is the position from which on reads have to agree.
+    /// Checks `history` against this consistency model. For convergence, `settled` is the position
+    /// in the history from which all reads must agree.
     pub(crate) fn judge<M: Model>(
         self,
         history: &History<M::Operation, M::Answer>,
@@ -123,8 +124,8 @@ impl Consistency {
     }
 }
 
-/// Judges by an order whose cost grows with the square of the history, if the budget has as much:
-/// a step is a few words of a table of who comes before whom.
+/// Runs a check whose cost is quadratic in the history length, or returns `Undecided` if that cost
+/// exceeds `budget`. One budget step covers a few machine words of the happens-before matrix.
 fn weak<O, A>(
     history: &History<O, A>,
     budget: Budget,
@@ -137,14 +138,14 @@ fn weak<O, A>(
     }
 }
 
-/// The phase in which clients only read, and readers come to agree.
+/// The name of the read-only phase in which replicas may still be converging.
 const SETTLING: &str = "settling";
 
-/// The phase after it, in which they have to.
+/// The name of the final read-only phase, in which all reads must agree.
 const SETTLED: &str = "settled";
 
-/// Lets clients only read in the second half of the calm, if convergence is promised and the
-/// author has not said when.
+/// Makes the workload read-only in the second half of the calm, if convergence is checked and the
+/// scenario does not define its own `settled` phase.
 pub(crate) fn quieten(scenario: &mut Scenario, facts: &Facts) {
     let wanted = scenario.checks.consistency.or(facts.consistencies.first().copied());
     let phases = &mut scenario.workload.phases;
@@ -160,25 +161,25 @@ pub(crate) fn quieten(scenario: &mut Scenario, facts: &Facts) {
     }
 }
 
-/// How long each of the two phases is at the end of a calm.
+/// Returns the duration of each of the two read-only phases: a quarter of the calm.
 fn quarter(calm: Span) -> Span {
     Span::nanos(calm.as_nanos() / 4)
 }
 
-/// When clients begin only to read.
+/// Returns the time at which the workload becomes read-only.
 pub(crate) fn quiet_begins(heading: &Heading) -> Span {
     heading.duration.saturating_sub(quarter(heading.calm) + quarter(heading.calm))
 }
 
 impl Plan {
-    /// The time from which reads have to agree, in a plan that checks convergence.
+    /// Returns the time from which all reads must agree, if the plan checks convergence.
     #[must_use]
     pub fn settled_from(&self) -> Option<Span> {
         settled(self)
     }
 }
 
-/// From when on readers have to agree, if the plan says it.
+/// Returns the start time of the `settled` phase, if the plan has one.
 pub(crate) fn settled(plan: &Plan) -> Option<Span> {
     plan.workload.phases.iter().find(|phase| phase.name == SETTLED).map(|phase| phase.at)
 }

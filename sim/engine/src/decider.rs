@@ -1,37 +1,37 @@
-//! Everything in a run that is not determined is decided here: the fates of messages, the streams
-//! of random words, and which pending event comes next.
+//! The source of all nondeterministic choices in a run: message delivery decisions, random streams,
+//! and the order of pending events.
 
 use crate::plan::Plan;
 use crate::stream::{Key, Stream, StreamKind, keyed_words};
 
-/// Decides what a run leaves open.
+/// Makes the nondeterministic choices of a run.
 pub trait Decider {
-    /// The four words that decide the fate of the `count`-th message, from 0, of the sender whose
-    /// streams have this id.
+    /// Returns the four random values that determine the delivery of a message. `sender` is the
+    /// sender's stream id, and `count` is the zero-based index of the message among its sends.
     fn fate_words(&mut self, sender: u64, count: u64) -> [u32; 4];
 
-    /// Four words that decide whom the client whose streams have this id asks in its `count`-th
-    /// attempt, or how long it waits before the next.
+    /// Returns four random values that determine which node a client contacts in attempt `count`,
+    /// or how long it backs off afterwards. `client` is the client's stream id.
     fn client_words(&mut self, client: u64, count: u64) -> [u32; 4];
 
-    /// From now on everything is drawn under another seed; who draws from none goes on as before.
+    /// Uses `seed` for all later random choices. A decider that has no seed ignores this call.
     fn reseed(&mut self, seed: u64) {
         let _ = seed;
     }
 
-    /// A stream of words at its beginning.
+    /// Creates the random stream with the given kind and id, positioned at its start.
     fn stream(&mut self, kind: StreamKind, id: u64) -> Stream;
 
-    /// The sequence number of the pending event that comes next; `None` for the earliest. A number
-    /// that is not pending ends the step with nothing.
+    /// Returns the sequence number of the pending event to run next, or `None` to run the earliest
+    /// event. If no pending event has that number, the step does nothing.
     #[inline]
     fn next(&mut self) -> Option<u64> {
         None
     }
 }
 
-/// Everything from the streams of one seed, but for the fates of messages, which may have a seed of
-/// their own; events come in order of time.
+/// A [`Decider`] that derives all choices from one seed and runs events in time order. Message
+/// delivery may use a separate network seed.
 #[derive(Clone, Copy, Debug)]
 pub struct Seeded {
     seed: u64,
@@ -39,12 +39,12 @@ pub struct Seeded {
 }
 
 impl Seeded {
-    /// Of one seed, whatever the plan.
+    /// Creates a decider that uses `seed` for all choices, including message delivery.
     pub(crate) fn with(seed: u64) -> Seeded {
         Seeded { seed, network: Key::new(seed) }
     }
 
-    /// Decides as a plan says.
+    /// Creates a decider from the seed and the network seed of `plan`.
     #[must_use]
     pub fn of(plan: &Plan) -> Seeded {
         Seeded { seed: plan.seed, network: Key::new(plan.network_seed.unwrap_or(plan.seed)) }

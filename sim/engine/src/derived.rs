@@ -1,60 +1,60 @@
-//! Measures computed from counts: rates and ratios, in integers.
+//! Rates and ratios that are derived from counters, using integer arithmetic.
 
 use crate::scenario::bound::{Number, Unit};
 use crate::units::Span;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A measure that is made of counts: its name, what it means, and how it is made.
+/// The definition of a measure that is computed from counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Derived {
-    /// What a scenario's `[measures]` calls it.
+    /// The name used in a scenario's `[measures]` table.
     pub name: &'static str,
-    /// What it means, in one sentence.
+    /// A one-sentence description of the measure.
     pub about: &'static str,
-    /// How it is made.
+    /// The formula that computes the measure.
     pub formula: Formula,
 }
 
-/// How a measure is made of counts: those that a protocol declares in `MEASURES`, or one of
-/// [`COUNTS`], each by its name.
+/// A formula that computes a measure from named counters. Each counter is either declared in the
+/// protocol's `MEASURES` or is one of [`COUNTS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Formula {
-    /// One count as a share of another.
+    /// One counter as a percentage of another counter.
     Ratio {
-        /// What is set against the whole.
+        /// The counter in the numerator.
         part: &'static str,
-        /// What it is a share of.
+        /// The counter in the denominator.
         whole: &'static str,
     },
-    /// How much of one count there is for each of another.
+    /// The quotient of two counters, such as messages per operation.
     Each {
-        /// What is shared out.
+        /// The counter in the numerator.
         part: &'static str,
-        /// To whom.
+        /// The counter in the denominator.
         whole: &'static str,
     },
-    /// A count per simulated second.
+    /// A counter divided by the simulated time in seconds.
     PerSecond(&'static str),
-    /// A count per simulated second and node, of the cluster as it was founded.
+    /// A counter divided by the simulated time in seconds and by the initial number of nodes.
     PerNodeSecond(&'static str),
 }
 
-/// The counts that every run has, and what they mean.
+/// The names and descriptions of the built-in counters.
 pub const COUNTS: [(&str, &str); 6] = [
-    ("operations", "operations that clients called"),
-    ("answered", "operations that were answered, ok or failed"),
+    ("operations", "operations that clients invoked"),
+    ("answered", "operations that got a response, ok or failed"),
     ("good", "operations that ended ok within `[workload] timeout` of their call"),
     ("unknown", "operations that may or may not have taken effect"),
-    ("retries", "attempts of clients beyond the first of an operation"),
+    ("retries", "client attempts after the first attempt of an operation"),
     ("messages", "messages that nodes sent; a broadcast counts once for each receiver"),
 ];
 
-/// What every run with clients is measured by beside `latency`.
+/// The built-in measures of runs with clients, in addition to `latency`.
 pub const OF_CLIENTS: [Derived; 3] = [
     Derived {
         name: "throughput",
-        about: "answered operations per second, ok or failed; counted when they end",
+        about: "completed operations per second, ok or failed; counted when they end",
         formula: Formula::PerSecond("answered"),
     },
     Derived {
@@ -65,35 +65,36 @@ pub const OF_CLIENTS: [Derived; 3] = [
     },
     Derived {
         name: "retry-ratio",
-        about: "retries of clients, as a share of the operations called",
+        about: "client retries, as a share of the operations invoked",
         formula: Formula::Ratio { part: "retries", whole: "operations" },
     },
 ];
 
-/// What every run is measured by.
+/// The built-in measures of all runs.
 pub const OF_NODES: [Derived; 1] = [Derived {
     name: "messages-per-node-per-second",
     about: "messages sent per second and node; a broadcast counts once for each receiver",
     formula: Formula::PerNodeSecond("messages"),
 }];
 
-/// The built-in measures, with clients or without.
+/// Returns the built-in measures, including the client measures if `clients` is true.
 pub(crate) fn built_in(clients: bool) -> impl Iterator<Item = Derived> {
     OF_CLIENTS.into_iter().filter(move |_| clients).chain(OF_NODES)
 }
 
-/// The value of a measure that is made of counts.
+/// The value of a derived measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quantity {
-    /// What it is written in: a ratio, a rate or a number.
+    /// The unit of the value: a ratio, a rate or a plain number.
     pub unit: Unit,
-    /// As [`Bound::raw`](crate::scenario::bound::Bound::raw) has it: parts per million,
-    /// thousandths of an event per second, or millionths.
+    /// The fixed-point value, scaled like [`Bound::raw`](crate::scenario::bound::Bound::raw): parts
+    /// per million for a ratio, thousandths of an event per second for a rate, and millionths for a
+    /// number.
     pub raw: u64,
 }
 
 impl Formula {
-    /// What its values are written in.
+    /// Returns the unit of the formula's result.
     #[must_use]
     pub const fn unit(self) -> Unit {
         match self {
@@ -103,8 +104,8 @@ impl Formula {
         }
     }
 
-    /// Its value where `count` says how much was counted in a span of time by so many nodes;
-    /// rounded down, and none if there is nothing to divide by.
+    /// Evaluates the formula for `nodes` nodes over the duration `time`, using `count` to look up
+    /// counters by name. Rounds down, and returns `None` if the divisor is zero.
     #[must_use]
     pub fn value(self, count: impl Fn(&str) -> u64, time: Span, nodes: u32) -> Option<Quantity> {
         const MILLION: u128 = 1_000_000;
@@ -125,7 +126,7 @@ impl Formula {
 }
 
 impl Quantity {
-    /// The value as a plain number: a ratio as a share of one, a rate per second.
+    /// Converts the value to a float. A ratio of 100% becomes 1.0, and a rate is per second.
     #[must_use]
     pub fn as_f64(self) -> f64 {
         match self.unit {

@@ -1,12 +1,12 @@
-//! The rolling hash over a run's events: equal runs have equal digests, on every machine.
+//! The rolling hash of a run's events. Identical runs have the same digest on every machine.
 //!
-//! The invariant: what is hashed is of fixed width; a `usize` counts as a `u64`, and no key is
-//! secret, so nothing of the host reaches a digest.
+//! Invariant: the digest does not depend on the host. The hasher has no random key, and hashes
+//! every integer with a fixed width (`usize` as `u64`).
 
 use std::fmt;
 use std::hash::Hasher;
 
-/// A hasher of fixed width without a secret key: multiply and fold.
+/// A portable, unkeyed multiply-and-fold hasher.
 #[derive(Clone, Copy, Debug)]
 pub struct FixedHasher(u64);
 
@@ -14,7 +14,7 @@ const FIRST: u64 = 0x9e37_79b9_7f4a_7c15;
 const SECOND: u64 = 0xd6e8_feb8_6659_fd93;
 
 impl FixedHasher {
-    /// A hasher that has seen nothing.
+    /// Creates a hasher in its initial state.
     #[must_use]
     pub const fn new() -> FixedHasher {
         FixedHasher(FIRST)

@@ -1,6 +1,7 @@
-//! Effects: what a handler asked for, as data, each with its offset from the handler's start.
+//! Effects: the actions that a handler requests, each with a time offset from the start of the
+//! handler.
 //!
-//! The invariant: effects are performed in the order in which they were asked for; their offsets
+//! Invariant: effects are performed in the order in which they were requested, and their offsets
 //! never decrease.
 
 use crate::disk::{SyncFate, Ticket};
@@ -8,100 +9,100 @@ use crate::ids::NodeId;
 use crate::units::Span;
 use std::mem::ManuallyDrop;
 
-/// An effect and when it happens, counted from the start of its handler.
+/// An effect with its time offset from the start of the handler.
 #[derive(Debug)]
 pub struct Timed<M, T> {
-    /// How long after the handler's start.
+    /// The time between the start of the handler and the effect.
     pub offset: Span,
-    /// What happens.
+    /// The effect to perform.
     pub effect: Effect<M, T>,
 }
 
-/// What a handler said.
+/// An action that a handler requests from the kernel.
 #[derive(Debug)]
 pub enum Effect<M, T> {
-    /// A message leaves for one participant.
+    /// Sends a message to one node or client.
     Send {
-        /// The addressee.
+        /// The recipient.
         to: NodeId,
-        /// The message.
+        /// The message to send.
         message: M,
     },
-    /// A message leaves for every other node.
+    /// Sends a message to every other node.
     Broadcast {
-        /// The message.
+        /// The message to send.
         message: M,
     },
-    /// A timer is armed, or armed anew.
+    /// Sets a timer, or resets it if it is already set.
     SetTimer {
-        /// Its key.
+        /// The key of the timer.
         timer: T,
-        /// After how long by the node's monotonic clock, from when the effect is performed.
+        /// The delay on the node's monotonic clock, measured from when the effect is performed.
         after: Span,
     },
-    /// A timer is disarmed.
+    /// Cancels a timer.
     CancelTimer {
-        /// Its key.
+        /// The key of the timer.
         timer: T,
     },
-    /// Something that has to do with neither messages nor timers.
+    /// An effect that involves no message or timer.
     Plain(PlainEffect),
 }
 
-/// The effects that know neither message nor timer.
+/// An effect that does not depend on the protocol's message and timer types.
 #[derive(Debug)]
 pub enum PlainEffect {
-    /// The next staged change of the disk is handed to it.
+    /// Submits the next staged change to the disk.
     Change,
-    /// A blocking sync is complete: all changes before it are durable.
+    /// Completes a blocking sync of all earlier changes.
     Synced(SyncFate),
-    /// A blocking sync of one file is complete.
+    /// Completes a blocking sync of one file.
     FileSynced(Box<str>, SyncFate),
-    /// An asynchronous sync begins; it will be complete `after` this instant.
+    /// Starts an asynchronous sync.
     SyncBegun {
-        /// Its ticket.
+        /// The ticket that identifies the sync.
         ticket: Ticket,
-        /// How long it takes from here.
+        /// The time until the sync completes.
         after: Span,
-        /// What becomes of it.
+        /// The outcome of the sync.
         fate: SyncFate,
     },
-    /// The node's process ends, for this reason.
+    /// Terminates the node's process with the given reason.
     Halt(&'static str),
-    /// A named point was reached.
+    /// Records that the node reached the named mark.
     Mark(&'static str),
-    /// A measure that counts grows.
+    /// Increments a counter measure.
     Count {
-        /// Its name.
+        /// The name of the measure.
         measure: &'static str,
-        /// By how much.
+        /// The amount to add.
         by: u64,
     },
-    /// A measure gets a sample.
+    /// Records a sample of a measure.
     Sample {
-        /// Its name.
+        /// The name of the measure.
         measure: &'static str,
-        /// The sample.
+        /// The value to record.
         value: u64,
     },
-    /// A claim of the node does not hold.
+    /// Reports that the node's named claim (an assertion) is false.
     Broken(&'static str),
-    /// A note for whoever reads the trace; empty if nobody does.
+    /// Adds a note to the trace. The text is empty if the run is not traced.
     Note(Box<str>),
-    /// A timer fired, this one, and the node's type has no handler for timers.
+    /// Reports that the given timer fired on a node that has no timer handler.
     Unhandled(Box<str>),
-    /// The handler's last busy moment ends, with nothing more to say.
+    /// Marks the end of the handler's busy time, and does nothing else.
     Done,
 }
 
 impl PlainEffect {
-    /// Whether it ends or begins a sync.
+    /// Returns true if the effect starts or completes a sync.
     #[inline]
     pub(crate) fn is_sync(&self) -> bool {
         self.is_step() && !matches!(self, PlainEffect::Change)
     }
 
-    /// Whether it is a step before which a crash can be placed.
+    /// Returns true if the effect is a step, before which a crash can be injected.
     #[inline]
     pub(crate) fn is_step(&self) -> bool {
         match self {
@@ -122,7 +123,7 @@ impl PlainEffect {
 }
 
 impl PlainEffect {
-    /// What it does, in a few words; `None` if it says nothing to a reader.
+    /// Returns a short description for the trace, or `None` if the effect needs none.
     pub(crate) fn described(&self) -> Option<String> {
         let synced = |fate: &SyncFate| match fate {
             SyncFate::Durable => "synced",
@@ -148,7 +149,8 @@ impl PlainEffect {
 }
 
 impl<M, T> Effect<M, T> {
-    /// Whether it is a step (a disk effect or a send) before which a crash can be placed.
+    /// Returns true if the effect is a step (a disk effect or a send), before which a crash can be
+    /// injected.
     #[inline]
     pub(crate) fn is_step(&self) -> bool {
         match self {
@@ -159,16 +161,16 @@ impl<M, T> Effect<M, T> {
     }
 }
 
-/// Where plain effects are put.
+/// A sink for the effects that do not depend on the protocol's types.
 pub trait PlainOutbox {
-    /// Adds an effect at an offset.
+    /// Appends `effect` with the given time offset.
     fn push_plain(&mut self, offset: Span, effect: PlainEffect);
 }
 
-/// Where the effects of a handler are put, in order, each at its offset.
+/// A sink that collects a handler's effects in order, each with its time offset.
 ///
-/// One method for each kind of effect, with its parts by themselves: an [`Effect`] handed over as a
-/// whole would be written twice.
+/// Each kind of effect has its own method that takes the fields separately, because passing a whole
+/// [`Effect`] would cost an extra copy.
 pub trait Outbox<M, T>: PlainOutbox {
     /// Adds an [`Effect::Send`].
     fn send(&mut self, offset: Span, to: NodeId, message: M);
@@ -180,14 +182,15 @@ pub trait Outbox<M, T>: PlainOutbox {
     fn cancel_timer(&mut self, offset: Span, timer: T);
 }
 
-/// The plain outbox: a list.
+/// The default outbox, which stores effects in a vector.
 ///
-/// Its elements are dropped by hand, so that one is written once, where it stays: a push that had
-/// to drop its argument if it failed to grow the list would write it to the stack first.
+/// The elements are wrapped in `ManuallyDrop` so that `push` writes them directly into the vector.
+/// Otherwise `push` would first copy its argument to the stack, in order to drop it if growing the
+/// vector panics.
 #[derive(Debug)]
 pub struct Staged<M, T> {
     said: Vec<ManuallyDrop<Timed<M, T>>>,
-    /// How many of them were taken out. What is left in their places owns nothing.
+    /// The number of effects already removed from the front. Their slots own no resources.
     taken: usize,
 }
 
@@ -196,18 +199,18 @@ impl<M, T> Staged<M, T> {
         Staged { said: Vec::new(), taken: 0 }
     }
 
-    /// What is in it, in order.
+    /// Iterates over the remaining effects in order.
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Timed<M, T>> {
         self.said[self.taken..].iter().map(|timed| &**timed)
     }
 
-    /// The first effect.
+    /// Returns the first remaining effect without removing it.
     #[inline(always)]
     pub(crate) fn first(&self) -> Option<&Timed<M, T>> {
         self.said.get(self.taken).map(|timed| &**timed)
     }
 
-    /// Takes the first effect out; there must be one.
+    /// Removes and returns the first effect. Panics if there is none.
     #[inline(always)]
     pub(crate) fn take(&mut self) -> Effect<M, T> {
         let at = self.taken;
@@ -216,7 +219,8 @@ impl<M, T> Staged<M, T> {
         first
     }
 
-    /// Takes the first effect out if it is an [`Effect::Send`].
+    /// Removes the first effect if it is an [`Effect::Send`], and returns its recipient and
+    /// message.
     #[inline(always)]
     pub(crate) fn take_send(&mut self) -> Option<(NodeId, M)> {
         let Effect::Send { to, .. } = self.first()?.effect else { return None };
@@ -226,7 +230,7 @@ impl<M, T> Staged<M, T> {
         }
     }
 
-    /// Takes the first effect out if it is an [`Effect::SetTimer`].
+    /// Removes the first effect if it is an [`Effect::SetTimer`], and returns its timer and delay.
     #[inline(always)]
     pub(crate) fn take_timer(&mut self) -> Option<(T, Span)> {
         let Effect::SetTimer { .. } = self.first()?.effect else { return None };
@@ -236,7 +240,7 @@ impl<M, T> Staged<M, T> {
         }
     }
 
-    /// Takes the first effect out if it is a [`PlainEffect::Change`].
+    /// Removes the first effect if it is a [`PlainEffect::Change`], and returns true if it was.
     #[inline(always)]
     pub(crate) fn take_change(&mut self) -> bool {
         let is =
@@ -245,13 +249,13 @@ impl<M, T> Staged<M, T> {
         is
     }
 
-    /// Puts an effect that is due before all others.
+    /// Inserts an effect at the front, with offset zero.
     #[cold]
     pub(crate) fn put_back(&mut self, effect: Effect<M, T>) {
         self.said.insert(self.taken, ManuallyDrop::new(Timed { offset: Span::ZERO, effect }));
     }
 
-    /// Drops what was not taken out.
+    /// Drops all remaining effects.
     #[inline]
     pub(crate) fn clear(&mut self) {
         if self.taken < self.said.len() {
@@ -274,12 +278,12 @@ impl<M, T> Staged<M, T> {
     }
 }
 
-/// An effect is not of the kind that it was just seen to be. If the panic had to drop it, every
-/// effect would be copied to the stack first.
+/// Panics because an effect is not the variant that was just matched. The effect is leaked, because
+/// dropping it during the panic would make the compiler copy every effect to the stack.
 #[inline(always)]
 fn never<E>(effect: E) -> ! {
     std::mem::forget(effect);
-    unreachable!("an effect keeps its kind")
+    unreachable!("the effect's variant was just checked")
 }
 
 impl<M, T> Drop for Staged<M, T> {
@@ -291,7 +295,8 @@ impl<M, T> Drop for Staged<M, T> {
 impl<M, T> PlainOutbox for Staged<M, T> {
     fn push_plain(&mut self, offset: Span, effect: PlainEffect) {
         let timed = |effect| Timed { offset, effect: Effect::Plain(effect) };
-        // The frequent ones are made anew: a copy of what was just written waits for memory.
+        // Reconstruct the frequent variants, because copying a value that was just written stalls
+        // on memory.
         match effect {
             PlainEffect::Change => self.push(timed(PlainEffect::Change)),
             PlainEffect::Synced(fate) => self.push(timed(PlainEffect::Synced(fate))),

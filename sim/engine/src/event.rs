@@ -1,7 +1,7 @@
-//! Events: what happened, where, when and because of what.
+//! The events of a run, each with its time, participant and cause.
 //!
-//! The invariant: events are numbered from 1 in the order in which they happened, and the cause of
-//! an event has a smaller number.
+//! Invariant: events are numbered from 1 in the order in which they occur, so the cause of an event
+//! always has a smaller id.
 
 use crate::ids::{EventId, NodeId, Time};
 use crate::network::Loss;
@@ -9,108 +9,109 @@ use crate::node::Session;
 use serde::{Deserialize, Serialize};
 use squall_check::markup::is_command;
 
-/// Something that happened at one place and one instant.
+/// A single event in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its number.
+    /// The sequence number of the event.
     pub id: EventId,
-    /// True simulated time.
+    /// The true simulated time of the event.
     pub at: Time,
-    /// Where; `None` for what concerns no single participant.
+    /// The node or client at which the event occurred, or `None` for a global event.
     pub place: Option<NodeId>,
-    /// What.
+    /// The kind of event.
     pub kind: EventKind,
-    /// The event that brought it about: the send behind a delivery, the arming behind a timer.
+    /// The event that caused this one, such as the send of a delivered message or the setting of a
+    /// timer.
     pub cause: EventId,
-    /// The message, timer or operation as text; only while somebody reads it.
+    /// The formatted message, timer or operation. Present only if an observer needs the text.
     pub text: Option<Box<str>>,
 }
 
-/// What happened.
+/// The kind of an [`Event`], with the data specific to that kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "what")]
 pub enum EventKind {
     /// A node booted.
     Start {
-        /// How often it had booted before.
+        /// The number of earlier boots of the node.
         restarts: u32,
     },
-    /// A message was taken in hand.
+    /// A message was delivered to its recipient's handler.
     Deliver {
-        /// Its sender.
+        /// The sender of the message.
         from: NodeId,
-        /// When it was sent.
+        /// The time at which the message was sent.
         sent: Time,
     },
     /// A timer fired.
     Timer,
-    /// A node was told that its asynchronous sync is complete.
+    /// A node was notified that an asynchronous sync completed.
     Synced,
-    /// An effect of an earlier handler was performed.
+    /// A delayed effect of an earlier handler was performed.
     Effect,
-    /// The last busy time of a handler ended.
+    /// A handler's busy time ended.
     Idle,
     /// A message was lost.
     Lost {
-        /// Its sender.
+        /// The sender of the message.
         from: NodeId,
-        /// Its addressee.
+        /// The intended recipient of the message.
         to: NodeId,
-        /// Why.
+        /// The reason for the loss.
         loss: Loss,
     },
-    /// A participant knows that a session is up or down.
+    /// A node or client was notified that a session is up or down.
     Session {
-        /// With whom.
+        /// The other end of the session.
         peer: NodeId,
-        /// Which of the two.
+        /// The new state of the session.
         session: Session,
     },
-    /// A participant sends again what was not acknowledged in time.
+    /// A node or client retransmitted data that was not acknowledged in time.
     Resend {
-        /// To whom.
+        /// The recipient of the retransmission.
         to: NodeId,
     },
-    /// A client began an operation.
+    /// A client invoked an operation.
     Invoke,
-    /// A client gave an attempt up.
+    /// A client's attempt timed out.
     TimedOut,
-    /// A client asks again.
+    /// A client retried an operation.
     Retry,
     /// A fault began.
     Begin {
-        /// Its place in the plan.
+        /// The index of the fault in the plan.
         fault: u32,
     },
-    /// A fault goes on in another way: a cut that changes has changed.
+    /// An active fault changed, such as a partition that switched to different groups.
     Turn {
-        /// Its place in the plan.
+        /// The index of the fault in the plan.
         fault: u32,
     },
     /// A fault ended.
     End {
-        /// Its place in the plan.
+        /// The index of the fault in the plan.
         fault: u32,
     },
-    /// A fault could not strike.
+    /// A fault was skipped because it could not be injected.
     Skip {
-        /// Its place in the plan.
+        /// The index of the fault in the plan.
         fault: u32,
     },
     /// A node crashed.
     Crash,
     /// A node was paused.
     Pause,
-    /// A paused node goes on.
+    /// A paused node resumed.
     Resume,
-    /// The storm is over.
+    /// The storm ended and the calm began.
     Calm,
-    /// The operator asks for a change of the cluster.
+    /// The operator requested a membership change.
     Operate,
 }
 
 impl Event {
-    /// What happened, on one line.
+    /// Returns a one-line description of the event.
     #[must_use]
     pub fn describe(&self) -> String {
         let text = self.text.as_deref().unwrap_or_default();
@@ -157,7 +158,7 @@ impl Event {
 }
 
 impl EventKind {
-    /// A number for the digest.
+    /// Returns the stable tag that represents this kind of event in the digest.
     #[inline]
     pub(crate) fn number(self) -> u8 {
         match self {

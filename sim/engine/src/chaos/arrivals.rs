@@ -1,9 +1,9 @@
-//! When the faults of one kind begin, and for how long they last.
+//! Samples the start times and durations of chaos faults.
 
 use crate::stream::Stream;
 use crate::units::{Span, SpanRange};
 
-/// The instants at which faults of one kind begin.
+/// A Poisson process that generates the start times for one kind of fault.
 pub(crate) struct Arrivals {
     pub(crate) stream: Stream,
     pub(super) mean: Span,
@@ -24,7 +24,7 @@ impl Arrivals {
     }
 }
 
-/// The span in whole microseconds, unless it is short, so that a plan can be read.
+/// Rounds spans of 1 ms or more down to whole microseconds, to keep plans readable.
 fn legible(span: Span) -> Span {
     let nanos = span.as_nanos();
     if nanos < 1_000_000 { span } else { Span::nanos(nanos - nanos % 1_000) }

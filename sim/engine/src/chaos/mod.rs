@@ -1,8 +1,9 @@
-//! `[chaos]` turned into ordinary faults before a run, from the scenario and the seed alone.
+//! Expands `[chaos]` into a list of ordinary faults before the run, using only the scenario and the
+//! seed.
 //!
-//! The invariant: each kind of fault is drawn from its own stream and planned inside its own
-//! budget, so switching one kind off leaves the others as they were, and at no instant does one
-//! kind of fault hold down, still or apart more than a minority of any kind of nodes.
+//! Invariant: each kind of fault has its own random stream and its own budget, so disabling one
+//! kind does not change the others. By default, one kind of fault never crashes, pauses or isolates
+//! more than a minority of any kind of node at the same time.
 
 mod arrivals;
 mod room;
@@ -20,14 +21,14 @@ use crate::scenario::tables::Scenario;
 use crate::stream::{Stream, StreamKind};
 use crate::units::{Span, SpanRange};
 
-/// The most faults of one kind that a storm has.
+/// The maximum number of faults of one kind that `[chaos]` generates for a run.
 pub const FAULTS_MAX: usize = 10_000;
 
-/// The faults of `[chaos]` for `seed`, each with a name (`chaos-crash-1`), a drawn time or step,
-/// a named target and a drawn duration.
+/// Generates the `[chaos]` faults for `seed`. Each fault has a name (`chaos-crash-1`), a random
+/// start time or step, a named target and a random duration.
 ///
-/// Each kind is planned inside `[budget]` by itself: crashes hold at most so many nodes at once, so
-/// do cuts; pauses a minority.
+/// `[budget]` applies to each kind of fault separately. It limits how many nodes are crashed or
+/// partitioned at the same time. Pauses affect at most a minority.
 #[must_use]
 pub fn storm(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<Fault> {
     let heading = &scenario.scenario;
@@ -37,7 +38,8 @@ pub fn storm(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<Fault> {
     if chaos.swarm { chaos.swarm(seed).draw(&stage) } else { chaos.draw(&stage) }
 }
 
-/// Where faults are drawn: for whom, until when, and within which budget.
+/// The inputs for generating chaos faults: the nodes, the budget, the seed and the end of the
+/// storm.
 pub(crate) struct Stage<'a> {
     pub(crate) roster: &'a Roster,
     budget: &'a Budget,
@@ -45,7 +47,7 @@ pub(crate) struct Stage<'a> {
     end: Span,
 }
 
-/// The links that a drawn fault strikes: all of a node, or one from a node to another.
+/// The links that a generated fault targets: either all links of a node, or one directed link.
 pub(crate) struct Struck {
     pub(crate) nodes: Option<Target>,
     pub(crate) from: Option<Target>,
@@ -53,12 +55,13 @@ pub(crate) struct Struck {
 }
 
 impl Stage<'_> {
-    /// Room for faults that make these claims.
+    /// Creates a capacity tracker for faults with the given budget claims.
     pub(crate) fn room(&self, claims: &[Claim]) -> Room<'_> {
         Room::new(self.roster, self.budget, claims)
     }
 
-    /// The kinds of nodes of which the default budget lets a claim take none.
+    /// Returns the node kinds for which the default budget allows no node to be affected by
+    /// `claim`.
     pub(crate) fn spared(&self, claim: Claim) -> impl Iterator<Item = usize> {
         let by_default = self.budget.limit(claim).is_none();
         let none = move |(number, kind): &(usize, &str)| {
@@ -69,19 +72,19 @@ impl Stage<'_> {
         self.roster.kinds().enumerate().filter(none).map(|(number, _)| number)
     }
 
-    /// The last moment at which a fault may begin.
+    /// Returns the latest time at which a fault may start.
     pub(crate) fn last_moment(&self) -> Span {
         self.end.saturating_sub(Span::nanos(1))
     }
 
-    /// When the faults of a kind begin.
+    /// Returns the generator of start times for the given kind of fault.
     pub(crate) fn arrivals(&self, kind: &str, mean: Span) -> Arrivals {
         let stream = Stream::named(self.seed, StreamKind::Chaos, kind);
         Arrivals { stream, mean, at: Span::ZERO, end: self.end, left: FAULTS_MAX }
     }
 
-    /// Those of a kind's faults that together cost no more nodes for good than `[budget]` has room
-    /// for, numbered anew.
+    /// Removes the faults that would permanently lose more nodes than `[budget]` allows, and
+    /// renumbers the remaining faults.
     pub(crate) fn affordable(&self, kind: &str, mut faults: Vec<Fault>) -> Vec<Fault> {
         let mut lost: Vec<NodeId> = Vec::new();
         faults.retain(|fault| {
@@ -103,7 +106,7 @@ impl Stage<'_> {
         faults
     }
 
-    /// Faults that strike one node each, whoever else is struck.
+    /// Generates faults that each target one random node, with no limit on how many overlap.
     pub(crate) fn on_one_node(
         &self,
         kind: &str,
@@ -127,7 +130,8 @@ impl Stage<'_> {
         faults
     }
 
-    /// Faults that strike one node each, and never more than a minority at once.
+    /// Generates faults that each target one node and together affect at most a minority at any
+    /// time.
     pub(crate) fn on_minority(
         &self,
         kind: &str,
@@ -154,7 +158,7 @@ impl Stage<'_> {
         faults
     }
 
-    /// Faults that keep one node down each.
+    /// Generates faults that each take one node down, within the `down` budget.
     pub(crate) fn downs(
         &self,
         kind: &str,
@@ -179,7 +183,7 @@ impl Stage<'_> {
         faults
     }
 
-    /// Faults that strike links: those of at most a minority of the nodes at once.
+    /// Generates link faults that affect the links of at most a minority of the nodes at any time.
     pub(crate) fn on_links(
         &self,
         kind: &str,
@@ -196,7 +200,8 @@ impl Stage<'_> {
             let other = arrivals.stream.below(u64::from(self.roster.node_count()));
             let node = room.take_any(word, at, at + lasts);
             let struck = self.struck(way, node, NodeId::node(other as u32));
-            // Drawn even if there is no room, so that the next fault is the same.
+            // Generate the fault even if the budget is exhausted, so that later faults do not
+            // change.
             let fault = fault(&mut arrivals.stream, struck);
             if node.is_some() {
                 faults.push(Fault {
@@ -210,7 +215,8 @@ impl Stage<'_> {
         faults
     }
 
-    /// The links of a node: in two of four ways one between it and another, else all.
+    /// Selects the links to target. A `direction` of 0 or 1 selects the link to or from `other`; 2
+    /// or 3 selects all links of `node`.
     fn struck(&self, way: u64, node: Option<NodeId>, other: NodeId) -> Struck {
         let name = |node| Some(Target::One(self.roster.name(node)));
         let (nodes, from, to) = match (way, node) {
@@ -223,12 +229,12 @@ impl Stage<'_> {
     }
 }
 
-/// A drawn fault of which only the name is known, `count` others of its kind before it.
+/// Returns an empty fault named `chaos-{kind}-{count + 1}`.
 pub(crate) fn named(kind: &str, count: usize) -> Fault {
     Fault { name: format!("chaos-{kind}-{}", count + 1), ..Fault::default() }
 }
 
-/// A number below `count` by a word.
+/// Maps 32 random bits to an index in `0..count`.
 pub(crate) fn pick(word: u32, count: usize) -> usize {
     ((u64::from(word) * count as u64) >> 32) as usize
 }

@@ -1,7 +1,7 @@
-//! Who may be held by the faults of one kind.
+//! Tracks which nodes one kind of chaos fault may still affect.
 //!
-//! At no instant are more nodes held than `[budget]` has room for: a minority of each kind where it
-//! says nothing.
+//! The number of affected nodes never exceeds `[budget]`. The default limit is a minority of each
+//! kind of node.
 
 use crate::ids::NodeId;
 use crate::scenario::budget::{Budget, Claim};
@@ -10,25 +10,26 @@ use crate::scenario::tables::Nodes;
 use crate::stream::Stream;
 use crate::units::Span;
 
-/// Who is held by faults of one kind, and how many more of each kind of nodes may be.
+/// The nodes that one kind of fault currently affects, and the remaining budget.
 pub(crate) struct Room<'a> {
     roster: &'a Roster,
-    /// Of each kind of nodes: how many more may be held.
+    /// The number of additional nodes that may be affected, indexed by node kind.
     room: Vec<u32>,
-    /// How many more may be held of all kinds together.
+    /// The number of additional nodes that may be affected across all node kinds.
     total: u32,
-    /// Nodes that are held, and until when.
+    /// The affected nodes, each with the end time of its fault.
     held: Vec<(NodeId, Span)>,
-    /// By the index of a node: whether it is held, or kept for crashes at steps.
+    /// Whether each node is affected or is reserved for step-triggered crashes, by node index.
     taken: Vec<bool>,
-    /// Until when nobody else may be held.
+    /// The end time of an exclusive fault. No node can be acquired until then.
     closed: Option<Span>,
-    /// Whether `budget.at_least` may leave room for every server at once.
+    /// Whether `budget.at_least` is set, which may allow all servers to be affected concurrently.
     has_floor: bool,
 }
 
 impl<'a> Room<'a> {
-    /// Room for faults that make these claims; a minority of each kind for those that make none.
+    /// Creates a tracker for faults with the given budget claims. Without claims, the limit is a
+    /// minority of each kind of node.
     pub(super) fn new(roster: &'a Roster, budget: &Budget, claims: &[Claim]) -> Room<'a> {
         let most = |(number, kind): (usize, &str)| {
             let claimed =
@@ -46,7 +47,7 @@ impl<'a> Room<'a> {
         Room { roster, room, total, held: Vec::new(), taken, closed: None, has_floor }
     }
 
-    /// Keeps a place for `node` for the whole storm, if its kind has one.
+    /// Reserves budget for `node` for the whole storm. Returns false if no budget is left.
     pub(crate) fn reserve(&mut self, node: NodeId) -> bool {
         let Some(kind) = self.roster.kind_of(node) else { return false };
         let Some(left) = self.room[kind].checked_sub(1) else { return false };
@@ -56,7 +57,7 @@ impl<'a> Room<'a> {
         true
     }
 
-    /// Lets go of those whose time ended before `at`.
+    /// Releases the nodes whose faults ended before `at`.
     fn release(&mut self, at: Span) {
         let (roster, room, taken) = (self.roster, &mut self.room, &mut self.taken);
         let total = &mut self.total;
@@ -64,7 +65,7 @@ impl<'a> Room<'a> {
             if *until >= at {
                 return true;
             }
-            room[roster.kind_of(*node).expect("only nodes are held")] += 1;
+            room[roster.kind_of(*node).expect("only nodes can be affected")] += 1;
             taken[node.index()] = false;
             *total = total.saturating_add(1);
             false
@@ -72,14 +73,14 @@ impl<'a> Room<'a> {
     }
 
     fn hold(&mut self, node: NodeId, until: Span) {
-        let kind = self.roster.kind_of(node).expect("only nodes are held");
-        self.room[kind] = self.room[kind].checked_sub(1).expect("there was room");
+        let kind = self.roster.kind_of(node).expect("only nodes can be affected");
+        self.room[kind] = self.room[kind].checked_sub(1).expect("the caller checked the remaining budget");
         self.total = self.total.saturating_sub(1);
         self.taken[node.index()] = true;
         self.held.push((node, until));
     }
 
-    /// Holds one free node, chosen by `word`, from `at` to `until`.
+    /// Acquires one free node, selected by `random_bits`, from `at` to `until`.
     pub(crate) fn take_any(&mut self, word: u32, at: Span, until: Span) -> Option<NodeId> {
         self.release(at);
         if self.is_closed(at) {
@@ -94,8 +95,8 @@ impl<'a> Room<'a> {
         Some(node)
     }
 
-    /// Holds a drawn minority of each kind of nodes from `at` to `until`; nobody if somebody is
-    /// held already, since what is left would be no half.
+    /// Acquires a random minority of each kind of node from `at` to `until`. Returns no nodes if
+    /// any node is already affected, because the remaining budget is too small for a full minority.
     pub(crate) fn take_minority(
         &mut self,
         stream: &mut Stream,
@@ -115,7 +116,7 @@ impl<'a> Room<'a> {
             return Vec::new();
         }
         cut.truncate(self.total as usize);
-        // With all servers on one side, nothing would be cut.
+        // A partition with all servers on one side would block no links.
         if self.has_floor && cut.len() > 1 && self.roster.servers().all(|node| cut.contains(&node))
         {
             stream.shuffle(&mut cut);
@@ -126,7 +127,7 @@ impl<'a> Room<'a> {
         cut
     }
 
-    /// Holds these nodes, if there is room for all.
+    /// Acquires all of `nodes` if the budget allows it. Otherwise acquires none and returns false.
     pub(crate) fn take_all(&mut self, nodes: &[NodeId], at: Span, until: Span) -> bool {
         self.release(at);
         let roster = self.roster;
@@ -148,8 +149,8 @@ impl<'a> Room<'a> {
         true
     }
 
-    /// Keeps everybody else from being held, for a cut that leaves each node a majority or that
-    /// counts no nodes; false if somebody is held.
+    /// Blocks all other acquisitions until `until`, for a partition that leaves every node
+    /// connected to a majority or has no node count. Returns false if another fault is active.
     pub(crate) fn take_alone(&mut self, at: Span, until: Span) -> bool {
         self.release(at);
         if !self.held.is_empty() || self.is_closed(at) {
@@ -159,7 +160,7 @@ impl<'a> Room<'a> {
         true
     }
 
-    /// The nodes that may be held one at a time, while nobody else is.
+    /// Acquires exclusive access and returns the nodes that may be affected one at a time.
     pub(crate) fn take_one_by_one(&mut self, at: Span, until: Span) -> Option<Vec<NodeId>> {
         let open = (0..self.room.len()).filter(|kind| self.room[*kind] > 0);
         let nodes: Vec<NodeId> = open.flat_map(|kind| self.roster.members(kind)).collect();

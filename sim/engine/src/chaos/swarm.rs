@@ -1,21 +1,21 @@
-//! What a swarm makes of `[chaos]` for one seed: some of the kinds, each with an intensity of its
-//! own (Groce et al., ISSTA 2012).
+//! Swarm testing (Groce et al., ISSTA 2012): each seed enables a random subset of the `[chaos]`
+//! fault kinds, each with its own intensity.
 //!
-//! Nothing lasts longer or is worse than the scenario says; only how often something begins may
-//! become more.
+//! Durations and severities never exceed the values in the scenario. Only the fault rate may
+//! increase.
 
 use crate::faults::Drawn;
 use crate::stream::{Stream, StreamKind};
 use crate::units::{DriftRange, FactorRange, ONCE, OffsetRange, Ratio, Span, SpanRange};
 
-/// The factors of how often something begins in hundredths, the powers of 2^(1/2) from 1/4 to 4.
+/// Multipliers for the fault rate, in percent: the powers of 2^(1/2) from 1/4 to 4.
 const OFTEN: [u64; 9] = [25, 35, 50, 71, 100, 141, 200, 283, 400];
 
-/// What is left of a duration or a strength, in hundredths.
+/// Multipliers for the duration and severity of a fault, in percent.
 const PARTS: [u32; 4] = [10, 25, 50, 100];
 
-/// The table of a kind with the intensity that this seed gives it, if the seed switches it on. Each
-/// kind draws from its own stream.
+/// Returns `table` scaled to the intensity for `seed`, or `None` if the seed disables this kind of
+/// fault. Each kind has its own random stream.
 pub(crate) fn switched_on<T: Drawn>(table: &Option<T>, name: &str, seed: u64) -> Option<T> {
     let mut stream = Stream::named(seed, StreamKind::Chaos, &format!("swarm {name}"));
     let on = stream.below(2) == 1;
@@ -25,7 +25,7 @@ pub(crate) fn switched_on<T: Drawn>(table: &Option<T>, name: &str, seed: u64) ->
     if on { table.clone().map(|table| table.with(intensity)) } else { None }
 }
 
-/// How often faults of one kind begin, how long they last and how bad they are.
+/// Multipliers for the rate, duration and severity of one kind of fault.
 #[derive(Clone, Copy)]
 pub(crate) struct Intensity {
     often: u64,
@@ -39,7 +39,8 @@ impl Intensity {
     }
 }
 
-/// A part of what the scenario says, in hundredths. Of something it is never nothing.
+/// A percentage that scales a scenario value. Scaling rounds away from zero, so a non-zero value
+/// stays non-zero.
 #[derive(Clone, Copy)]
 pub(crate) struct Part(u32);
 
@@ -71,7 +72,7 @@ impl Part {
         DriftRange { low: self.of_signed(range.low), high: self.of_signed(range.high) }
     }
 
-    /// A factor of one is no slowness at all.
+    /// Scales only the excess over 1, because a factor of 1 means no slowdown.
     pub(crate) fn of_factors(self, range: FactorRange) -> FactorRange {
         let factor = |factor: u32| ONCE + self.of(factor - ONCE);
         FactorRange { low: factor(range.low), high: factor(range.high) }

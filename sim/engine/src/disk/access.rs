@@ -1,5 +1,5 @@
-//! The disk as a handler uses it. Every change and every sync is an effect of the handler, so that
-//! a crash can come before any of them.
+//! The disk API for handlers. Every change and every sync is a separate effect, so a crash can be
+//! injected before any of them.
 
 use super::{Bytes, Change, Disk, DiskError, Log, Name, Slot, SyncFate, Ticket};
 use crate::effect::{PlainEffect, PlainOutbox};
@@ -7,11 +7,10 @@ use crate::faults::slowed;
 use crate::seat::{Seat, halt};
 use crate::units::Span;
 
-/// A handler's way to its node's disk. It reads what this handler has staged.
+/// A handler's access to its node's disk. Reads include the changes that the handler has staged.
 ///
-/// An error of the drive ends the node's process, as it does where nobody handles it: the node
-/// halts, and its supervisor starts it again. Whoever can do better asks by the methods that begin
-/// with `try`.
+/// By default, a disk error terminates the node's process like an unhandled I/O error: the node
+/// halts, and its supervisor restarts it. To handle errors instead, use the `try_*` methods.
 pub struct DiskAccess<'a> {
     seat: &'a mut Seat,
     out: &'a mut dyn PlainOutbox,
@@ -30,7 +29,8 @@ impl<'a> DiskAccess<'a> {
         DiskAccess { seat, out }
     }
 
-    /// The contents of a file, or `None` if there is none. A node that cannot read halts.
+    /// Returns the contents of a file, or `None` if it does not exist. Halts the node on a disk
+    /// error.
     #[must_use]
     pub fn read(&mut self, file: &str) -> Option<&[u8]> {
         match self.look(file) {
@@ -40,73 +40,74 @@ impl<'a> DiskAccess<'a> {
         self.sight(file)
     }
 
-    /// As [`DiskAccess::read`].
+    /// Like [`DiskAccess::read`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive cannot read it.
+    /// Returns an error if the read fails or the disk detects corruption.
     pub fn try_read(&mut self, file: &str) -> Result<Option<&[u8]>, DiskError> {
         self.look(file)?;
         Ok(self.sight(file))
     }
 
-    /// Writes bytes at a place of a file, which grows (with zeros) as needed. A node that cannot
-    /// write halts.
+    /// Writes `bytes` at offset `at`, extending the file with zeros if necessary. Halts the node on
+    /// a disk error.
     pub fn write(&mut self, file: &str, at: u64, bytes: &[u8]) {
         let done = self.try_write(file, at, bytes);
         self.or_halt(done)
     }
 
-    /// As [`DiskAccess::write`].
+    /// Like [`DiskAccess::write`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive cannot; the file is as it was.
+    /// Returns an error if the write fails or the disk is full. The file is then unchanged.
     pub fn try_write(&mut self, file: &str, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
         let file = Name::from(file);
         self.seat.disk.forget_log(&file);
         self.put(file, at, bytes.into())
     }
 
-    /// Writes bytes at the end of a file. A node that cannot write halts.
+    /// Appends `bytes` to a file. Halts the node on a disk error.
     pub fn append(&mut self, file: &str, bytes: &[u8]) {
         let done = self.try_append(file, bytes);
         self.or_halt(done)
     }
 
-    /// As [`DiskAccess::append`].
+    /// Like [`DiskAccess::append`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// As [`DiskAccess::try_write`].
+    /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_append(&mut self, file: &str, bytes: &[u8]) -> Result<(), DiskError> {
         let at = self.contents(file).len() as u64;
         self.try_write(file, at, bytes)
     }
 
-    /// Makes a file this long, cutting it or adding zeros. A node that cannot halts.
+    /// Sets the length of a file, truncating it or extending it with zeros. Halts the node on a
+    /// disk error.
     pub fn truncate(&mut self, file: &str, length: u64) {
         let done = self.try_truncate(file, length);
         self.or_halt(done)
     }
 
-    /// As [`DiskAccess::truncate`].
+    /// Like [`DiskAccess::truncate`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// As [`DiskAccess::try_write`].
+    /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_truncate(&mut self, file: &str, length: u64) -> Result<(), DiskError> {
         let file = Name::from(file);
         self.seat.disk.forget_log(&file);
         self.cut(file, length)
     }
 
-    /// Gives a file another name, replacing what had it. A node that cannot halts.
+    /// Renames a file, replacing any existing file named `to`. Halts the node on a disk error.
     pub fn rename(&mut self, file: &str, to: &str) {
         let done = self.try_rename(file, to);
         self.or_halt(done)
     }
 
-    /// As [`DiskAccess::rename`].
+    /// Like [`DiskAccess::rename`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// As [`DiskAccess::try_write`].
+    /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_rename(&mut self, file: &str, to: &str) -> Result<(), DiskError> {
         let (file, to) = (Name::from(file), Name::from(to));
         self.seat.disk.forget_log(&file);
@@ -114,78 +115,82 @@ impl<'a> DiskAccess<'a> {
         self.change(Change::Rename { file, to })
     }
 
-    /// Removes a file. A node that cannot halts.
+    /// Removes a file. Halts the node on a disk error.
     pub fn remove(&mut self, file: &str) {
         let done = self.try_remove(file);
         self.or_halt(done)
     }
 
-    /// As [`DiskAccess::remove`].
+    /// Like [`DiskAccess::remove`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// As [`DiskAccess::try_write`].
+    /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_remove(&mut self, file: &str) -> Result<(), DiskError> {
         let file = Name::from(file);
         self.seat.disk.forget_log(&file);
         self.change(Change::Remove { file })
     }
 
-    /// The names of all files, in order.
+    /// Returns the names of all files in sorted order.
     pub fn list(&self) -> impl Iterator<Item = &str> {
         self.seat.disk.live.names().map(|name| &**name)
     }
 
-    /// A log of values in one file.
+    /// Opens `file` as a log of typed values.
     #[inline]
     #[must_use]
     pub fn log<T>(self, file: &'static str) -> Log<'a, T> {
         Log::new(self, file)
     }
 
-    /// One value, replaced as a whole.
+    /// Opens `file` as a slot: a single typed value that is replaced atomically.
     #[must_use]
     pub fn slot<T>(self, file: &'static str) -> Slot<'a, T> {
         Slot::new(self, file)
     }
 
-    /// Makes everything before it durable, and blocks until it is. A node whose sync fails halts:
-    /// what was not durable never will be, whatever it reads until then.
+    /// Blocks until all earlier changes are durable.
+    ///
+    /// Halts the node if the sync fails. The unsynced changes then never become durable, even
+    /// though reads still return them until the node halts.
     pub fn sync(&mut self) {
         let done = self.try_sync();
         self.or_halt(done)
     }
 
-    /// As [`DiskAccess::sync`].
+    /// Like [`DiskAccess::sync`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive could not; what was not durable never will be.
+    /// Returns an error if the sync fails. The unsynced changes then never become durable.
     pub fn try_sync(&mut self) -> Result<(), DiskError> {
         let fate = self.wait();
         self.out.push_plain(self.seat.offset, PlainEffect::Synced(fate));
         outcome(fate)
     }
 
-    /// Makes everything before it on one file durable, and blocks until it is. A node whose sync
-    /// fails halts.
+    /// Blocks until all earlier changes to `file` are durable. Halts the node if the sync fails.
     pub fn sync_file(&mut self, file: &str) {
         let done = self.try_sync_file(file);
         self.or_halt(done)
     }
 
-    /// As [`DiskAccess::sync_file`].
+    /// Like [`DiskAccess::sync_file`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// As [`DiskAccess::try_sync`].
+    /// Returns the same errors as [`DiskAccess::try_sync`].
     pub fn try_sync_file(&mut self, file: &str) -> Result<(), DiskError> {
         let fate = self.wait();
         self.out.push_plain(self.seat.offset, PlainEffect::FileSynced(file.into(), fate));
         outcome(fate)
     }
 
-    /// Begins to make everything before it durable. [`Node::on_disk`](crate::node::Node::on_disk)
-    /// is told when it is, or could not be; syncs complete in the order in which they began. When
-    /// one fails, what is written and synced between its begin and that moment is lost with it, as
-    /// on a file system that an error makes read-only; what comes later may become durable.
+    /// Starts an asynchronous sync of all earlier changes.
+    /// [`Node::on_disk`](crate::node::Node::on_disk) is called when the sync succeeds or fails.
+    /// Syncs complete in the order in which they started.
+    ///
+    /// If a sync fails, everything written or synced between its start and the failure notification
+    /// is also lost, as on a file system that becomes read-only after an error. Later changes can
+    /// become durable again.
     pub fn begin_sync(&mut self) -> Ticket {
         self.seat.count_effect();
         let after = self.duration();
@@ -200,7 +205,7 @@ impl<'a> DiskAccess<'a> {
         ticket
     }
 
-    /// Lets the handler block for a sync.
+    /// Advances the handler's time by the duration of a blocking sync, and returns the outcome.
     fn wait(&mut self) -> SyncFate {
         self.seat.count_effect();
         let duration = self.duration();
@@ -210,7 +215,7 @@ impl<'a> DiskAccess<'a> {
         fate
     }
 
-    /// Ends the node's process over an error that it does not handle.
+    /// Unwraps `result`, or halts the node if it is an error.
     pub(super) fn or_halt<T>(&mut self, done: Result<T, DiskError>) -> T {
         match done {
             Ok(value) => value,
@@ -222,7 +227,7 @@ impl<'a> DiskAccess<'a> {
         halt(self.seat.offset, self.out, error.describe())
     }
 
-    /// Settles what the next sight of a file shows.
+    /// Applies active read faults to determine the data that the next read of `file` returns.
     fn look(&mut self, file: &str) -> Result<(), DiskError> {
         let name = Name::from(file);
         self.seat.disk.mistaken = self.seat.disk.seen(&[name])?;
@@ -234,7 +239,7 @@ impl<'a> DiskAccess<'a> {
         disk.mistaken.as_ref().unwrap_or(&disk.live).get(&file.into())
     }
 
-    /// How long a sync that is issued now takes, those before it included.
+    /// Queues a sync and returns the time until it completes, including the wait for earlier syncs.
     fn duration(&mut self) -> Span {
         let issued = self.seat.instant();
         let drawn = self.seat.disk.draw_sync(self.seat.sync);
@@ -246,13 +251,13 @@ impl<'a> DiskAccess<'a> {
         disk.idle_at.since(issued)
     }
 
-    /// Writes without a thought for what is known of a log in the file.
+    /// Writes to a file without invalidating its cached log index.
     #[inline]
     pub(super) fn put(&mut self, file: Name, at: u64, bytes: Bytes) -> Result<(), DiskError> {
         self.change(Change::Write { file, at, bytes })
     }
 
-    /// Truncates without a thought for what is known of a log in the file.
+    /// Truncates a file without invalidating its cached log index.
     pub(super) fn cut(&mut self, file: Name, length: u64) -> Result<(), DiskError> {
         self.change(Change::Truncate { file, length })
     }
@@ -277,7 +282,7 @@ impl<'a> DiskAccess<'a> {
     }
 }
 
-/// What a node is told of a sync.
+/// Converts a sync outcome to the result that the node receives. A lying sync reports success.
 fn outcome(fate: SyncFate) -> Result<(), DiskError> {
     match fate {
         SyncFate::Durable | SyncFate::Lie => Ok(()),

@@ -1,24 +1,25 @@
-//! Backups: what a disk held at an earlier instant.
+//! Restores a disk to its contents at an earlier time, as if from a backup.
 //!
-//! Kept only in runs with a fault that asks for it: memory grows with all that is ever written.
+//! The history is recorded only if a fault in the run needs it, because its memory use grows with
+//! every write.
 
 use super::{Change, Disk, Image};
 use crate::ids::Time;
 
-/// Every change that became durable, with its instant.
+/// A timestamped record of every change that became durable.
 #[derive(Debug, Default)]
 pub(super) struct Past {
     now: Time,
     changes: Vec<(Time, Change)>,
-    /// The disks that took the place of the first.
+    /// The replacements of the original disk, in chronological order.
     replacements: Vec<Replacement>,
 }
 
-/// A disk that took the place of another.
+/// The replacement of a node's disk after a wipe or restore.
 #[derive(Debug)]
 struct Replacement {
     at: Time,
-    /// How many changes the disks before it had.
+    /// The number of changes that were recorded before the replacement.
     before: usize,
     files: Image,
 }
@@ -28,13 +29,13 @@ impl Past {
         self.changes.push((self.now, change.clone()));
     }
 
-    /// Another disk takes the place of this one.
+    /// Records that the disk was replaced by a disk that contains `files`.
     pub(super) fn replace(&mut self, files: &Image) {
         let (at, before) = (self.now, self.changes.len());
         self.replacements.push(Replacement { at, before, files: files.clone() });
     }
 
-    /// What was durable at an instant.
+    /// Reconstructs the files that were durable at `instant`.
     fn files_at(&self, instant: Time) -> Image {
         let disk = self.replacements.iter().rfind(|disk| disk.at <= instant);
         let (mut files, from) =
@@ -46,12 +47,12 @@ impl Past {
 }
 
 impl Disk {
-    /// Keeps what a backup needs from now on.
+    /// Starts recording the history that `restore` needs.
     pub(crate) fn keep_past(&mut self) {
         self.past = Some(Past::default());
     }
 
-    /// What becomes durable next does so at this instant.
+    /// Sets the timestamp for the changes that become durable next.
     #[inline]
     pub(crate) fn note_time(&mut self, now: Time) {
         if let Some(past) = &mut self.past {
@@ -59,7 +60,8 @@ impl Disk {
         }
     }
 
-    /// A backup takes its place: what was durable at an earlier instant. Its node cannot tell.
+    /// Replaces the disk with a backup of the files that were durable at `instant`. The node is not
+    /// notified.
     pub(crate) fn restore(&mut self, instant: Time) {
         let files = self.past.as_ref().map(|past| past.files_at(instant));
         self.restored = true;

@@ -1,7 +1,8 @@
-//! A record on disk: its length and number, a checksum of them, one of the whole, and the bytes.
+//! The on-disk record format: payload length, record number, header checksum, record checksum and
+//! payload.
 //!
-//! The invariant: bytes that were not written as one whole record do not read as one, and what is
-//! spoilt does not look torn, but for a chance of 2^-32.
+//! Invariant: only a completely written record decodes successfully, and a corrupt record is not
+//! mistaken for a torn one, except with probability 2^-32.
 
 use super::{Bytes, SECTOR};
 use crate::misuse::blame_protocol;
@@ -9,25 +10,25 @@ use crc32fast::Hasher;
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
-/// Bytes before the payload: length, number and two checksums, 32 bits each.
+/// The header size in bytes: the length, the record number and two checksums, each 32 bits.
 pub(super) const HEADER: usize = 16;
-/// Room that most records fit into.
+/// The initial buffer capacity in bytes, which is enough for most records.
 const ROOM: usize = 80;
 
-/// What is before the payload.
 struct Header {
     length: u32,
     number: u32,
     whole: u32,
-    /// Has seen length and number, and goes on with the payload.
+    /// The CRC state after hashing the length and the record number, ready to hash the payload.
     checksum: Hasher,
 }
 
-/// Where a value is serialised to.
+/// A postcard output that appends to a record buffer.
 struct Payload<'a>(&'a mut Vec<u8>);
 
 impl Payload<'_> {
-    /// Most numbers take a few bytes, which are copied faster than `memcpy` is called.
+    /// Appends `bytes`. Most varints are only a few bytes long, and copying those inline is faster
+    /// than calling `memcpy`.
     fn extend(&mut self, bytes: &[u8]) {
         match *bytes {
             [first, second] => self.0.extend([first, second]),
@@ -60,14 +61,14 @@ impl Flavor for Payload<'_> {
     }
 }
 
-/// The record of a value, with room for its header.
+/// Serialises `value` into a record whose header is still zeroed.
 ///
 /// # Panics
-/// If the value cannot be serialised: a bug in its type.
+/// Panics if the value cannot be serialised, which is a bug in its type.
 pub(super) fn unsealed(value: &impl Serialize) -> Bytes {
     let mut bytes = blank();
     let written = postcard::serialize_with_flavor(value, Payload(&mut bytes));
-    blame_protocol(|| written.expect("what is kept on disk serialises"));
+    blame_protocol(|| written.expect("values stored on disk must be serialisable"));
     bytes
 }
 
@@ -78,7 +79,7 @@ fn blank() -> Bytes {
     bytes
 }
 
-/// Fills in the header of a record.
+/// Writes the length, record number and checksums into the header of a record.
 pub(super) fn seal(bytes: &mut [u8], number: u64) {
     let length = u32::try_from(bytes.len() - HEADER).expect("a record is under 4 GiB");
     let number = u32::try_from(number).expect("there are under 4 billion records");
@@ -90,7 +91,8 @@ pub(super) fn seal(bytes: &mut [u8], number: u64) {
     places.iter_mut().zip(header).for_each(|(place, word)| *place = word.to_le_bytes());
 }
 
-/// The number and payload of the record at the start of `bytes`, if it is whole.
+/// Returns the record number and payload of the first record in `bytes`, or `None` if that record
+/// is incomplete or corrupt.
 pub(super) fn take(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (header, rest) = bytes.split_at_checked(HEADER)?;
     let Header { length, number, whole, mut checksum } = Header::read(header)?;
@@ -99,8 +101,8 @@ pub(super) fn take(bytes: &[u8]) -> Option<(u64, &[u8])> {
     (checksum.finalize() == whole).then_some((u64::from(number), payload))
 }
 
-/// Whether a crash may have left these bytes in the place of record `number`, which is not whole:
-/// there is nothing, or the first part of it. Else they were spoilt.
+/// Returns true if `bytes` is empty or a prefix of record `number`, as a crash can leave it. Any
+/// other undecodable bytes indicate corruption.
 pub(super) fn is_torn(bytes: &[u8], number: usize) -> bool {
     let Some((header, rest)) = bytes.split_at_checked(HEADER) else { return true };
     Header::read(header).is_some_and(|header| {
@@ -108,8 +110,8 @@ pub(super) fn is_torn(bytes: &[u8], number: usize) -> bool {
     })
 }
 
-/// Whether these bytes, the contents of a file that holds one record, were spoilt where no crash
-/// tears: a sector is written whole.
+/// Returns true if a single-record file has damage that a torn write cannot explain. Sectors are
+/// written atomically, so a crash cannot damage the header or a record that fits in one sector.
 pub(super) fn is_spoilt(bytes: &[u8]) -> bool {
     let header = bytes.split_at_checked(HEADER).and_then(|(header, _)| Header::read(header));
     let short = |header: &Header| HEADER + header.length as usize <= SECTOR as usize;
@@ -117,10 +119,10 @@ pub(super) fn is_spoilt(bytes: &[u8]) -> bool {
 }
 
 impl Header {
-    /// Reads a header, unless it is spoilt.
+    /// Parses a header. Returns `None` if the header checksum does not match.
     fn read(bytes: &[u8]) -> Option<Header> {
         let word =
-            |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("it is long"));
+            |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"));
         let (length, number) = (word(0), word(4));
         let checksum = checksum(length, number);
         let whole = word(12);
@@ -129,7 +131,8 @@ impl Header {
     }
 }
 
-/// The checksum of a header, which that of the whole record goes on from.
+/// Returns the CRC state after hashing the header fields. The record checksum continues from this
+/// state.
 #[inline]
 fn checksum(length: u32, number: u32) -> Hasher {
     let mut hasher = Hasher::new();

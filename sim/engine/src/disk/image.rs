@@ -1,4 +1,4 @@
-//! The files of a disk, by name.
+//! An in-memory disk image that maps file names to contents.
 
 use crate::reused::Reused;
 use crate::stream::name_id;
@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::Rc;
 
-/// The contents of a file, or a part of them.
+/// A reusable buffer for file data.
 pub(super) type Bytes = Reused<u8>;
 
-/// The longest name that needs no memory of its own.
+/// The maximum length of a file name that is stored inline, without a heap allocation.
 const SHORT: usize = 15;
 
-/// The name of a file. Every change of a disk makes, copies and compares one, so a short name is
-/// two words.
+/// A file name. Every disk change creates, clones and compares a name, so short names are stored
+/// inline in 16 bytes.
 #[derive(Clone, Debug, Eq)]
 pub(super) struct Name {
-    /// The bytes of a short name, then its length; of a long one a hash, then 255.
+    /// For a short name, its bytes followed by its length. For a long name, a hash followed by 255.
     key: [u8; SHORT + 1],
     long: Option<Rc<String>>,
 }
@@ -58,7 +58,7 @@ impl Deref for Name {
     type Target = str;
 
     fn deref(&self) -> &str {
-        str::from_utf8(self.bytes()).expect("it was text")
+        str::from_utf8(self.bytes()).expect("file names are valid UTF-8")
     }
 }
 
@@ -82,13 +82,13 @@ impl PartialOrd for Name {
     }
 }
 
-/// How many files are looked for one by one.
+/// The maximum number of files that are looked up by linear search.
 const FEW: usize = 12;
 
-/// The contents of each file.
+/// A map from file names to file contents.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Image {
-    /// In no particular order. Most disks have no more than these.
+    /// The first `MAX_LINEAR_FILES` files, unordered. Most disks have no other files.
     few: Vec<(Name, Bytes)>,
     more: BTreeMap<Name, Bytes>,
 }
@@ -104,7 +104,7 @@ impl Image {
         few.or_else(|| self.more.get(file)).map(|contents| &contents[..])
     }
 
-    /// The contents of a file, which is made if it is not there.
+    /// Returns the contents of a file for writing, creating the file if it does not exist.
     #[inline]
     pub(super) fn open(&mut self, file: &Name) -> &mut Bytes {
         match self.place(file) {
@@ -132,7 +132,7 @@ impl Image {
         }
     }
 
-    /// The files whose names begin with `prefix`, in the order of their names.
+    /// Returns the files whose names start with `prefix`, sorted by name.
     pub(super) fn files<'a>(
         &'a self,
         prefix: &str,
@@ -145,12 +145,12 @@ impl Image {
         files.into_iter().map(|(name, contents)| (name, &contents[..]))
     }
 
-    /// The names of all files, in order.
+    /// Returns the names of all files in sorted order.
     pub(super) fn names(&self) -> impl Iterator<Item = &Name> {
         self.files("").map(|(name, _)| name)
     }
 
-    /// A copy of those of these files that it has.
+    /// Returns a copy of the image that contains only `files`. Missing files are skipped.
     pub(super) fn only(&self, files: &[Name]) -> Image {
         let mut image = Image::default();
         for file in files {

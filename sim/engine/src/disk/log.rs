@@ -1,7 +1,7 @@
-//! A log on disk: values appended one after another, read back up to the first torn one.
+//! An on-disk log of typed values. Reading stops at the first torn record.
 //!
-//! The invariant: after a crash a log holds a prefix of what was appended; a torn tail is never
-//! read as a value.
+//! Invariant: after a crash, the log contains a prefix of the appended values. A torn tail is never
+//! decoded as a value.
 
 use super::{Bytes, Disk, DiskAccess, DiskError, Name, frame};
 use crate::reused::Reused;
@@ -9,23 +9,23 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 
-/// What is known of a log: its file, and where each value ends, in bytes.
+/// The in-memory index of a log file: the end offset of each record, in bytes.
 #[derive(Debug)]
 pub(super) struct Known {
     file: Name,
     ends: Reused<u64>,
-    /// Whether a crash has left something behind the last value.
+    /// Whether a crash left a partial record after the last complete one.
     torn: bool,
 }
 
 impl Known {
-    /// Where the last value ends.
+    /// Returns the end offset of the last complete record.
     fn end(&self) -> u64 {
         self.ends.last().copied().unwrap_or(0)
     }
 }
 
-/// A log of values in one file. Values are numbered from 0.
+/// A log of values stored in one file. Values are indexed from 0.
 #[derive(Debug)]
 pub struct Log<'a, T> {
     pub(super) disk: DiskAccess<'a>,
@@ -38,20 +38,20 @@ impl<'a, T> Log<'a, T> {
         Log { disk, file, value: PhantomData }
     }
 
-    /// How many values the log holds. A node that finds it spoilt halts.
+    /// Returns the number of values in the log. Halts the node if the log is corrupt.
     #[must_use]
     pub fn len(&mut self) -> u64 {
         let count = self.known().map(|known| known.ends.len() as u64);
         self.disk.or_halt(count)
     }
 
-    /// Whether the log holds no values.
+    /// Returns true if the log contains no values.
     #[must_use]
     pub fn is_empty(&mut self) -> bool {
         self.len() == 0
     }
 
-    /// What is known of the log, found by reading the file once after a boot.
+    /// Returns the log's index, which is built by scanning the file once after each boot.
     pub(super) fn known(&mut self) -> Result<&mut Known, DiskError> {
         let disk = self.disk.disk();
         let place = disk.find_log(&self.file.into())?;
@@ -60,65 +60,66 @@ impl<'a, T> Log<'a, T> {
 }
 
 impl<T: DeserializeOwned> Log<'_, T> {
-    /// All values, in order, without one that a crash has torn at the end. A node that cannot read
-    /// them halts; so does one that finds what no crash leaves.
+    /// Returns all values in order, ignoring a torn last record. Halts the node if the read fails
+    /// or the log is corrupt.
     #[must_use]
     pub fn read(&mut self) -> Vec<T> {
         let values = self.try_read();
         self.disk.or_halt(values)
     }
 
-    /// As [`Log::read`].
+    /// Like [`Log::read`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive cannot read, or a value is spoilt.
+    /// Returns an error if the read fails or a record is corrupt.
     pub fn try_read(&mut self) -> Result<Vec<T>, DiskError> {
         let contents = self.disk.try_read(self.file)?.unwrap_or_default();
         let (values, end) = read(contents);
         if !frame::is_torn(&contents[end as usize..], values.len()) {
             return Err(DiskError::Corrupt);
         }
-        // What is spoilt from now on is not taken for the end by whoever appends.
+        // Build the index now, so that an append cannot mistake later corruption for the end of the
+        // log.
         self.known()?;
         Ok(values)
     }
 }
 
 impl<T: Serialize> Log<'_, T> {
-    /// Adds a value at the end. Not durable before a sync. A node that cannot write halts, as does
-    /// one whose log is spoilt.
+    /// Appends a value, which is not durable until the next sync. Halts the node if the write fails
+    /// or the log is corrupt.
     ///
     /// # Panics
-    /// If the value cannot be serialised: a bug in its type.
+    /// Panics if the value cannot be serialised, which is a bug in its type.
     pub fn append(&mut self, value: &T) {
         let done = self.try_append(value);
         self.disk.or_halt(done)
     }
 
-    /// As [`Log::append`].
+    /// Like [`Log::append`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive cannot, or the log is spoilt; it is as it was.
+    /// Returns an error if the write fails or the log is corrupt. The log is then unchanged.
     ///
     /// # Panics
-    /// As [`Log::append`].
+    /// Panics if the value cannot be serialised.
     pub fn try_append(&mut self, value: &T) -> Result<(), DiskError> {
         self.disk.append_record(self.file.into(), frame::unsealed(value))
     }
 }
 
 impl<T> Log<'_, T> {
-    /// Forgets all values from number `length` on. Not durable before a sync. A node that cannot
-    /// write halts, as does one whose log is spoilt.
+    /// Keeps only the first `length` values. The change is not durable until the next sync. Halts
+    /// the node if the write fails or the log is corrupt.
     pub fn truncate(&mut self, length: u64) {
         let done = self.try_truncate(length);
         self.disk.or_halt(done)
     }
 
-    /// As [`Log::truncate`].
+    /// Like [`Log::truncate`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive cannot, or the log is spoilt; it is as it was.
+    /// Returns an error if the write fails or the log is corrupt. The log is then unchanged.
     pub fn try_truncate(&mut self, length: u64) -> Result<(), DiskError> {
         let known = self.known()?;
         if (known.ends.len() as u64) <= length {
@@ -135,7 +136,7 @@ impl<T> Log<'_, T> {
 }
 
 impl DiskAccess<'_> {
-    /// Numbers a record and adds it to a log.
+    /// Assigns the next record number to `record` and appends it, first removing any torn tail.
     fn append_record(&mut self, file: Name, mut record: Bytes) -> Result<(), DiskError> {
         let place = self.disk().find_log(&file)?;
         let known = &self.disk().logs[place];
@@ -153,14 +154,15 @@ impl DiskAccess<'_> {
 }
 
 impl Disk {
-    /// The place of a log among those that are known.
+    /// Returns the position of the file's log index in `self.logs`, building the index if
+    /// necessary.
     #[inline]
     fn find_log(&mut self, file: &Name) -> Result<usize, DiskError> {
         let place = self.logs.iter().position(|known| known.file == *file);
         place.map_or_else(|| self.survey(file), Ok)
     }
 
-    /// Finds out what there is to know of a log. Returns its place among those that are known.
+    /// Scans a log file, caches its index, and returns the position of the index in `self.logs`.
     #[cold]
     fn survey(&mut self, file: &Name) -> Result<usize, DiskError> {
         let contents = self.live.get(file).unwrap_or_default();
@@ -175,7 +177,7 @@ impl Disk {
         Ok(self.logs.len() - 1)
     }
 
-    /// Forgets what is known of a log in this file.
+    /// Discards the cached log index of `file`, if there is one.
     pub(super) fn forget_log(&mut self, file: &Name) {
         if let Some(place) = self.logs.iter().position(|known| known.file == *file) {
             self.logs.swap_remove(place);
@@ -183,7 +185,7 @@ impl Disk {
     }
 }
 
-/// Where each value ends, up to the first that is torn.
+/// Returns the end offset of each record, stopping at the first torn record.
 fn ends(contents: &[u8], verified: &[u64]) -> Reused<u64> {
     let mut ends = Reused::<u64>::default();
     ends.extend_from_slice(verified);
@@ -198,7 +200,7 @@ fn ends(contents: &[u8], verified: &[u64]) -> Reused<u64> {
     ends
 }
 
-/// The values up to the first torn one, and the byte where they end.
+/// Decodes all values before the first torn record, and returns them with their end offset.
 pub(super) fn read<T: DeserializeOwned>(contents: &[u8]) -> (Vec<T>, u64) {
     let (mut values, mut at) = (Vec::new(), 0);
     while let Some((number, payload)) = frame::take(&contents[at..]) {

@@ -1,8 +1,9 @@
-//! A node's disk: files of bytes, an ordered log of changes, and what a crash makes of them.
+//! A node's simulated disk: its files, its queue of unsynced changes, and the effect of a crash on
+//! them.
 //!
-//! The invariant: what is durable is the durable image alone; changes reach it in their order for
-//! each file, by a sync or by the storm's choice at a crash. Changes that a handler has staged but
-//! not yet performed are seen by that node only, and a crash forgets them.
+//! Invariant: only the durable image survives a crash. Changes reach it in per-file order, either
+//! through a sync or because they happen to survive a crash. Changes that a handler has staged but
+//! not yet performed are visible only to that node, and are always lost in a crash.
 
 mod access;
 mod backup;
@@ -28,32 +29,32 @@ use backup::Past;
 use image::{Bytes, Image, Name};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Bytes that a disk writes whole: 512, the sector that a drive promises not to tear.
+/// The sector size in bytes. A write within one sector is atomic and never torn.
 pub const SECTOR: u64 = 512;
 
-/// The number of an asynchronous sync of one node.
+/// The id of an asynchronous sync, unique within one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// Why a disk operation failed.
+/// The reason why a disk operation failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DiskError {
-    /// The drive answered with an error. What was not synced may be lost.
+    /// The drive returned an I/O error. Unsynced data may be lost.
     Failed,
-    /// There is no room for more.
+    /// The disk has no free space.
     Full,
-    /// What was read is not what was written, as its checksums show.
+    /// A checksum shows that the data read differs from the data written.
     Corrupt,
 }
 
 impl DiskError {
-    /// What is wrong with the disk, to follow the name of a node or `because`.
+    /// Returns a description of the error that can follow a node name or the word "because".
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
             DiskError::Failed => "its disk fails",
             DiskError::Full => "its disk is full",
-            DiskError::Corrupt => "its disk holds what was not written so",
+            DiskError::Corrupt => "its disk is corrupt",
         }
     }
 
@@ -64,7 +65,7 @@ impl DiskError {
     }
 }
 
-/// A change of the disk, in the order in which it was staged.
+/// A modification of the files on a disk.
 #[derive(Clone, Debug)]
 enum Change {
     Write { file: Name, at: u64, bytes: Bytes },
@@ -73,18 +74,17 @@ enum Change {
     Remove { file: Name },
 }
 
-/// An asynchronous sync under way.
+/// An asynchronous sync that is in progress.
 #[derive(Clone, Copy, Debug)]
 struct Sync {
     ticket: Ticket,
-    /// It covers the changes before this one.
+    /// The sync covers all changes with a lower sequence number.
     covered: u64,
     begun: EventId,
     at: Time,
     fate: SyncFate,
 }
 
-/// An asynchronous sync that is over.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Synced {
     pub(crate) ticket: Ticket,
@@ -92,62 +92,65 @@ pub(crate) struct Synced {
     pub(crate) begun: EventId,
 }
 
-/// A node's disk.
+/// A node's simulated disk.
 #[derive(Debug)]
 pub struct Disk {
-    /// What the drive draws.
+    /// The random stream for sync latencies.
     stream: Stream,
-    /// Everything staged is in here.
+    /// The files as the node sees them, including all staged changes.
     live: Image,
-    /// What survives any crash.
+    /// The files that survive any crash.
     durable: Image,
-    /// Changes that are not durable, in order.
+    /// The changes that are not yet durable, ordered by sequence number.
     changes: VecDeque<(u64, Change)>,
-    /// The number of the next change to be staged, and of the next to be performed.
+    /// The sequence numbers of the next change to be staged and the next change to be performed.
     staged: u64,
     performed: u64,
-    /// Asynchronous syncs under way.
+    /// The asynchronous syncs in progress, oldest first.
     syncs: VecDeque<Sync>,
     tickets: u64,
-    /// Changes before this one are covered by a sync that was issued, complete or not.
+    /// Changes with a lower sequence number are covered by an issued sync, which may still be in
+    /// progress.
     issued: u64,
-    /// When the last sync that was issued will be complete.
+    /// The time at which the most recently issued sync completes.
     idle_at: Time,
-    /// What is known of logs and slots since the node booted.
+    /// Log indexes and slot metadata, cached since the node booted.
     logs: Vec<log::Known>,
     slots: Vec<slot::Known>,
     /// Host-side cache of [`Log::replay`]; it survives crashes and never affects the run.
     replays: Vec<replay::Cached>,
-    /// Changes that a sync failed over: they are not durable and never will be.
+    /// The sequence numbers of the changes that were lost in a failed sync and will never be
+    /// durable.
     failed: Vec<u64>,
-    /// The asynchronous sync that failed, or is going to, and that its node was not told of. Until
-    /// it is, nothing more becomes durable, so that what is keeps the order of the changes.
+    /// An asynchronous sync that has failed or will fail, and has not yet been reported to the
+    /// node. Until it is reported, no change becomes durable, which keeps the durable changes in
+    /// order.
     untold: Option<Ticket>,
-    /// Whether that sync is over.
+    /// Whether the sync in `unreported_failure` has completed, so that new changes are discarded.
     refuses: bool,
-    /// Faults that hold the disk.
+    /// The disk faults that are currently active.
     troubles: Vec<Trouble>,
-    /// How far the handler that uses it has got: a fault that ends before that is over for it.
+    /// The time that the running handler has reached. Faults that end earlier no longer affect it.
     reached: Time,
-    /// What the read at hand sees in place of what is there.
+    /// The wrong data that the current read returns because of a `misread` fault.
     mistaken: Option<Image>,
-    /// What became durable and when, if a fault of the run wants backups.
+    /// The history of durable changes. Recorded only if a fault in the run restores backups.
     past: Option<Past>,
-    /// Whether it is a backup of one that was lost.
+    /// Whether the disk was restored from a backup.
     restored: bool,
-    /// Whether it stands in the place of one that was lost.
+    /// Whether the disk is an empty replacement for a wiped disk.
     replaced: bool,
-    /// Whether bits of it have flipped.
+    /// Whether a `rot` fault has flipped bits on the disk.
     rotted: bool,
-    /// Whether a fault held it that makes it forget or change what is durable.
+    /// Whether the disk has ever had a fault that loses or changes durable data.
     unreliable: bool,
-    /// Whether a crash shows it what it forgot of that.
+    /// Whether the disk detects lost data after a crash.
     verified: bool,
-    /// Whether a write never reached its place.
+    /// Whether a write was dropped or misdirected.
     astray: bool,
-    /// Changes before this one were said to be durable by a sync that lied.
+    /// Changes with a lower sequence number were falsely reported as durable by a lying sync.
     promised: u64,
-    /// Whether it has found out that it forgot something: it is not read any more.
+    /// Whether the disk has detected data loss and therefore fails all reads.
     refuses_reads: bool,
 }
 
@@ -180,7 +183,8 @@ impl Change {
         }
     }
 
-    /// The change up to the first sector boundary inside it that `pick` chooses, if there is one.
+    /// Returns the prefix of a write up to the sector boundary that `pick` selects, or `None` if
+    /// the change is not a write that crosses a sector boundary.
     fn torn(&self, pick: impl FnOnce(u64) -> u64) -> Option<Change> {
         let Change::Write { file, at, bytes } = self else { return None };
         let end = at + bytes.len() as u64;
@@ -194,8 +198,8 @@ impl Change {
     }
 }
 
-/// Each change with the file whose order it keeps: what is done to a renamed file comes after all
-/// that was done to it under its old name.
+/// Pairs each change with the original name of its file, so that changes after a rename stay
+/// ordered after the changes made under the old name.
 fn in_files(changes: Vec<Change>) -> Vec<(Name, Change)> {
     let mut renamed: BTreeMap<Name, Name> = BTreeMap::new();
     let mut in_file = |change: Change| {
@@ -221,7 +225,6 @@ fn write(contents: &mut Vec<u8>, at: u64, bytes: &[u8]) {
     contents[at..end].copy_from_slice(bytes);
 }
 
-/// Makes a change durable.
 #[inline(always)]
 fn harden(durable: &mut Image, past: &mut Option<Past>, change: &Change) {
     change.apply(durable);
@@ -231,7 +234,7 @@ fn harden(durable: &mut Image, past: &mut Option<Past>, change: &Change) {
 }
 
 impl Disk {
-    /// An empty disk that draws from `stream`, `verified` as in
+    /// Creates an empty disk that uses `stream` for randomness. For `verified`, see
     /// [`tables::Disk`](crate::scenario::tables::Disk).
     pub(crate) fn new(stream: Stream, verified: bool) -> Disk {
         Disk {
@@ -266,31 +269,33 @@ impl Disk {
         }
     }
 
-    /// Whether the node had another disk before this one and has lost it.
+    /// Returns true if this disk replaced one that was wiped.
     #[must_use]
     pub fn is_replacement(&self) -> bool {
         self.replaced
     }
 
-    /// Whether it may no longer have what was durable on it, and whoever reads it after a crash
-    /// finds that out: bits have flipped, or a fault made it forget and it is verified.
+    /// Returns true if the disk may have lost durable data in a way that a read after a crash
+    /// detects: either bits have flipped, or the disk is `verified` and has had a fault that loses
+    /// data.
     #[must_use]
     pub fn is_spoilt(&self) -> bool {
         self.rotted || self.verified && self.unreliable
     }
 
-    /// Whether it has to hold all that was ever durable on its node: it replaces none that was
-    /// lost, and no fault made it forget or change anything.
+    /// Returns true if the disk must still contain everything that the node made durable: it was
+    /// never wiped or restored, and no fault lost or changed its data.
     pub(crate) fn is_intact(&self) -> bool {
         !self.replaced && !self.restored && !self.unreliable
     }
 
-    /// How long a sync takes by itself.
+    /// Samples the latency of one sync, excluding queueing and faults.
     fn draw_sync(&mut self, range: SpanRange) -> Span {
         if range.low == range.high { range.low } else { self.stream.span(range) }
     }
 
-    /// The contents of a file as performed so far, synced or not.
+    /// Returns the contents of a file after all changes performed so far, whether or not they are
+    /// synced.
     #[must_use]
     pub fn written(&self, file: &str) -> Option<Vec<u8>> {
         let file = Name::from(file);
@@ -305,26 +310,26 @@ impl Disk {
         image.get(&file).map(<[u8]>::to_vec)
     }
 
-    /// Whether a change of a file was performed and is not durable.
+    /// Returns true if a change to `file` has been performed but is not yet durable.
     pub(crate) fn has_unsynced(&self, file: &str) -> bool {
         let mut performed = self.changes.iter().take_while(|(number, _)| *number < self.performed);
         let file = Name::from(file);
         performed.any(|(_, change)| change.touches(&file))
     }
 
-    /// The contents of a file that survive any crash.
+    /// Returns the durable contents of a file, which survive any crash.
     #[must_use]
     pub fn durable(&self, file: &str) -> Option<&[u8]> {
         self.durable.get(&file.into())
     }
 
-    /// The durable entries of a [`Log`], up to the first that is torn.
+    /// Returns the durable entries of a [`Log`], stopping at the first torn record.
     #[must_use]
     pub fn durable_log<T: serde::de::DeserializeOwned>(&self, file: &str) -> Vec<T> {
         log::read(self.durable(file).unwrap_or_default()).0
     }
 
-    /// The durable value of a [`Slot`].
+    /// Returns the durable value of a [`Slot`].
     #[must_use]
     pub fn durable_slot<T: serde::de::DeserializeOwned>(&self, file: &str) -> Option<T> {
         slot::read(&self.durable, file)
@@ -349,17 +354,18 @@ impl Disk {
         }
     }
 
-    /// The next staged change is handed to the drive.
+    /// Marks the next staged change as submitted to the drive.
     pub(crate) fn perform(&mut self) {
         self.performed += 1;
     }
 
-    /// A sync of everything performed is over.
+    /// Completes a blocking sync of all performed changes.
     pub(crate) fn synced(&mut self, fate: SyncFate) {
         self.settle(self.performed, fate);
     }
 
-    /// A sync of everything performed on one file, under the names it had before as well, is over.
+    /// Completes a blocking sync of the performed changes to `file`, including those made under its
+    /// earlier names.
     pub(crate) fn file_synced(&mut self, file: &str, fate: SyncFate) {
         if fate == SyncFate::Lie {
             self.promised = self.performed;
@@ -391,7 +397,7 @@ impl Disk {
         });
     }
 
-    /// Syncs that were issued and not begun come later by this much.
+    /// Postpones the completion time of the queued syncs by `by`.
     pub(crate) fn delay(&mut self, by: Span) {
         self.idle_at = self.idle_at + by;
     }
@@ -414,37 +420,37 @@ impl Disk {
         }
     }
 
-    /// An asynchronous sync begins: it covers what was performed before it.
+    /// Starts an asynchronous sync that covers all changes performed so far.
     pub(crate) fn begin(&mut self, ticket: Ticket, fate: SyncFate, (begun, at): (EventId, Time)) {
         self.syncs.push_back(Sync { ticket, covered: self.performed, begun, at, fate });
     }
 
-    /// With which event, and when, the first asynchronous sync under way began.
+    /// Returns the start event and start time of the oldest asynchronous sync in progress.
     pub(crate) fn first_sync(&self) -> Option<(EventId, Time)> {
         self.syncs.front().map(|sync| (sync.begun, sync.at))
     }
 
-    /// The asynchronous sync that began first is over. Returns it, what its node is told and the
-    /// event it began in.
+    /// Completes the oldest asynchronous sync, and returns its ticket, result and start event.
     pub(crate) fn complete(&mut self) -> Option<Synced> {
         let Sync { ticket, covered, begun, fate, .. } = self.syncs.pop_front()?;
         let failed = fate == SyncFate::Failed;
         self.refuses |= failed;
-        // What was staged since is lost with what the sync covers.
+        // A failed sync also loses the changes that were staged after it started.
         self.settle(if failed { self.staged } else { covered }, fate);
         let result = if failed { Err(DiskError::Failed) } else { Ok(()) };
         Some(Synced { ticket, result, begun })
     }
 
-    /// The node is told of a sync.
+    /// Records that the node has received the result of a sync.
     pub(crate) fn acknowledge(&mut self, ticket: Ticket) {
         if self.untold == Some(ticket) {
             (self.untold, self.refuses) = (None, false);
         }
     }
 
-    /// The node crashes: what was staged later is forgotten, and of the changes that are not
-    /// durable the storm keeps what `stream` chooses. Returns how many were lost or torn.
+    /// Applies a crash. Changes that were staged but not performed are discarded, and `choice` and
+    /// `stream` determine which unsynced changes survive. Returns the number of unsynced changes
+    /// that were lost or torn.
     pub(crate) fn crash(&mut self, choice: Unsynced, stream: &mut Stream) -> u64 {
         let mut kept: BTreeMap<Name, u64> = BTreeMap::new();
         let mut lost = 0;
@@ -485,13 +491,13 @@ impl Disk {
         lost
     }
 
-    /// Everything is gone: an empty disk takes its place.
+    /// Replaces the disk with an empty one.
     pub(crate) fn wipe(&mut self) {
         self.replaced = true;
         self.replace(Image::default());
     }
 
-    /// Another disk takes its place, with these files.
+    /// Replaces the disk with one that contains `files`.
     fn replace(&mut self, files: Image) {
         (self.astray, self.refuses_reads) = (false, false);
         self.changes.clear();
@@ -502,7 +508,7 @@ impl Disk {
         self.forget();
     }
 
-    /// The process that used the disk is gone, and what it had staged.
+    /// Discards all state that belonged to the node's process, including its staged changes.
     fn forget(&mut self) {
         self.live = self.durable.clone();
         (self.performed, self.issued) = (self.staged, self.staged);
@@ -514,8 +520,9 @@ impl Disk {
         self.slots.clear();
     }
 
-    /// Lets one change survive a crash whole, torn or not at all; true if whole. `left` more
-    /// changes of its file survive, and the one after them if `torn` in part.
+    /// Keeps, tears or drops one unsynced change in a crash. Returns true if the change survives
+    /// intact. `remaining` is the number of changes to the file that still survive, and `torn` is
+    /// whether the next change after those survives partially.
     fn survive(
         &mut self,
         change: &Change,

@@ -1,7 +1,8 @@
 //! Rebuilds a node's state from its log without decoding old records again after every restart.
 //!
-//! A run with `c` crashes and `n` records would otherwise decode `c * n` of them. The cache is
-//! invisible to the run: it is used only while the file starts with exactly the cached bytes.
+//! Without this cache, a run with `c` crashes and `n` records would decode `c * n` records. The
+//! cache never affects the run, because it is used only while the file starts with exactly the
+//! cached bytes.
 
 use super::{Disk, DiskError, Log, Name, frame};
 use serde::de::DeserializeOwned;
@@ -10,10 +11,10 @@ use std::collections::BTreeMap;
 
 /// State that [`Log::replay`] builds from the records of a log.
 pub trait Replay: Clone + PartialEq + 'static {
-    /// What the log holds.
+    /// The type of the log's records.
     type Record: DeserializeOwned;
 
-    /// Applies the next record. The result must depend on nothing but the state and the record.
+    /// Applies the next record. The result must depend only on the current state and the record.
     fn apply(&mut self, record: Self::Record);
 }
 
@@ -34,11 +35,11 @@ where
 #[derive(Debug)]
 pub(super) struct Cached {
     file: Name,
-    /// The records that were applied, as the file had them.
+    /// The raw bytes of the records that have been applied.
     bytes: Vec<u8>,
-    /// The end offset of each of them.
+    /// The end offset of each applied record.
     ends: Vec<u64>,
-    /// A `States` of the type that was replayed.
+    /// A type-erased `ReplayStates<S>`, where `S` is the replayed type.
     states: Box<dyn Any>,
 }
 
@@ -58,7 +59,8 @@ impl Cached {
         states.is_some_and(|states| states.initial == *initial) && contents.starts_with(&self.bytes)
     }
 
-    /// Applies the records that follow the cached ones, up to the first that is torn.
+    /// Applies the records after the cached prefix, stopping at the first torn record, and returns
+    /// the new state.
     fn advance<S: Replay>(&mut self, contents: &[u8]) -> S {
         let states = self.states.downcast_mut::<States<S>>().expect("the cache is of this type");
         let mut at = self.bytes.len();
@@ -75,7 +77,8 @@ impl Cached {
 }
 
 impl Disk {
-    /// The end offsets of records at the start of `contents` whose checksums a replay has verified.
+    /// Returns the end offsets of the leading records in `contents` whose checksums an earlier
+    /// replay has verified.
     pub(super) fn verified_ends(&self, file: &Name, contents: &[u8]) -> &[u64] {
         let cached = self.replays.iter().find(|cached| cached.file == *file);
         match cached {
@@ -86,19 +89,19 @@ impl Disk {
 }
 
 impl<T: DeserializeOwned> Log<'_, T> {
-    /// Applies every record to `initial`, in order. The result and the run are the same as with a
-    /// loop over [`Log::read`], but a long run with many restarts takes less host time. A node that
-    /// cannot read halts.
+    /// Applies every record to `initial`, in order. This is equivalent to a loop over
+    /// [`Log::read`], but uses less host CPU time in long runs with many restarts. Halts the node
+    /// on a disk error.
     #[must_use]
     pub fn replay<S: Replay<Record = T>>(&mut self, initial: S) -> S {
         let state = self.try_replay(initial);
         self.disk.or_halt(state)
     }
 
-    /// As [`Log::replay`].
+    /// Like [`Log::replay`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// As [`Log::try_read`].
+    /// Returns the same errors as [`Log::try_read`].
     pub fn try_replay<S: Replay<Record = T>>(&mut self, initial: S) -> Result<S, DiskError> {
         let file = Name::from(self.file);
         let replays = &mut self.disk.disk().replays;

@@ -1,20 +1,21 @@
-//! A slot on disk: one value, replaced as a whole, kept in several copies.
+//! An on-disk slot: a single value that is replaced atomically by rotating between several copies.
 //!
-//! The invariant: a crash leaves the last synced value or a later one, never less: a write goes to
-//! a copy that holds neither the newest durable value nor one that a sync under way will make so.
+//! Invariant: after a crash, the slot contains the last synced value or a newer one. A write never
+//! overwrites the copy with the newest durable value, or a copy that a pending sync will make
+//! durable.
 
 use super::{Bytes, Disk, DiskAccess, DiskError, Image, Name, frame};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 
-/// What is known of a slot.
+/// The cached metadata of a slot.
 #[derive(Debug)]
 pub(super) struct Known {
     file: &'static str,
-    /// The names of its copies, by number.
+    /// The file name of each copy, indexed by copy number.
     names: Vec<Name>,
-    /// The copies that may hold the newest durable value at some instant from now on, oldest first.
+    /// The copies that contain the newest durable value or may do so later, oldest first.
     held: Vec<Copy>,
 }
 
@@ -22,11 +23,13 @@ pub(super) struct Known {
 struct Copy {
     number: u64,
     version: u64,
-    /// The change that wrote it; `None` if that was before the node booted.
+    /// The sequence number of the change that wrote this copy, or `None` if it predates the last
+    /// boot.
     change: Option<u64>,
 }
 
-/// One value in two or more files: one more than there are syncs under way that cover a write.
+/// A single value that is replaced atomically. It is stored in at least two files: one for the
+/// durable value, and one for each write that a pending sync covers.
 #[derive(Debug)]
 pub struct Slot<'a, T> {
     disk: DiskAccess<'a>,
@@ -35,12 +38,11 @@ pub struct Slot<'a, T> {
 }
 
 impl Known {
-    /// Whether it is the slot of this name.
     pub(super) fn is_of(&self, file: &str) -> bool {
         self.file == file
     }
 
-    /// The name of a copy.
+    /// Returns the file name of the copy with the given number.
     fn name(&mut self, number: usize) -> Name {
         while self.names.len() <= number {
             self.names.push(format!("{}.{}", self.file, self.names.len()).as_str().into());
@@ -56,18 +58,19 @@ impl<'a, T> Slot<'a, T> {
 }
 
 impl<T: DeserializeOwned> Slot<'_, T> {
-    /// The newest whole value, or `None` if there is none. A node that cannot read it halts; so
-    /// does one that finds what no crash leaves.
+    /// Returns the newest intact value, or `None` if there is none. Halts the node if the read
+    /// fails or the slot is corrupt.
     #[must_use]
     pub fn read(&mut self) -> Option<T> {
         let value = self.try_read();
         self.disk.or_halt(value)
     }
 
-    /// As [`Slot::read`].
+    /// Like [`Slot::read`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive cannot read, no copy of several is whole, or one is spoilt in its first sector.
+    /// Returns an error if the read fails, if there are several copies and none is intact, or if
+    /// the first sector of a copy is corrupt.
     pub fn try_read(&mut self) -> Result<Option<T>, DiskError> {
         let (disk, file) = (self.disk.disk(), self.file);
         let copies = disk.live.names().filter(|name| is_copy(name, file)).cloned();
@@ -84,29 +87,30 @@ impl<T: DeserializeOwned> Slot<'_, T> {
 }
 
 impl<T: Serialize> Slot<'_, T> {
-    /// Replaces the value. Not durable before a sync. A node that cannot write halts.
+    /// Replaces the value. The new value is not durable until the next sync. Halts the node on a
+    /// disk error.
     ///
     /// # Panics
-    /// If the value cannot be serialised: a bug in its type.
+    /// Panics if the value cannot be serialised, which is a bug in its type.
     pub fn write(&mut self, value: &T) {
         let done = self.try_write(value);
         self.disk.or_halt(done)
     }
 
-    /// As [`Slot::write`].
+    /// Like [`Slot::write`], but returns disk errors instead of halting the node.
     ///
     /// # Errors
-    /// The drive cannot; the value is as it was.
+    /// Returns an error if the write fails. The value is then unchanged.
     ///
     /// # Panics
-    /// As [`Slot::write`].
+    /// Panics if the value cannot be serialised.
     pub fn try_write(&mut self, value: &T) -> Result<(), DiskError> {
         self.disk.write_copy(self.file, frame::unsealed(value))
     }
 }
 
 impl DiskAccess<'_> {
-    /// Numbers a record and makes it the newest copy of a slot.
+    /// Assigns the next version to `record` and writes it to a free copy of the slot.
     fn write_copy(&mut self, file: &'static str, mut record: Bytes) -> Result<(), DiskError> {
         let disk = self.disk();
         let place = disk.slots.iter().position(|known| known.is_of(file));
@@ -114,11 +118,11 @@ impl DiskAccess<'_> {
         disk.let_go(place);
         let (known, issued) = (&mut disk.slots[place], disk.issued);
         let version = known.held.last().map_or(0, |newest| newest.version) + 1;
-        // No sync tells a value from one that replaces it before the next sync is issued.
+        // The latest copy can be overwritten if no sync has been issued since it was written.
         let replaces = |last: &Copy| last.change.is_some_and(|change| change >= issued);
         let kept = known.held.len() - usize::from(known.held.last().is_some_and(replaces));
         let taken = |number: u64| known.held[..kept].iter().any(|copy| copy.number == number);
-        let number = (0..).find(|number| !taken(*number)).expect("copies are few");
+        let number = (0..).find(|number| !taken(*number)).expect("some copy number is always free");
         let name = known.name(number as usize);
         frame::seal(&mut record, version);
         self.put(name, 0, record)?;
@@ -131,7 +135,7 @@ impl DiskAccess<'_> {
 }
 
 impl Disk {
-    /// Finds out which copy of a slot is the newest. Returns its place among the slots known.
+    /// Finds the newest copy of a slot, caches its metadata, and returns the index in `self.slots`.
     #[cold]
     fn survey_slot(&mut self, file: &'static str) -> usize {
         let newest = newest(&self.live, file);
@@ -141,7 +145,7 @@ impl Disk {
         self.slots.len() - 1
     }
 
-    /// Lets go of the copies of a slot that are older than the newest durable one.
+    /// Frees the copies of a slot that are older than its newest durable copy.
     fn let_go(&mut self, place: usize) {
         let Disk { changes, failed, slots, .. } = self;
         let held = &mut slots[place].held;
@@ -154,17 +158,17 @@ impl Disk {
     }
 }
 
-/// Whether a file is a copy of this slot.
+/// Returns true if `name` is one of the copies of the slot `file`.
 pub(super) fn is_copy(name: &str, file: &str) -> bool {
     copy_number(name, file).is_some()
 }
 
-/// Which copy of this slot a file is.
+/// Parses the copy number from a file name of the form `{file}.{number}`.
 fn copy_number(name: &str, file: &str) -> Option<u64> {
     name.strip_prefix(file)?.strip_prefix('.')?.parse().ok()
 }
 
-/// Number, version and payload of the newest whole copy.
+/// Returns the copy number, version and payload of the newest intact copy.
 fn newest<'a>(image: &'a Image, file: &str) -> Option<(u64, u64, &'a [u8])> {
     let copies = image.files(file).filter_map(|(name, contents)| {
         let number = copy_number(name, file)?;
@@ -174,7 +178,7 @@ fn newest<'a>(image: &'a Image, file: &str) -> Option<(u64, u64, &'a [u8])> {
     copies.max_by_key(|(_, version, _)| *version)
 }
 
-/// The newest whole value in an image.
+/// Decodes the newest intact value of the slot `file` in `image`.
 pub(super) fn read<T: DeserializeOwned>(image: &Image, file: &str) -> Option<T> {
     postcard::from_bytes(newest(image, file)?.2).ok()
 }

@@ -1,7 +1,6 @@
-//! Disks that return errors, lose or misplace writes, fill up or slow down while a fault holds
-//! them.
+//! Applies active disk faults: I/O errors, lost or misdirected writes, a full disk and slow syncs.
 //!
-//! The invariant: a disk that no fault holds draws nothing here.
+//! Invariant: this module consumes no randomness unless the disk has an active fault.
 
 use super::{Change, Disk, DiskError, Image, Name, SECTOR};
 use crate::ids::Time;
@@ -9,30 +8,30 @@ use crate::scenario::fault;
 use crate::stream::Stream;
 use crate::units::{Ratio, Span};
 
-/// A fault that holds the disk, and the stream that its operations draw from.
+/// A fault that is active on a disk, with its own random stream.
 #[derive(Debug)]
 pub(crate) struct Trouble {
     pub(crate) fault: u32,
     pub(crate) kind: fault::Disk,
     pub(crate) stream: Stream,
-    /// When it will let go at the latest.
+    /// The latest time at which the fault ends.
     pub(crate) until: Time,
 }
 
-/// What becomes of a sync.
+/// The outcome of a sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncFate {
-    /// What it covers is durable.
+    /// The sync succeeds, and the changes that it covers are durable.
     Durable,
-    /// It says so, and it is not.
+    /// The sync reports success, but makes nothing durable.
     Lie,
-    /// It fails, and what it covers is lost.
+    /// The sync fails, and the changes that it covers are lost.
     Failed,
 }
 
 impl Disk {
-    /// Draws from another stream from now on, and for each fault that holds it from that which
-    /// `of_fault` makes.
+    /// Replaces the disk's random stream with `stream`, and the stream of each active fault with
+    /// the one that `stream_for_fault` returns.
     pub(crate) fn draw_from(&mut self, stream: Stream, mut of_fault: impl FnMut(u32) -> Stream) {
         self.stream = stream;
         for trouble in &mut self.troubles {
@@ -40,37 +39,35 @@ impl Disk {
         }
     }
 
-    /// A fault takes hold.
     pub(crate) fn trouble(&mut self, trouble: Trouble) {
         self.unreliable |= trouble.kind.loses();
         self.troubles.push(trouble);
     }
 
-    /// A fault will have let go after this instant. Handlers run ahead of their steps, so that they
-    /// have to know.
+    /// Sets the end time of a fault. The disk needs it in advance, because a handler runs before
+    /// the simulation reaches the times of its effects.
     pub(crate) fn expect_relief(&mut self, fault: u32, until: Time) {
         let held = self.troubles.iter_mut().filter(|trouble| trouble.fault == fault);
         held.for_each(|trouble| trouble.until = until);
     }
 
-    /// The handler that uses the disk has got this far.
+    /// Records the time that the running handler has reached.
     pub(super) fn reach(&mut self, instant: Time) {
         self.reached = instant;
     }
 
-    /// The faults that hold the disk as far as its handler has got.
+    /// Returns the faults that are still active at the running handler's current time.
     fn in_force(&mut self) -> impl Iterator<Item = &mut Trouble> {
         let reached = self.reached;
         self.troubles.iter_mut().filter(move |trouble| trouble.until >= reached)
     }
 
-    /// A fault lets go.
     pub(crate) fn relieve(&mut self, fault: u32) {
         self.troubles.retain(|trouble| trouble.fault != fault);
     }
 
-    /// The trouble that an operation meets, if any; every trouble with a share of such operations
-    /// draws.
+    /// Returns the first active fault that fires for an operation. Every fault with a non-zero
+    /// probability consumes randomness, even if an earlier fault has fired.
     fn meets(&mut self, share: impl Fn(&fault::Disk) -> Ratio) -> Option<&mut Trouble> {
         let mut met = None;
         for trouble in self.in_force() {
@@ -82,7 +79,7 @@ impl Disk {
         met
     }
 
-    /// Whether the drive takes a change.
+    /// Returns an error if a `write_error` fault or a full disk rejects `change`.
     pub(super) fn takes(&mut self, change: &Change) -> Result<(), DiskError> {
         if self.meets(|kind| kind.write_error).is_some() {
             return Err(DiskError::Failed);
@@ -97,7 +94,8 @@ impl Disk {
         if full { Err(DiskError::Full) } else { Ok(()) }
     }
 
-    /// What of a change reaches the disk in the end.
+    /// Applies `phantom` and `miswrite` faults to a change. Returns the change that actually
+    /// reaches the disk, or `None` if the write is dropped.
     pub(super) fn written_as(&mut self, change: Change) -> Option<Change> {
         let Change::Write { file, at, bytes } = change else { return Some(change) };
         if self.meets(|kind| kind.phantom).is_some() {
@@ -118,8 +116,8 @@ impl Disk {
         Some(Change::Write { file: other.clone(), at, bytes })
     }
 
-    /// What becomes of a sync that is issued now: it fails with one that its node is yet to be
-    /// told of.
+    /// Decides the outcome of a new sync. The sync always fails if an earlier failure has not yet
+    /// been reported to the node.
     pub(super) fn sync_fate(&mut self) -> SyncFate {
         if self.meets(|kind| kind.sync_error).is_some() || self.untold.is_some() {
             return SyncFate::Failed;
@@ -130,7 +128,7 @@ impl Disk {
         }
     }
 
-    /// How much longer a sync takes that is issued now.
+    /// Samples the extra latency that the active faults add to a new sync.
     pub(super) fn delayed(&mut self) -> Span {
         let mut delay = Span::ZERO;
         for Trouble { kind, stream, .. } in self.in_force() {
@@ -142,10 +140,11 @@ impl Disk {
         delay
     }
 
-    /// What a read sees in place of some files, if it sees something else.
+    /// Applies read faults to a read of the files in `names`. Returns the altered files if the read
+    /// returns a wrong sector, or `None` if the read is unaffected.
     ///
     /// # Errors
-    /// The read fails, or shows what was not written so.
+    /// Returns an error if the read fails or the disk detects corruption.
     pub(super) fn seen(&mut self, names: &[Name]) -> Result<Option<Image>, DiskError> {
         if self.refuses_reads {
             return Err(DiskError::Corrupt);
@@ -185,7 +184,7 @@ impl Disk {
         Ok(Some(image))
     }
 
-    /// Bits of what is durable flip.
+    /// Flips `bits` random bits of the durable data.
     pub(crate) fn rot(&mut self, bits: u32, stream: &mut Stream) {
         self.rotted |= bits > 0;
         let length = |(name, contents): (&Name, &[u8])| (name.clone(), contents.len() as u64);

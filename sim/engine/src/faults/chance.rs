@@ -1,4 +1,4 @@
-//! `chance`: makes the protocol take fault points of its own.
+//! The `chance` fault, which enables the fault points that a protocol declares.
 
 use super::{Drawn, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage, named};
@@ -12,12 +12,12 @@ use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Fault points: unlikely branches of the protocol's code that it declares by name. A point that is
-/// not enabled is never taken.
+/// Enables fault points: unlikely branches in the protocol's code, which the protocol declares by
+/// name. A fault point is never taken unless it is enabled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Chance {
-    /// The fault points. Default: all that the protocol declares.
+    /// The names of the fault points. Default: all that the protocol declares.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<String>,
     /// The probability that each point is enabled when the fault begins.
@@ -38,7 +38,7 @@ impl Default for Chance {
     }
 }
 
-/// That every point is declared, and that there are any.
+/// Checks that the protocol has fault points and declares every name in `points`.
 fn check_points(table: &TableCheck<'_>, points: &[String]) -> Result<(), ScenarioError> {
     let facts = table.facts();
     if facts.chances.is_empty() {
@@ -53,7 +53,7 @@ fn check_points(table: &TableCheck<'_>, points: &[String]) -> Result<(), Scenari
     Ok(())
 }
 
-/// Nodes that may take fault points until the fault ends.
+/// The nodes on which the fault has enabled fault points.
 struct Enabled(Vec<NodeId>);
 
 impl Kind for Chance {
@@ -65,7 +65,8 @@ impl Kind for Chance {
         let points = scene.system.points().to_vec();
         for (point, name) in points.iter().enumerate() {
             let wanted = self.points.is_empty() || self.points.iter().any(|other| other == name);
-            // Drawn for every point, so that wanting fewer leaves the others as they are.
+            // Sample for every fault point, so that selecting fewer points does not affect the
+            // others.
             if scene.effect.chance(self.enabled) && wanted {
                 for node in aim.chosen() {
                     scene.system.enable_point(*node, scene.number, point as u32, self.taken);
@@ -84,7 +85,7 @@ impl InForce for Enabled {
     }
 }
 
-/// `chaos.chance`: fault points that are enabled for a while, on all nodes.
+/// `chaos.chance`: temporarily enables fault points on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosChance {
@@ -95,7 +96,7 @@ pub struct ChaosChance {
     /// How long each fault lasts.
     #[serde(rename = "for")]
     pub lasts: SpanRange,
-    /// The fault points. Default: all that the protocol declares.
+    /// The names of the fault points. Default: all that the protocol declares.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<String>,
     /// The probability that each point is enabled when such a fault begins.
@@ -115,7 +116,7 @@ impl Drawn for ChaosChance {
         check_points(table, &self.points)
     }
 
-    /// Which points are enabled is settled when a fault begins.
+    /// Generates the faults. Each fault chooses its enabled points later, when it begins.
     fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("chance", self.every);
         let mut faults = Vec::new();

@@ -1,4 +1,4 @@
-//! `clock`: makes clocks drift or jump.
+//! The `clock` fault, which makes clocks drift or jump.
 
 use super::{Drawn, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage};
@@ -13,15 +13,15 @@ use crate::units::{DriftRange, NonZeroSpan, OffsetRange, Span, SpanRange, not_ze
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a clock does wrong: one or more of these. Ranges are drawn for each node. Only `drift`
-/// affects the monotonic clock, which never goes back.
+/// A clock fault. Set one or more of these keys. Ranges are sampled separately for each node. Only
+/// `drift` affects the monotonic clock, which never goes backwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Clock {
-    /// How much faster than before both clocks run during the fault, from `-90%` to `900%`.
+    /// The additional drift of both clocks during the fault, from `-90%` to `900%`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drift: Option<DriftRange>,
-    /// How far ahead the wall clock is during the fault.
+    /// The offset that is added to the wall clock during the fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<OffsetRange>,
     /// How far ahead the wall clock jumps when the fault begins. It does not jump back.
@@ -38,7 +38,7 @@ pub struct Clock {
 pub struct Strobe {
     /// How far ahead the clock is for the first half of each period.
     pub by: OffsetRange,
-    /// How long it takes to jump there and back.
+    /// The length of one cycle of jumping forward and back.
     #[serde(deserialize_with = "not_zero")]
     #[schemars(with = "NonZeroSpan")]
     pub period: Span,
@@ -46,14 +46,14 @@ pub struct Strobe {
 
 const NOTHING_WRONG: &str = "expected one or more of `drift`, `offset`, `jump` and `strobe`";
 
-/// What the fault does to the clocks of each node or client until it ends.
+/// The clock changes to undo when the fault ends, one for each targeted node or client.
 struct Disturbed(Vec<Disturbance>);
 
 struct Disturbance {
     node: NodeId,
-    /// Parts per billion.
+    /// The added drift, in parts per billion.
     drift: i64,
-    /// Nanoseconds.
+    /// The added wall-clock offset, in nanoseconds.
     offset: i64,
 }
 
@@ -98,7 +98,8 @@ impl InForce for Disturbed {
     }
 }
 
-/// `chaos.clock`: clocks that drift or jump, those of one node at a time, in one of the given ways.
+/// `chaos.clock`: makes clocks drift or jump. Each fault affects one node, and applies one of the
+/// given keys at random.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosClock {
@@ -109,10 +110,10 @@ pub struct ChaosClock {
     /// How long each fault lasts.
     #[serde(rename = "for")]
     pub lasts: SpanRange,
-    /// How much faster than before both clocks run during the fault.
+    /// The additional drift of both clocks during the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drift: Option<DriftRange>,
-    /// How far ahead the wall clock is during the fault.
+    /// The offset that is added to the wall clock during the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offset: Option<OffsetRange>,
     /// How far ahead the wall clock jumps. It does not jump back.
@@ -124,7 +125,8 @@ pub struct ChaosClock {
 }
 
 impl ChaosClock {
-    /// The ways that are given, each as a fault of its own.
+    /// Returns a separate clock fault for each of `drift`, `offset`, `jump` and `strobe` that is
+    /// set.
     #[must_use]
     pub fn ways(&self) -> Vec<Clock> {
         let drift = self.drift.map(|drift| Clock { drift: Some(drift), ..Clock::default() });
@@ -166,7 +168,8 @@ impl Drawn for ChaosClock {
     }
 }
 
-/// The way with one value of each range, in whole parts per million or microseconds.
+/// Replaces each range in `variant` with one sampled value. Large values are rounded to whole parts
+/// per million or microseconds.
 fn one_value(way: &Clock, stream: &mut Stream) -> Clock {
     let mut offset = |range: OffsetRange| {
         let drawn = stream.offset(range);

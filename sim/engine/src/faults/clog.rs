@@ -1,4 +1,4 @@
-//! `clog`: keeps messages from setting out until it ends.
+//! The `clog` fault, which delays the transmission of messages until the fault ends.
 
 use super::links::{Ends, on_links, worsen};
 use super::{Drawn, InForce, Kind, Scene, Whom};
@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 on_links! {
-    /// Links that accept no messages: each is sent when the fault ends.
+    /// Clogs links: messages wait at the sender, and are transmitted when the fault ends.
     Clog {}
 }
 
@@ -26,7 +26,7 @@ impl Kind for Clog {
     }
 }
 
-/// `chaos.clog`: links that accept no messages for a while, all of a node's or one of them.
+/// `chaos.clog`: temporarily clogs one link, or all links of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosClog {

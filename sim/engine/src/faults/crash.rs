@@ -1,4 +1,4 @@
-//! `crash`: stops nodes; their memory is lost, and of their unsynced writes what the storm chooses.
+//! The `crash` fault, which stops nodes. They lose their memory and possibly their unsynced writes.
 
 use super::{Drawn, Held, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage, named, pick};
@@ -14,7 +14,7 @@ use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A crash.
+/// Crashes the targeted nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Crash {
@@ -23,7 +23,7 @@ pub struct Crash {
     pub down: Option<SpanRange>,
     /// Whether the node never restarts, not even in the calm.
     pub for_good: bool,
-    /// What happens to unsynced writes.
+    /// Which unsynced writes survive the crash.
     pub unsynced: Unsynced,
 }
 
@@ -31,23 +31,24 @@ pub struct Crash {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unsynced {
-    /// A random number of the first writes to each file survives; the last of them may be torn.
+    /// A random prefix of the writes to each file survives. The last surviving write may be torn.
     #[default]
     Random,
-    /// All are lost.
+    /// All unsynced writes are lost.
     Drop,
-    /// All survive.
+    /// All unsynced writes survive.
     Keep,
     /// Writes to the file that was changed last survive; writes to all other files are lost.
     Reorder,
-    /// The first write to each file that crosses a sector is torn there; later ones are lost.
+    /// In each file, the first write that crosses a sector boundary is torn, and later writes are
+    /// lost.
     Tear,
 }
 
 impl Kind for Crash {
     fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
         if self.for_good && self.down.is_some() {
-            let message = "a node that crashes for good has no `down`";
+            let message = "`down` cannot be combined with `for_good`";
             return table.wrong_key(&steps!["down"], message);
         }
         table.has_no_for()
@@ -81,7 +82,7 @@ impl Kind for Crash {
     }
 }
 
-/// `chaos.crash`: nodes that crash and restart.
+/// `chaos.crash`: crashes and restarts random nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosCrash {
@@ -91,20 +92,19 @@ pub struct ChaosCrash {
     pub every: Span,
     /// How long a node stays down.
     pub down: SpanRange,
-    /// What crashes at once: one of these is drawn each time. Default: a node. More than a minority
-    /// needs a `[budget]` that allows it.
+    /// The possible scopes of a crash, one of which is chosen at random each time. Default: one
+    /// node. Crashing more than a minority needs a `[budget]` that allows it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub whom: Vec<Extent>,
-    /// The share of crashed single nodes that never restart. Needs a `[budget]` that allows
-    /// `wiped`.
+    /// The share of single-node crashes that are permanent. Needs a `[budget]` that allows `wiped`.
     #[serde(default)]
     pub for_good: Ratio,
-    /// What happens to unsynced writes.
+    /// Which unsynced writes survive a crash.
     #[serde(default)]
     pub unsynced: Unsynced,
 }
 
-/// What a random crash takes down at once.
+/// The set of nodes that a random crash takes down together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Extent {
@@ -116,7 +116,7 @@ pub enum Extent {
     Cluster,
 }
 
-/// How often a drawn crash is placed at a step rather than at a time.
+/// The probability that a generated crash is triggered by a step instead of a time.
 const AT_STEP: Ratio = Ratio::ppm(250_000);
 
 impl Drawn for ChaosCrash {
@@ -131,13 +131,13 @@ impl Drawn for ChaosCrash {
         }
     }
 
-    /// A crash at a step may strike at any time, so all of them are of one drawn node, whose place
-    /// in the budget is kept for the whole storm.
+    /// Generates the crashes. A step-triggered crash can occur at any time, so all such crashes
+    /// target one random node, for which budget is reserved for the whole storm.
     fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("crash", self.every);
         let mut budget = stage.room(&[Claim::Down]);
         let victim = stage.roster.draw_server(&mut arrivals.stream);
-        // A node whose place is kept goes down with no others: those storms crash single nodes.
+        // A reserved node cannot crash in a group, so step triggers require single-node crashes.
         let single = self.whom.is_empty() || self.whom.contains(&Extent::Node);
         let steps = arrivals.stream.below(2) == 1 && single && budget.reserve(victim);
         let mut step = 0;
@@ -187,15 +187,16 @@ impl Drawn for ChaosCrash {
 }
 
 impl ChaosCrash {
-    /// A crash of one node of each kind that has too few for any to crash: it will be skipped, and
-    /// the run then says why no node of that kind ever went down.
+    /// Generates one crash for each node kind that is too small for the budget to allow any. These
+    /// crashes are skipped, which makes the run report why no node of that kind went down.
     fn spared(&self, stage: &Stage<'_>) -> Vec<Fault> {
         let node_of = |kind: usize| stage.roster.members(kind).next();
         let crash = |node: NodeId| {
             let name = stage.roster.name(node);
             Fault {
                 name: format!("{DRAWN}crash-{name}"),
-                // At the very end, so that no other event of the storm has another number.
+                // Schedule the crash at the very end, so that the ids of other storm events do not
+                // change.
                 at: Some(SpanRange::exactly(stage.last_moment())),
                 nodes: Some(Target::One(name)),
                 crash: Some(Crash {
@@ -208,7 +209,7 @@ impl ChaosCrash {
         stage.spared(Claim::Down).filter_map(node_of).map(crash).collect()
     }
 
-    /// What goes down; nothing is drawn where there is no choice.
+    /// Chooses the scope of a crash. Consumes no randomness if there is only one option.
     fn extent(&self, stream: &mut Stream) -> Extent {
         match self.whom.as_slice() {
             [] => Extent::Node,
@@ -218,7 +219,8 @@ impl ChaosCrash {
     }
 }
 
-/// Who goes down with others, by the words of a fault and by name; `None` for one node alone.
+/// Returns the target spec and the nodes of a zone or cluster crash, or `None` for a single-node
+/// crash.
 fn together(stage: &Stage<'_>, extent: Extent, word: u32) -> Option<(Target, Vec<NodeId>)> {
     let roster = stage.roster;
     match extent {
@@ -231,7 +233,8 @@ fn together(stage: &Stage<'_>, extent: Extent, word: u32) -> Option<(Target, Vec
     }
 }
 
-/// How many steps lie between two crashes at steps: of every magnitude up to 1,024 alike.
+/// Samples the number of steps between two step-triggered crashes, from 1 to 1,024 on a roughly
+/// logarithmic scale.
 fn step_gap(stream: &mut Stream) -> u64 {
     let magnitude = stream.below(11);
     1 + stream.below(1 << magnitude)

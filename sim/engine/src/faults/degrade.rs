@@ -1,4 +1,4 @@
-//! `degrade`: makes links worse for a while.
+//! The `degrade` fault, which temporarily lowers the quality of links.
 
 use super::links::{Ends, on_links, worsen};
 use super::{Drawn, InForce, Kind, Scene, Whom};
@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 on_links! {
-    /// Links that get worse. Absent keys change nothing.
+    /// Degrades links. Omitted keys leave the link's setting unchanged.
     Degrade {
         /// One-way latency.
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -26,22 +26,22 @@ on_links! {
         /// The share of messages that arrive twice.
         #[serde(skip_serializing_if = "Option::is_none")]
         duplication: Option<Ratio>,
-        /// Messages held back so that later ones overtake them.
+        /// Delays some messages so that later messages overtake them.
         #[serde(skip_serializing_if = "Option::is_none")]
         reordering: Option<Reordering>,
         /// The share of messages corrupted.
         #[serde(skip_serializing_if = "Option::is_none")]
         corruption: Option<Ratio>,
-        /// How much data each link carries.
+        /// The bandwidth of each link.
         #[serde(skip_serializing_if = "Option::is_none")]
         bandwidth: Option<Bandwidth>,
     }
 }
 
-const NOTHING_WORSE: &str = "choose at least one thing that becomes worse, such as `loss`";
+const NOTHING_WORSE: &str = "choose at least one link setting to degrade, such as `loss`";
 
 impl Degrade {
-    /// Whether it says nothing of what becomes worse.
+    /// Returns true if no link setting is overridden.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         let Degrade { between, from, to, .. } = self.clone();
@@ -63,8 +63,8 @@ impl Kind for Degrade {
     }
 }
 
-/// `chaos.degrade`: links that get worse, all of a node's or one of them. Each fault draws shares
-/// up to those given here.
+/// `chaos.degrade`: degrades one link, or all links of a node. Each fault uses random shares up to
+/// the values given here.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosDegrade {
@@ -81,7 +81,7 @@ pub struct ChaosDegrade {
     /// The largest share of messages that arrive twice. Default: unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duplication: Option<Ratio>,
-    /// The largest share of messages held back. Default: unchanged.
+    /// The largest share of messages reordered. Default: unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reordering: Option<Reordering>,
     /// The largest share of messages corrupted. Default: unchanged.
@@ -90,13 +90,13 @@ pub struct ChaosDegrade {
     /// One-way latency. Default: unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency: Option<Latency>,
-    /// How much data each link carries. Default: unchanged.
+    /// The bandwidth of each link. Default: unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Bandwidth>,
 }
 
 impl ChaosDegrade {
-    /// The worst that it draws.
+    /// Returns the most severe degradation that this table can generate.
     #[must_use]
     pub fn worst(&self) -> Degrade {
         Degrade {
@@ -110,11 +110,12 @@ impl ChaosDegrade {
         }
     }
 
-    /// What one fault makes worse: each share up to the largest.
+    /// Samples one degradation, with each share between zero and its configured maximum.
     fn drawn(&self, stream: &mut Stream) -> Degrade {
         let mut share = |most: Ratio| {
             let parts = stream.below(u64::from(most.as_ppm()) + 1) as u32;
-            // In whole parts per thousand, unless there are but few, so that a plan can be read.
+            // Round down to multiples of 0.1% to keep plans readable, unless the maximum is below
+            // 1%.
             Ratio::ppm(if most.as_ppm() < 10_000 { parts } else { parts - parts % 1_000 })
         };
         let worst = self.worst();

@@ -1,4 +1,5 @@
-//! `disk`: makes disks return errors, lose or misplace writes, fill up or slow down.
+//! The `disk` fault, which makes disks return errors, lose or misdirect writes, fill up or slow
+//! down.
 
 use super::{Drawn, InForce, Kind, Scene};
 use crate::chaos::{Intensity, Stage};
@@ -13,7 +14,7 @@ use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a disk does wrong: one or more of these, drawn for each operation.
+/// A disk fault. Set one or more of these keys. Shares are sampled for each disk operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Disk {
@@ -21,7 +22,7 @@ pub struct Disk {
     pub rot: u32,
     /// The share of reads that return the wrong sector.
     pub misread: Ratio,
-    /// The share of writes that end up in the wrong place on the disk.
+    /// The share of writes that go to the wrong location on the disk.
     pub miswrite: Ratio,
     /// The share of writes that are acknowledged but never reach the disk.
     pub phantom: Ratio,
@@ -29,33 +30,33 @@ pub struct Disk {
     pub read_error: Ratio,
     /// The share of changes to files that fail and have no effect.
     pub write_error: Ratio,
-    /// The share of syncs that fail. The data of such a sync never reaches the disk, nor does
-    /// anything written before the node learns of the failure.
+    /// The share of syncs that fail. The data of a failed sync is lost, as is everything written
+    /// before the node learns of the failure.
     pub sync_error: Ratio,
     /// The share of syncs that report success but make nothing durable.
     pub lie: Ratio,
     /// Whether the disk is full: files cannot grow.
     pub full: bool,
-    /// How much longer a sync takes.
+    /// The extra latency of every sync.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<SpanRange>,
-    /// Some syncs take much longer.
+    /// Makes a share of the syncs take much longer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall: Option<Stall>,
 }
 
-/// Syncs that take much longer.
+/// Occasional long delays of syncs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Stall {
-    /// The share of syncs.
+    /// The share of syncs that stall.
     pub share: Ratio,
-    /// How much longer.
+    /// The extra latency of a stalled sync.
     pub by: SpanRange,
 }
 
 impl Disk {
-    /// Whether it silently loses or changes data that it has reported durable.
+    /// Returns true if the fault silently loses or changes data that the disk reported as durable.
     #[must_use]
     pub fn loses(&self) -> bool {
         let shares = [self.miswrite, self.phantom, self.lie];
@@ -64,11 +65,12 @@ impl Disk {
 }
 
 const HARMLESS: &str = "choose at least one disk fault, such as `write_error`";
-/// Bits are flipped one by one within a single event, so no other limit bounds that work.
+/// The maximum value of `rot`. All bits are flipped within one event, so no other limit bounds that
+/// work.
 const ROT_MAX: u32 = 1_000_000;
 const TOO_MUCH_ROT: &str = "`rot` must be at most 1,000,000";
 
-/// Nodes whose disks are in trouble until the fault ends.
+/// The nodes whose disks the fault affects until it ends.
 struct Troubled(Vec<NodeId>);
 
 impl Kind for Disk {
@@ -111,8 +113,8 @@ pub struct ChaosDisk {
     /// How long each fault lasts.
     #[serde(rename = "for")]
     pub lasts: SpanRange,
-    /// What disks may do wrong: tables with the keys of a `disk` fault, of which one is drawn each
-    /// time. Those that lose or change durable data (`rot`, `miswrite`, `phantom`, `lie`) need a
+    /// The possible faults, as tables with the keys of a `disk` fault. One is chosen at random each
+    /// time. Faults that lose or change durable data (`rot`, `miswrite`, `phantom`, `lie`) need a
     /// `[budget]` that allows `wiped`.
     pub ways: Vec<Disk>,
 }

@@ -1,34 +1,35 @@
-//! What all faults have in common: one entry of `[[faults]]`, and the lists of `[chaos]`, made from
-//! the list of kinds.
+//! The code shared by all fault kinds, including the macros that generate the `[[faults]]` and
+//! `[chaos]` types from the list of kinds.
 
 use super::{Ends, Fault, FaultKind, Kind, Whom};
 use crate::scenario::fault::Target;
 use crate::scenario::tables::Scenario;
 use crate::units::SpanRange;
 
-/// Makes [`Fault`] and [`FaultKind`] of the kinds: for each its key, with what `describe` says of
-/// it, and the type of its table.
+/// Generates [`Fault`] and [`FaultKind`]. Each entry consists of a doc comment for `squall
+/// describe`, the scenario key and the type of its table.
 macro_rules! fault_kinds {
     ($($(#[$about:meta])* $key:ident: $Kind:ident,)+) => {
-        /// One entry of `[[faults]]`: common keys, and exactly one kind.
+        /// One entry of `[[faults]]`: the common keys and exactly one kind of fault.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(deny_unknown_fields, default)]
         pub struct Fault {
-            /// Its name in `[vary]`, results and `squall replay`. Default: kind and position
-            /// (`crash-1`).
+            /// The name of the fault in `[vary]`, results and `squall replay`. Default: its kind
+            /// and position (`crash-1`).
             pub name: String,
-            /// When the fault begins.
+            /// The time at which the fault begins.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub at: Option<SpanRange>,
-            /// With `at`: the event of that instant after which the fault begins. Used in repros.
+            /// With `at`: the fault begins after this event among those at that time. Used in
+            /// repros.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub past: Option<u64>,
-            /// The fault begins before this disk effect or send of the node, counted from 1 at the
-            /// start of the run.
+            /// The fault begins just before the node's n-th step (disk effect or send), counted
+            /// from 1 at the start of the run.
             #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
             #[schemars(range(min = 1))]
             pub step: Option<u64>,
-            /// The fault begins right after this disk effect or send.
+            /// The fault begins just after the node's n-th step (disk effect or send).
             #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
             #[schemars(range(min = 1))]
             pub after_step: Option<u64>,
@@ -36,17 +37,17 @@ macro_rules! fault_kinds {
             /// `nodes`.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub of: Option<String>,
-            /// The fault begins when the handler of the event with this number has returned, before
-            /// its effects. Used in repros.
+            /// The fault begins after the handler of the event with this id returns, and before its
+            /// effects are performed. Used in repros.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub handler: Option<u64>,
-            /// The fault begins when a node does this.
+            /// The fault begins when a node fires this trigger.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub when: Option<Trigger>,
             /// The fault begins when the fault with this name ends.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub after: Option<String>,
-            /// With `after` or `when`: how much later the fault begins. Default: at once.
+            /// With `after` or `when`: the delay before the fault begins. Default: no delay.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub delay: Option<SpanRange>,
             /// How long the fault lasts. Default: until the calm.
@@ -58,7 +59,7 @@ macro_rules! fault_kinds {
             /// The nodes that the fault affects.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub nodes: Option<Target>,
-            /// How long to wait for a node with the role in `nodes`. Default: not at all.
+            /// How long to wait for a node to have the role given in `nodes`. Default: do not wait.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub within: Option<Span>,
             /// Gives the chosen nodes a name. Later faults refer to them as `$name`.
@@ -72,14 +73,14 @@ macro_rules! fault_kinds {
             )+
         }
 
-        /// The one kind of a fault.
+        /// A reference to the kind-specific table of a fault.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum FaultKind<'a> {
             $($(#[$about])* $Kind(&'a $Kind),)+
         }
 
         impl<'a> FaultKind<'a> {
-            /// The key that a scenario uses.
+            /// Returns the scenario key of this kind of fault.
             #[must_use]
             pub fn name(&self) -> &'static str {
                 match self {
@@ -95,10 +96,10 @@ macro_rules! fault_kinds {
         }
 
         impl Fault {
-            /// The keys of all kinds, in the order of the fields.
+            /// The scenario keys of all fault kinds, in field order.
             pub const KINDS: &'static [&'static str] = &[$(stringify!($key)),+];
 
-            /// Every kind that the table names, in the order of its fields: one, if it is valid.
+            /// Returns every kind that is set, in field order. A valid fault has exactly one.
             #[must_use]
             pub fn kinds(&self) -> Vec<FaultKind<'_>> {
                 [$(self.$key.as_ref().map(FaultKind::$Kind)),+].into_iter().flatten().collect()
@@ -117,16 +118,16 @@ macro_rules! fault_kinds {
 }
 pub(super) use fault_kinds;
 
-/// Makes [`Chaos`](super::Chaos) of the kinds that can be drawn: for each its key, with what
-/// `describe` says of it, and the type of its table.
+/// Generates [`Chaos`](super::Chaos). Each entry consists of a doc comment for `squall describe`,
+/// the scenario key and the type of its table.
 macro_rules! chaos_kinds {
     ($($(#[$about:meta])* $key:ident: $Table:ident,)+) => {
-        /// `[chaos]`: faults drawn by the seed, as a list, before the run.
+        /// `[chaos]`: random faults, which are generated from the seed before the run.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(deny_unknown_fields, default)]
         pub struct Chaos {
-            /// Whether each seed enables a random subset of these, each 1/4 to 4 times as often,
-            /// with 10% to 100% of its durations and strength.
+            /// Whether each seed enables a random subset of the fault kinds, each at 1/4 to 4 times
+            /// its rate and with 10% to 100% of its duration and severity.
             pub swarm: bool,
             $(
                 $(#[$about])*
@@ -136,7 +137,7 @@ macro_rules! chaos_kinds {
         }
 
         impl Chaos {
-            /// The keys of the kinds that are drawn, each with its mean gap.
+            /// Returns the key of each enabled fault kind, with the mean time between its faults.
             #[must_use]
             pub fn rates(&self) -> Vec<(&'static str, Span)> {
                 let rates = [
@@ -145,7 +146,8 @@ macro_rules! chaos_kinds {
                 rates.into_iter().flatten().collect()
             }
 
-            /// Checks the table of every kind, each told by its key which it is.
+            /// Validates the table of each enabled fault kind. `table` returns the validation
+            /// context for a key.
             pub(crate) fn check<'t>(
                 &self,
                 table: impl Fn(&'static str) -> TableCheck<'t>,
@@ -158,7 +160,8 @@ macro_rules! chaos_kinds {
                 Ok(())
             }
 
-            /// The part that one seed of a swarm switches on, each kind with its intensity.
+            /// Returns the fault kinds that swarm testing enables for `seed`, each scaled to a
+            /// random intensity.
             pub(crate) fn swarm(&self, seed: u64) -> Chaos {
                 Chaos {
                     swarm: false,
@@ -166,7 +169,7 @@ macro_rules! chaos_kinds {
                 }
             }
 
-            /// The faults of one storm.
+            /// Generates the faults of all enabled kinds for one run.
             pub(crate) fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
                 let mut faults = Vec::new();
                 $(
@@ -182,7 +185,8 @@ macro_rules! chaos_kinds {
 pub(super) use chaos_kinds;
 
 impl FaultKind<'_> {
-    /// Whether it strikes links, which its own table may name instead of `nodes`.
+    /// Returns true if this kind of fault targets links, which its table may specify instead of
+    /// `nodes`.
     #[must_use]
     pub fn is_of_links(&self) -> bool {
         matches!(self.behaviour().whom(), Whom::Links(_))
@@ -190,34 +194,35 @@ impl FaultKind<'_> {
 }
 
 impl Fault {
-    /// The name of a fault without one: its kind and its position in the list, from 1.
+    /// Returns the name of an unnamed fault: its kind and its 1-based position in the list.
     #[must_use]
     pub fn default_name(kind: &str, index: usize) -> String {
         format!("{kind}-{}", index + 1)
     }
 
-    /// Every word that names whom it strikes, in `nodes` or in the table of its kind.
+    /// Returns all target selectors of the fault, from `nodes` and from its kind-specific table.
     pub fn words(&self) -> impl Iterator<Item = &str> {
         let own = self.kinds().into_iter().flat_map(|kind| kind.behaviour().words());
         let words = self.nodes.iter().flat_map(Target::words).chain(own);
         words.chain(self.link_ends().words()).map(String::as_str)
     }
 
-    /// The kind of a valid fault.
+    /// Returns the kind of the fault.
     ///
     /// # Panics
-    /// If the fault has no kind; validation refuses such a fault.
+    /// Panics if the fault has no kind. Validation rejects such faults.
     #[must_use]
     pub fn kind(&self) -> FaultKind<'_> {
         self.kinds().into_iter().next().expect("a valid fault has exactly one kind")
     }
 
-    /// What its kind does.
+    /// Returns the implementation of the fault's kind.
     pub(crate) fn behaviour(&self) -> &dyn Kind {
         self.kind().behaviour()
     }
 
-    /// The links that the table of its kind names, if it is about links.
+    /// Returns the link endpoints in the kind-specific table. They are empty unless the fault
+    /// targets links.
     #[must_use]
     pub fn link_ends(&self) -> Ends<'_> {
         let kind = self.kinds().into_iter().next();
@@ -227,13 +232,13 @@ impl Fault {
         }
     }
 
-    /// How long it lasts once it has begun; `None`: until the calm.
+    /// Returns the duration of the fault, or `None` if it lasts until the calm.
     #[must_use]
     pub fn length(&self) -> Option<SpanRange> {
         self.behaviour().length(self.lasts)
     }
 
-    /// Says how long it lasts.
+    /// Sets the duration of the fault, in `for` or in the key that its kind uses instead.
     pub fn set_length(&mut self, length: Option<SpanRange>) {
         let said = self.behaviour_mut().is_some_and(|kind| kind.set_length(length));
         if !said {
@@ -241,22 +246,23 @@ impl Fault {
         }
     }
 
-    /// Whose steps are counted, if its start is a step.
+    /// Returns the node whose steps are counted if the fault is triggered by a step.
     #[must_use]
     pub fn counted(&self) -> Option<&str> {
         let own = self.nodes.as_ref().and_then(|target| target.words().first());
         self.of.as_ref().or(own).map(String::as_str)
     }
 
-    /// Whether it ends before the calm.
+    /// Returns true if the fault has a duration or ends on its own, instead of lasting until the
+    /// calm.
     #[must_use]
     pub fn ends(&self) -> bool {
         self.behaviour().ends_by_itself() || self.length().is_some()
     }
 }
 
-/// Gives each fault without a name its kind and position (`crash-1`). A fault without a kind is
-/// called `fault-1`; validation refuses it.
+/// Names each unnamed fault after its kind and position (`crash-1`). A fault without a kind gets a
+/// name like `fault-1`, and is later rejected by validation.
 pub fn name_faults(scenario: &mut Scenario) {
     for (index, fault) in scenario.faults.iter_mut().enumerate() {
         if fault.name.is_empty() {

@@ -1,4 +1,5 @@
-//! `hold`: holds messages at the end of their link, and releases them in a burst when it ends.
+//! The `hold` fault, which buffers messages at the receiving end of a link and delivers them in a
+//! burst when the fault ends.
 
 use super::links::{Ends, on_links, worsen};
 use super::{Drawn, InForce, Kind, Scene, Whom};
@@ -11,8 +12,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 on_links! {
-    /// Links that hold messages at their end: they travel, and arrive in one burst when the fault
-    /// ends, in the order in which they were sent.
+    /// Buffers messages at the receiving end of links. When the fault ends, they are delivered in
+    /// one burst, in the order in which they were sent.
     Hold {}
 }
 
@@ -27,8 +28,8 @@ impl Kind for Hold {
     }
 }
 
-/// `chaos.hold`: links that hold messages and release them in a burst, all of a node's or one of
-/// them.
+/// `chaos.hold`: buffers the messages on one link, or on all links of a node, and then delivers
+/// them in a burst.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChaosHold {
