@@ -1,4 +1,4 @@
-//! The command line as types: help, completions, the man page and parsing come from them.
+//! The clap definition of the command line, used for parsing, help, completions and the man page.
 
 use crate::bench::BenchArgs;
 use crate::exit::Stop;
@@ -19,7 +19,7 @@ use std::time::Duration;
 #[derive(Debug, Parser)]
 #[command(name = "squall", version, arg_required_else_help = true, after_help = AFTER)]
 pub(crate) struct Cli {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub(crate) command: Command,
     /// When to use colors.
@@ -35,8 +35,8 @@ Scenarios are given by name, and `raft/*` or `all` match several. An argument th
 
 Exit codes:
   0    passed, or failed as the scenario expects
-  1    a property was violated, an expected violation did not occur, or no run reached something
-       that the scenario asks for
+  1    a property was violated, an expected violation did not occur, or no run covered something
+       that the scenario requires
   2    bad usage, or an invalid scenario
   3    not deterministic: two runs of the same seed differ
   4    undecided: a checker or a run reached its limit
@@ -46,11 +46,11 @@ Exit codes:
 /// When to use colors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Color {
-    /// On a terminal, unless NO_COLOR is set.
+    /// Use colors on a terminal, unless NO_COLOR is set.
     Auto,
-    /// Always.
+    /// Always use colors.
     Always,
-    /// Never.
+    /// Never use colors.
     Never,
 }
 
@@ -58,7 +58,7 @@ pub(crate) enum Color {
 pub(crate) enum Command {
     /// List the scenarios.
     List {
-        /// Only list names that match.
+        /// List only scenarios whose names match this pattern.
         #[arg(value_name = "GLOB")]
         pattern: Option<String>,
         /// Print JSON: one object per line for each scenario.
@@ -70,7 +70,7 @@ pub(crate) enum Command {
         /// A scenario, protocol or model, or a topic: faults, checks, models, format.
         #[arg(value_name = "NAME")]
         name: String,
-        /// Print only the file of a scenario, to start another from.
+        /// Print only the scenario's TOML file, to use as a template.
         #[arg(long)]
         toml: bool,
     },
@@ -86,50 +86,50 @@ pub(crate) enum Command {
     Report(ReportArgs),
     /// Export a run for another tool.
     Export(ExportArgs),
-    /// Measure how soon known bugs are found.
+    /// Benchmark the search strategies or the simulation kernel.
     Bench(BenchArgs),
-    /// Check a recorded history for linearizability and other levels.
+    /// Check a recorded history for linearizability or another consistency level.
     Check(CheckArgs),
     /// Create a crate with a protocol, a scenario and a test.
     New(NewArgs),
     /// Reduce a failing run to a small one that fails in the same way.
     Shrink(crate::shrink::ShrinkArgs),
-    /// Explain a violation: what led to it, and when it became inevitable.
+    /// Explain what caused a violation and when it became inevitable.
     Explain(crate::explain::ExplainArgs),
     /// Run a program written for Maelstrom, with Maelstrom's options.
     Maelstrom(Box<crate::maelstrom::MaelstromArgs>),
-    /// Check whether this machine can run real programs, and say how to fix what is missing.
+    /// Check whether this machine can run real programs, and suggest fixes.
     Doctor,
     /// Print the JSON schema of scenario files, for editors.
     Schema {
-        /// Cover the [config] table of this protocol; by default, [config] may hold anything.
+        /// Include this protocol's [config] table; by default, [config] accepts any keys.
         #[arg(conflicts_with = "repro")]
         protocol: Option<String>,
         /// Print the schema of repro files instead.
         #[arg(long)]
         repro: bool,
     },
-    /// Run a plan for another squall process.
+    /// Run a plan on behalf of another squall process.
     #[command(hide = true)]
     Worker {
-        /// Run it in other circumstances, to compare.
+        /// Run the plan in a different environment, for a determinism check.
         #[arg(long)]
         compare: bool,
     },
     /// Print shell completions.
     Completions {
-        /// The shell.
+        /// The shell to generate completions for.
         shell: clap_complete::Shell,
     },
     /// Print the man page.
     Man {
-        /// Print the page of this command.
+        /// Print the man page of this subcommand.
         command: Option<String>,
     },
 }
 
 impl Command {
-    /// How long a handler may take, if each run is to have a process of its own.
+    /// Returns the handler timeout if `--isolate` was given, or `None` if runs share this process.
     pub(crate) fn isolates(&self) -> Result<Option<Duration>, Stop> {
         let usual = || Ok(squall_explore::watch::PATIENCE);
         let (isolation, patience) = match self {
@@ -148,29 +148,29 @@ impl Command {
     }
 }
 
-/// What `run` takes.
+/// Arguments of `squall run`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER_RUN)]
 pub(crate) struct RunArgs {
-    /// Scenarios, by name, pattern (`raft/*`) or file, or repros.
+    /// Scenario names, patterns (`raft/*`), scenario files or repro files.
     #[arg(value_name = "NAME|GLOB|FILE", required = true)]
     pub(crate) scenarios: Vec<String>,
-    /// The seed, decimal or 0x…; by default a random one, which is printed.
+    /// The seed, in decimal or hex (0x…); by default a random seed is chosen and printed.
     #[arg(long, value_name = "N", conflicts_with = "seeds", allow_hyphen_values = true)]
     pub(crate) seed: Option<String>,
-    /// Run many seeds, one after another: 100 means 0..100, and 5..=9 includes 9.
+    /// Run several seeds sequentially: 100 means 0..100, and 5..=9 includes 9.
     #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
     pub(crate) seeds: Option<String>,
-    /// Override a key of the scenario, such as network.loss=5%, also where [vary] sets it.
+    /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) sets: Vec<String>,
     /// Record the run in this file, for `replay`, `report` and `export`.
     #[arg(long, value_name = "FILE")]
     pub(crate) trace: Option<String>,
-    /// Keep the files of real programs, and what they printed, in this folder.
+    /// Save the files and output of real programs in this directory.
     #[arg(long, value_name = "DIR")]
     pub(crate) keep: Option<String>,
-    /// Save the run as a repro, a .json file that `run` repeats even if the scenario changes.
+    /// Save the run as a repro: a .json file that `run` can repeat even if the scenario changes.
     #[arg(long, value_name = "FILE")]
     pub(crate) pin: Option<String>,
     /// Repeat the run in a second process and compare the two event by event.
@@ -181,20 +181,18 @@ pub(crate) struct RunArgs {
     /// Print every event as it happens.
     #[arg(long, conflicts_with = "json")]
     pub(crate) events: bool,
-    /// Print JSON: one object per line for each run, and a summary after several.
+    /// Print JSON: one line per run, plus a summary if there are several runs.
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 impl RunArgs {
-    /// How long a handler may run.
     pub(crate) fn patience(&self) -> Result<Duration, Stop> {
         self.limit.patience()
     }
 }
 
-/// What is done about protocols that do not behave, as every command takes it that runs one for
-/// long.
+/// Options that guard against protocols that hang or abort, shared by long-running commands.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct LimitArgs {
     #[command(flatten)]
@@ -205,15 +203,14 @@ pub(crate) struct LimitArgs {
 }
 
 impl LimitArgs {
-    /// The limit if the user sets none.
+    /// The default value of `--handler-timeout`.
     pub(crate) const USUAL: &str = "60s";
 
-    /// How long a handler may run.
     pub(crate) fn patience(&self) -> Result<Duration, Stop> {
         inputs::duration("--handler-timeout", &self.handler_timeout)
     }
 
-    /// These options for a printed command, each after a space.
+    /// Formats the non-default options for a printed command line, each with a leading space.
     pub(crate) fn flags(&self) -> String {
         let isolate = self.isolation.flag();
         if self.handler_timeout == LimitArgs::USUAL {
@@ -223,42 +220,42 @@ impl LimitArgs {
     }
 }
 
-/// How much time and how many cores a command may use that runs many plans.
+/// Time and parallelism limits for commands that run many plans.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SearchArgs {
-    /// Stop after this long, with what has been found so far.
+    /// Stop after this long and report the results so far.
     #[arg(long = "for", value_name = "TIME")]
     pub(crate) lasts: Option<String>,
-    /// The number of parallel runs; by default one per core. The result does not depend on it.
+    /// The number of parallel runs; by default one per core. Does not affect the result.
     #[arg(long, value_name = "N")]
     pub(crate) jobs: Option<usize>,
 }
 
-/// Whether runs share this process.
+/// The `--isolate` option, which gives each run its own process.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct IsolationArgs {
-    /// Run the protocol in a new process each time, if it has global state or may abort.
+    /// Use a new process for each run, for protocols that have global state or may abort.
     #[arg(long)]
     pub(crate) isolate: bool,
 }
 
 impl IsolationArgs {
-    /// This option for a printed command, after a space.
+    /// Returns `--isolate` with a leading space if the option is set, or an empty string.
     pub(crate) fn flag(&self) -> &'static str {
         if self.isolate { " --isolate" } else { "" }
     }
 }
 
-/// A failing run: a repro, or a scenario and a seed.
+/// Arguments that select a failing run: a repro, or a scenario and a seed.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct FailureArgs {
-    /// A repro, or a scenario by name or file with --seed.
+    /// A repro file, or a scenario name or file together with --seed.
     #[arg(value_name = "REPRO|NAME|FILE")]
     pub(crate) what: String,
-    /// The seed of the failing run, decimal or 0x….
+    /// The seed of the failing run, in decimal or hex (0x…).
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     pub(crate) seed: Option<String>,
-    /// Override a key of the scenario, such as network.loss=5%.
+    /// Override a scenario key, such as network.loss=5%.
     #[arg(long = "set", value_name = "KEY=VALUE", requires = "seed")]
     pub(crate) sets: Vec<String>,
 }
@@ -270,34 +267,34 @@ violation, reason, events, simulated_ns, wall_ns, digest, operations, messages, 
 properties, varied, measures, phases, unfired, unsampled, again and, for a single run, over_time.
 After several runs, the last line has \"kind\": \"summary\". Seeds and digests are strings.
 
-If a repro passes, but its run is no longer the one that failed, `original` is the run that it was
-made from, or null if there is none to run. `exit` is then the exit code of that run.";
+If a repro passes but no longer matches the recorded run, `original` holds the run it was created
+from, or null if that run cannot be regenerated. `exit` is then the exit code of the original run.";
 
-/// Which run is meant.
+/// Arguments that select the run to replay, report on or export.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SourceArgs {
-    /// A trace, a repro, or a scenario by name or file with --seed.
+    /// A trace file, a repro file, or a scenario name or file together with --seed.
     #[arg(value_name = "TRACE|REPRO|NAME|FILE")]
     pub(crate) source: String,
-    /// The seed, decimal or 0x….
+    /// The seed, in decimal or hex (0x…).
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     pub(crate) seed: Option<String>,
-    /// Override a key of the scenario, such as network.loss=5%, also where [vary] sets it.
+    /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) sets: Vec<String>,
     #[command(flatten)]
     pub(crate) isolation: IsolationArgs,
 }
 
-/// What `replay` takes.
+/// Arguments of `squall replay`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
-    /// Open at this event instead of the violation.
+    /// Start at this event instead of at the violation.
     #[arg(long, value_name = "N")]
     pub(crate) at: Option<u64>,
-    /// Press these keys first, such as `]]<Enter>` or `<C-d>`.
+    /// Send these keystrokes at startup, such as `]]<Enter>` or `<C-d>`.
     #[arg(long, value_name = "KEYS", default_value = "", hide_default_value = true)]
     pub(crate) keys: String,
     /// Print one screen as text and exit.
@@ -309,21 +306,21 @@ pub(crate) struct ReplayArgs {
     /// Draw with ASCII characters only.
     #[arg(long)]
     pub(crate) ascii: bool,
-    /// Enable the mouse: the wheel, and clicks on rows, the timeline and panel names.
+    /// Enable mouse support: scrolling, and clicking on rows, the timeline and panel names.
     #[arg(long)]
     pub(crate) mouse: bool,
 }
 
-/// What `report` takes.
+/// Arguments of `squall report`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ReportArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
-    /// Skip what takes many more runs: shrinking, what the violation needs, and when it became
-    /// inevitable.
+    /// Skip the analyses that need many extra runs: shrinking, finding the necessary faults and
+    /// operations, and finding when the violation became inevitable.
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Show the run as it is; by default, one that was not shrunk is shrunk first.
+    /// Report the run as is; by default, an unshrunk run is shrunk first.
     #[arg(long)]
     pub(crate) no_shrink: bool,
     #[command(flatten)]
@@ -333,7 +330,7 @@ pub(crate) struct ReportArgs {
     pub(crate) html: Option<String>,
 }
 
-/// What `export` takes.
+/// Arguments of `squall export`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ExportArgs {
     #[command(flatten)]
@@ -341,17 +338,17 @@ pub(crate) struct ExportArgs {
     /// The format to write.
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: FormatWord,
-    /// Draw what led to this event (mermaid, dot, and shiviz for long runs) instead of to the
-    /// violation or the end.
+    /// Export the causal history of this event (mermaid, dot, and shiviz for long runs); by
+    /// default, the violation or the last event is used.
     #[arg(long, value_name = "N")]
     pub(crate) at: Option<u64>,
-    /// Write the history (jepsen-edn) even if `squall check` would not give the run's verdict on
-    /// it.
+    /// Write the history (jepsen-edn) even if `squall check` would reach a different verdict than
+    /// the run did.
     #[arg(long)]
     pub(crate) unchecked: bool,
 }
 
-/// The formats of other tools.
+/// The output formats of `squall export`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FormatWord {
     /// JSON Lines: one object per event.
@@ -360,22 +357,22 @@ pub(crate) enum FormatWord {
     Shiviz,
     /// Perfetto: a track per node and client, with arrows for messages.
     Perfetto,
-    /// Jepsen: the history of the clients, as `squall check` reads it.
+    /// Jepsen: the client history, in the format that `squall check` reads.
     JepsenEdn,
-    /// Mermaid: a sequence diagram of what led to one event.
+    /// Mermaid: a sequence diagram of one event's causal history.
     Mermaid,
-    /// Graphviz: a graph of what led to one event.
+    /// Graphviz: a graph of one event's causal history.
     Dot,
 }
 
-/// What `check` takes.
+/// Arguments of `squall check`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = after_check())]
 pub(crate) struct CheckArgs {
-    /// A history, a folder of histories, or - for standard input; may be gzipped.
+    /// A history file, a directory of histories, or - for standard input; may be gzipped.
     #[arg(value_name = "FILE|DIR|-", required_unless_present = "verdicts")]
     pub(crate) path: Option<String>,
-    /// The model to check against; by default, the one that the operations belong to.
+    /// The model to check against; by default it is inferred from the operations.
     #[arg(long, value_name = "MODEL")]
     pub(crate) model: Option<String>,
     /// The consistency level to check; by default `linearizable`, or for transactions the strongest
@@ -385,25 +382,25 @@ pub(crate) struct CheckArgs {
     /// The file format; detected by default.
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<String>,
-    /// What `fail` means for a compare-and-set; by default, that it did not happen.
+    /// How to interpret a failed compare-and-set; by default, it did not happen.
     #[arg(long, value_name = "MEANING")]
     pub(crate) fail: Option<FailWord>,
-    /// The data before the first operation: a value, a list such as '[1 2]', or values by key such
-    /// as '{x 1}'.
+    /// The initial state: a value, a list such as '[1 2]', or a map of keys to values such as '{x
+    /// 1}'.
     #[arg(long, value_name = "VALUE")]
     pub(crate) initial: Option<String>,
-    /// What reading nil after a write means; `unknown` by default in Jepsen's files.
+    /// How to interpret a read of nil after a write; `unknown` by default for Jepsen files.
     #[arg(long, value_name = "MEANING")]
     pub(crate) nil: Option<NilWord>,
-    /// The maximum error of the clocks that `at` or `time` come from, in the unit of the file;
-    /// for timestamps, in seconds.
+    /// The maximum clock error of the `at` or `time` fields, in the file's time unit (seconds for
+    /// timestamps).
     #[arg(long, value_name = "NUMBER", default_value_t = 0.0)]
     pub(crate) clock_error: f64,
-    /// What to assume about the registers of transactions.
+    /// An assumption about the registers that transactions access.
     #[arg(long, value_name = "WHAT")]
     pub(crate) assume: Vec<AssumeWord>,
-    /// A file with the values of each register of transactions, in the order in which they were
-    /// installed: {x [1 2], y [3]}.
+    /// A file with the version order of each register that transactions access, such as {x [1 2], y
+    /// [3]}.
     #[arg(long, value_name = "FILE")]
     pub(crate) versions: Option<String>,
     /// Give up a search after this many steps.
@@ -412,13 +409,13 @@ pub(crate) struct CheckArgs {
     /// Verify the result with a second, independent implementation.
     #[arg(long)]
     pub(crate) verify: bool,
-    /// Also draw the history as an HTML page, in this file.
+    /// Also render the history as an HTML page and write it to this file.
     #[arg(long, value_name = "FILE", conflicts_with = "verdicts")]
     pub(crate) html: Option<String>,
-    /// Check the files that this table lists, and compare with the verdicts it expects.
+    /// Check the files listed in this CSV table and compare with its expected verdicts.
     #[arg(long, value_name = "FILE.csv")]
     pub(crate) verdicts: Option<String>,
-    /// The folder that paths in the table start from; by default DIR, or the folder of the table.
+    /// The base directory for paths in the table; by default DIR, or the table's directory.
     #[arg(long, value_name = "DIR", requires = "verdicts")]
     pub(crate) root: Option<String>,
     /// Print JSON: one object per line for each verdict.
@@ -426,32 +423,32 @@ pub(crate) struct CheckArgs {
     pub(crate) json: bool,
 }
 
-/// What `fail` means for a compare-and-set.
+/// How to interpret a failed compare-and-set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FailWord {
-    /// It did not happen, which says nothing about the state.
+    /// The operation did not happen and implies nothing about the state.
     DidNotHappen,
-    /// It found a value other than the expected one.
+    /// The operation found a value other than the expected value.
     Mismatch,
 }
 
-/// What it means to read nil after a write.
+/// How to interpret a read that returns nil after a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NilWord {
-    /// The value is unknown.
+    /// The read returned an unknown value.
     Unknown,
-    /// There was no value.
+    /// The read found no value.
     Absent,
 }
 
-/// What may be taken for granted about registers.
+/// An assumption about the registers that transactions access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum AssumeWord {
-    /// Each register by itself is sequentially consistent.
+    /// Each individual register is sequentially consistent.
     SequentialKeys,
-    /// Each register by itself is linearizable.
+    /// Each individual register is linearizable.
     LinearizableKeys,
-    /// Reads may return values of transactions that are not in the file.
+    /// Reads may return values written by transactions that are not in the file.
     UnseenWrites,
 }
 
@@ -463,8 +460,8 @@ fn after_check() -> String {
     format!(
         "Models, and the names of their operations in files:\n{}\n\
          Levels for single operations: {}.\n\n\
-         Levels for transactions: {}. Elle's names work too, and several levels with commas \
-         between them.\n\n\
+         Levels for transactions: {}. Elle's names are also accepted, as is a comma-separated \
+         list of levels.\n\n\
          Formats: {}.\n\n\
          The table for --verdicts is a CSV file with the columns `file` and `verdict` (or \
          `valid`), and optionally `model` and `level` (or `consistency_model`). Without a header, \
@@ -478,21 +475,21 @@ fn after_check() -> String {
     )
 }
 
-/// What the arguments say.
+/// The result of parsing the command line.
 pub(crate) enum Parsed {
-    /// Do this.
+    /// A subcommand to run, with the colour setting.
     Command(Color, Box<Command>),
-    /// Print this: help or version.
+    /// Help or version text to print.
     Words(String),
-    /// Print this page of the guide, or what there is.
+    /// A request for one page of the guide, or for its index if `None`.
     Guide(Option<String>),
-    /// There is no command; this is the help.
+    /// No subcommand was given. Holds the help text.
     Nothing(String),
-    /// They cannot be understood, for this reason.
+    /// The arguments are invalid. Holds the error message.
     Wrong(String),
 }
 
-/// Reads the arguments, the name of the program first.
+/// Parses the command line. The first argument is the program name.
 pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Parsed {
     let args: Vec<OsString> = args.into_iter().collect();
     let words = args.get(1..).unwrap_or_default();
@@ -514,15 +511,14 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Parsed {
     }
 }
 
-/// The definition of the command line.
 pub(crate) fn definition() -> clap::Command {
     Cli::command()
 }
 
-/// An argument of a command, and the names that it may have.
+/// A subcommand name, an argument id, and the values to offer as completions for that argument.
 pub(crate) type Named<'a> = (&'static str, &'static str, &'a [&'static str]);
 
-/// The definition with the names that arguments may have, for completions.
+/// Returns the clap definition with the given possible values added, for shell completions.
 pub(crate) fn definition_with(names: &[Named<'_>]) -> clap::Command {
     names.iter().fold(definition(), |whole, (command, argument, names)| {
         let names = PossibleValuesParser::new(names.iter().copied());
@@ -532,7 +528,7 @@ pub(crate) fn definition_with(names: &[Named<'_>]) -> clap::Command {
     })
 }
 
-/// The message and the tips of an error, without the usage.
+/// Condenses a clap error into one line, keeping the message and tips and dropping the usage.
 fn in_one_line(error: &str) -> String {
     let error = error.strip_prefix("error: ").unwrap_or(error);
     let told = error.split("\n\nUsage:").next().unwrap_or(error);

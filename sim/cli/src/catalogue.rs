@@ -1,6 +1,6 @@
-//! What a program offers: protocols by name, and scenarios with their text compiled in.
+//! The catalogue: the protocols and embedded scenario files that a binary provides.
 //!
-//! The invariant: names are unique, and are kept in the order of the alphabet.
+//! Names are unique and are stored in alphabetical order.
 
 use crate::console::give_up;
 use crate::worker;
@@ -13,18 +13,18 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// Measures a workload in so many turns, by a clock: deliveries per second of the simulator, and of
-/// a bare event loop.
+/// A benchmark function. Takes the number of rounds and a clock, and returns the deliveries per
+/// second of the simulator and of a minimal event loop.
 pub type Measure = dyn Fn(usize, &dyn Fn() -> Duration) -> [f64; 2] + Send + Sync;
 
-/// Protocols and scenarios by name.
+/// A registry of protocols and scenarios, indexed by name.
 #[derive(Default)]
 pub struct Catalogue {
     protocols: BTreeMap<&'static str, &'static dyn Subject>,
     scenarios: BTreeMap<&'static str, &'static str>,
-    /// In the order in which they were added.
+    /// Benchmark workloads, in insertion order.
     workloads: Vec<(&'static str, Box<Measure>)>,
-    /// What is wrong with a folder of scenarios.
+    /// The first error that occurred while loading a scenario directory.
     problem: Option<String>,
 }
 
@@ -40,7 +40,7 @@ impl std::fmt::Debug for Catalogue {
 }
 
 impl Catalogue {
-    /// An empty catalogue.
+    /// Creates an empty catalogue.
     #[must_use]
     pub fn new() -> Catalogue {
         Catalogue::default()
@@ -49,17 +49,17 @@ impl Catalogue {
     /// Adds a protocol.
     ///
     /// # Panics
-    /// If there is one of that name already.
+    /// Panics if a protocol with the same name is already registered.
     #[must_use]
     pub fn protocol<P: Protocol>(self) -> Catalogue {
         self.add([(P::NAME, const { &Of::<P>::new() } as &dyn Subject)])
     }
 
-    /// Adds protocols whose types other crates know. What runs a protocol is compiled where its
-    /// [`Of`] is made, so a crate that calls this compiles fast.
+    /// Adds type-erased protocols from other crates. The simulation code for a protocol is compiled
+    /// in the crate that constructs its [`Of`], so the calling crate compiles quickly.
     ///
     /// # Panics
-    /// If there is one of that name already.
+    /// Panics if a protocol with the same name is already registered.
     #[must_use]
     pub fn with_protocols(
         self,
@@ -68,45 +68,46 @@ impl Catalogue {
         self.add(protocols.into_iter().map(|subject| (subject.about(), subject)))
     }
 
-    /// Adds protocols, each with what it is called as long as its facts are not known.
+    /// Registers protocols. Each comes with a label that identifies the protocol to the watchdog
+    /// until its real name is known.
     fn add(
         mut self,
         protocols: impl IntoIterator<Item = (&'static str, &'static dyn Subject)>,
     ) -> Catalogue {
         let mut watchdog = Watchdog::of_worker(PATIENCE, give_up);
         for (called, subject) in protocols {
-            // The protocol's own code tells its properties, and may never return.
+            // Listing a protocol's properties runs user code, which may hang.
             watchdog.begin(called, Vec::new());
             let name = subject.facts().protocol;
             watchdog.end();
             let old = self.protocols.insert(name, subject);
-            assert!(old.is_none(), "two protocols are called `{name}`");
+            assert!(old.is_none(), "duplicate protocol name `{name}`");
         }
         self
     }
 
-    /// Adds a scenario: its name, such as `raft/partition`, and the text of its file.
+    /// Adds a scenario, given its name (such as `raft/partition`) and its TOML text.
     ///
     /// # Panics
-    /// If there is one of that name already.
+    /// Panics if a scenario with the same name is already registered.
     #[must_use]
     pub fn scenario(mut self, name: &'static str, text: &'static str) -> Catalogue {
         let old = self.scenarios.insert(name, text);
-        assert!(old.is_none(), "two scenarios are called `{name}`");
+        assert!(old.is_none(), "duplicate scenario name `{name}`");
         self
     }
 
-    /// Adds every scenario of a folder and of those in it: `raft/partition` is the file
-    /// `raft/partition.toml`. They are read now; if that is not possible, every command says so
-    /// and does nothing.
+    /// Recursively adds all scenarios in a directory. The file `raft/partition.toml` gets the name
+    /// `raft/partition`. The files are read immediately. If reading fails, every command reports
+    /// the error and exits.
     ///
     /// # Panics
-    /// If there is a scenario of such a name already.
+    /// Panics if a scenario with the same name is already registered.
     #[must_use]
     pub fn folder(mut self, path: impl AsRef<Path>) -> Catalogue {
         match read(path.as_ref(), "") {
             Ok(found) => found.into_iter().fold(self, |all, (name, text)| {
-                // A catalogue lasts as long as its program.
+                // Leaking is fine because a catalogue lives until the program exits.
                 all.scenario(String::leak(name), String::leak(text))
             }),
             Err(words) => {
@@ -116,15 +117,15 @@ impl Catalogue {
         }
     }
 
-    /// Adds something that `bench kernel` measures.
+    /// Adds a workload for `squall bench kernel`.
     #[must_use]
     pub fn workload(mut self, name: &'static str, measure: Box<Measure>) -> Catalogue {
         self.workloads.push((name, measure));
         self
     }
 
-    /// The same protocols and scenarios, each run having a process of its own, in which a handler
-    /// may take as long as `patience`.
+    /// Returns a copy of the protocols and scenarios that executes each run in its own process,
+    /// with `timeout` as the handler timeout.
     pub(crate) fn isolated(&self, patience: Duration) -> Catalogue {
         let protocols = self.protocols.iter();
         let isolated = |(name, subject): (&&'static str, &&'static dyn Subject)| {
@@ -137,40 +138,39 @@ impl Catalogue {
         }
     }
 
-    /// What `bench kernel` measures.
     pub(crate) fn workloads(&self) -> impl Iterator<Item = (&'static str, &Measure)> {
         self.workloads.iter().map(|(name, measure)| (*name, &**measure))
     }
 
-    /// What is wrong with a folder of scenarios, if anything is.
     pub(crate) fn problem(&self) -> Option<&str> {
         self.problem.as_deref()
     }
 
-    /// The protocol of that name.
+    /// Returns the protocol with the given name.
     #[must_use]
     pub fn subject(&self, name: &str) -> Option<&dyn Subject> {
         self.protocols.get(name).copied()
     }
 
-    /// All protocols.
+    /// Returns all protocols with their names, in alphabetical order.
     pub fn subjects(&self) -> impl Iterator<Item = (&'static str, &dyn Subject)> {
         self.protocols.iter().map(|(name, subject)| (*name, *subject))
     }
 
-    /// The name and text of the scenario of that name.
+    /// Returns the name and TOML text of the scenario with the given name.
     #[must_use]
     pub fn text(&self, name: &str) -> Option<(&'static str, &'static str)> {
         self.scenarios.get_key_value(name).map(|(name, text)| (*name, *text))
     }
 
-    /// All scenarios: name and text.
+    /// Returns the name and TOML text of every scenario, in alphabetical order.
     pub fn scenarios(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         self.scenarios.iter().map(|(name, text)| (*name, *text))
     }
 }
 
-/// The scenarios of a folder, by name, which begins with `prefix`.
+/// Recursively reads the scenarios in `dir` as `(name, text)` pairs, prepending `prefix` to each
+/// name.
 fn read(folder: &Path, prefix: &str) -> Result<Vec<(String, String)>, String> {
     let wrong = |path: &Path, error: std::io::Error| format!("{}: {error}", path.display());
     let mut found = Vec::new();

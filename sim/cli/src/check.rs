@@ -1,5 +1,4 @@
-//! `squall check`: a history that somebody recorded, judged by `squall_check`. Here files are found
-//! and opened.
+//! `squall check`: finds and opens recorded histories and passes them to `squall_check`.
 
 use crate::args::{AssumeWord, CheckArgs, FailWord, NilWord};
 use crate::console::{Console, Folding, IgnoreClosed};
@@ -30,7 +29,7 @@ pub(crate) fn check(arguments: &CheckArgs, console: &mut Console<'_>) -> Result<
     }
     let named = if path == "-" { "standard input" } else { path };
     let wrong = |error: CheckError| stop(error, named);
-    // The history is opened before the page is begun: a mistake in its name leaves nothing behind.
+    // Open the history first, so that a mistyped path does not leave an HTML file behind.
     let mut file =
         match path {
             "-" => None,
@@ -69,7 +68,7 @@ fn options(arguments: &CheckArgs) -> Result<CheckOptions, Stop> {
         None => known("model", arguments.model.as_ref(), &models)?,
     };
     let format = match arguments.format.as_ref() {
-        // elle-cli's name for it.
+        // elle-cli calls this format `json`.
         Some(name) if name == "json" => Some(Format::Elle),
         name => known("format", name, &formats)?.and_then(|name| Format::named(&name)),
     };
@@ -101,7 +100,6 @@ fn options(arguments: &CheckArgs) -> Result<CheckOptions, Stop> {
     })
 }
 
-/// What was there before the first operation.
 fn initial(text: &str) -> Result<Datum, Stop> {
     Datum::parse(text).map_err(|error| {
         Stop::Words(format!("--initial {text}: {error}; write a value, a list, or a map by key"))
@@ -115,13 +113,12 @@ fn clock_error(number: f64) -> Result<f64, Stop> {
     Err(Stop::Words(format!("--clock-error {number}: must be at least 0")))
 }
 
-/// The order of versions that a file tells.
 fn versions(path: &str) -> Result<Datum, Stop> {
     let text = fs::read_to_string(path).map_err(|error| stop(unreadable(error), path))?;
     Datum::parse(&text).map_err(|error| stop(CheckError::Format(error), path))
 }
 
-/// A name that has to be one of `names`.
+/// Checks that `name`, if given, is one of `names`. The error suggests similar names.
 fn known(what: &str, name: Option<&String>, names: &[&str]) -> Result<Option<String>, Stop> {
     let Some(name) = name else { return Ok(None) };
     if names.contains(&name.as_str()) {
@@ -129,13 +126,13 @@ fn known(what: &str, name: Option<&String>, names: &[&str]) -> Result<Option<Str
     }
     let near = near(name, names);
     let hint = match near.is_empty() {
-        true => format!("there are: {}", names.join(", ")),
+        true => format!("expected one of: {}", names.join(", ")),
         false => format!("did you mean {}?", near.join(" or ")),
     };
-    Err(Stop::Words(format!("no {what} is called `{name}`; {hint}")))
+    Err(Stop::Words(format!("no {what} named `{name}`; {hint}")))
 }
 
-/// Judges every file of a folder, and of the folders in it.
+/// Recursively checks every file in a directory.
 fn folder(path: &str, options: &CheckOptions, console: &mut Console<'_>) -> Result<Exit, Stop> {
     let mut files = Vec::new();
     gather(Path::new(path), &mut files).map_err(|error| stop(unreadable(error), path))?;
@@ -161,7 +158,7 @@ fn gather(folder: &Path, files: &mut Vec<String>) -> io::Result<()> {
     Ok(())
 }
 
-/// Judges what a table names and compares.
+/// Checks the files listed in a CSV table and compares the results with the expected verdicts.
 fn compare(
     table: &Path,
     arguments: &CheckArgs,
@@ -175,7 +172,7 @@ fn compare(
     let root = arguments.root.as_ref().or(arguments.path.as_ref()).map(PathBuf::from);
     let root = root.unwrap_or_else(beside);
     if !root.as_os_str().is_empty() && !root.is_dir() {
-        let message = format!("{}: no such folder", root.display());
+        let message = format!("{}: no such directory", root.display());
         return Err(Stop::Words(message));
     }
     let clock = console.clock;
@@ -188,7 +185,6 @@ fn open(path: &Path) -> io::Result<Box<dyn Read>> {
     Ok(Box::new(File::open(path)?))
 }
 
-/// Writes the page of a history.
 fn write_page(path: &str, page: &[u8]) -> Result<(), Stop> {
     let written = File::create(path).and_then(|file| {
         let mut file = BufWriter::new(file);
@@ -197,8 +193,8 @@ fn write_page(path: &str, page: &[u8]) -> Result<(), Stop> {
     });
     written.map_err(|error| {
         let reason = match error.kind() {
-            io::ErrorKind::NotFound => "no such folder".to_string(),
-            io::ErrorKind::IsADirectory => "it is a folder".to_string(),
+            io::ErrorKind::NotFound => "no such directory".to_string(),
+            io::ErrorKind::IsADirectory => "it is a directory".to_string(),
             io::ErrorKind::PermissionDenied => "permission denied".to_string(),
             _ => error.to_string(),
         };

@@ -1,4 +1,5 @@
-//! `squall completions`: a script for a shell, with the names of scenarios, protocols and models.
+//! `squall completions`: generates a shell completion script that includes scenario, protocol and
+//! model names.
 
 use crate::args::{Named, definition_with};
 use crate::catalogue::Catalogue;
@@ -7,7 +8,7 @@ use crate::exit::{Exit, Stop};
 use clap_complete::Shell;
 use squall_check::command::MODELS;
 
-/// Prints a completion script, which knows the names that this program knows.
+/// Prints a completion script that includes the names in the catalogue.
 pub(crate) fn completions(
     catalogue: &Catalogue,
     shell: Shell,
@@ -35,7 +36,7 @@ pub(crate) fn completions(
     clap_complete::generate(shell, &mut definition, "squall", &mut script);
     let mut script = String::from_utf8_lossy(&script).into_owned();
     for (command, argument, names) in &names {
-        let command = definition.find_subcommand(command).expect("squall has this command");
+        let command = definition.find_subcommand(command).expect("the subcommand exists");
         let flag = command.get_opts().any(|flag| flag.get_id() == argument).then_some(*argument);
         add_names(&mut script, shell, (command.get_name(), flag, names));
     }
@@ -55,8 +56,8 @@ pub(crate) fn completions(
     Ok(Exit::Fine)
 }
 
-/// Adds the names that an argument of a command may have, where `clap_complete` leaves them out: in
-/// fish if it has no flag, in Elvish and PowerShell always.
+/// Adds the argument values that `clap_complete` omits: those of positional arguments in fish, and
+/// those of all arguments in Elvish and PowerShell.
 fn add_names(
     script: &mut String,
     shell: Shell,
@@ -86,8 +87,8 @@ fn add_names(
     }
 }
 
-/// Inserts a line behind the first that ends so. A `clap_complete` that writes none leaves its own
-/// script as it is.
+/// Inserts `line` after the first occurrence of `anchor`. Does nothing if this version of
+/// `clap_complete` does not emit the anchor.
 fn insert(script: &mut String, end: &str, line: &str) {
     if let Some(at) = script.find(end) {
         script.insert_str(at + end.len(), &format!("            {line}\n"));

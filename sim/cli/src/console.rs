@@ -1,7 +1,7 @@
-//! The streams of a command, and what it knows of the host.
+//! A command's access to the host: I/O streams, clock, entropy and environment.
 //!
-//! Data goes to `out`, words go to `err`; nothing else in this crate asks the host for its clock,
-//! its entropy or its environment.
+//! Results go to `out` and diagnostics go to `err`. No other module of this crate reads the host's
+//! clock, entropy or environment directly.
 
 use crate::args::Color;
 use crate::exit::{Exit, Stop};
@@ -14,32 +14,32 @@ use std::borrow::Cow;
 use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::time::{Duration, Instant};
 
-/// Streams, clock, entropy and environment of a command.
+/// The I/O streams, clock, entropy source and environment available to a command.
 pub struct Console<'a> {
-    /// What `-` stands for.
+    /// Standard input, which is read when a path argument is `-`.
     pub input: &'a mut dyn Read,
-    /// Where data goes.
+    /// Standard output, for results.
     pub out: &'a mut dyn Write,
-    /// Where words go.
+    /// Standard error, for diagnostics and progress.
     pub err: &'a mut dyn Write,
     /// Whether `out` is a terminal.
     pub out_is_terminal: bool,
     /// Whether `err` is a terminal.
     pub err_is_terminal: bool,
-    /// Whether the environment asks for no colour.
+    /// Whether the `NO_COLOR` environment variable disables colours.
     pub no_color: bool,
-    /// How the user started us, for the commands that we print.
+    /// The command that started this program, used as the prefix of suggested commands.
     pub program: String,
-    /// The time since some instant, for how long runs take.
+    /// Returns the time elapsed since an arbitrary start, for timing runs.
     pub clock: &'a (dyn Fn() -> Duration + Sync),
-    /// Whether the user wants an end; from the first time it is asked, that no longer ends the
-    /// process by itself.
+    /// Returns true if the user has interrupted the command. After the first call, an interrupt no
+    /// longer terminates the process automatically.
     pub interrupted: &'a (dyn Fn() -> bool + Sync),
-    /// A seed that nobody chose.
+    /// Returns a random seed, for use when the user specifies none.
     pub entropy: &'a dyn Fn() -> u64,
-    /// A variable of the environment.
+    /// Looks up an environment variable.
     pub environment: &'a dyn Fn(&str) -> Option<String>,
-    /// The colours of `out`.
+    /// The colour and width settings of `out`.
     pub paint: Paint,
 }
 
@@ -50,18 +50,19 @@ impl std::fmt::Debug for Console<'_> {
 }
 
 impl Console<'_> {
-    /// Writes data as it is. If nobody reads it any more, as after `| head`, the command goes on
-    /// without a word, so that it ends with the exit code that it has to.
+    /// Writes `text` to `out` unchanged. A broken pipe (as after `| head`) is ignored, so that the
+    /// command still finishes with the correct exit code.
     pub(crate) fn say(&mut self, text: &str) -> Result<(), Stop> {
         unless_closed(self.out.write_all(text.as_bytes()))
     }
 
-    /// Writes a line of data. Whoever wrote the text, nothing in it moves the cursor.
+    /// Writes a line to `out`, replacing control characters so that untrusted text cannot move the
+    /// cursor.
     pub(crate) fn line(&mut self, text: &str) -> Result<(), Stop> {
         unless_closed(writeln!(self.out, "{}", harmless(text, self.paint)))
     }
 
-    /// Writes the heading of what follows, and hands it on.
+    /// Writes a heading to `out` and flushes it.
     pub(crate) fn title(&mut self, text: &str) -> Result<(), Stop> {
         for line in self.paint.folded(text) {
             self.line(&self.paint.name(&line))?;
@@ -69,22 +70,21 @@ impl Console<'_> {
         self.flush()
     }
 
-    /// Hands on what was written.
     pub(crate) fn flush(&mut self) -> Result<(), Stop> {
         unless_closed(self.out.flush())
     }
 
-    /// Whether nobody reads the data any more.
+    /// Returns true if `out` is a pipe that its reader has closed.
     pub(crate) fn is_closed(&mut self) -> bool {
         self.out.flush().is_err_and(|error| error.kind() == ErrorKind::BrokenPipe)
     }
 
-    /// Writes a line of words. Who does not listen does not stop us.
+    /// Writes a diagnostic line to `err`, ignoring write errors.
     pub(crate) fn remark(&mut self, text: &str) {
         let _ = writeln!(self.err, "{}", harmless(text, Paint::default()));
     }
 
-    /// Writes over the last line of progress; an empty text clears it.
+    /// Overwrites the progress line. An empty string clears the line.
     pub(crate) fn progress(&mut self, text: &str) {
         if self.err_is_terminal {
             let _ = write!(self.err, "\r\x1b[2K{text}");
@@ -93,11 +93,11 @@ impl Console<'_> {
     }
 }
 
-/// Writes lines folded to the width of the terminal.
+/// A writer that wraps lines to the width of the terminal.
 pub(crate) struct Folding<'a> {
     out: &'a mut dyn Write,
     paint: Paint,
-    /// The line that has not ended yet.
+    /// The bytes written since the last newline.
     begun: Vec<u8>,
 }
 
@@ -148,7 +148,7 @@ impl Write for IgnoreClosed<'_> {
     }
 }
 
-/// What came of writing data: that nobody reads it is no error.
+/// Converts the result of a write, treating a broken pipe as success.
 pub(crate) fn unless_closed(written: io::Result<()>) -> Result<(), Stop> {
     match written {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
@@ -156,17 +156,17 @@ pub(crate) fn unless_closed(written: io::Result<()>) -> Result<(), Stop> {
     }
 }
 
-/// How data looks: its colours, and how much room a line has.
+/// The colour and line width settings for output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Paint {
     colors: bool,
-    /// The columns of the terminal; absent: whoever reads the output wants all of it.
+    /// The terminal width, or `None` if the output is not a terminal and must not be truncated.
     columns: Option<u16>,
 }
 
-/// The narrowest terminal that lines are made to fit.
+/// Narrower terminals are treated as having this many columns.
 const NARROWEST: u16 = 40;
-/// How many lines a sentence may take on a terminal.
+/// The maximum number of lines that one message may occupy on a terminal.
 const SENTENCE: usize = 6;
 
 impl Paint {
@@ -182,28 +182,28 @@ impl Paint {
         Paint { colors, columns: columns.map(|columns| columns.max(NARROWEST)) }
     }
 
-    /// As on a terminal of this width, without colours.
+    /// Returns the style for a terminal of the given width, without colours.
     #[cfg(test)]
     pub(crate) fn of_width(columns: u16) -> Paint {
         Paint { colors: false, columns: Some(columns) }
     }
 
-    /// Whether there are colours at all.
     pub(crate) fn is_on(self) -> bool {
         self.colors
     }
 
-    /// The width that prose is wrapped to.
+    /// Returns the width at which prose is wrapped.
     pub(crate) fn width(self) -> usize {
         self.columns.map_or(WIDTH, |columns| WIDTH.min(columns.into()))
     }
 
-    /// The width that a line may have that cannot be wrapped.
+    /// Returns the maximum width of a line that cannot be wrapped.
     pub(crate) fn room(self) -> usize {
         self.columns.map_or(usize::MAX, usize::from)
     }
 
-    /// A sentence in lines that are indented by so much.
+    /// Wraps a message and indents each line by `indent` spaces. On a terminal, long messages are
+    /// truncated.
     pub(crate) fn sentence(self, text: &str, indent: usize) -> Vec<String> {
         let width = self.width() - indent;
         let text = match self.columns {
@@ -214,7 +214,7 @@ impl Paint {
         wrapped(&text, width).iter().map(|line| format!("{indent}{line}")).collect()
     }
 
-    /// A line of which nothing may be cut: whole, or in as many lines as the terminal needs for it.
+    /// Wraps a line that is wider than the terminal, without truncating it.
     pub(crate) fn folded(self, text: &str) -> Vec<String> {
         if text.chars().count() <= self.room() {
             return vec![text.to_string()];
@@ -253,10 +253,10 @@ impl Paint {
     }
 }
 
-/// What stands for the colours, and for their end.
+/// The ANSI SGR codes that squall emits, including the reset code.
 const CODES: [&str; 6] = ["1;32", "1;31", "1;35", "1", "2", "0"];
 
-/// A text with a space for every letter that a terminal would obey, but for our own colours.
+/// Replaces terminal control characters with spaces, except in squall's own colour sequences.
 pub(crate) fn harmless(text: &str, paint: Paint) -> Cow<'_, str> {
     if !text.contains(is_command) {
         return Cow::Borrowed(text);
@@ -272,12 +272,12 @@ pub(crate) fn harmless(text: &str, paint: Paint) -> Cow<'_, str> {
     Cow::Owned(text.char_indices().map(shown).collect())
 }
 
-/// Ends the process when a handler does not return: nothing else ends a thread.
+/// Creates a watchdog that exits the process if a handler hangs, since a thread cannot be killed.
 pub(crate) fn watchdog(patience: Duration) -> Watchdog {
     Watchdog::new(patience, give_up)
 }
 
-/// Says which handler does not return, and ends the process. The replay's terminal is restored.
+/// Restores the terminal, reports the stuck handler, and exits the process.
 pub(crate) fn give_up(stuck: Stuck) {
     squall_replay::restore();
     eprintln!("{}", harmless(&format!("squall: {stuck}"), Paint::default()));
@@ -285,7 +285,7 @@ pub(crate) fn give_up(stuck: Stuck) {
     std::process::exit(i32::from(Exit::Undecided.code()));
 }
 
-/// Uses the console of this process.
+/// Calls `f` with a console backed by this process's real streams, clock and environment.
 pub(crate) fn of_process(use_it: impl FnOnce(&mut Console<'_>) -> Exit) -> Exit {
     signals::listen();
     let started = Instant::now();
@@ -295,7 +295,7 @@ pub(crate) fn of_process(use_it: impl FnOnce(&mut Console<'_>) -> Exit) -> Exit 
     let mut console = Console {
         input: &mut std::io::stdin(),
         out: &mut out,
-        // Not locked: a watchdog on another thread has its words as well.
+        // Leave stderr unlocked, because the watchdog thread also writes to it.
         err: &mut &stderr,
         out_is_terminal,
         err_is_terminal,
@@ -308,14 +308,14 @@ pub(crate) fn of_process(use_it: impl FnOnce(&mut Console<'_>) -> Exit) -> Exit 
         paint: Paint::default(),
     };
     let exit = use_it(&mut console);
-    // What could not be written was told already, or nobody reads it.
+    // Discard unwritten output: the write error was already reported, or the pipe is closed.
     let _ = out.into_parts();
     exit
 }
 
-/// A seed from the host: the keys of a hash table are drawn from its entropy. It is small, so that
-/// it can be read out and typed.
-#[expect(clippy::disallowed_types, reason = "a seed that nobody gave, printed before the run")]
+/// Returns a random seed, using the host entropy behind `RandomState`. The seed has only 32 bits,
+/// so it is easy to read and type.
+#[expect(clippy::disallowed_types, reason = "generates a default seed, printed before the run")]
 fn entropy() -> u64 {
     use std::hash::{BuildHasher, Hasher};
     std::collections::hash_map::RandomState::new().build_hasher().finish() >> 32

@@ -1,5 +1,5 @@
-//! `squall describe`: a scenario, a protocol, or a part of the format, as a page of text that is
-//! made from their types.
+//! `squall describe`: prints reference pages for scenarios, protocols and the scenario format,
+//! generated from their types.
 
 use crate::catalogue::Catalogue;
 use crate::console::{Console, Paint};
@@ -17,7 +17,7 @@ use squall_engine::scenario::tables::Consistency;
 use squall_engine::subject::Subject;
 use std::collections::BTreeMap;
 
-/// What can be described beside scenarios and protocols.
+/// The topics that `describe` accepts in addition to scenario, protocol and model names.
 const TOPICS: [&str; 4] = ["faults", "checks", "models", "format"];
 
 pub(crate) fn describe(
@@ -39,7 +39,7 @@ pub(crate) fn describe(
     Ok(Exit::Fine)
 }
 
-/// Prints the file of a scenario.
+/// Prints the TOML source of a scenario.
 pub(crate) fn file(
     catalogue: &Catalogue,
     name: &str,
@@ -137,7 +137,7 @@ impl ManualPage {
 
     fn properties(&mut self, facts: &Facts) {
         self.section("properties");
-        // Of the consistencies its own; `describe checks` has them all.
+        // List only the protocol's default consistency model. `describe checks` lists all of them.
         let own = facts.consistencies.first().copied();
         let mut built_in = facts.built_in();
         built_in.retain(|property| {
@@ -214,7 +214,7 @@ impl ManualPage {
         }
     }
 
-    /// The models that come with squall, and those that protocols bring along.
+    /// Adds the built-in models, followed by the custom models that protocols define.
     fn models(&mut self, catalogue: &Catalogue) {
         READY.iter().for_each(|ready| self.ready(catalogue, ready));
         let mut own: BTreeMap<&str, (Facts, Vec<&str>)> = BTreeMap::new();
@@ -230,7 +230,7 @@ impl ManualPage {
         }
     }
 
-    /// A model that comes with squall: each operation with an answer, as a protocol writes them.
+    /// Adds a built-in model, with an example call and response for each operation.
     fn ready(&mut self, catalogue: &Catalogue, ready: &Ready) {
         self.title(ready.name, ready.about);
         let examples = ready.examples();
@@ -239,7 +239,7 @@ impl ManualPage {
         }
         let kinds: Vec<Kind> = examples.iter().map(|example| example.kind).collect();
         self.term("weights", &mix(&kinds));
-        // Without the types that theirs are made of, as an import has them.
+        // Strip generic arguments, so that the names can be pasted into a `use` statement.
         let import = |name: &'static str| name.split('<').next().unwrap_or(name);
         let [operation, answer] = ready.types().map(import);
         self.term("types", &format!("squall::models::{{{}, {operation}, {answer}}}", ready.name));
@@ -317,14 +317,14 @@ impl ManualPage {
     }
 }
 
-/// Whether a protocol has this model, whatever numbers its type takes.
+/// Returns true if the protocol uses the given built-in model, ignoring generic arguments.
 fn is_of(ready: &Ready, facts: &Facts) -> bool {
     let name = facts.model.split('<').next().unwrap_or_default();
     let kinds = || ready.examples().into_iter().map(|example| example.kind);
     name == ready.name && kinds().eq(facts.operations.iter().copied())
 }
 
-/// Operations with their weights where a scenario says nothing.
+/// Formats operation kinds with their default weights.
 fn mix(kinds: &[Kind]) -> String {
     let told: Vec<String> =
         kinds.iter().map(|kind| format!("{} {}", kind.name, kind.weight)).collect();

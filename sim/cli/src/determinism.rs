@@ -1,9 +1,10 @@
-//! `--check-determinism`: reruns a plan in a second process that differs on purpose, with another
-//! thread, heap, environment, directory, time zone and locale, and reports the first difference.
+//! `--check-determinism`: reruns a plan in a second process and reports the first difference. The
+//! second process deliberately uses a different thread, heap layout, environment, working
+//! directory, time zone and locale.
 //!
-//! Rust nodes can also leak state from one run into the next. They are rerun in this process too,
-//! and the second process runs other seeds first. Real programs start afresh in every run, so two
-//! runs are enough for them.
+//! Rust nodes can also leak state from one run into the next, so they are rerun in this process
+//! too, and the second process runs other seeds first. Real programs are restarted for every run,
+//! so two runs are enough for them.
 
 mod transcript;
 
@@ -21,10 +22,10 @@ use squall_explore::{Executor, Ran};
 use std::time::Duration;
 use transcript::Kept;
 
-/// How many other seeds the second process runs first.
+/// The number of other seeds that the second process runs first, to expose leaked state.
 const WARM_UP_RUNS: u64 = 3;
 
-/// The request to the second process.
+/// The request sent to the second process.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Compared {
     pub(crate) plan: Plan,
@@ -51,7 +52,8 @@ impl Comparison {
         Comparison::Different { headline: headline.to_string(), details }
     }
 
-    /// Prints the result; to standard error if standard output is JSON.
+    /// Prints the result. With `--json`, prints to standard error so that standard output stays
+    /// valid JSON.
     pub(crate) fn print(self, json: bool, console: &mut Console<'_>) -> Result<Exit, Stop> {
         let (exit, lines) = match self {
             Comparison::Same { events } => {
@@ -83,7 +85,7 @@ impl Comparison {
     }
 }
 
-/// Compares the run `first`, observed as `here`, with further runs of its plan.
+/// Reruns the plan of `first` and compares the reruns with `here`, the observation of `first`.
 pub(crate) fn compare(
     executor: &mut Executor<'_>,
     first: &Ran,
@@ -117,7 +119,7 @@ pub(crate) fn compare(
     Ok(Comparison::Same { events: here.events() })
 }
 
-/// Runs the plan once more in each process, to show the event that differs.
+/// Reruns the plan in both processes to describe the first event that differs.
 fn describe(
     executor: &mut Executor<'_>,
     plan: &Plan,
@@ -132,7 +134,7 @@ fn describe(
         [here, there].map(|run| run.description.unwrap_or_else(|| "the run has ended".to_string()));
     let mut details = here_and_there(&here, &there).to_vec();
     if here == there {
-        details.push("  it changes from run to run".to_string());
+        details.push("  the event varies from run to run".to_string());
     }
     if let Some([program, here, there]) = kept.parting() {
         details.push(program);
@@ -162,7 +164,7 @@ fn observe_elsewhere(
     ask(&Compared { plan: plan.clone(), describe, handler_timeout }, &mut command)
 }
 
-/// The second process's side: runs the plan on another thread, in a fragmented heap.
+/// Handles the request in the second process: runs the plan on a new thread with a fragmented heap.
 pub(crate) fn elsewhere(subject: &dyn Subject, request: &Compared) -> Result<Observation, Stop> {
     let Compared { plan, describe, handler_timeout } = request;
     let heap: Vec<Vec<u8>> = (1..2_000_usize).map(|size| vec![0xa5; size * 7 % 4_093]).collect();

@@ -1,4 +1,5 @@
-//! `squall doctor`: what this machine lacks for some protocols, and the command that gives it.
+//! `squall doctor`: checks that this machine meets each protocol's requirements, and prints a fix
+//! for each one that is not met.
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;

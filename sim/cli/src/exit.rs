@@ -1,4 +1,4 @@
-//! Exit codes, and what ends a command early.
+//! Exit codes and the error type of commands.
 
 use crate::console::Console;
 use crate::words::one_line;
@@ -9,35 +9,36 @@ use squall_explore::trace_file::TraceError;
 use std::io;
 use std::process::ExitCode;
 
-/// How a command ended.
+/// The exit status of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 #[repr(u8)]
 pub enum Exit {
-    /// Passed, or violated as expected.
+    /// The run passed, or produced the violation that the scenario expects.
     #[default]
     Fine = 0,
-    /// Violated, vacuous, or an expected violation that did not come.
+    /// A property was violated, the runs were vacuous, or an expected violation did not occur.
     Violated = 1,
-    /// A usage or scenario error.
+    /// The arguments or the scenario are invalid.
     Usage = 2,
     /// Two runs of one plan differ.
     Nondeterministic = 3,
     /// A checker could not decide, or a limit was reached.
     Undecided = 4,
-    /// A bug of squall.
+    /// An internal error occurred, which indicates a bug in squall.
     Internal = 70,
-    /// The user ended it.
+    /// The user interrupted the command.
     Interrupted = 130,
 }
 
 impl Exit {
-    /// The number that the process ends with.
+    /// Returns the numeric process exit code.
     #[must_use]
     pub const fn code(self) -> u8 {
         self as u8
     }
 
-    /// Of two runs' codes the one that counts: the first of 70, 3, 1, 4, 0.
+    /// Returns the more severe of two statuses. From most to least severe, the codes are 130, 2,
+    /// 70, 3, 1, 4 and 0.
     #[must_use]
     pub fn worse(self, other: Exit) -> Exit {
         let rank = |exit: Exit| match exit {
@@ -54,7 +55,7 @@ impl Exit {
 }
 
 impl From<Judgement> for Exit {
-    /// The exit code if this run is the only one.
+    /// Returns the exit status for a single run with this verdict.
     fn from(judgement: Judgement) -> Exit {
         match judgement {
             Judgement::Passed | Judgement::AsExpected => Exit::Fine,
@@ -70,14 +71,14 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// What ends a command before it is done.
+/// An error that ends a command early.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// The user asked for something that is not there or not possible.
+    /// The user's request is invalid or cannot be carried out. Holds the error message.
     Words(String),
-    /// A scenario cannot be used.
+    /// A scenario is invalid.
     Scenario(ScenarioError),
-    /// Whoever read our output has gone away.
+    /// Standard output was closed by its reader.
     Closed,
 }
 
@@ -100,7 +101,7 @@ impl From<TraceError> for Stop {
 }
 
 impl From<io::Error> for Stop {
-    /// An error of an output stream.
+    /// Converts an error from writing to an output stream.
     fn from(error: io::Error) -> Stop {
         match error.kind() {
             io::ErrorKind::BrokenPipe => Stop::Closed,
@@ -110,16 +111,16 @@ impl From<io::Error> for Stop {
 }
 
 impl Stop {
-    /// Says what is wrong, on one line.
+    /// Prints the error to standard error and returns the exit status.
     pub(crate) fn tell(self, console: &mut Console<'_>) -> Exit {
         let line = match self {
             Stop::Closed => return Exit::Fine,
             Stop::Words(words) => format!("squall: {}", one_line(&words)),
             Stop::Scenario(error) => error.to_string(),
         };
-        // Commands in a message are for this program, which may be that of another crate.
+        // Suggested commands must use this binary's name, which may not be `squall`.
         let line = line.replace("`squall ", &format!("`{} ", console.program));
-        // What was printed so far stands before the error; if nobody can read either, so be it.
+        // Flush stdout first so that earlier output precedes the error. Write errors are ignored.
         let _ = console.out.flush();
         console.remark(&line);
         let _ = console.err.flush();

@@ -1,6 +1,6 @@
-//! `squall explain`: what led to a violation, what it needs, when it became inevitable, and the
-//! closest run that passes. `--json` prints the [`Explanation`] with its `kind`, the
-//! settings that shrinking `changed`, and whether it is `complete`.
+//! `squall explain`: shows the events that led to a violation, the faults and operations it depends
+//! on, when it became inevitable, and the closest passing run. `--json` prints the [`Explanation`]
+//! with three extra keys: `kind`, `changed` (the settings that shrinking modified) and `complete`.
 
 use crate::args::{FailureArgs, LimitArgs, SearchArgs};
 use crate::catalogue::Catalogue;
@@ -20,7 +20,7 @@ use squall_explore::past::Step;
 use squall_explore::shrink::ShrinkError;
 use std::time::Duration;
 
-/// What `explain` takes.
+/// Arguments of `squall explain`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ExplainArgs {
     #[command(flatten)]
@@ -29,7 +29,7 @@ pub(crate) struct ExplainArgs {
     pub(crate) search: SearchArgs,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
-    /// Explain the run as it is; by default, one that was not shrunk is shrunk first.
+    /// Explain the run as is; by default, an unshrunk run is shrunk first.
     #[arg(long)]
     pub(crate) no_shrink: bool,
     /// Print JSON: one object on one line.
@@ -62,7 +62,7 @@ pub(crate) fn explain(
     let found = explained(given, Scope::Whole, &called, console, limits)?;
     let late = limits.stop(console)();
     if options.json {
-        let mut object = serde_json::to_value(&found).expect("an explanation is plain data");
+        let mut object = serde_json::to_value(&found).expect("an explanation is serializable");
         object["kind"] = "explain".into();
         object["changed"] = serde_json::json!(changed);
         object["complete"] = (!late).into();
@@ -76,7 +76,7 @@ pub(crate) fn explain(
     Ok(exit_after_search(late, console))
 }
 
-/// Says so if a search was cut short, and returns the exit code.
+/// Returns the exit status after a search, and prints a warning if the search timed out.
 pub(crate) fn exit_after_search(late: bool, console: &mut Console<'_>) -> Exit {
     if (console.interrupted)() {
         return Exit::Interrupted;
@@ -87,7 +87,8 @@ pub(crate) fn exit_after_search(late: bool, console: &mut Console<'_>) -> Exit {
     Exit::Fine
 }
 
-/// Explains with a line of progress. Once the time is up, only the plan itself is run.
+/// Explains a failure while showing a progress line. After the deadline, only the original plan is
+/// run.
 pub(crate) fn explained(
     (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
     scope: Scope,
@@ -118,7 +119,7 @@ pub(crate) fn explained(
     })
 }
 
-/// The whole page; `late` if the time was up before everything was tried.
+/// Formats the full explanation. `timed_out` is true if the analysis was cut short by the deadline.
 fn page(found: &Explanation, late: bool, paint: Paint) -> Vec<String> {
     let violation = &found.violation;
     let (event, at) = (violation.event, violation.at);
@@ -156,7 +157,8 @@ fn section(lines: &mut Vec<String>, title: &str, paint: Paint) {
     lines.extend([String::new(), paint.name(title)]);
 }
 
-/// The steps as sentences, with their times; `-` marks those without which it fails all the same.
+/// Formats the story as numbered, timestamped steps. A `-` marks steps that the violation does not
+/// depend on.
 fn story(found: &Explanation, paint: Paint) -> Vec<String> {
     let mut lines = Vec::new();
     if found.cut > 0 {
@@ -184,14 +186,14 @@ fn story(found: &Explanation, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// The most operations that are listed although it fails without them as well.
+/// If more operations than this are unneeded, they are summarised in one line.
 const SPARE_MAX: usize = 5;
 
-/// The most operations that are listed because it does not fail without them.
+/// The maximum number of needed operations that are listed individually.
 const NEEDED_MAX: usize = 10;
 
-/// What comes of the run without each ingredient. Many operations that are not needed are one line,
-/// and so are those that are, but for the ones that the story tells.
+/// Formats the effect of removing each ingredient. Long lists of operations are collapsed into a
+/// summary line. Needed operations that appear in the story are listed in preference to others.
 fn needed(ingredients: &[&Ingredient], story: &[Step], room: usize) -> Vec<String> {
     let is_spare = |one: &Ingredient| {
         let needed = !matches!(one.without, Without::Same | Without::SameAtOtherTimes);
@@ -226,7 +228,6 @@ fn needed(ingredients: &[&Ingredient], story: &[Step], room: usize) -> Vec<Strin
     lines
 }
 
-/// The word for a kind of ingredient.
 pub(crate) fn kind_word(kind: IngredientKind) -> &'static str {
     match kind {
         IngredientKind::Fault => "fault",
@@ -236,7 +237,7 @@ pub(crate) fn kind_word(kind: IngredientKind) -> &'static str {
     }
 }
 
-/// What comes of a run without something, in words.
+/// Describes the outcome of rerunning without an ingredient.
 pub(crate) fn without_words(without: &Without) -> String {
     match without {
         Without::Same => "not needed".to_string(),
@@ -248,7 +249,7 @@ pub(crate) fn without_words(without: &Without) -> String {
     }
 }
 
-/// The share of runs that still fail, along the run.
+/// Formats the fraction of reseeded runs that still fail at each sampled event.
 fn inevitable(found: &Explanation, paint: Paint) -> Vec<String> {
     let moments = &found.moments;
     let draws = moments.first().map_or(0, |moment| moment.runs);
@@ -284,7 +285,8 @@ fn bar(moment: &Moment) -> char {
     BARS[(moment.failing * most).checked_div(moment.runs).unwrap_or(0) as usize]
 }
 
-/// The two runs from where they part.
+/// Formats the failing run and the closest passing run side by side, from the point where they
+/// diverge.
 fn side_by_side(nearest: &Nearest, paint: Paint) -> Vec<String> {
     let line = |line: &squall_explore::explain::Line| {
         one_line(&format!("{} {} {}", line.event, line.at, line.text))

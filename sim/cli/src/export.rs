@@ -1,4 +1,4 @@
-//! `squall export`: a run for other tools.
+//! `squall export`: converts a run to the file formats of other tools.
 
 use crate::args::{ExportArgs, FormatWord};
 use crate::catalogue::Catalogue;
@@ -8,7 +8,7 @@ use crate::replay::{Opened, open};
 use squall_engine::ids::EventId;
 use squall_replay::{Format, Recording};
 
-/// Writes a run in the format of another tool to the output.
+/// Writes a run to standard output in the requested format.
 pub(crate) fn export(
     catalogue: &Catalogue,
     options: &ExportArgs,
@@ -61,7 +61,7 @@ fn export_history(
     Ok(Exit::Fine)
 }
 
-/// The event that `--at` names.
+/// Validates the value of `--at` and returns the id of that event.
 pub(crate) fn event(recording: &Recording, at: u64) -> Result<EventId, Stop> {
     match recording.event(EventId(at)) {
         Some(event) => Ok(event.id),

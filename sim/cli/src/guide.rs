@@ -1,10 +1,10 @@
-//! `squall help guide`: the pages of the guide, laid out for a terminal.
+//! `squall help guide`: renders the Markdown pages of the guide for a terminal.
 
 use crate::console::Console;
 use crate::exit::{Exit, Stop};
 use crate::words::{WIDTH, wrapped};
 
-/// The service that the page on tasks shows in both forms.
+/// Expands to the example service that is appended to the page on tasks.
 macro_rules! service {
     () => {
         concat!("```rust\n", include_str!("../guide/service.rs"), "```\n")
@@ -23,12 +23,12 @@ macro_rules! pages {
 
 struct Page {
     name: &'static str,
-    /// What it is about, as in the README.
+    /// A one-line summary, identical to the summary in the README.
     about: &'static str,
     text: &'static str,
 }
 
-/// The pages, in the order of reading. Their files are those of the crate `squall`.
+/// The guide's pages in reading order. The Markdown files belong to the `squall` crate.
 const PAGES: &[Page] = pages! {
     "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
     "running": "run a scenario and read the result"
@@ -57,11 +57,11 @@ const PAGES: &[Page] = pages! {
     "glossary": "what squall's terms mean"
 };
 
-/// What stands for all pages.
+/// The page name that selects all pages.
 const ALL: &str = "all";
 
-/// Prints a page. Without a name, prints a list of the pages; whoever does not read it on a
-/// terminal gets the pages as well.
+/// Prints the named page. Without a name, prints the index, followed by all pages if the output is
+/// not a terminal.
 pub(crate) fn guide(name: Option<&str>, console: &mut Console<'_>) -> Result<Exit, Stop> {
     let text = match name {
         None if console.out_is_terminal => list(),
@@ -80,7 +80,7 @@ pub(crate) fn guide(name: Option<&str>, console: &mut Console<'_>) -> Result<Exi
     Ok(Exit::Fine)
 }
 
-/// The pages, with what each is about.
+/// Renders the list of pages with their summaries.
 fn list() -> String {
     let mut text =
         format!("`squall help guide PAGE` prints one page, and `{ALL}` all of them.\n\n");
@@ -90,7 +90,7 @@ fn list() -> String {
     text
 }
 
-/// The titles of the pages, and then all pages.
+/// Renders a table of contents followed by every page.
 fn whole() -> String {
     let mut text = "The guide. `squall help guide PAGE` prints one page.\n\n".to_string();
     for Page { name, text: page, .. } in PAGES {
@@ -103,14 +103,14 @@ fn whole() -> String {
     text
 }
 
-/// Lays out a page of Markdown: paragraphs are wrapped, tables aligned, code indented.
+/// Renders Markdown as plain text: wraps paragraphs, aligns tables and indents code.
 fn laid_out(page: &str) -> String {
     let mut out = Vec::new();
     let mut lines = page.lines().peekable();
     while let Some(line) = lines.next() {
         if let Some(language) = line.strip_prefix("```") {
             let code = lines.by_ref().take_while(|line| *line != "```");
-            // What only the compiler of the examples reads.
+            // As in rustdoc, hide lines of Rust examples that start with `# `.
             let hidden = |line: &&str| language.starts_with("rust") && line.starts_with("# ");
             out.extend(code.filter(|line| !hidden(line)).map(|line| format!("    {line}")));
         } else if line.starts_with('|') {
@@ -138,12 +138,12 @@ fn laid_out(page: &str) -> String {
     out.iter().map(|line| format!("{}\n", line.trim_end())).collect()
 }
 
-/// `[name]: file.md` says where a link leads.
+/// Returns true for a Markdown link definition such as `[name]: file.md`.
 fn is_definition(line: &str) -> bool {
     line.starts_with('[') && line.contains("]: ")
 }
 
-/// A paragraph or an item of a list.
+/// Wraps a paragraph or a list item.
 fn wrapped_paragraph(paragraph: &str) -> Vec<String> {
     let text = plain(paragraph);
     match text.strip_prefix("* ") {
@@ -157,10 +157,10 @@ fn wrapped_paragraph(paragraph: &str) -> Vec<String> {
     }
 }
 
-/// How wide a column but the last may be.
+/// The maximum width of every table column except the last.
 const COLUMN: usize = 44;
 
-/// A table in columns; what is too long for its column is wrapped there.
+/// Renders a Markdown table as aligned columns, wrapping cells that are too long.
 fn table(rows: &[&str]) -> Vec<String> {
     let cells = |row: &&str| -> Vec<String> {
         row.trim_matches('|').split('|').map(|cell| plain(cell.trim())).collect()
@@ -189,14 +189,15 @@ fn table(rows: &[&str]) -> Vec<String> {
             out.push(text);
         }
         if out.len() == height {
-            // Below the heading of the columns.
+            // Add a blank line after the header row.
             out.push(String::new());
         }
     }
     out
 }
 
-/// Text without its marks: links to pages become commands, other links show their address.
+/// Strips inline Markdown. Links to guide pages become `squall help guide` commands, and other
+/// links show their URL.
 fn plain(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;
@@ -215,7 +216,8 @@ fn plain(text: &str) -> String {
     out + rest
 }
 
-/// The link that a text begins with, as it is shown, and its length.
+/// Parses the Markdown link at the start of `text`. Returns the rendered link and the number of
+/// bytes consumed.
 fn link(text: &str) -> Option<(String, usize)> {
     let (label, after) = text[1..].split_once(']')?;
     let (open, close) = match after.as_bytes().first()? {

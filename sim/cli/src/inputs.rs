@@ -1,7 +1,7 @@
-//! Names, patterns and files of the command line, and the scenarios that they stand for.
+//! Parses option values and resolves command-line names, patterns and paths to scenarios.
 //!
-//! A name is looked up in the catalogue alone, a file in the file system alone; which of the two an
-//! argument is shows in its form.
+//! The syntax of an argument determines whether it is a name or a path. Names are looked up only in
+//! the catalogue, and paths only in the file system.
 
 use crate::catalogue::Catalogue;
 use crate::exit::Stop;
@@ -17,17 +17,17 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
-/// The seed that `--seed` gives.
+/// Parses the value of `--seed`.
 pub(crate) fn seed(text: &str) -> Result<u64, Stop> {
     seeds::seed(text).map_err(Stop::Words)
 }
 
-/// The seeds that `--seeds` gives.
+/// Parses the value of `--seeds`.
 pub(crate) fn seeds(text: &str) -> Result<RangeInclusive<u64>, Stop> {
     seeds::range(text).map_err(|words| Stop::Words(format!("--seeds {text}: {words}")))
 }
 
-/// The time that an option gives.
+/// Parses a non-zero duration. `option` is the flag name used in error messages.
 pub(crate) fn duration(option: &str, text: &str) -> Result<Duration, Stop> {
     let span: Span =
         text.parse().map_err(|error| Stop::Words(format!("{option} {text}: {error}")))?;
@@ -37,28 +37,28 @@ pub(crate) fn duration(option: &str, text: &str) -> Result<Duration, Stop> {
     Ok(Duration::from_nanos(span.as_nanos()))
 }
 
-/// Whether an argument stands for a file.
+/// Returns true if the argument is a file path rather than a catalogue name.
 pub(crate) fn is_file(argument: &str) -> bool {
     let ends = [".toml", ".json", ".trace"].iter().any(|end| argument.ends_with(end));
     ends || ["./", "../", "/"].iter().any(|start| argument.starts_with(start))
 }
 
-/// A scenario that the user chose.
+/// A scenario selected on the command line.
 pub(crate) struct Chosen<'a> {
-    /// What the user calls it: a name of the catalogue, or a file.
+    /// The catalogue name or file path of the scenario.
     pub(crate) called: String,
-    /// The scenario, ready for any seed.
+    /// The planner that generates a plan for any seed.
     pub(crate) planner: Planner<'a>,
 }
 
 impl<'a> Chosen<'a> {
-    /// The scenario as a part of a sweep.
+    /// Converts the scenario into a sweep variant.
     pub(crate) fn into_lane(self) -> Lane<'a> {
         Lane { called: self.called, cell: Vec::new(), planner: self.planner }
     }
 }
 
-/// The scenarios that the arguments stand for, each once, with what `--set` says.
+/// Resolves the arguments to scenarios, removes duplicates, and applies the `--set` overrides.
 pub(crate) fn chosen<'a>(
     catalogue: &'a Catalogue,
     arguments: &[String],
@@ -91,11 +91,11 @@ fn planner<'a>(
     Ok(Planner::new(subject, document)?)
 }
 
-/// Where a protocol is known that this program does not know.
+/// The hint shown when a scenario needs a protocol that this binary does not include.
 pub(crate) const ELSEWHERE: &str = "in the crate of that protocol, use \
                                     `cargo run --features cli --` instead of `squall`";
 
-/// The protocol that a scenario is for.
+/// Looks up the protocol that a scenario names.
 pub(crate) fn subject_of<'a>(
     catalogue: &'a Catalogue,
     document: &Document,
@@ -112,7 +112,7 @@ pub(crate) fn subject_of<'a>(
     Err(error.into())
 }
 
-/// What an argument stands for: each scenario with what the user calls it.
+/// Loads the scenarios that one argument refers to, each with its name or path.
 pub(crate) fn documents(
     catalogue: &Catalogue,
     argument: &str,
@@ -128,12 +128,10 @@ pub(crate) fn documents(
     found.map(|(name, text)| Ok((name.to_string(), catalogued(name, text)?))).collect()
 }
 
-/// A scenario of the catalogue.
 pub(crate) fn catalogued(name: &str, text: &str) -> Result<Document, Stop> {
     Ok(Document::parse(&format!("{name}.toml"), text)?)
 }
 
-/// The scenario in a file.
 fn read(path: &str) -> Result<Document, Stop> {
     if path.ends_with(".json") || path.ends_with(".trace") {
         let message = format!("{path}: not a scenario; scenarios are .toml files");
@@ -142,13 +140,14 @@ fn read(path: &str) -> Result<Document, Stop> {
     Ok(Document::parse(path, &text_of(path)?)?)
 }
 
-/// The text of a file. If there is none, the error says how one is made.
+/// Reads a text file. If the file does not exist, the error suggests a command that creates it.
 pub(crate) fn text_of(path: &str) -> Result<String, Stop> {
     let read = squall_explore::files::read(Path::new(path));
     read.map_err(|words| Stop::Words(words + &how_to_make(path)))
 }
 
-/// The command that writes a file of this kind, if there is no such file.
+/// Returns an error message suffix that suggests a command to create the missing file. Returns an
+/// empty string if the file exists or its extension is unknown.
 pub(crate) fn how_to_make(path: &str) -> String {
     let command = match Path::new(path).extension().and_then(std::ffi::OsStr::to_str) {
         _ if Path::new(path).exists() => return String::new(),
@@ -161,7 +160,7 @@ pub(crate) fn how_to_make(path: &str) -> String {
     format!("; `{command} {}` writes one", quoted_path(path))
 }
 
-/// The names of the scenarios that a pattern stands for: at least one.
+/// Returns the names of the scenarios that match a pattern, or an error if none match.
 pub(crate) fn matching(catalogue: &Catalogue, text: &str) -> Result<Vec<&'static str>, Stop> {
     let all = catalogue.scenarios().map(|(name, _)| name);
     if text == "all" {
@@ -197,7 +196,7 @@ fn unknown(catalogue: &Catalogue, name: &str) -> String {
     }
 }
 
-/// Up to three names that were probably meant, quoted.
+/// Returns up to three names similar to `input`, each in backticks.
 pub(crate) fn near(wanted: &str, names: &[&str]) -> Vec<String> {
     let last = |name: &str| name.rsplit('/').next().unwrap_or_default().to_string();
     let whole = nearest(wanted, names.iter().copied());

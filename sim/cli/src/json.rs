@@ -1,7 +1,7 @@
-//! What `--json` prints.
+//! Builds the JSON objects that `--json` prints.
 //!
-//! Every object has `version` and `kind`; seeds and digests are strings, since they do not fit the
-//! numbers of every reader.
+//! Every object has `version` and `kind` keys. Seeds and digests are strings, because some JSON
+//! parsers cannot represent 64-bit integers.
 
 use crate::exit::Exit;
 use serde_json::{Map, Value, json};
@@ -14,17 +14,16 @@ use squall_engine::sim::{
 use squall_explore::Ran;
 use squall_explore::judgement::ending_word;
 
-/// The version of these objects.
+/// The version of the JSON output format.
 pub(crate) const VERSION: u32 = 1;
 
-/// One run that was run alone: with what it counted over time.
+/// Serializes a run together with its time series, for commands that execute a single run.
 pub(crate) fn alone(called: &str, ran: &Ran, again: &str) -> Value {
     let mut value = run(called, ran, again);
     value["over_time"] = over_time(&ran.report.outcome.stats.over_time);
     value
 }
 
-/// One run.
 pub(crate) fn run(called: &str, ran: &Ran, again: &str) -> Value {
     let outcome = &ran.report.outcome;
     let stats = &outcome.stats;
@@ -89,7 +88,7 @@ fn violation(ran: &Ran) -> Value {
     })
 }
 
-/// Why a run was not judged.
+/// Returns the reason why a run ended without a verdict, or `None` if it passed or failed.
 fn reason(ending: &Ending) -> Option<&str> {
     match ending {
         Ending::Passed | Ending::Violated(_) => None,
@@ -130,7 +129,6 @@ fn derived(made: &Made) -> Value {
     json!({ "value": value(made.whole), "judged": value(made.judged) })
 }
 
-/// One part of a run with phases.
 fn phase(stats: &Stats, phase: &PhaseStats) -> Value {
     let names = || stats.measures.iter().map(|measure| measure.name.clone());
     let counts: Map<String, Value> =
@@ -160,7 +158,7 @@ fn phase(stats: &Stats, phase: &PhaseStats) -> Value {
     })
 }
 
-/// A run in windows: each list has one number for each of them.
+/// Serializes a run's time series. Each array has one element per time window.
 fn over_time(over_time: &OverTime) -> Value {
     let latency = |index: usize| over_time.latency.iter().map(|one| one[index]).collect::<Vec<_>>();
     let track = |track: &Track| {
@@ -188,7 +186,7 @@ fn over_time(over_time: &OverTime) -> Value {
     })
 }
 
-/// A distribution; null without samples.
+/// Serializes the summary statistics of a distribution, or returns null if it has no samples.
 pub(crate) fn distribution(samples: &Distribution) -> Value {
     let Some(max) = samples.max() else { return Value::Null };
     json!({

@@ -1,7 +1,7 @@
-//! The command line over a catalogue of protocols and scenarios.
+//! The squall command line, as a library that works with any catalogue of protocols and scenarios.
 //!
-//! Clock, entropy, environment and streams of the process come in through the [`Console`] alone, so
-//! that a command can be run in a test.
+//! Commands access the clock, entropy, environment and I/O streams only through [`Console`], so
+//! tests can run them in-process.
 
 #![allow(clippy::disallowed_methods, reason = "a command line reads clock and environment")]
 
@@ -54,9 +54,9 @@ use exit::Stop;
 use squall_explore::panics::{catch_internal, caught};
 use std::ffi::OsString;
 
-/// Runs one command: `args` begin with the name of the program.
+/// Runs one command. The first element of `args` is the program name.
 ///
-/// Nothing but what the command asks for is written anywhere; errors are one line on
+/// Writes only the output and files that the command requests. Errors are printed as one line to
 /// `console.err`.
 pub fn run_command(
     catalogue: &Catalogue,
@@ -125,7 +125,7 @@ fn dispatch(
     }
 }
 
-/// The whole program: arguments, streams, clock and entropy of the process.
+/// Runs the command line with the real arguments, streams, clock and entropy of the process.
 pub fn main(catalogue: &Catalogue) -> std::process::ExitCode {
     let run =
         || console::of_process(|console| run_command(catalogue, std::env::args_os(), console));

@@ -1,4 +1,4 @@
-//! `squall list`: the scenarios of the catalogue.
+//! `squall list`: prints the scenarios in the catalogue.
 
 use crate::catalogue::Catalogue;
 use crate::console::{Console, Paint};
@@ -42,7 +42,7 @@ pub(crate) fn list(
     Ok(Exit::Fine)
 }
 
-/// A line for each name with what it is about; on a narrow terminal that stands below the name.
+/// Formats one row per scenario. On a narrow terminal, the description goes below the name.
 fn lines(table: &[(&str, String)], paint: Paint) -> Vec<String> {
     let longest = |lengths: &mut dyn Iterator<Item = usize>| lengths.max().unwrap_or(0);
     let width = longest(&mut table.iter().map(|(name, _)| name.len()));

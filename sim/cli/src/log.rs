@@ -1,4 +1,4 @@
-//! The readable log of a run: one line for each event, printed as it happens.
+//! The human-readable event log of `--events`, which prints one line per event as the run proceeds.
 
 use crate::console::{Paint, harmless};
 use squall_engine::event::Event;
@@ -8,13 +8,13 @@ use squall_explore::story::place;
 use squall_explore::text::shortened;
 use std::io::{self, Write};
 
-/// Prints every event.
+/// A trace reader that prints every event.
 pub(crate) struct Log<'a> {
     pub(crate) out: &'a mut dyn Write,
     pub(crate) paint: Paint,
     /// Whether to flush every line, so that none is lost if the run hangs.
     pub(crate) flush: bool,
-    /// The first error of the output; nothing is written after it.
+    /// The first write error. Nothing more is written once it is set.
     pub(crate) failed: Option<io::Error>,
 }
 

@@ -1,5 +1,5 @@
-//! `squall maelstrom test`: the command line of Maelstrom. It becomes a scenario file, which is
-//! then run as any other.
+//! `squall maelstrom test`: translates Maelstrom's command-line options into a scenario file and
+//! runs that scenario.
 
 use crate::args::{self, Parsed};
 use crate::catalogue::Catalogue;
@@ -11,89 +11,90 @@ use std::fmt::Write;
 use std::path::Path;
 use std::{fs, io};
 
-/// How a scenario file begins that this command may write anew.
+/// The first line of a generated scenario file. Only files with this prefix may be overwritten.
 const MARK: &str = "# Written by `squall maelstrom test`";
 
-/// How long a run goes on after its last fault, in seconds.
+/// The length of the fault-free phase at the end of a run, in seconds.
 const CALM: u32 = 12;
 
-/// What `maelstrom` takes: Maelstrom's own options by their names, and ours.
+/// Arguments of `squall maelstrom`: Maelstrom's options under their original names, plus squall's
+/// own.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(crate) struct MaelstromArgs {
-    /// What to do, as in Maelstrom.
+    /// The Maelstrom subcommand; only `test` is supported.
     #[arg(value_name = "test", value_parser = action)]
     action: Action,
-    /// The workload.
+    /// The Maelstrom workload to run.
     #[arg(short, long, value_name = "NAME", default_value = "lin-kv")]
     workload: String,
     /// The program that runs on every node.
     #[arg(long, value_name = "FILE")]
     bin: String,
-    /// Arguments of the program, after `--`.
+    /// Arguments to pass to the program, after `--`.
     #[arg(value_name = "ARGS", last = true)]
     arguments: Vec<String>,
-    /// How many nodes, called n0, n1, …; by default five, called n1 to n5.
+    /// The number of nodes, named n0, n1, …; by default there are five, named n1 to n5.
     #[arg(long, value_name = "N")]
     node_count: Option<u32>,
     /// The names of the nodes, such as n1,n2,n3; --node-count overrides them.
     #[arg(short, long, alias = "node", value_name = "NAMES", value_delimiter = ',')]
     nodes: Vec<String>,
-    /// How many clients, each with one request in flight: a number, or 4n for four per node.
+    /// The number of clients, each with one request in flight; 4n means four per node.
     #[arg(long, value_name = "N|Nn", default_value = "1n")]
     concurrency: String,
-    /// How long clients send operations and faults occur, in simulated seconds.
+    /// The duration of the workload and the faults, in simulated seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     time_limit: u32,
-    /// The number of operations per second, of all clients together.
+    /// The total number of operations per second, across all clients.
     #[arg(long, value_name = "RATE", default_value_t = 5.0)]
     rate: f64,
     /// The mean latency between nodes in milliseconds; 0 means 0.1 ms.
     #[arg(long, value_name = "MILLIS", default_value_t = 0)]
     latency: u32,
-    /// How latencies are distributed.
+    /// The distribution of message latencies.
     #[arg(long, value_name = "TYPE", default_value = "constant")]
     latency_dist: Distribution,
     /// Random faults to inject, separated by commas.
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     nemesis: Vec<Nemesis>,
-    /// The mean time between two faults of a kind, in seconds.
+    /// The mean time between two faults of the same kind, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     nemesis_interval: u32,
-    /// How nodes are connected in `broadcast`: line, grid, tree, tree2, tree3, tree4 or total.
+    /// The node topology for `broadcast`: line, grid, tree, tree2, tree3, tree4 or total.
     #[arg(long, value_name = "SPEC", default_value = "grid")]
     topology: String,
-    /// The isolation of transactions.
+    /// The isolation level to check transactions against.
     #[arg(long, value_name = "MODEL", default_value = "strict-serializable")]
     consistency_models: String,
-    /// How many keys clients use at a time.
+    /// The number of keys in use at any one time.
     #[arg(long, value_name = "N")]
     key_count: Option<u32>,
     /// The maximum number of steps in a transaction; 4 by default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     max_txn_length: Option<u32>,
-    /// How often transactions write a key before they go on to another; 16 by default.
+    /// The maximum number of writes to a key before transactions move to a new key; 16 by default.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
     max_writes_per_key: Option<u32>,
-    /// The share of operations that must succeed: total, or a number from 0 to 1.
+    /// The fraction of operations that must succeed: total, or a number from 0 to 1.
     #[arg(long, value_name = "total|SHARE")]
     availability: Option<String>,
-    /// The share of messages between nodes that are lost, such as 5%.
+    /// The fraction of messages between nodes that are lost, such as 5%.
     #[arg(long, value_name = "SHARE")]
     loss: Option<String>,
-    /// The share of messages between nodes that arrive twice, such as 5%.
+    /// The fraction of messages between nodes that are delivered twice, such as 5%.
     #[arg(long, value_name = "SHARE")]
     duplication: Option<String>,
-    /// The seed, decimal or 0x…; by default a random one, which is printed.
+    /// The seed, in decimal or hex (0x…); by default a random seed is chosen and printed.
     #[arg(long, value_name = "N", conflicts_with = "seeds")]
     seed: Option<String>,
-    /// Run many seeds, one after another: 100 means 0..100, and 5..=9 includes 9.
+    /// Run several seeds sequentially: 100 means 0..100, and 5..=9 includes 9.
     #[arg(long, alias = "test-count", value_name = "N|A..B|A..=B")]
     seeds: Option<String>,
     /// Write the scenario to this file; by default to maelstrom-WORKLOAD.toml.
     #[arg(long, value_name = "FILE")]
     scenario: Option<String>,
-    /// Keep the files of the nodes, and what they printed to standard error, in this folder.
+    /// Save each node's files and standard error output in this directory.
     #[arg(long, value_name = "DIR")]
     keep: Option<String>,
     /// Print every event as it happens.
@@ -102,19 +103,18 @@ pub(crate) struct MaelstromArgs {
     /// Repeat the run in a second process and compare the two event by event.
     #[arg(long)]
     check_determinism: bool,
-    /// Print JSON: one object per line for each run, and a summary after several.
+    /// Print JSON: one line per run, plus a summary if there are several runs.
     #[arg(long)]
     json: bool,
 }
 
 const AFTER: &str = "\
-The test becomes a scenario file. `squall run`, `shrink`, `replay` and `explain` take it, with the
-seed of a run that failed.";
+The test is written to a scenario file. Pass that file and the seed of a failing run to
+`squall run`, `shrink`, `replay` or `explain`.";
 
-/// What Maelstrom does.
+/// A supported Maelstrom subcommand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
-    /// Runs a test.
     Test,
 }
 
@@ -129,40 +129,40 @@ fn action(word: &str) -> Result<Action, &'static str> {
     }
 }
 
-/// How latencies are distributed.
+/// The distribution of message latencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Distribution {
-    /// All are the same.
+    /// Every message has the same latency.
     Constant,
-    /// From 0 to twice the mean.
+    /// Uniform between 0 and twice the mean.
     Uniform,
-    /// Exponential.
+    /// Exponentially distributed around the mean.
     Exponential,
 }
 
-/// A kind of fault.
+/// A kind of fault that `--nemesis` can inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Nemesis {
     /// Partitions between groups of nodes.
     Partition,
-    /// Partitions in one direction: a node can only send, or only receive.
+    /// One-way partitions, in which a node can only send or only receive.
     OneWay,
-    /// Nodes that are killed or lose power, and restart.
+    /// Process kills and power losses, followed by a restart.
     Kill,
-    /// Nodes that are paused.
+    /// Process pauses.
     Pause,
-    /// Wall clocks that are up to ten seconds off.
+    /// Wall clock offsets of up to ten seconds.
     Clock,
 }
 
-/// These faults as lines of `[chaos]`, each kind so often.
+/// Formats a `[chaos]` table that injects each kind of fault every `seconds` on average.
 fn drawn(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
     let (half, every) = (u64::from(seconds) * 500, format!("every = \"{seconds}s\""));
     let lasts = format!("\"{half}ms..{seconds}s\"");
     let mut shapes = Vec::new();
     if faults.contains(&Nemesis::Partition) {
         shapes.extend(["halves", "isolate-one", "minority"]);
-        // A ring of two nodes cuts no link.
+        // With only two nodes, a ring partition would not block any link.
         shapes.extend((nodes > 2).then_some("majorities-ring"));
     }
     if faults.contains(&Nemesis::OneWay) {
@@ -184,7 +184,8 @@ fn drawn(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
     text
 }
 
-/// One fault of each kind as `[[faults]]`, early in the run: for some seeds `[chaos]` draws none.
+/// Formats `[[faults]]` entries that inject one fault of each kind early in the run, because
+/// `[chaos]` generates no faults for some seeds.
 fn first_faults(faults: &[Nemesis], interval: u32, time_limit: u32) -> String {
     let window = u64::from(interval.min(time_limit)) * 1000;
     let at = format!("at = \"{}ms..{}ms\"", window / 10, window / 2);
@@ -205,7 +206,7 @@ fn first_faults(faults: &[Nemesis], interval: u32, time_limit: u32) -> String {
     text
 }
 
-/// Runs what the arguments say.
+/// Writes the scenario file for the given options and passes it to `squall run`.
 pub(crate) fn maelstrom(
     catalogue: &Catalogue,
     options: &MaelstromArgs,
@@ -235,12 +236,12 @@ pub(crate) fn maelstrom(
         Parsed::Command(_, command) => crate::dispatch(catalogue, &command, console),
         Parsed::Wrong(message) => Err(Stop::Words(message)),
         Parsed::Words(_) | Parsed::Guide(_) | Parsed::Nothing(_) => {
-            unreachable!("it names a command and no help")
+            unreachable!("the generated arguments are a `run` command without --help")
         }
     }
 }
 
-/// Writes a scenario file, unless that would replace one that somebody else wrote.
+/// Writes the scenario file. Refuses to overwrite a file that this command did not generate.
 fn write(path: &str, text: &str) -> Result<(), Stop> {
     let refuse = |why: String| Err(Stop::Words(format!("cannot write {path}: {why}")));
     match fs::read_to_string(path) {
@@ -253,13 +254,13 @@ fn write(path: &str, text: &str) -> Result<(), Stop> {
     fs::write(path, text).or_else(|error| refuse(error.to_string()))
 }
 
-/// A text as TOML has it.
+/// Quotes `text` as a TOML string.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
 impl MaelstromArgs {
-    /// The test as a scenario.
+    /// Generates the TOML text of the scenario for these options.
     fn scenario(&self) -> Result<String, Stop> {
         if self.node_count == Some(0) || self.time_limit == 0 || self.nemesis_interval == 0 {
             return wrong("--node-count, --time-limit and --nemesis-interval must be at least 1");
@@ -273,14 +274,14 @@ impl MaelstromArgs {
             return wrong("--nemesis: a partition needs at least 2 nodes");
         }
         let mut text = format!(
-            "{MARK}, which writes it anew. Copy it before you change it.
+            "{MARK}, which overwrites it. Copy it before editing.
 format = 1
 
 [scenario]
 about    = {}
 protocol = \"maelstrom\"
 duration = \"{}s\"
-calm     = \"{CALM}s\"                     # recovery, then a last look
+calm     = \"{CALM}s\"                     # recovery, then final reads
 
 [cluster]
 nodes   = {nodes}
@@ -306,7 +307,7 @@ latency = {}
             self.lengths(),
             self.latencies(),
         );
-        let mut line = |line: String| writeln!(text, "{line}").expect("a text takes all");
+        let mut line = |line: String| writeln!(text, "{line}").expect("writing to a String cannot fail");
         for (key, share) in [("loss", &self.loss), ("duplication", &self.duplication)] {
             share.iter().for_each(|share| line(format!("{key} = {}", quoted(share))));
         }
@@ -330,7 +331,7 @@ latency = {}
         Ok(text)
     }
 
-    /// How many nodes there are, and the number of the first.
+    /// Returns the number of nodes and the index in the first node's name.
     fn nodes(&self) -> Result<(u32, u8), Stop> {
         if let Some(count) = self.node_count {
             return Ok((count, 0));
@@ -347,7 +348,7 @@ latency = {}
         wrong(&format!("--nodes {given}: expected consecutive names such as n1,n2,n3"))
     }
 
-    /// The limits on transactions that were given, as lines of `[config]`.
+    /// Formats the transaction limits that the user specified as `[config]` lines.
     fn lengths(&self) -> String {
         let keys = [
             ("max_txn_length", self.max_txn_length),
@@ -357,7 +358,6 @@ latency = {}
         given.map(|(key, limit)| format!("{key} = {limit}\n")).collect()
     }
 
-    /// How many clients there are.
     fn clients(&self, nodes: u32) -> Result<u32, Stop> {
         let clients = match self.concurrency.strip_suffix('n') {
             Some(times) => times.parse::<u32>().ok().and_then(|times| times.checked_mul(nodes)),
@@ -369,7 +369,8 @@ latency = {}
         })
     }
 
-    /// The program and its arguments. A file here is no program that is installed.
+    /// Formats the program and its arguments as TOML array elements. A file in the current
+    /// directory gets a `./` prefix so that it is not looked up in `PATH`.
     fn command(&self) -> String {
         let here = !self.bin.contains('/') && Path::new(&self.bin).is_file();
         let bin = if here { format!("./{}", self.bin) } else { self.bin.clone() };
@@ -386,7 +387,7 @@ latency = {}
         }
     }
 
-    /// How long clients wait, in milliseconds: as long as those of Maelstrom.
+    /// Returns the client timeout in milliseconds, which matches Maelstrom's.
     fn timeout(&self) -> u32 {
         if self.workload == "lin-kv" { (self.latency * 10).max(1000) } else { 5000 }
     }
@@ -402,17 +403,17 @@ mod tests {
     use squall_engine::scenario::Document;
     use squall_engine::scenario::tables::Nodes;
 
-    /// The scenario that a command line becomes, or what is wrong with that.
+    /// Converts a command line to scenario TOML, or returns the error message.
     fn scenario(line: &str) -> Result<String, String> {
         match args::parse(line.split(' ').map(OsString::from)) {
             Parsed::Command(_, command) => match *command {
                 args::Command::Maelstrom(options) => {
                     options.scenario().map_err(|stop| match stop {
                         Stop::Words(words) => words,
-                        _ => panic!("{line}: it stops without words"),
+                        _ => panic!("{line}: expected a usage error"),
                     })
                 }
-                _ => panic!("{line}: another command"),
+                _ => panic!("{line}: expected the maelstrom command"),
             },
             Parsed::Wrong(message) => Err(message),
             _ => panic!("{line}: no command"),
@@ -427,9 +428,9 @@ mod tests {
                     --key-count 7 --max-txn-length 3 --max-writes-per-key 9 \
                     --availability 0.9 --loss 5% --duplication 1% -- fast";
         let line = line.split_whitespace().collect::<Vec<_>>().join(" ");
-        let text = scenario(&line).expect("it is right");
-        let document = Document::parse("test", &text).expect("it is TOML");
-        let read = document.scenario().expect("it is a scenario");
+        let text = scenario(&line).expect("the options are valid");
+        let document = Document::parse("test", &text).expect("the output is valid TOML");
+        let read = document.scenario().expect("the output is a valid scenario");
         assert_eq!(read.cluster.clients, 50);
         assert!(read.workload.one_at_a_time);
         let certain: Vec<&str> = read.faults.iter().map(|fault| fault.kind().name()).collect();

@@ -1,4 +1,4 @@
-//! `squall schema` and `squall man`.
+//! `squall schema` and `squall man`: print the JSON schemas and the man pages.
 
 use crate::args::definition;
 use crate::catalogue::Catalogue;
@@ -23,7 +23,7 @@ pub(crate) fn schema(
             None => return Err(Stop::Words(unknown_protocol(catalogue, name))),
         },
     };
-    let text = serde_json::to_string_pretty(&schema).expect("a schema is plain data");
+    let text = serde_json::to_string_pretty(&schema).expect("a schema is serializable");
     console.line(&text)?;
     Ok(Exit::Fine)
 }
@@ -38,7 +38,7 @@ fn unknown_protocol(catalogue: &Catalogue, name: &str) -> String {
     }
 }
 
-/// Prints the manual page of squall, or of one of its commands.
+/// Prints the man page of squall or of one subcommand.
 pub(crate) fn man(command: Option<&str>, console: &mut Console<'_>) -> Result<Exit, Stop> {
     let mut whole = definition();
     whole.build();

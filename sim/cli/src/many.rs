@@ -1,5 +1,5 @@
-//! `squall run` with many seeds or scenarios: a line for each run that did not just pass, and a
-//! summary. A sweep on one thread runs them, so that they are told in order.
+//! `squall run` with several seeds, scenarios or repros: prints a line for each notable run and a
+//! summary. The runs use a single-threaded sweep so that results appear in order.
 
 use crate::args::RunArgs;
 use crate::catalogue::Catalogue;
@@ -26,10 +26,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-/// How many seeds that did not pass have a line of their own.
+/// The maximum number of non-passing seeds that are listed individually.
 const LISTED: usize = 10;
 
-/// Runs all seeds of a range with one scenario.
+/// Runs one scenario with every seed in a range.
 pub(crate) fn many_seeds(
     lane: Lane<'_>,
     seeds: &RangeInclusive<u64>,
@@ -72,7 +72,7 @@ pub(crate) fn many_seeds(
     Ok(tally::exit(tally))
 }
 
-/// Runs one seed with each of several scenarios.
+/// Runs several scenarios with the same seed.
 pub(crate) fn many_scenarios(
     lanes: Vec<Lane<'_>>,
     seed: u64,
@@ -104,7 +104,6 @@ pub(crate) fn many_scenarios(
     Ok(exits.into_iter().fold(Exit::Fine, Exit::worse))
 }
 
-/// Runs several repros.
 pub(crate) fn many_repros(
     catalogue: &Catalogue,
     paths: &[String],
@@ -112,7 +111,7 @@ pub(crate) fn many_repros(
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
 ) -> Result<Exit, Stop> {
-    // All are read first: a mistake in one is told before anything runs.
+    // Read all repros first, so that an invalid file is reported before anything runs.
     let read = |path: &String| repro_file::read(catalogue, path);
     let repros = paths.iter().map(read).collect::<Result<Vec<_>, Stop>>()?;
     announce(&count(paths.len() as u64, "repro"), options, console)?;
@@ -140,10 +139,10 @@ pub(crate) fn many_repros(
     Ok(exit)
 }
 
-/// What is printed of a run, if anything is.
+/// A function that formats the output line for a run, or returns `None` to omit the run.
 type LineOf<'a> = &'a (dyn Fn(Task, &Ran) -> Option<String> + Sync);
 
-/// Runs every seed with every scenario, one after another, and prints at most so many lines.
+/// Runs every scenario with every seed sequentially, and prints at most `max_lines` result lines.
 fn run_each(
     lanes: Vec<Lane<'_>>,
     seeds: &RangeInclusive<u64>,
@@ -185,13 +184,13 @@ fn run_each(
     Ok(swept?.tallies)
 }
 
-/// Prints the lines of runs as they come in.
+/// Prints result lines as the sweep produces them.
 struct Printer {
     lines: Receiver<String>,
     most: usize,
-    /// How many lines there were, whether printed or not.
+    /// The number of lines received, including lines that were not printed.
     printed: usize,
-    /// Why nothing more is printed.
+    /// The first write error. Nothing more is printed once it is set.
     failed: Option<Stop>,
 }
 
@@ -207,13 +206,13 @@ impl Printer {
     }
 }
 
-/// Hands on what is to be printed.
+/// The host interface for a sequential sweep. Sends each run's output line to the `ResultPrinter`.
 struct OneByOne<'a> {
     clock: &'a (dyn Fn() -> Duration + Sync),
     patience: Duration,
     line: LineOf<'a>,
     lines: Sender<String>,
-    /// Whether nobody reads the output any more.
+    /// Whether standard output has been closed by its reader.
     closed: AtomicBool,
 }
 
@@ -238,14 +237,14 @@ impl Outside for OneByOne<'_> {
         watchdog: &mut Watchdog,
     ) -> Result<Ran, PlanError> {
         let mut executor = Executor::new(subject, self.clock, watchdog);
-        // `run` refuses `config.keep` for a range with more than one seed.
+        // Safe because `squall run` rejects `config.keep` when there is more than one seed.
         executor.keep_next_run();
         executor.search(plan, reader)
     }
 
     fn ended(&self, task: Task, ran: &Ran) {
         if let Some(line) = (self.line)(task, ran) {
-            // The other end is there as long as anything runs.
+            // The receiver outlives the sweep, so sending cannot fail.
             let _ = self.lines.send(line);
         }
     }
@@ -255,7 +254,7 @@ impl Outside for OneByOne<'_> {
     }
 }
 
-/// A judgement in words, and their colour.
+/// Returns the label for a verdict and the function that colours the label.
 pub(crate) fn verdict(judgement: Judgement) -> (&'static str, fn(Paint, &str) -> String) {
     match judgement {
         Judgement::Passed => ("passed", Paint::good),
@@ -268,7 +267,7 @@ pub(crate) fn verdict(judgement: Judgement) -> (&'static str, fn(Paint, &str) ->
     }
 }
 
-/// A run in one line.
+/// Formats the result of a run as one line.
 fn in_a_line(ran: &Ran, indent: usize, paint: Paint) -> String {
     let outcome = &ran.report.outcome;
     let facts = match &outcome.ending {

@@ -1,7 +1,6 @@
-//! `squall new`: a crate with a protocol, a scenario, tests and a CI workflow, which builds and
-//! passes.
+//! `squall new`: generates a working crate with a protocol, a scenario, tests and a CI workflow.
 //!
-//! The invariant: the folder is made whole or not at all, and nothing that exists is touched.
+//! The directory is created atomically, and existing files are never modified.
 
 use crate::console::Console;
 use crate::exit::{Exit, Stop};
@@ -11,31 +10,32 @@ use squall_engine::scenario::schema;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What `new` takes.
+/// Arguments of `squall new`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct NewArgs {
-    /// The folder to create; its last part becomes the name of the crate.
+    /// The directory to create; its last path component becomes the crate name.
     #[arg(value_name = "NAME", required_unless_present = "program")]
     pub(crate) path: Option<String>,
     /// Write a scenario for this program instead, such as target/release/my-service or app.py.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["path", "squall"])]
     pub(crate) program: Option<String>,
-    /// The port on which the program answers HTTP.
+    /// The port on which the program serves HTTP.
     #[arg(long, value_name = "N", default_value_t = 8080, requires = "program")]
     pub(crate) port: u16,
-    /// Where the new crate gets squall from: a git address, or a folder with a checkout. By
-    /// default, the repository that this program was installed from, or else the folder it was
+    /// The source of the crate's squall dependency: a git URL or the path of a checkout. By
+    /// default, the repository that this binary was installed from, or else the directory it was
     /// built in.
     #[arg(long, value_name = "GIT|DIR")]
     pub(crate) squall: Option<String>,
 }
 
-/// The repository that the workspace's manifest names, if it names one.
+/// The repository URL from the workspace manifest, or an empty string if there is none.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
-/// The checkout that this program was built in.
+/// The checkout in which this binary was built.
 const BUILT_IN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
-/// The files of a new crate. `@name@`, `@crate@`, `@type@` and `@squall@` stand for what differs.
+/// The template files of a new crate. `@name@`, `@crate@`, `@type@` and `@squall@` are
+/// placeholders.
 const FILES: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../template/Cargo.toml.txt")),
     ("clippy.toml", include_str!("../template/clippy.toml.txt")),
@@ -48,7 +48,7 @@ const FILES: &[(&str, &str)] = &[
     ("scenarios/regressions/crashes.txt", include_str!("../template/regressions.txt")),
 ];
 
-/// Makes a crate, or a scenario for a program.
+/// Creates a new crate, or a scenario for an existing program if `--program` is given.
 pub(crate) fn new(options: &NewArgs, console: &mut Console<'_>) -> Result<Exit, Stop> {
     if let Some(program) = &options.program {
         return new_program::new(program, options.port, console);
@@ -67,7 +67,7 @@ pub(crate) fn new(options: &NewArgs, console: &mut Console<'_>) -> Result<Exit, 
     let part = folder.with_file_name(format!(".{name}.{}.part", std::process::id()));
     let made = write(&part, &files).and_then(|()| fs::rename(&part, folder));
     if let Err(error) = made {
-        // If nothing could be made, there is nothing to remove.
+        // Ignore errors, since the temporary directory may not have been created.
         let _ = fs::remove_dir_all(&part);
         return Err(Stop::Words(format!("cannot create {path}: {error}")));
     }
@@ -80,12 +80,12 @@ pub(crate) fn new(options: &NewArgs, console: &mut Console<'_>) -> Result<Exit, 
     Ok(Exit::Fine)
 }
 
-/// The files of a new crate, with their text.
+/// Returns the path and contents of each file in the new crate.
 fn files(name: &str, source: &Source) -> Vec<(&'static str, String)> {
     let (module, type_name, squall) =
         (name.replace('-', "_"), type_name(name), source.dependency());
     let schema: serde_json::Value = schema::schema::<serde_json::Value>().into();
-    let schema = serde_json::to_string_pretty(&schema).expect("a schema is plain data") + "\n";
+    let schema = serde_json::to_string_pretty(&schema).expect("a schema is serializable") + "\n";
     let mut files = vec![("scenarios/schema.json", schema)];
     for (path, text) in FILES {
         let text = text.replace("@name@", name).replace("@crate@", &module);
@@ -95,16 +95,16 @@ fn files(name: &str, source: &Source) -> Vec<(&'static str, String)> {
     files
 }
 
-/// Rust's keywords, and the words that it keeps for later.
+/// Rust's keywords, including those reserved for future use.
 const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn \
                         else enum extern false final fn for gen if impl in let loop macro match \
                         mod move mut override priv pub ref return self static struct super trait \
                         true try type typeof unsafe unsized use virtual where while yield";
-/// Names that cargo or the compiler use themselves, and those of squall's own crates.
+/// Crate names that are already used by Cargo, the compiler or squall.
 const TAKEN: &str = "alloc build core deps examples incremental proc-macro proc_macro squall \
                      squall-check squall-cli squall-engine squall-explore squall-replay std test";
 
-/// The name of the crate, if it can have that one.
+/// Returns the last component of `dir`, or an error if it is not a valid crate name.
 fn name(folder: &Path) -> Result<&str, Stop> {
     let name = folder.file_name().and_then(std::ffi::OsStr::to_str).unwrap_or_default();
     let plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
@@ -114,17 +114,17 @@ fn name(folder: &Path) -> Result<&str, Stop> {
     let wrong = if !fits {
         "use lower-case letters, digits, - and _, as in `my-protocol`"
     } else if is_in(KEYWORDS) {
-        "it is a keyword of Rust"
+        "it is a Rust keyword"
     } else if is_in(TAKEN) {
-        "the name is taken"
+        "the name is reserved"
     } else {
         return Ok(name);
     };
-    Err(Stop::Words(format!("`{name}` cannot be the name of a crate: {wrong}")))
+    Err(Stop::Words(format!("`{name}` is not a valid crate name: {wrong}")))
 }
 
-/// The name of the protocol's type: `one-keeper` makes `OneKeeper`. Where the template uses that
-/// name for something else, as `Register`, it makes `RegisterProtocol`.
+/// Derives the protocol's type name from the crate name: `one-keeper` becomes `OneKeeper`. Appends
+/// `Protocol` if the template already uses the name, as in `RegisterProtocol`.
 fn type_name(name: &str) -> String {
     let mut camel = String::new();
     for part in name.split(['-', '_']) {
@@ -137,23 +137,23 @@ fn type_name(name: &str) -> String {
     if FILES.iter().any(|(_, text)| is_word(text)) { camel + "Protocol" } else { camel }
 }
 
-/// Where a new crate gets squall from.
+/// The source of a new crate's dependency on squall.
 #[derive(Debug, PartialEq, Eq)]
 enum Source {
-    /// An address, and the branch, tag or revision as the manifest has it.
+    /// A git URL, with an optional manifest key (`branch`, `tag` or `rev`) and its value.
     Git(String, Option<(String, String)>),
     Folder(PathBuf),
-    /// The registry, by version.
+    /// The current version on crates.io.
     Registry,
 }
 
 impl Source {
-    /// Reads a git address, or finds the crate in a folder.
+    /// Parses a git URL or the path of a squall checkout.
     fn parse(given: &str) -> Result<Source, Stop> {
         if given.contains("://") {
             return Ok(Source::Git(given.to_string(), None));
         }
-        // `git@example.org:team/squall.git`, which cargo wants written as an address.
+        // Cargo needs scp-style addresses such as `git@example.org:team/squall.git` as URLs.
         if let Some((host, path)) = given.split_once(':')
             && host.contains('@')
         {
@@ -161,7 +161,7 @@ impl Source {
         }
         Source::folder(Path::new(given)).ok_or_else(|| {
             Stop::Words(format!(
-                "--squall {given}: expected a git address, or a folder with a checkout of squall"
+                "--squall {given}: expected a git URL, or a directory with a checkout of squall"
             ))
         })
     }
@@ -176,8 +176,9 @@ impl Source {
         installed.or_else(|| Source::folder(built_in)).unwrap_or(Source::Registry)
     }
 
-    /// The address from which `cargo install --git` got a program. Cargo builds it in a checkout of
-    /// its own, `CARGO_HOME/git/checkouts/NAME/COMMIT`, and notes the address where it installs it.
+    /// Returns the repository that `cargo install --git` installed the binary from. Cargo builds in
+    /// `CARGO_HOME/git/checkouts/NAME/COMMIT` and records the URL in `.crates2.json` in the install
+    /// root.
     fn installed_from(built_in: &Path, program: &Path) -> Option<Source> {
         let checkouts = built_in.ancestors().find(|folder| folder.ends_with("git/checkouts"))?;
         let commit = built_in.strip_prefix(checkouts).ok()?.iter().nth(1)?.to_str()?;
@@ -186,7 +187,8 @@ impl Source {
             let list = fs::read_to_string(root.join(".crates2.json")).ok()?;
             let list: serde_json::Value = serde_json::from_str(&list).ok()?;
             let mut packages = list.get("installs")?.as_object()?.keys();
-            // `squall-scenarios 0.1.0 (git+https://example.org/squall?branch=next#COMMIT)`
+            // Example key: `squall-scenarios 0.1.0
+            // (git+https://example.org/squall?branch=next#COMMIT)`
             packages.find_map(|package| {
                 let (_, source) = package.split_once(" (git+")?;
                 let (address, built) = source.strip_suffix(')')?.rsplit_once('#')?;
@@ -195,7 +197,7 @@ impl Source {
         })
     }
 
-    /// Reads an address as cargo notes it.
+    /// Parses a git URL as Cargo records it, with an optional query such as `?branch=next`.
     fn of_cargo(address: &str) -> Source {
         let parts = address.rsplit_once('?').and_then(|(address, at)| {
             let (key, value) = at.split_once('=')?;
@@ -207,7 +209,7 @@ impl Source {
         }
     }
 
-    /// The crate `squall` in a folder: a checkout, or the folder of the crate itself.
+    /// Finds the `squall` crate, given either the root of a checkout or the crate's own directory.
     fn folder(folder: &Path) -> Option<Source> {
         for path in [folder.join("sim/squall"), folder.to_path_buf()] {
             let manifest = fs::read_to_string(path.join("Cargo.toml")).unwrap_or_default();
@@ -218,7 +220,7 @@ impl Source {
         None
     }
 
-    /// The lines of the manifest.
+    /// Formats the dependency for `Cargo.toml`.
     fn dependency(&self) -> String {
         match self {
             Source::Git(address, None) => format!("squall = {{ git = {address:?} }}"),
@@ -226,7 +228,7 @@ impl Source {
                 format!("squall = {{ git = {address:?}, {key} = {value:?} }}")
             }
             Source::Folder(path) => format!(
-                "# This folder is on one machine only. Before you share this crate, name the \
+                "# This path exists on one machine only. Before you share this crate, use the \
                  repository:\n\
                  # squall = {{ git = \"https://…\" }}\n\
                  squall = {{ path = {:?} }}",
@@ -236,7 +238,7 @@ impl Source {
         }
     }
 
-    /// What the user should know of it.
+    /// Describes the source to the user, with a warning if the source is a local path.
     fn remark(&self) -> String {
         match self {
             Source::Git(address, _) => format!("from {address}"),
@@ -289,18 +291,18 @@ mod tests {
         assert_eq!(Source::folder(&root.join("sim/cli")), None);
     }
 
-    /// What cargo 1.95 writes.
+    /// The fixture uses the `.crates2.json` format of Cargo 1.95.
     #[test]
     fn an_installed_program_knows_its_repository() {
         let home = std::env::temp_dir().join(format!("squall-home-{}", std::process::id()));
-        fs::create_dir_all(&home).expect("a scratch folder can be made");
+        fs::create_dir_all(&home).expect("failed to create temp directory");
         let commit = "0906727c1f0de5b1a9f6a3a1f1a7d0f1b2c3d4e5";
         let check = |source: &str, want: Option<&str>| {
             let list = format!(
                 "{{\"installs\": {{\"other 0.2.0 (registry+https://example.org/index)\": {{}}, \
                  \"squall-scenarios 0.1.0 ({source}#{commit})\": {{\"bins\": [\"squall\"]}}}}}}"
             );
-            fs::write(home.join(".crates2.json"), list).expect("it can be written");
+            fs::write(home.join(".crates2.json"), list).expect("failed to write file");
             let built_in = home.join("git/checkouts/squall-1a2b/0906727/sim/cli/../..");
             for program in [home.join("bin/squall"), PathBuf::from("/elsewhere/squall")] {
                 let found = Source::installed_from(&built_in, &program);
@@ -313,6 +315,6 @@ mod tests {
         let branch = "squall = { git = \"https://example.org/squall\", branch = \"next\" }";
         check(&format!("{address}?branch=next"), Some(branch));
         check("path+file:///somewhere", None);
-        fs::remove_dir_all(&home).expect("it was made above");
+        fs::remove_dir_all(&home).expect("failed to remove temp directory");
     }
 }

@@ -1,4 +1,4 @@
-//! `squall new --program`: a scenario for a program that is there already.
+//! `squall new --program`: generates a scenario for an existing program.
 
 use crate::console::Console;
 use crate::exit::{Exit, Stop};
@@ -9,10 +9,10 @@ use std::path::Path;
 
 const TEMPLATE: &str = include_str!("../template/program.toml.txt");
 
-/// Where builds leave a program.
+/// The directories that are searched for the program.
 const FOLDERS: [&str; 4] = [".", "target/release", "target/debug", "bin"];
 
-/// What runs a script, by how its name ends.
+/// The interpreter command for each script file extension.
 const INTERPRETERS: [(&str, &[&str]); 5] = [
     ("py", &["python3"]),
     ("js", &["node"]),
@@ -43,26 +43,26 @@ pub(crate) fn new(program: &str, port: u16, console: &mut Console<'_>) -> Result
     Ok(Exit::Fine)
 }
 
-/// How the program is started.
+/// Locates the program and returns the command that starts it.
 fn command(program: &str) -> Result<Vec<String>, Stop> {
     let found = FOLDERS.iter().map(|folder| Path::new(folder).join(program));
     let Some(path) = found.into_iter().find(|path| path.is_file()) else {
         return Err(Stop::Words(format!(
-            "there is no program `{program}` in this folder, nor in {}; build it, or give its path",
+            "program `{program}` not found in this directory or in {}; build it, or give its path",
             FOLDERS[1..].join(", ")
         )));
     };
     Ok(words(&path))
 }
 
-/// The words of the command that runs a file.
+/// Returns the command line that runs a file, including the interpreter for a script.
 fn words(path: &Path) -> Vec<String> {
     let ending = path.extension().and_then(|ending| ending.to_str());
     let interpreter = INTERPRETERS.iter().find(|(name, _)| Some(*name) == ending);
     let mut command: Vec<String> = interpreter
         .map(|(_, words)| words.iter().map(|word| (*word).to_string()).collect())
         .unwrap_or_default();
-    // Without an interpreter, `./` tells it from a program of the system.
+    // Keep the `./` prefix of an executable so that it is not looked up in `PATH`.
     let path = if command.is_empty() { path } else { path.strip_prefix(".").unwrap_or(path) };
     command.push(path.display().to_string());
     command

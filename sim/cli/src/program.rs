@@ -1,10 +1,10 @@
-//! How the user started this program: each command that it prints runs as it stands.
+//! Detects how this program was invoked, so that printed commands can be pasted into a shell.
 
 use crate::words::quoted;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
-/// The words that start this program again: its name, its path, or a `cargo run`.
+/// Returns the command that starts this program: its name, its path, or a `cargo run` invocation.
 pub(crate) fn program() -> String {
     let started = std::env::args_os().next().map_or_else(|| PathBuf::from("squall"), PathBuf::from);
     let is_by_cargo = std::env::var_os("CARGO").is_some();
@@ -14,9 +14,9 @@ pub(crate) fn program() -> String {
     by_cargo.unwrap_or_else(|| quoted(&started.to_string_lossy()))
 }
 
-/// The `cargo run` that starts a program of this package, such as `target/debug/NAME`, from the
-/// folder `here`; nothing if it is none of its programs. Unlike its path, that builds it anew after
-/// a change.
+/// Returns the `cargo run` command that starts the binary `argv0` (such as `target/debug/NAME`)
+/// from `cwd`, or `None` if the binary does not belong to `package`. Unlike the binary's path,
+/// `cargo run` rebuilds after a change.
 fn by_cargo(started: &Path, package: &Path, here: &Path) -> Option<String> {
     let name = started.file_stem()?.to_str()?;
     let profile = started.parent()?.file_name()?.to_str()?;
@@ -25,7 +25,7 @@ fn by_cargo(started: &Path, package: &Path, here: &Path) -> Option<String> {
     let of_package = text(manifest.get("package")?, "name")?;
     let listed = manifest.get("bin").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let own = listed.iter().find(|one| text(one, "name").as_deref() == Some(name));
-    // Cargo finds these without the manifest.
+    // Cargo also discovers binaries in `src/bin` and `src/main.rs` automatically.
     let folder = package.join("src/bin");
     let is_main = |one: &Value| text(one, "path").as_deref() == Some("src/main.rs");
     let has_main = package.join("src/main.rs").is_file() && !listed.iter().any(is_main);
@@ -63,9 +63,9 @@ mod tests {
     fn a_program_of_a_package_is_run_as_its_manifest_asks() {
         let root = std::env::temp_dir().join(format!("squall-program-{}", std::process::id()));
         let package = root.join("mine");
-        fs::create_dir_all(package.join("src")).expect("a scratch folder can be made");
+        fs::create_dir_all(package.join("src")).expect("failed to create temp directory");
         let write = |path: &str, text: &str| {
-            fs::write(package.join(path), text).expect("it can be written");
+            fs::write(package.join(path), text).expect("failed to write file");
         };
         let new = include_str!("../template/Cargo.toml.txt").replace("@name@", "mine");
         write("Cargo.toml", &new.replace("@squall@", ""));
@@ -84,6 +84,6 @@ mod tests {
         write("Cargo.toml", "[package]\nname = \"mine\"\n[[bin]]\nname = \"storms\"\n");
         check("target/slim/mine", &package, Some("cargo run --bin mine --profile slim --"));
         check("target/debug/storms", &package, Some("cargo run --bin storms --"));
-        fs::remove_dir_all(&root).expect("it was made above");
+        fs::remove_dir_all(&root).expect("failed to remove temp directory");
     }
 }

@@ -1,4 +1,4 @@
-//! `squall replay`: a run that is opened to be walked through.
+//! `squall replay`: opens a run in the interactive terminal viewer.
 
 use crate::args::{ReplayArgs, SourceArgs};
 use crate::catalogue::Catalogue;
@@ -19,16 +19,16 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-/// A run that was opened, and the words of a command line that open it.
+/// A recorded run, with the command-line arguments that select it.
 pub(crate) struct Opened<'a> {
     pub(crate) recording: Recording,
-    /// What stands after the name of a command: `raft/partition --seed 3`.
+    /// The arguments that follow the subcommand, such as `raft/partition --seed 3`.
     pub(crate) words: String,
-    /// The code of its protocol, and where its plan came from; a trace has neither.
+    /// The protocol and the origin of the plan. `None` for a trace file, which cannot be rerun.
     pub(crate) code: Option<(&'a dyn Subject, Origin)>,
 }
 
-/// Shows a run.
+/// Opens a run in the viewer, or prints a single frame with `--headless`.
 pub(crate) fn replay(
     catalogue: &Catalogue,
     options: &ReplayArgs,
@@ -88,7 +88,7 @@ pub(crate) fn replay(
     Ok(Exit::Fine)
 }
 
-/// Opens a trace, a plan, or a scenario with a seed.
+/// Loads a run from a trace file, a repro file, or a scenario and a seed.
 pub(crate) fn open<'a>(
     catalogue: &'a Catalogue,
     source: &SourceArgs,
@@ -98,7 +98,7 @@ pub(crate) fn open<'a>(
     let words = format!("{}{}", quoted_path(called), source.isolation.flag());
     let alone = called.ends_with(".trace") || called.ends_with(repro_file::END);
     if alone && (source.seed.is_some() || !source.sets.is_empty()) {
-        let message = format!("{called} already fixes the run: leave out --seed and --set");
+        let message = format!("{called} already determines the run: omit --seed and --set");
         return Err(Stop::Words(message));
     }
     if called.ends_with(".trace") {
@@ -117,7 +117,7 @@ pub(crate) fn open<'a>(
         return Ok(Opened { recording, words, code: Some((subject, repro.origin)) });
     }
     let Some(seed) = &source.seed else {
-        // A name that is wrong is told first.
+        // Report an unknown scenario name before complaining about the missing seed.
         inputs::documents(catalogue, called)?;
         let message = format!("{called} is a scenario: add --seed N to choose a run");
         return Err(Stop::Words(message));
@@ -136,15 +136,16 @@ pub(crate) fn open<'a>(
     Ok(Opened { recording, words, code: Some((subject, origin)) })
 }
 
-/// The repro that was written with a trace, if it is still beside it: its path and its origin.
+/// Returns the path and origin of the repro file next to a trace, if it exists and has the same
+/// plan.
 pub(crate) fn repro_beside(trace: &str, plan: &Plan) -> Option<(String, Origin)> {
     let path = format!("{}{}", trace.strip_suffix(".trace")?, repro_file::END);
     let repro = Repro::parse(&files::read(Path::new(&path)).ok()?).ok()?;
     (repro.plan == *plan).then_some((path, repro.origin))
 }
 
-/// The arguments that open the run of a trace with its code. Scenario and seed give another run if
-/// the trace was shrunk or made with `--set`.
+/// Returns arguments that reproduce a trace's run from the protocol's code, if there are any. The
+/// scenario and seed alone give a different run if the trace was shrunk or recorded with `--set`.
 fn source_of_trace(catalogue: &Catalogue, trace: &str, plan: &Plan) -> Option<String> {
     catalogue.subject(&plan.scenario.protocol)?;
     if let Some((path, _)) = repro_beside(trace, plan) {
@@ -165,7 +166,7 @@ fn trace(path: &str) -> Result<Recording, Stop> {
     squall_replay::read(file).map_err(|error| Stop::Words(format!("{path}: {error}")))
 }
 
-/// Runs a plan and takes the run down.
+/// Runs a plan and returns its recording.
 pub(crate) fn record(
     subject: &dyn Subject,
     plan: Plan,
@@ -176,12 +177,12 @@ pub(crate) fn record(
     taker.finish(ran.report).map_err(Stop::Words)
 }
 
-/// A watchdog with the usual limit.
+/// Creates a watchdog with the default handler timeout.
 pub(crate) fn watchdog() -> Watchdog {
     console::watchdog(PATIENCE)
 }
 
-/// Reads `120x36`.
+/// Parses a screen size such as `120x36`.
 fn size(text: &str) -> Result<(u16, u16), Stop> {
     let parts = text.split_once('x').and_then(|(width, height)| {
         Some((width.parse::<u16>().ok()?, height.parse::<u16>().ok()?))
@@ -196,7 +197,7 @@ fn size(text: &str) -> Result<(u16, u16), Stop> {
     })
 }
 
-/// How many colours the environment says that the terminal has.
+/// Detects the terminal's colour depth from `COLORTERM` and `TERM`.
 fn depth(console: &Console<'_>) -> Depth {
     let says = |name: &str, words: &[&str]| {
         let value = (console.environment)(name).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! `squall report`: a run as an HTML page.
+//! `squall report`: renders a run as an HTML page.
 
 use crate::args::ReportArgs;
 use crate::catalogue::Catalogue;
@@ -14,7 +14,7 @@ use squall_explore::files;
 use squall_explore::watch::PATIENCE;
 use std::path::Path;
 
-/// Writes a run as a page.
+/// Writes the HTML report. Unless `--quick` is given, a failing run is shrunk and explained first.
 pub(crate) fn report(
     catalogue: &Catalogue,
     options: &ReportArgs,
@@ -58,7 +58,7 @@ pub(crate) fn report(
         Some((_, origin)) => Some(origin),
         None => repro_beside(called, plan).map(|(_, origin)| origin),
     };
-    // Only shrinking writes out the operations.
+    // Only a shrunk plan has an explicit list of operations.
     let shrunk_from = if plan.operations.is_some() { origin.as_ref() } else { None };
     let page = squall_replay::page(&recording, shrunk_from, &commands, findings.as_ref());
     files::write(Path::new(&path), page).map_err(Stop::Words)?;
@@ -66,7 +66,7 @@ pub(crate) fn report(
     Ok(exit)
 }
 
-/// The file of a page that nobody named: `small.html`, or `raft-partition-42.html`.
+/// Returns the default report path, such as `small.html` or `raft-partition-42.html`.
 fn beside(called: &str, seed: u64) -> String {
     let stem = [".json", ".trace"].iter().find_map(|end| called.strip_suffix(end));
     let stem = stem.map_or_else(|| run_name(called, &seed.to_string()), str::to_string);

@@ -1,7 +1,6 @@
-//! Repros as files: read, compared with what they do now, and written.
+//! Reads and writes repro files, and compares a repro's current run with the recorded run.
 //!
-//! The invariant: a repro that is read is checked as a scenario is, before anything is run; one
-//! that is written is there whole or not at all.
+//! A repro is validated like a scenario before it is run. Repro files are written atomically.
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;
@@ -16,10 +15,9 @@ use squall_explore::repro::{Origin, Parting, Repro, ReproError, TrailReader};
 use squall_explore::{Ran, files};
 use std::path::Path;
 
-/// How a repro's file ends.
 pub(crate) const END: &str = ".json";
 
-/// The repro in a file, and its protocol.
+/// Reads and validates a repro file, and returns its protocol and contents.
 pub(crate) fn read<'a>(
     catalogue: &'a Catalogue,
     path: &str,
@@ -36,7 +34,7 @@ pub(crate) fn read<'a>(
     Ok((subject, repro))
 }
 
-/// That a repro may be written to a path.
+/// Checks that an output path has the extension of a repro file.
 pub(crate) fn check_path(option: &str, path: &str) -> Result<(), Stop> {
     match path.ends_with(END) {
         true => Ok(()),
@@ -44,7 +42,7 @@ pub(crate) fn check_path(option: &str, path: &str) -> Result<(), Stop> {
     }
 }
 
-/// Where the plans of a chosen scenario come from.
+/// Builds the `Origin` that records which scenario, seed and overrides produced a plan.
 pub(crate) fn origin(chosen: &Chosen<'_>, seed: u64, sets: &[String]) -> Origin {
     Origin {
         scenario: chosen.called.clone(),
@@ -54,7 +52,8 @@ pub(crate) fn origin(chosen: &Chosen<'_>, seed: u64, sets: &[String]) -> Origin 
     }
 }
 
-/// The scenario that a plan came from, if it can still be read: plans can be drawn from it anew.
+/// Rebuilds the planner from the scenario text stored in `origin`. Returns `None` if the text is
+/// missing or no longer valid.
 pub(crate) fn planner<'a>(subject: &'a dyn Subject, origin: &Origin) -> Option<Planner<'a>> {
     let Origin { scenario, sets, text, .. } = origin;
     if text.is_empty() {
@@ -64,54 +63,54 @@ pub(crate) fn planner<'a>(subject: &'a dyn Subject, origin: &Origin) -> Option<P
         sets.iter().try_for_each(|set| document.set(set)).ok()?;
         Planner::new(subject, document).ok()
     };
-    // In a test, a scenario need not say everything that a file has to.
+    // Scenarios embedded in tests may omit keys that a scenario file requires.
     let in_test = || Document::parse_in_test(scenario, text, subject.facts().protocol).ok();
     let planner = Document::parse(scenario, text).ok().and_then(ready);
     planner.or_else(|| in_test().and_then(ready))
 }
 
-/// The plan that the scenario and seed of an origin give.
+/// Regenerates the plan from the scenario and seed in `origin`.
 pub(crate) fn drawn(subject: &dyn Subject, origin: &Origin) -> Option<Plan> {
     planner(subject, origin)?.plan(origin.seed.parse().ok()?).ok()
 }
 
-/// Whether the run of a repro says nothing about its bug: it passes, but it is not the run that
-/// failed. A change of the code has led it elsewhere.
+/// Returns true if the repro passes but its run differs from the recorded failing run. A code
+/// change has then altered the run, so the pass does not show that the bug is fixed.
 pub(crate) fn has_strayed(repro: &Repro, outcome: &Outcome) -> bool {
     let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string());
     repro.signature.is_some() && matches!(outcome.ending, Ending::Passed) && !is_recorded
 }
 
-/// The plan of the run that a repro was made from, if that can still be drawn.
+/// Returns the plan of the run that the repro was created from, if it can be regenerated.
 pub(crate) fn original(subject: &dyn Subject, repro: &Repro) -> Option<Plan> {
     let plan = drawn(subject, &repro.origin)?;
-    // A sweep may have added faults, which the scenario alone does not draw.
+    // A sweep may have added faults that the scenario alone does not generate.
     let mut faults = repro.plan.faults.iter();
     let is_drawn = |name: &str| plan.faults.iter().any(|fault| fault.name == name);
     faults.all(|fault| is_drawn(&fault.name)).then_some(plan)
 }
 
-/// The plan to look at in the place of a repro's own, whose run ended like this.
+/// Returns the original plan if `outcome` shows that the repro is stale.
 pub(crate) fn instead(subject: &dyn Subject, repro: &Repro, outcome: &Outcome) -> Option<Plan> {
     has_strayed(repro, outcome).then(|| original(subject, repro)).flatten()
 }
 
-/// Says that the run that a repro was made from is taken instead.
+/// Warns that the repro is stale and that the original run is used instead.
 pub(crate) fn tell_instead(path: &str, origin: &Origin, console: &mut Console<'_>) {
     let Origin { scenario, seed, .. } = origin;
     console.remark(&format!(
-        "squall: {path}: this run has changed and passes; taking the original one, seed {seed} of \
+        "squall: {path}: this run has changed and passes; using the original run, seed {seed} of \
          {scenario}"
     ));
 }
 
-/// Writes a repro, whole or not at all.
+/// Writes a repro file atomically.
 pub(crate) fn write(path: &str, repro: &Repro) -> Result<(), Stop> {
     files::write(Path::new(path), repro.text()).map_err(Stop::Words)
 }
 
-/// How a run of a repro differs from the one that was written, one line each; nothing if it is the
-/// same. `reread` shows the run to a reader.
+/// Describes how a repro's run differs from the recorded run, one line per difference. Returns no
+/// lines if the digests match. `replay` feeds the run's events to a reader.
 pub(crate) fn changes(
     repro: &Repro,
     ran: &Ran,

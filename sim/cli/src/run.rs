@@ -1,6 +1,6 @@
-//! `squall run`: scenarios, seeds, and what came of each run.
+//! `squall run`: runs scenarios and repros and prints their verdicts.
 //!
-//! A seed is printed before its run begins.
+//! The seed is always printed before the run starts.
 
 use crate::args::RunArgs;
 use crate::catalogue::Catalogue;
@@ -29,7 +29,7 @@ use squall_explore::watch::Watchdog;
 use squall_explore::{Executor, Ran, Readers, Tally};
 use std::ops::RangeInclusive;
 
-/// Runs what the arguments say.
+/// Runs the scenarios or repros named on the command line.
 pub(crate) fn run(
     catalogue: &Catalogue,
     options: &RunArgs,
@@ -57,7 +57,7 @@ pub(crate) fn run(
         };
     }
     let seeds = wanted_seeds(options)?;
-    // In quotes, since a name such as `7` would be read as a number.
+    // Quote the value, or a directory name such as `7` would be parsed as a number.
     let kept = options.keep.iter().map(|folder| format!("config.keep={}", Value::from(&**folder)));
     let sets: Vec<String> = options.sets.iter().cloned().chain(kept).collect();
     let chosen = inputs::chosen(catalogue, &options.scenarios, &sets)?;
@@ -100,14 +100,15 @@ pub(crate) fn run(
     Ok(exit)
 }
 
-/// A single run is never vacuous, but `[chaos]` that no seed would inject is worth a warning.
+/// Warns if the scenario has `[chaos]` faults that no seed can inject. This is only a warning,
+/// because a single run never counts as vacuous.
 fn warn_of_obstructed_chaos(chosen: &Chosen<'_>, console: &mut Console<'_>) {
     for gap in Tally::of(&chosen.planner).coverage.gaps(true) {
         console.remark(&format!("squall: warning: {}: {}", chosen.called, gap.sentence()));
     }
 }
 
-/// Refuses options that are about a single run.
+/// Rejects options that apply only to a single run.
 fn refuse_with_many(options: &RunArgs) -> Result<(), Stop> {
     let given = [
         ("--trace", options.trace.is_some()),
@@ -126,7 +127,7 @@ fn refuse_with_many(options: &RunArgs) -> Result<(), Stop> {
 const KEEP_NEEDS_ONE_RUN: &str =
     "--keep and `config.keep` need a single run: name one scenario and one --seed";
 
-/// Refuses to keep several runs, which would overwrite each other.
+/// Rejects `--keep` for multiple runs, whose files would overwrite each other.
 fn refuse_keep(chosen: &[Chosen<'_>], seed: u64) -> Result<(), Stop> {
     for Chosen { planner, .. } in chosen {
         if planner.subject().starts_programs() && planner.plan(seed)?.config["keep"].is_string() {
@@ -136,8 +137,8 @@ fn refuse_keep(chosen: &[Chosen<'_>], seed: u64) -> Result<(), Stop> {
     Ok(())
 }
 
-/// The plan of a repro. Only `--keep` keeps its run: a `config.keep` in the file names the folder
-/// of the run that it was made from.
+/// Returns the plan to run for a repro. Removes any stored `config.keep`, which points to the
+/// original run's directory, and applies `--keep` instead.
 fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result<Plan, Stop> {
     let mut plan = repro.plan.clone();
     if !subject.starts_programs() {
@@ -151,7 +152,7 @@ fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result
     Ok(plan)
 }
 
-/// Refuses options that would change what a repro runs.
+/// Rejects options that would change the run stored in a repro.
 fn refuse_with_repro(path: &str, options: &RunArgs) -> Result<(), Stop> {
     let given = [
         ("--seed", options.seed.is_some()),
@@ -161,12 +162,12 @@ fn refuse_with_repro(path: &str, options: &RunArgs) -> Result<(), Stop> {
     match given.into_iter().find(|(_, given)| *given) {
         None => Ok(()),
         Some((option, _)) => Err(Stop::Words(format!(
-            "{path} is a repro, which already fixes the run: leave out {option}"
+            "{path} is a repro, which already determines the run: omit {option}"
         ))),
     }
 }
 
-/// The seeds that the user asks for.
+/// The seeds requested on the command line.
 enum Wanted {
     Any,
     One(u64),
@@ -181,7 +182,6 @@ fn wanted_seeds(options: &RunArgs) -> Result<Wanted, Stop> {
     })
 }
 
-/// One scenario with one seed.
 fn one(
     chosen: &Chosen<'_>,
     seed: u64,
@@ -204,7 +204,6 @@ fn one(
     one_plan(&case, plan, options, console, watchdog)
 }
 
-/// A repro.
 fn repro(
     catalogue: &Catalogue,
     path: &str,
@@ -227,23 +226,22 @@ fn repro(
     one_plan(&case, repro_plan(subject, &repro, options)?, options, console, watchdog)
 }
 
-/// What is run, and the commands that run it again, open it, and run it with many seeds.
+/// The subject of a single run, with the follow-up commands to suggest after the verdict.
 struct Case<'a> {
     called: &'a str,
     subject: &'a dyn Subject,
     again: String,
     watch: String,
     more: Option<String>,
-    /// The command that makes it smaller.
     smaller: Option<String>,
-    /// The command that explains it, if it is a repro.
+    /// The `squall explain` command. Suggested only for repros.
     why: Option<String>,
     origin: Origin,
-    /// The repro that it is run from.
+    /// The repro being run, if any.
     written: Option<&'a Repro>,
 }
 
-/// One plan.
+/// Runs one plan, prints the verdict, and writes the requested trace and repro files.
 fn one_plan(
     case: &Case<'_>,
     plan: Plan,
@@ -268,7 +266,7 @@ fn one_plan(
         .and(capture.as_mut().map(|capture| capture as _))
         .and(observer.as_mut().map(|observer| observer as _));
     executor.keep_next_run();
-    // Only a trace and a comparison need the history of a run that passes.
+    // The history of a passing run is needed only for a trace or a determinism check.
     let ran = if options.trace.is_some() || options.check_determinism {
         executor.run(plan, readers.as_reader())?
     } else {
@@ -302,8 +300,8 @@ fn one_plan(
     Ok(exit)
 }
 
-/// A run that has ended. Real programs are captured while they run, so that nothing has to start
-/// them a second time. For Rust nodes, a second run is cheaper than a capture.
+/// A finished run whose events can be replayed. Runs of real programs are captured, so the programs
+/// need not be started again. For Rust nodes, rerunning is cheaper than capturing.
 #[derive(Clone, Copy)]
 struct Finished<'a> {
     ran: &'a Ran,
@@ -311,7 +309,7 @@ struct Finished<'a> {
 }
 
 impl Finished<'_> {
-    /// Shows the run to a reader.
+    /// Feeds the run's events to `reader`, from the capture or by rerunning the plan.
     fn reread(
         self,
         executor: &mut Executor<'_>,
@@ -325,17 +323,17 @@ impl Finished<'_> {
         Ok(self.ran.report.clone())
     }
 
-    /// A repro of the run, with its faults as they were injected.
+    /// Creates a repro of the run, with faults pinned to the times and targets that were injected.
     fn pin(self, executor: &mut Executor<'_>, origin: Origin) -> Result<Repro, PlanError> {
         let plan = self.ran.plan.pinned(self.ran.report.faults.clone());
         if self.capture.is_none() {
             return executor.record_repro(plan, origin);
         }
-        // Pinning does not change a run, so the capture is that of the pinned plan too.
+        // Pinning does not change the run, so the capture is also valid for the pinned plan.
         Repro::record(plan, origin, &mut |_, reader| self.reread(executor, reader))
     }
 
-    /// The events around the violation, if there is one.
+    /// Returns the story of the violation, or `None` if no property was violated.
     fn story(self, executor: &mut Executor<'_>) -> Result<Option<Story>, PlanError> {
         let report = &self.ran.report;
         let Ending::Violated(violation) = &report.outcome.ending else { return Ok(None) };
@@ -345,7 +343,7 @@ impl Finished<'_> {
     }
 }
 
-/// Prints the line before the first run: data for people, words beside JSON.
+/// Prints the heading before the first run. With `--json`, the heading goes to standard error.
 pub(crate) fn announce(
     line: &str,
     options: &RunArgs,
@@ -358,7 +356,7 @@ pub(crate) fn announce(
     Ok(())
 }
 
-/// If a repro's run has strayed, runs the one that the repro was made from.
+/// Checks whether a repro is stale, and if so runs the original plan.
 fn strayed<'a>(
     case: &Case<'a>,
     ran: &Ran,
@@ -368,14 +366,14 @@ fn strayed<'a>(
 ) -> Result<Option<Strayed<'a>>, Stop> {
     let Some(repro) = case.written else { return Ok(None) };
     let mut begin = |plan: &Plan| {
-        let line = "the repro runs differently with this code, so the original run decides:";
+        let line = "the repro runs differently with this code, so the original run is checked:";
         announce(line, options, console)?;
         announce(&heading(&repro.origin.scenario, plan), options, console)
     };
     Strayed::of(executor, repro, ran, &mut begin)
 }
 
-/// Prints what came of a run, or of the one that decides in its place.
+/// Prints the verdict of a run. For a stale repro, prints the verdict of the original run.
 fn show(
     case: &Case<'_>,
     finished: Finished<'_>,
@@ -389,7 +387,7 @@ fn show(
     let original = strayed.and_then(Strayed::original);
     let decisive = original.map_or(finished, |ran| Finished { ran, capture: None });
     let ran = decisive.ran;
-    // The verdict is printed even if its story cannot be.
+    // Print the verdict even if building the story fails.
     let (story, trouble) = match decisive.story(executor) {
         Ok(story) => (story, None),
         Err(error) => (None, Some(error.to_string())),
@@ -423,12 +421,12 @@ fn show(
     }
 }
 
-/// The complete command that repeats a run.
+/// Formats the command that repeats a run.
 pub(crate) fn again(program: &str, called: &str, seed: u64, options: &RunArgs) -> String {
     command(program, called, &format!("--seed {seed}"), options)
 }
 
-/// The complete command that runs many seeds.
+/// Formats the command that repeats a range of seeds.
 pub(crate) fn again_many(
     program: &str,
     called: &str,

@@ -1,6 +1,6 @@
-//! `squall shrink`: a failing run, reduced to a small one that fails in the same way.
+//! `squall shrink`: reduces a failing run to a small one that fails in the same way.
 //!
-//! The invariant: the repro that is written was run once more, and failed in the same way.
+//! The shrunk plan is rerun before it is written, to confirm that it still fails in the same way.
 
 use crate::args::{FailureArgs, LimitArgs, SearchArgs};
 use crate::catalogue::Catalogue;
@@ -22,13 +22,13 @@ use squall_explore::{Crew, Executor};
 use std::path::Path;
 use std::time::Duration;
 
-/// What `shrink` takes.
+/// Arguments of `squall shrink`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(crate) struct ShrinkArgs {
     #[command(flatten)]
     pub(crate) failure: FailureArgs,
-    /// Write the small repro to this file; by default it is named after the input.
+    /// Write the shrunk repro to this file; by default it is named after the input.
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<String>,
     #[command(flatten)]
@@ -45,20 +45,20 @@ With --json, the object has \"version\": 1, \"kind\": \"shrink\" and signature, 
 and after (each with events, faults, operations, nodes, clients, messages, simulated_ns), runs,
 wall_ns, complete, changed (a list of settings, each with key, before, after), repro.";
 
-/// No search runs more plans than this at once, so more threads would only be idle.
+/// The maximum number of plans that a search runs concurrently. Additional threads would be idle.
 const JOBS_MAX: usize = 64;
 
-/// The time and the cores that a command may use that runs many plans.
+/// Time and parallelism limits for a command that runs many plans.
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
     handler_timeout: Duration,
-    /// When no further run starts, by the clock of the console.
+    /// The time on the console's clock after which no new run is started.
     deadline: Option<Duration>,
     jobs: usize,
 }
 
 impl Limits {
-    /// What the user has set. The time counts from now.
+    /// Builds the limits from command-line options. The deadline is measured from now.
     pub(crate) fn of(
         search: &SearchArgs,
         handler_timeout: Duration,
@@ -73,13 +73,14 @@ impl Limits {
         Ok(Limits { handler_timeout, deadline, jobs })
     }
 
-    /// The same with half of the time that is left.
+    /// Returns a copy whose deadline is halfway between now and the current deadline.
     pub(crate) fn halved(self, console: &Console<'_>) -> Limits {
         let now = (console.clock)();
         Limits { deadline: self.deadline.map(|end| now + end.saturating_sub(now) / 2), ..self }
     }
 
-    /// A function that says whether the time is up or the user has interrupted the command.
+    /// Returns a closure that is true once the deadline has passed or the user has interrupted the
+    /// command.
     pub(crate) fn stop<'c>(self, console: &Console<'c>) -> impl Fn() -> bool + Sync + use<'c> {
         let (clock, interrupted) = (console.clock, console.interrupted);
         move || interrupted() || self.deadline.is_some_and(|deadline| clock() >= deadline)
@@ -93,7 +94,7 @@ impl Limits {
         Executor::new(subject, console.clock, watchdog(self.handler_timeout))
     }
 
-    /// A function that runs plans in parallel; `None` for one job.
+    /// Returns a function that runs plans in parallel, or `None` if there is only one job.
     pub(crate) fn parallel<'a, 'c: 'a>(
         self,
         subject: &'a dyn Subject,
@@ -108,16 +109,16 @@ impl Limits {
     }
 }
 
-/// A failing run by name, by file or by repro.
+/// A failing run selected on the command line.
 pub(crate) struct Given<'a> {
     pub(crate) subject: &'a dyn Subject,
     pub(crate) plan: Plan,
     pub(crate) origin: Origin,
-    /// What the heading calls it.
+    /// The scenario name or file path, shown in the heading.
     pub(crate) called: String,
 }
 
-/// The run that the arguments name.
+/// Resolves the arguments, either a repro or a scenario and a seed, to a failing run.
 pub(crate) fn given<'a>(
     catalogue: &'a Catalogue,
     arguments: &FailureArgs,
@@ -129,7 +130,7 @@ pub(crate) fn given<'a>(
     if what.ends_with(repro_file::END) {
         if seed.is_some() {
             let message =
-                format!("{what} is a repro, which already fixes the run: leave out --seed");
+                format!("{what} is a repro, which already determines the run: omit --seed");
             return Err(Stop::Words(message));
         }
         let (subject, repro) = repro_file::read(catalogue, what)?;
@@ -151,7 +152,7 @@ pub(crate) fn given<'a>(
         }));
     }
     let Some(seed) = seed else {
-        // A name that is wrong is told first.
+        // Report an unknown scenario name before complaining about the missing seed.
         inputs::documents(catalogue, what)?;
         let message = format!("{what} is a scenario: add --seed N to choose a run");
         return Err(Stop::Words(message));
@@ -229,7 +230,7 @@ pub(crate) fn shrink(
     Ok(if (console.interrupted)() { Exit::Interrupted } else { Exit::Fine })
 }
 
-/// What to do next with a repro.
+/// Formats the suggested `run`, `replay` and `explain` commands for a repro.
 fn commands(path: &str, limit: &LimitArgs, console: &Console<'_>) -> [String; 3] {
     let (all, path) = (limit.flags(), quoted_path(path));
     let commands = [
@@ -243,7 +244,8 @@ fn commands(path: &str, limit: &LimitArgs, console: &Console<'_>) -> [String; 3]
     })
 }
 
-/// The settings that shrinking changed, wrapped and indented; no line if there are none.
+/// Formats the settings that shrinking changed as wrapped, indented lines. Returns no lines if
+/// nothing changed.
 pub(crate) fn changed_lines(changed: &[SettingChange], indent: usize, paint: Paint) -> Vec<String> {
     let mut items: Vec<String> = changed.iter().map(ToString::to_string).collect();
     let Some(first) = items.first_mut() else { return Vec::new() };
@@ -252,17 +254,16 @@ pub(crate) fn changed_lines(changed: &[SettingChange], indent: usize, paint: Pai
     lines.into_iter().map(|line| format!("{:indent$}{line}", "")).collect()
 }
 
-/// Why a repro is not written: its run breaks something else each time.
+/// Formats the error for a shrunk plan that fails differently when it is rerun.
 fn diverged(first: &str, second: Option<&str>) -> String {
     let second = second.map_or("nothing".to_string(), |second| format!("`{second}`"));
     format!(
-        "squall: not deterministic: the shrunk run broke `{first}`, and run again it broke \
-         {second}; no repro was written"
+        "squall: not deterministic: the shrunk run violated `{first}`, but a rerun violated {second}; no repro was written"
     )
 }
 
-/// Shrinks a run that is to be looked at, in half of the time. `None` if it was shrunk before, or
-/// breaks no promise.
+/// Shrinks a run before it is explained or reported, using half of the remaining time. Returns
+/// `None` if the run is already shrunk or violates no property, or if time has run out.
 pub(crate) fn shrunk_first(
     subject: &dyn Subject,
     plan: &Plan,
@@ -270,7 +271,7 @@ pub(crate) fn shrunk_first(
     console: &mut Console<'_>,
     limits: Limits,
 ) -> Result<Option<Shrunk>, Stop> {
-    // Shrinking writes out the operations before all else.
+    // An explicit list of operations means that the plan has already been shrunk.
     if plan.operations.is_some() || limits.stop(console)() {
         return Ok(None);
     }
@@ -282,7 +283,7 @@ pub(crate) fn shrunk_first(
     }
 }
 
-/// How far a run was shrunk, and which settings that changed.
+/// Formats the event counts before and after shrinking, and the settings that changed.
 pub(crate) fn summary(shrunk: &Shrunk, paint: Paint) -> Vec<String> {
     let (before, after) = (number(shrunk.before.events), count(shrunk.after.events, "event"));
     let rest = if shrunk.ended == Ended::Stopped { "; stopped, may not be minimal" } else { "" };
@@ -291,7 +292,7 @@ pub(crate) fn summary(shrunk: &Shrunk, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// Shrinks with a line of progress.
+/// Shrinks a plan while showing a progress line.
 fn smaller(
     subject: &dyn Subject,
     plan: &Plan,
@@ -326,9 +327,9 @@ fn smaller(
     shrunk
 }
 
-/// The plan that `--pin` made this one from, unless it was edited or the code has changed. It has
-/// the same run, and shrinks far better: a fault that aims at the leader still hits it when the
-/// election has gone another way.
+/// Returns the plan that `--pin` derived `plan` from, unless `plan` was edited or the code has
+/// changed. The unpinned plan produces the same run but shrinks much better: a fault that targets
+/// the leader still hits the leader when a different node wins the election.
 fn unpinned(
     subject: &dyn Subject,
     plan: &Plan,
@@ -342,7 +343,7 @@ fn unpinned(
     (run(&drawn, None).ok()?.report.faults == plan.faults).then_some(drawn)
 }
 
-/// The file of a repro that nobody named: `raft-partition-42.json`, or `found-small.json`.
+/// Returns the default repro path, such as `raft-partition-42.json` or `found-small.json`.
 fn beside(called: &str, origin: &Origin) -> String {
     if let Some(stem) = called.strip_suffix(repro_file::END) {
         return format!("{stem}-small.json");
@@ -350,13 +351,13 @@ fn beside(called: &str, origin: &Origin) -> String {
     format!("{}.json", run_name(called, &origin.seed))
 }
 
-/// The name of a run for files: `raft-partition-42`.
+/// Returns a file stem that identifies a run, such as `raft-partition-42`.
 pub(crate) fn run_name(called: &str, seed: &str) -> String {
     let stem = called.strip_suffix(".toml").unwrap_or(called);
     format!("{}-{seed}", stem.trim_start_matches(['.', '/']).replace('/', "-"))
 }
 
-/// The sizes before and after, and what it took.
+/// Formats the run's size before and after shrinking, and the runs and time spent.
 fn table(shrunk: &Shrunk, wall_ns: u64, paint: Paint) -> Vec<String> {
     let Shrunk { before, after, signature, .. } = shrunk;
     let mut lines =
@@ -378,7 +379,7 @@ fn table(shrunk: &Shrunk, wall_ns: u64, paint: Paint) -> Vec<String> {
     };
     let rest = match shrunk.ended {
         Ended::Complete => "",
-        Ended::Spent => "; stopped at the limit of effort, may not be minimal",
+        Ended::Spent => "; stopped at the search limit, may not be minimal",
         Ended::Stopped => "; stopped, may not be minimal",
     };
     lines.push(String::new());

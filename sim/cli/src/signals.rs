@@ -1,4 +1,5 @@
-//! SIGINT and SIGTERM: either the command stops by itself, or the process cleans up and ends.
+//! Handles SIGINT and SIGTERM. A command that polls for interrupts stops gracefully; otherwise the
+//! process cleans up and exits.
 
 use crate::exit::Exit;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -9,12 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Once, OnceLock};
 
 static HANDLE: OnceLock<Handle> = OnceLock::new();
-/// Completed once the command polls [`interrupted`].
+/// Completed the first time that the command calls [`was_interrupted`].
 static POLLED: Once = Once::new();
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Starts the thread that handles signals. If that fails, they keep their default action.
-#[expect(clippy::disallowed_methods, reason = "the thread is no part of a run")]
+/// Starts the signal handling thread. If registration fails, signals keep their default action.
+#[expect(clippy::disallowed_methods, reason = "the thread is not part of a run")]
 pub(crate) fn listen() {
     let Ok(mut signals) = Signals::new([SIGINT, SIGTERM]) else { return };
     HANDLE.get_or_init(|| signals.handle());
@@ -31,14 +32,15 @@ fn handle(signal: i32) {
     }
     cleanup::run();
     if !polled {
-        // A shell stops its script only if the command died of the signal.
+        // Re-raise the signal, because a shell aborts a script only if the command was killed by
+        // it.
         let _ = emulate_default_handler(signal);
     }
     std::process::exit(i32::from(Exit::Interrupted.code()));
 }
 
-/// Whether a signal has arrived since the first call. After that call, only a second signal ends
-/// the process.
+/// Returns true if a signal has arrived since the first call. After the first call, it takes a
+/// second signal to terminate the process.
 pub(crate) fn interrupted() -> bool {
     POLLED.call_once(|| {
         if let Some(handle) = HANDLE.get() {

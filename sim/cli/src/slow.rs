@@ -1,6 +1,7 @@
-//! Which property makes a run slow, if one does.
+//! Detects a property whose checks dominate the time of a slow run.
 //!
-//! Nobody waits for the answer longer than for the run itself.
+//! Each property is timed on a short prefix of the run, so that the diagnosis takes less time than
+//! the run itself.
 
 use crate::exit::Stop;
 use crate::words::number;
@@ -8,17 +9,18 @@ use squall_engine::monitor::Form;
 use squall_engine::plan::Plan;
 use squall_explore::{Executor, Ran};
 
-/// A run that takes less than this is fast.
+/// Runs that take less wall time than this are not diagnosed.
 const FAST_NS: u64 = 2_000_000_000;
-/// And so is one with more events than this a second.
+/// Runs that process more events per second than this are not diagnosed.
 const FAST_RATE: u64 = 50_000;
-/// Less than this cannot be measured.
+/// The shortest duration that can be measured reliably.
 const SHORT_NS: u64 = 1_000_000;
-/// Which part of the events each property is tried with, and how many it needs at least.
+/// Each property is timed on `1 / SAMPLE_DIVISOR` of the run's events, but on at least
+/// `MIN_SAMPLE_EVENTS`.
 const PART: u64 = 50;
 const EVENTS_MIN: u64 = 200;
 
-/// The property that takes more than half of the time of a slow run, in words.
+/// Returns a warning if one property accounts for more than half the time of a slow run.
 pub(crate) fn slow_property(
     executor: &mut Executor<'_>,
     ran: &Ran,
@@ -26,7 +28,7 @@ pub(crate) fn slow_property(
     let subject = executor.subject();
     let events = ran.report.outcome.events;
     let rate = u128::from(subject.cost(events)) * 1_000_000_000 / u128::from(ran.wall_ns.max(1));
-    // The time of real programs is their own, not that of a property.
+    // Runs of real programs are slow because of the programs, not because of a property.
     if subject.starts_programs() || ran.wall_ns < FAST_NS || rate > u128::from(FAST_RATE) {
         return Ok(None);
     }

@@ -1,5 +1,5 @@
-//! The story of a violation as a space-time diagram: a column for each participant, a row for each
-//! step.
+//! Renders the story of a violation as a space-time diagram, with one column per participant and
+//! one row per step.
 
 use crate::console::Paint;
 use crate::words::shortened;
@@ -8,16 +8,16 @@ use squall_explore::past::{Step, StepKind};
 use squall_replay::short_name;
 use std::collections::BTreeSet;
 
-/// How far the columns are apart, and how far if there are many.
+/// The lane spacing in characters: wide by default, narrow if there are many participants.
 const WIDE: usize = 5;
 const NARROW: usize = 3;
-/// More participants than this are many; of more than this only those in the story are drawn.
+/// The narrow lane spacing is used if there are more lanes than this.
 const MANY: usize = 10;
-/// The columns before those of the participants, and those that the words behind them need.
+/// The widths reserved to the left of the lanes (event id and time) and to the right (label).
 const FRONT: usize = 24;
 const WORDS: usize = 24;
 
-/// The rows, a heading first.
+/// Renders the diagram as a header line followed by one line per step.
 pub(crate) fn diagram(found: &Explanation, paint: Paint) -> Vec<String> {
     let told: BTreeSet<&str> = found
         .story
@@ -57,7 +57,7 @@ pub(crate) fn diagram(found: &Explanation, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// What stands beside a row.
+/// Returns the text shown to the right of a step's row.
 fn label(step: &Step) -> String {
     match (&step.role, step.kind) {
         (Some(role), StepKind::Delivery | StepKind::Timer) if !role.is_empty() => {
@@ -110,7 +110,7 @@ impl Chart<'_> {
         cells.into_iter().collect()
     }
 
-    /// A level arrow from one lane to another.
+    /// Draws a horizontal arrow between two lanes.
     fn arrow(&self, cells: &mut [char], from: usize, to: usize, end: char) {
         let (from, to) = (from * self.pitch, to * self.pitch);
         for (at, cell) in cells.iter_mut().enumerate().take(from.max(to)).skip(from.min(to) + 1) {

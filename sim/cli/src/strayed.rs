@@ -1,5 +1,6 @@
-//! Repros whose run passes only because it has changed: it is no longer the run that failed, which
-//! says nothing about the bug. The run that the repro was made from decides.
+//! Handles stale repros. A repro is stale if it passes but no longer matches the recorded failing
+//! run, so the pass does not show that the bug is fixed. The verdict then comes from the original
+//! run that the repro was created from.
 
 use crate::exit::{Exit, Stop};
 use crate::many::verdict;
@@ -10,16 +11,16 @@ use squall_engine::run::Ending;
 use squall_explore::repro::Repro;
 use squall_explore::{Executor, Ran};
 
-/// A repro whose run has strayed.
+/// A repro that passes but no longer matches its recorded run.
 pub(crate) struct Strayed<'a> {
     repro: &'a Repro,
-    /// The run that it was made from, if that can still be drawn.
+    /// The run that the repro was created from, if its plan can be regenerated.
     original: Option<Ran>,
 }
 
 impl<'a> Strayed<'a> {
-    /// Looks at what came of a repro. If its run has strayed, runs the original one; `begin` is
-    /// told of it before.
+    /// Returns `None` unless `run` shows that the repro is stale. For a stale repro, calls
+    /// `on_start` with the original plan and then runs that plan.
     pub(crate) fn of(
         executor: &mut Executor<'_>,
         repro: &'a Repro,
@@ -37,17 +38,19 @@ impl<'a> Strayed<'a> {
         Ok(Some(Strayed { repro, original }))
     }
 
-    /// The run that the repro was made from, if that can still be drawn.
+    /// Returns the run that the repro was created from, if its plan could be regenerated.
     pub(crate) fn original(&self) -> Option<&Ran> {
         self.original.as_ref()
     }
 
-    /// The run that decides: the original one, or else the repro's own.
+    /// Returns the run that determines the verdict: the original run if available, otherwise
+    /// `repro_run`.
     pub(crate) fn decides<'b>(&'b self, own: &'b Ran) -> &'b Ran {
         self.original.as_ref().unwrap_or(own)
     }
 
-    /// What a verdict is worth, and what came of the run that did not count.
+    /// Returns the note printed with the verdict, which explains how the repro's run relates to the
+    /// original run.
     pub(crate) fn note(&self, called: &str, own: &Ran) -> String {
         match &self.original {
             None => "This run has changed since it was recorded, so this does not show that the \
@@ -63,7 +66,7 @@ impl<'a> Strayed<'a> {
         }
     }
 
-    /// What stands before a verdict in a list.
+    /// Returns the text that precedes the verdict in a list of repros.
     pub(crate) fn mark(&self) -> &'static str {
         match &self.original {
             None => "no longer the run that failed: ",
@@ -71,7 +74,7 @@ impl<'a> Strayed<'a> {
         }
     }
 
-    /// Adds the run that decides to the object of the repro's own.
+    /// Adds the original run and its exit code to the JSON object of the repro's run.
     pub(crate) fn add_to(&self, object: &mut Value) {
         object["original"] = Value::Null;
         if let Some(ran) = &self.original {

@@ -1,5 +1,5 @@
-//! `squall bench kernel`: how many messages a second the simulator delivers, beside a bare event
-//! loop that does the same work.
+//! `squall bench kernel`: measures the simulator's message throughput against a minimal event loop
+//! that does the same work.
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;
@@ -8,15 +8,15 @@ use crate::json::VERSION;
 use serde_json::json;
 use std::num::NonZeroU16;
 
-/// What `bench kernel` takes.
+/// Arguments of `squall bench kernel`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(crate) struct KernelArgs {
     /// Measure only these workloads; by default, all of them.
     #[arg(value_name = "WORKLOAD")]
     pub(crate) workloads: Vec<String>,
-    /// The number of turns that each side has; the median counts.
-    #[arg(long, value_name = "N", default_value_t = NonZeroU16::new(9).expect("it is not 0"))]
+    /// The number of measurements of each implementation; the median is reported.
+    #[arg(long, value_name = "N", default_value_t = NonZeroU16::new(9).expect("9 is non-zero"))]
     pub(crate) turns: NonZeroU16,
     /// Print JSON: one object per line for each workload.
     #[arg(long)]
@@ -24,15 +24,15 @@ pub(crate) struct KernelArgs {
 }
 
 const AFTER: &str = "\
-Both sides deliver the same messages, in turns, on one core. The bare loop is a binary heap, a small
-random generator and a hash: no network, disks, clocks, faults, checks or traces. Only the ratio can
+Both loops deliver the same messages, taking turns on one core. The bare loop is a binary heap, a
+small PRNG and a hash, without network, disks, clocks, faults, checks or traces. Only the ratio can
 be compared between machines.
 
 In pingpong, one message goes back and forth between two nodes. In flood-N, each of N nodes has ten
-messages on their way, and a node that gets one sends one to a random node. In timers-N, it sets its
-timer anew as well.";
+messages in flight, and forwards each message that it receives to a random node. In timers-N, a node
+also resets its timer on each message.";
 
-/// Measures what the arguments say.
+/// Benchmarks the selected workloads and prints one row for each.
 pub(crate) fn kernel(
     catalogue: &Catalogue,
     options: &KernelArgs,
@@ -42,9 +42,9 @@ pub(crate) fn kernel(
     if let Some(wrong) = options.workloads.iter().find(|name| !all.contains(&name.as_str())) {
         let there = match all.is_empty() {
             true => "this program has none".to_string(),
-            false => format!("there are {}", all.join(", ")),
+            false => format!("the workloads are {}", all.join(", ")),
         };
-        return Err(Stop::Words(format!("no workload is called `{wrong}`; {there}")));
+        return Err(Stop::Words(format!("no workload named `{wrong}`; {there}")));
     }
     if !options.json {
         console.line("million deliveries per second")?;

@@ -1,4 +1,4 @@
-//! `squall bench`: how fast things are on this machine.
+//! `squall bench`: benchmarks of the simulation kernel and of the search strategies.
 
 mod kernel;
 mod search;
@@ -7,24 +7,23 @@ use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::{Exit, Stop};
 
-/// What `bench` takes.
+/// Arguments of `squall bench`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct BenchArgs {
-    /// What is measured.
+    /// The benchmark to run.
     #[command(subcommand)]
     pub(crate) what: BenchCommand,
 }
 
-/// What can be measured.
+/// The available benchmarks.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub(crate) enum BenchCommand {
-    /// Measure how often and how soon each strategy finds each known bug.
+    /// Measure how often and how quickly each strategy finds each known bug.
     Search(search::SearchArgs),
-    /// Measure how many messages a second the simulator delivers.
+    /// Measure how many messages per second the simulator delivers.
     Kernel(kernel::KernelArgs),
 }
 
-/// Measures what the arguments say.
 pub(crate) fn bench(
     catalogue: &Catalogue,
     options: &BenchArgs,

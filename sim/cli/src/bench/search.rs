@@ -1,4 +1,4 @@
-//! `squall bench search`: how soon each strategy finds the bugs that scenarios expect.
+//! `squall bench search`: measures how quickly each search strategy finds known bugs.
 
 use crate::catalogue::Catalogue;
 use crate::console::{Console, watchdog};
@@ -14,7 +14,7 @@ use squall_explore::sweep::{Finding, Kind, Lane, Outside};
 use squall_explore::watch::{PATIENCE, Watchdog};
 use std::time::Duration;
 
-/// What `bench search` takes.
+/// Arguments of `squall bench search`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(crate) struct SearchArgs {
@@ -24,7 +24,7 @@ pub(crate) struct SearchArgs {
     /// Measure only this strategy; may be repeated.
     #[arg(long, value_name = "NAME")]
     pub(crate) strategy: Vec<StrategyName>,
-    /// The number of runs for the share of hits.
+    /// The number of runs used to estimate the hit rate.
     #[arg(long, value_name = "N", default_value_t = 1_000)]
     pub(crate) seeds: u64,
     /// The number of campaigns, each of which runs until its first hit.
@@ -42,14 +42,14 @@ pub(crate) struct SearchArgs {
 }
 
 const AFTER: &str = "\
-A hit is a run that violates the property that the scenario expects. The share of hits has its 95 %
+A hit is a run with the violation that the scenario expects. The hit rate is shown with its 95 %
 confidence interval (Wilson). \"first hit\" is the median, over all campaigns, of the number of runs
 until the first hit; a campaign without a hit is censored.
 
-The first 256 runs of guided and portfolio are planned before anything was learnt, so earlier hits
-say nothing about the learning.";
+The first 256 runs of guided and portfolio are planned without feedback, so hits within those runs
+do not show how well the feedback works.";
 
-/// This machine, without a folder.
+/// The host interface for a benchmark sweep. Failures are not written to disk.
 struct Machine<'a> {
     clock: &'a (dyn Fn() -> Duration + Sync),
     interrupted: &'a (dyn Fn() -> bool + Sync),
@@ -73,14 +73,14 @@ impl Outside for Machine<'_> {
     }
 }
 
-/// What was measured of one scenario and strategy.
+/// The measurements for one combination of scenario and strategy.
 struct Row {
     scenario: String,
     strategy: Kind,
     measured: Measured,
 }
 
-/// Measures what the arguments say.
+/// Measures each selected strategy on each selected scenario and prints one row per pair.
 pub(crate) fn search(
     catalogue: &Catalogue,
     options: &SearchArgs,
@@ -126,7 +126,7 @@ pub(crate) fn search(
     Ok(Exit::Fine)
 }
 
-/// The scenarios that expect a violation.
+/// Returns the selected scenarios that expect a violation.
 fn planted<'a>(catalogue: &'a Catalogue, options: &SearchArgs) -> Result<Vec<Lane<'a>>, Stop> {
     let all = ["all".to_string()];
     let named = !options.scenarios.is_empty();

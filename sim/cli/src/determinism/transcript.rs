@@ -1,4 +1,4 @@
-//! Finds the first program, and the first byte of its output, that differs between two runs.
+//! Compares the output of real programs in two runs and finds the first byte that differs.
 
 use crate::words::number;
 use serde::Deserialize;
@@ -10,7 +10,8 @@ use squall_explore::watch::cleanup;
 use std::fs;
 use std::path::PathBuf;
 
-/// A folder in which real programs leave all that they say in two runs; none for other nodes.
+/// A temporary directory in which real programs record their output during two runs. No directory
+/// is used for Rust nodes.
 pub(super) struct Kept {
     folder: Option<PathBuf>,
     _cleanup: Option<cleanup::Guard>,
@@ -24,7 +25,7 @@ impl Kept {
         Kept { _cleanup: folder.clone().map(remove), folder }
     }
 
-    /// A plan that keeps what is said in one of the two places.
+    /// Returns a copy of `plan` that records program output in the subdirectory `subdir`.
     pub(super) fn plan(&self, plan: &Plan, place: &str) -> Plan {
         let mut plan = plan.clone();
         if let Some(folder) = &self.folder {
@@ -33,7 +34,7 @@ impl Kept {
         plan
     }
 
-    /// Where the two runs part, in words.
+    /// Describes the first difference between the two recorded transcripts.
     pub(super) fn parting(&self) -> Option<[String; 3]> {
         let folder = self.folder.as_ref()?;
         let said = |place: &str| fs::read_to_string(folder.join(place).join("said.jsonl")).ok();
@@ -44,13 +45,14 @@ impl Kept {
 impl Drop for Kept {
     fn drop(&mut self) {
         if let Some(folder) = &self.folder {
-            // It is in the folder for what may go at any time.
+            // Ignore errors: a leftover directory in the temp directory is harmless.
             let _ = fs::remove_dir_all(folder);
         }
     }
 }
 
-/// What a program said to somebody until it waited. Each letter of `said` is a byte.
+/// The data that a program sent to one peer before it blocked. Each character of `said` encodes one
+/// byte.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 struct Chunk {
     at_ns: u64,
@@ -60,7 +62,7 @@ struct Chunk {
 }
 
 impl Chunk {
-    /// The chunk in words, from shortly before a byte on.
+    /// Formats the chunk, starting shortly before the given byte offset.
     fn words(&self, byte: usize) -> String {
         let begins = byte.saturating_sub(20);
         let plain = |letter: &char| matches!(letter, ' '..='~');
@@ -74,15 +76,16 @@ impl Chunk {
     }
 }
 
-/// Which program is the first to say something else, in which chunk and byte, counted from 1, and
-/// what it says in both runs.
+/// Finds the first program whose output differs. Returns a line with the program, chunk and byte
+/// (both 1-based), followed by an excerpt from each run.
 fn parting(here: &str, there: &str) -> Option<[String; 3]> {
     let chunks = |text: &str| -> Vec<Chunk> {
         text.lines().map_while(|line| serde_json::from_str(line).ok()).collect()
     };
     let runs = [chunks(here), chunks(there)];
     let same = runs[0].iter().zip(&runs[1]).take_while(|(here, there)| here == there).count();
-    // Two programs may come next, of which one only has to wait for the other that differs.
+    // The two runs may continue with different programs. Skip a program whose chunk is unchanged
+    // and was only reordered.
     let next = runs.iter().filter_map(|run| Some(&run.get(same)?.from));
     let own = |name: &String| {
         runs.each_ref().map(|run| run[same..].iter().find(|chunk| chunk.from == *name))
@@ -103,7 +106,6 @@ fn parting(here: &str, there: &str) -> Option<[String; 3]> {
     Some([who, words(here), words(there)])
 }
 
-/// The number of something that is at this place, as people count.
 fn number_of(place: usize) -> String {
     number(place as u64 + 1)
 }
@@ -112,7 +114,7 @@ fn number_of(place: usize) -> String {
 mod tests {
     use super::*;
 
-    /// What two runs said, as seconds, a program and its words, and how they part.
+    /// Diffs two transcripts, given as `(seconds, program, output)` tuples.
     fn told(here: &[(u64, &str, &str)], there: &[(u64, &str, &str)]) -> Option<String> {
         let text = |run: &[(u64, &str, &str)]| {
             let line = |(at, from, said): &(u64, &str, &str)| {
@@ -136,7 +138,7 @@ mod tests {
         let wanted = "n1 is the first to differ: chunk 2, byte 4 | 3000.000  to n9  id=\\xfe7 | \
                       3000.000  to n9  id=\\xff7";
         assert_eq!(told(&both, &other).as_deref(), Some(wanted));
-        // It speaks later than here, so that another one comes first.
+        // n2 sends later in the second run, so n1's unchanged chunk comes first.
         let late = [both[0], (3, "n1", "id=\u{fe}7"), (4, "n2", "a")];
         let wanted = "n2 is the first to differ: chunk 1 | 2000.000  to n9  a | 4000.000  to n9  a";
         assert_eq!(told(&both, &late).as_deref(), Some(wanted));

@@ -1,4 +1,4 @@
-//! What `sweep` and `merge` take.
+//! Command-line arguments of `squall sweep` and `squall merge`.
 
 use crate::args::LimitArgs;
 use crate::exit::Stop;
@@ -9,15 +9,15 @@ use clap::builder::PossibleValue;
 use squall_explore::sweep::Kind;
 use std::time::Duration;
 
-/// What `sweep` takes.
+/// Arguments of `squall sweep`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
 pub(crate) struct SweepArgs {
-    /// Scenarios, by name, pattern (`raft/*`) or file.
+    /// Scenario names, patterns (`raft/*`) or scenario files.
     #[arg(value_name = "NAME|GLOB|FILE", required = true)]
     pub(crate) scenarios: Vec<String>,
-    /// The seeds: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or with --for as many
-    /// as there is time for.
+    /// The seeds to run: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or unlimited
+    /// with --for.
     #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
     pub(crate) seeds: Option<String>,
     /// Stop starting runs after this long, such as 10m.
@@ -29,36 +29,37 @@ pub(crate) struct SweepArgs {
     /// Stop starting runs after finding this many groups of failures.
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) stop_after: Option<u64>,
-    /// The folder for the results.
+    /// The output directory.
     #[arg(long, value_name = "DIR", default_value = OUT)]
     pub(crate) out: String,
-    /// Run only this part of the sweep: 2/8 is the second of eight. `auto` takes the part from the
-    /// job scheduler.
+    /// Run only one shard of the sweep: 2/8 is the second of eight. `auto` reads the shard from the
+    /// job scheduler's environment.
     #[arg(long, value_name = "I/N|auto")]
     pub(crate) shard: Option<String>,
-    /// Run every combination of the values in [vary] with every seed, instead of a random one.
+    /// Run every combination of the [vary] values with every seed, instead of one random
+    /// combination.
     #[arg(long)]
     pub(crate) grid: bool,
-    /// How to search.
+    /// The search strategy.
     ///
-    /// uniform: plain seeds. swarm: each seed enables a random subset of the chaos. pct: random
-    /// priorities for links, some of which change at a random message. guided: plans that reached
-    /// new states are mutated and run again. portfolio: all of these in turn.
+    /// uniform: independent random seeds. swarm: each seed enables a random subset of the [chaos]
+    /// faults. pct: links get random priorities, some of which change at a random message. guided:
+    /// plans that reached new states are mutated and rerun. portfolio: all of these in rotation.
     #[arg(long, value_name = "NAME", default_value = "uniform")]
     pub(crate) strategy: StrategyName,
-    /// Crash these nodes (n1,n3, a kind, or all) before each of their disk effects and sends, one
-    /// run for each.
+    /// Crash these nodes (n1,n3, a node kind, or all) before each disk operation and each send,
+    /// with one run per crash point.
     #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "lasts"])]
     pub(crate) crash_points: Option<String>,
-    /// A file of known failures, which are shown but do not fail the sweep.
+    /// A file of known failures, which are reported but do not fail the sweep.
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<String>,
-    /// Add the failures that are found to the baseline.
+    /// Add newly found failures to the baseline file.
     #[arg(long, requires = "baseline")]
     pub(crate) write_baseline: bool,
     #[command(flatten)]
     pub(crate) shrinking: ShrinkingArgs,
-    /// Override a key of the scenarios, such as network.loss=5%, also where [vary] sets it.
+    /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) sets: Vec<String>,
     #[command(flatten)]
@@ -68,7 +69,7 @@ pub(crate) struct SweepArgs {
     pub(crate) json: bool,
 }
 
-/// Whether, and for how long, failing runs are shrunk.
+/// Options that control the shrinking of failing runs.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ShrinkingArgs {
     /// Do not shrink failing runs.
@@ -80,14 +81,14 @@ pub(crate) struct ShrinkingArgs {
 }
 
 impl ShrinkingArgs {
-    /// For how long runs are shrunk, if they are.
+    /// Returns the time limit for shrinking, or `None` if shrinking is disabled.
     pub(crate) fn lasts(&self) -> Result<Option<Duration>, Stop> {
         let lasts = inputs::duration("--shrink-for", &self.shrink_for)?;
         Ok((!self.no_shrink).then_some(lasts))
     }
 }
 
-/// A strategy by its name.
+/// A search strategy, wrapped so that clap can parse it by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StrategyName(pub(crate) Kind);
 
@@ -118,16 +119,16 @@ Runs that violate the same property for the same reason form a group. When all r
 three shortest of each group are shrunk. Runs that turn out to have different causes are split into
 groups of their own.
 
-For each group, the folder holds a reproducible failure (a .json file for `run`) and its trace. It
+For each group, the output directory holds a repro (a .json file for `run`) and its trace. It
 also has summary.json, coverage.json and junit.xml. Failures are written as soon as they are found:
-if a sweep is killed, the next one into the same folder resumes from them. Ctrl-C stops cleanly.
+if a sweep is killed, the next one in the same directory resumes from them. Ctrl-C stops cleanly.
 
-With --crash-points, the folder has crash-points.csv with the outcome of each crash.
+With --crash-points, the directory has crash-points.csv with the outcome of each crash.
 
 --shard auto works with Kubernetes, Slurm, AWS Batch, GitLab, Buildkite and CircleCI. If the
-scheduler does not give the number of parts, use auto/N. `squall help guide ci` has examples.
-`squall merge` merges the folders of all parts. In GitHub Actions, every new group is annotated and
-added to the summary of the step.
+scheduler does not give the shard count, use auto/N. `squall help guide ci` has examples.
+`squall merge` merges the output of all shards. In GitHub Actions, every new group is annotated and
+added to the step summary.
 
 With --json, every line is an object with \"version\": 1. A line with \"kind\": \"group\" has
 scenario, signature, expected, known, runs, seed, varied, events, sentence, shrunk (fingerprint,
@@ -137,7 +138,7 @@ For each crash point there is a line with \"kind\": \"crash_point\" and node, st
 signature, skipped.";
 
 impl SweepArgs {
-    /// The complete command that does the same again.
+    /// Formats the command that repeats this sweep.
     pub(crate) fn command(&self, program: &str) -> String {
         let names: String =
             self.scenarios.iter().map(|name| format!(" {}", quoted(name))).collect();
@@ -175,14 +176,14 @@ impl SweepArgs {
     }
 }
 
-/// What `merge` takes.
+/// Arguments of `squall merge`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER_MERGE)]
 pub(crate) struct MergeArgs {
-    /// The folders of all parts.
+    /// The output directories of all shards.
     #[arg(value_name = "DIR", required = true)]
     pub(crate) folders: Vec<String>,
-    /// The folder for the merged results.
+    /// The output directory for the merged results.
     #[arg(long, value_name = "DIR", default_value = OUT)]
     pub(crate) out: String,
     #[command(flatten)]
@@ -193,5 +194,5 @@ pub(crate) struct MergeArgs {
 }
 
 const AFTER_MERGE: &str = "\
-If a part is missing or was interrupted, that is reported, and the result is undecided (exit code 4)
+A missing or interrupted shard is reported, and makes the result undecided (exit code 4)
 unless a failure was found.";
