@@ -1,4 +1,4 @@
-//! Handlers: what arrives at a node, and the handler that takes it in hand.
+//! Delivers messages, timers and sync completions to nodes and runs their handlers.
 
 use super::core::Core;
 use super::nodes::Waiting;
@@ -20,17 +20,18 @@ use crate::units::Span;
 use std::fmt::{Debug, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-/// What becomes of a message that has reached its node.
+/// The outcome of a message arriving at its destination node.
 enum Arrival {
-    /// The node takes it in hand at once.
+    /// The node handles the message immediately.
     Taken,
-    /// It waits in the node's inbox.
+    /// The message was queued in the node's inbox.
     Waits,
     Lost(Loss),
 }
 
 impl Core {
-    /// Lets a message wait for its node, unless that takes it at once or it is lost.
+    /// Decides whether an arriving message is handled immediately or lost, and otherwise queues it
+    /// in the node's inbox.
     fn receive(&mut self, node: usize, envelope: u32) -> Arrival {
         let state = &mut self.nodes[node];
         if !state.up {
@@ -47,7 +48,7 @@ impl Core {
         Arrival::Waits
     }
 
-    /// Puts something into the inbox of a busy node.
+    /// Appends an input to a node's inbox.
     pub(super) fn await_node(&mut self, node: usize, waiting: Waiting) {
         let state = &mut self.nodes[node];
         state.inbox.push_back(waiting);
@@ -55,8 +56,8 @@ impl Core {
         self.mark_ready(node);
     }
 
-    /// What a node takes in hand next, now that it may be at rest: to boot, or the first of its
-    /// inbox.
+    /// Returns the node's next input: a pending boot, or else the head of its inbox. A node that is
+    /// down, paused or busy has no next input.
     fn next_in_hand(&mut self, node: usize) -> InHand {
         let state = &mut self.nodes[node];
         state.ready = false;
@@ -72,7 +73,7 @@ impl Core {
         InHand::Waiting(waiting)
     }
 
-    /// A node boots. Returns who it is, and the event.
+    /// Emits a node's start event. Returns the boot parameters and the event id.
     fn begin_boot(&mut self, node: usize) -> (Boot, EventId) {
         let state = &mut self.nodes[node];
         state.booting = false;
@@ -85,7 +86,8 @@ impl Core {
         (Boot { id, restarts, founder, disk_lost, membership: self.membership.clone() }, event)
     }
 
-    /// An asynchronous sync is complete. Returns it if its node is told at once.
+    /// Completes an asynchronous sync. Returns the completion if the node can handle it
+    /// immediately, and otherwise queues it.
     fn complete_sync(&mut self, node: usize, boot: u32) -> Option<Synced> {
         let state = &mut self.nodes[node];
         if state.boots != boot || !state.up {
@@ -100,7 +102,7 @@ impl Core {
         Some(synced)
     }
 
-    /// A node is told of a sync.
+    /// Emits the event that notifies a node of a completed sync.
     fn synced_event(&mut self, node: usize, synced: Synced) -> EventId {
         let Synced { ticket, result, begun } = synced;
         let state = &mut self.nodes[node];
@@ -115,14 +117,14 @@ impl Core {
         }
     }
 
-    /// A host could not run a handler.
+    /// Records a violation because the host failed to run a handler.
     fn host_failed(&mut self, node: usize, event: EventId, error: &str) {
         let sentence = format!("{}: {error}", self.roster.name(NodeId::node(node as u32)));
         self.violated("host", Breach::new("failed", sentence), event);
     }
 }
 
-/// What a node takes in hand.
+/// The next input for a node to process.
 enum InHand {
     Nothing,
     Boot,
@@ -130,7 +132,7 @@ enum InHand {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// A message has reached its addressee.
+    /// Handles the arrival of a message at its destination.
     #[inline(always)]
     pub(super) fn arrive(&mut self, envelope: u32, to: NodeId) {
         if to.is_client() {
@@ -143,7 +145,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.deliver(node, envelope);
     }
 
-    /// A message has reached a node that may not take it in hand at once.
+    /// Slow path for a message that reaches a node that may be unable to handle it immediately.
     #[inline(never)]
     fn arrive_at_busy(&mut self, node: usize, envelope: u32) {
         match self.core.receive(node, envelope) {
@@ -170,7 +172,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.emit(Some(place), EventKind::Lost { from, to, loss }, cause, message, text);
     }
 
-    /// A message as text, if somebody reads it.
+    /// Formats a message, or returns `None` if event text is disabled.
     #[inline]
     pub(super) fn text_of(&self, message: &MessageOf<P>) -> Option<Box<str>> {
         self.core.text(|| debugged(message))
@@ -189,7 +191,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.run_handler(node, Input::Message { from, message }, event);
     }
 
-    /// Delivers a message that a reader, the watch over progress or a fault looks at.
+    /// Slow path for deliveries that are observed by an event consumer, the progress check or a
+    /// fault trigger.
     #[inline(never)]
     fn deliver_observed(&mut self, node: usize, envelope: u32) {
         let message = self.take_message(envelope);
@@ -202,7 +205,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.handle(node, Input::Message { from, message }, event);
     }
 
-    /// A message is taken in hand.
+    /// Counts a delivery and emits its event.
     pub(super) fn deliver_event(&mut self, message: &Travelling<MessageOf<P>>) -> EventId {
         let Travelling { from, to, sent_by, sent_at, message } = message;
         self.core.stats.delivered += 1;
@@ -211,7 +214,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.emit(Some(*to), kind, *sent_by, (from.raw(), message), text)
     }
 
-    /// The node boots, or takes the first of its inbox in hand.
+    /// Boots the node, or processes the input at the head of its inbox.
     pub(super) fn take_in_hand(&mut self, node: usize) {
         match self.core.next_in_hand(node) {
             InHand::Nothing => return,
@@ -253,7 +256,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// An asynchronous sync is complete.
+    /// Handles the completion of an asynchronous sync.
     pub(super) fn sync_complete(&mut self, node: usize, boot: u32) {
         if let Some(synced) = self.core.complete_sync(node, boot) {
             self.handle_synced(node, synced);
@@ -262,14 +265,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     fn handle_synced(&mut self, node: usize, synced: Synced) {
         if self.core.progress.records() {
-            self.note_turn(NodeId::node(node as u32), "is told of its sync", false);
+            self.note_turn(NodeId::node(node as u32), "completes a sync", false);
         }
         let event = self.core.synced_event(node, synced);
         let Synced { ticket, result, .. } = synced;
         self.handle(node, Input::Disk { ticket, result }, event);
     }
 
-    /// Runs a handler and performs what it said.
+    /// Runs a node's handler for `input` and performs the resulting effects.
     #[inline(never)]
     pub(super) fn handle(
         &mut self,
@@ -283,7 +286,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.run_handler(node, input, event);
     }
 
-    /// Runs a handler; faults that look at its input have been told.
+    /// Runs a handler. The caller must already have recorded the input for any fault trigger that
+    /// inspects it.
     #[inline(always)]
     fn run_handler(&mut self, node: usize, input: Input<MessageOf<P>, TimerOf<P>>, event: EventId) {
         let state = &mut self.core.nodes[node];
@@ -302,7 +306,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// A handler has returned, or its process has ended: what it said until then takes place.
+    /// Performs the effects that a handler staged before it returned or halted its process.
     #[inline(always)]
     fn handled(&mut self, node: usize, event: EventId) {
         self.core.running = None;
@@ -314,10 +318,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.perform_staged(node, event, total);
     }
 
-    /// Does `work`. `None` if a handler in it left because its process has ended; what the handler
-    /// had said has then taken place, and the rest of `work` is undone.
+    /// Runs `work`, and returns `None` if a handler unwinds out of it by halting its process. In
+    /// that case the handler's staged effects are performed and the rest of `work` is skipped.
     ///
-    /// To catch it here and not around every handler keeps deliveries fast.
+    /// Catching the unwind here instead of around every handler keeps deliveries fast.
     pub(super) fn through_halt<R>(&mut self, work: impl FnOnce(&mut Self) -> R) -> Option<R> {
         match catch_unwind(AssertUnwindSafe(|| work(self))) {
             Ok(done) => Some(done),
@@ -332,11 +336,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 }
 
-/// A value as its author debugs it.
+/// Formats a value with its `Debug` implementation.
 #[cold]
 fn debugged(value: &dyn Debug) -> Box<str> {
-    let mut text = String::with_capacity(96); // else it is moved again and again
+    let mut text = String::with_capacity(96); // Avoids repeated reallocation.
     let written = write!(text, "{value:?}");
     blame_protocol(|| written.expect("writing to a string succeeds"));
-    text.as_str().into() // to cut off what is spare would leave memory in pieces
+    text.as_str().into() // Copy, because shrinking in place would fragment the heap.
 }

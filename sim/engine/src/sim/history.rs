@@ -1,5 +1,5 @@
-//! Judges the clients' history at the end of a run: its consistency, and its isolation if its
-//! operations are transactions.
+//! Checks the client history at the end of a run for consistency and, if its operations are
+//! transactions, for isolation.
 
 use super::Sim;
 use super::cause::{Cause, Undecided};
@@ -19,11 +19,11 @@ use squall_check::txn::{
 use squall_check::{Budget, Evidence, Model, Moment, Verdict};
 use std::cell::RefCell;
 
-/// How many operations that contradict one another are witnesses.
+/// Maximum number of conflicting operations to report as witnesses.
 const NAMED_MAX: usize = 4;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Checks the clients' history. Returns the first check that could not decide.
+    /// Checks the client history. Returns the first check that was undecided, if any.
     pub(super) fn judge_history(&mut self) -> Option<Undecided> {
         let checks = &self.core.plan.checks;
         let consistency = checks.consistency.unwrap_or(P::CONSISTENCY);
@@ -48,7 +48,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 }
 
 impl Core {
-    /// The position from which on reads have to agree, if there is one.
+    /// Returns the history position from which reads must agree, if the plan checks convergence.
     fn settled(&self) -> Option<u64> {
         settled(&self.plan).map(|from| self.clients.position_at(Time::ZERO + from))
     }
@@ -63,7 +63,7 @@ impl Core {
             Verdict::Ok(_) => None,
             Verdict::Undecided => {
                 let sentence =
-                    format!("the history could not be judged in {} steps of the checker", budget.0);
+                    format!("the history could not be checked within {} checker steps", budget.0);
                 Some(Undecided { sentence, cause: Some(Cause::Consistency) })
             }
             Verdict::Violated(evidence) => {
@@ -90,8 +90,7 @@ impl Core {
             (LevelVerdict::Undecided | LevelVerdict::Violated, _) => {
                 let reason = ambiguity(history).map_or(String::new(), |why| format!(": {why}"));
                 let sentence = format!(
-                    "whether the history is {level} could not be judged in {} steps of the \
-                     checker{reason}",
+                    "could not decide within {} checker steps whether the history is {level}{reason}",
                     budget.0
                 );
                 Some(Undecided { sentence, cause: Some(Cause::Isolation(level)) })
@@ -111,8 +110,8 @@ impl Core {
         self.violated_at(consistency.name(), breach, settled, ended_at);
     }
 
-    /// The events of other operations that the sentence names, as far as they lie before the end of
-    /// what nothing explains.
+    /// Returns the events of the other operations that the violation message mentions, limited to
+    /// events before the unexplained operation completed.
     fn named(&self, evidence: &Evidence) -> Vec<EventId> {
         let moments = RefCell::new(Vec::new());
         let _ = evidence.sentence_with(&|moment| {
@@ -129,8 +128,8 @@ impl Core {
         others.map(event).filter(|event| *event < shown).collect()
     }
 
-    /// Both ends of the operations that together contradict what nothing explains, as far as they
-    /// lie before its end.
+    /// Returns the invocation and completion events of the operations that conflict with the
+    /// unexplained operation, limited to events before that operation completed.
     fn contradicting(&self, evidence: &Evidence) -> Vec<EventId> {
         let unexplained = evidence.unexplained.get();
         let places = evidence.window.iter().map(|operation| operation.get());
@@ -142,8 +141,8 @@ impl Core {
         ends.filter(|event| *event < self.call(unexplained).settled).collect()
     }
 
-    /// The history shows an anomaly that its level forbids; it does so with the last of the
-    /// transactions that show it.
+    /// Records a violation for an anomaly that `level` forbids. The violation is attributed to the
+    /// last of the anomaly's transactions to complete.
     fn not_isolated(&mut self, level: Level, anomaly: &Anomaly, shown: &str) {
         let places = || anomaly.txns.iter().map(|txn| *txn as usize);
         let last = places().max_by_key(|place| self.call(*place).settled).unwrap_or(0);
@@ -164,13 +163,13 @@ impl Core {
         self.violated_at(ISOLATION.name, breach, settled, ended_at);
     }
 
-    /// The operation with this place in the history.
+    /// Returns the call record of the operation at `index` in the history.
     fn call(&self, place: usize) -> &Call {
         &self.clients.calls()[place]
     }
 }
 
-/// An anomaly in words, as a whole sentence.
+/// Returns an anomaly's description, ending in exactly one full stop.
 fn shown(anomaly: &Anomaly) -> String {
     format!("{}.", anomaly.sentence.trim_end_matches('.'))
 }

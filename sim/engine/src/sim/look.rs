@@ -1,4 +1,4 @@
-//! What anybody may see of a run between two steps. Looking changes nothing.
+//! Accessors for inspecting a run between steps. Inspecting a run does not affect it.
 
 use super::core::Core;
 use super::{Overflow, Oversight, Sent, Sim, Stats, Strike};
@@ -15,122 +15,125 @@ use crate::scenario::roster::Roster;
 use crate::view::View;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// When the storm ends and the calm begins; the end of the run if there is no calm.
+    /// Returns the time at which the storm ends and the calm begins, or the end of the run if there
+    /// is no calm.
     #[must_use]
     pub fn storm_end(&self) -> Time {
         self.core.storm_end()
     }
 
-    /// The instant of true time that the run has reached.
+    /// Returns the current simulated time, without any node's clock skew.
     #[must_use]
     pub fn now(&self) -> Time {
         self.core.now
     }
 
-    /// The number of the last event.
+    /// Returns the id of the most recent event.
     #[must_use]
     pub fn last_event(&self) -> EventId {
         self.core.last
     }
 
-    /// The digest of everything that has happened.
+    /// Returns the digest of all events so far.
     #[must_use]
     pub fn digest(&self) -> Digest {
         self.core.digest()
     }
 
-    /// Which limit the run has reached, if any.
+    /// Returns the limit that the run has reached, if any.
     #[must_use]
     pub fn overflow(&self) -> Option<Overflow> {
         self.core.overflow
     }
 
-    /// Whether two runs of this plan are equal on this host.
+    /// Returns true if the host guarantees that two runs of the same plan are identical.
     #[must_use]
     pub fn reproducible(&self) -> bool {
         H::REPRODUCIBLE
     }
 
-    /// The plan of the run.
+    /// Returns the plan being run.
     #[must_use]
     pub fn plan(&self) -> &Plan {
         &self.core.plan
     }
 
-    /// The configuration of the run.
+    /// Returns the protocol's configuration.
     #[must_use]
     pub fn config(&self) -> &P::Config {
         &self.config
     }
 
-    /// Who takes part.
+    /// Returns the roster of nodes and clients.
     #[must_use]
     pub fn roster(&self) -> &Roster {
         &self.core.roster
     }
 
-    /// The links.
+    /// Returns the simulated network.
     #[must_use]
     pub fn network(&self) -> &Network {
         &self.core.network
     }
 
-    /// Counts and distributions of the run so far.
+    /// Returns the statistics collected so far.
     #[must_use]
     pub fn stats(&self) -> &Stats {
         &self.core.stats
     }
 
-    /// The faults that have struck or were skipped.
+    /// Returns the faults that have been injected or skipped so far.
     #[must_use]
     pub fn strikes(&self) -> &[Strike] {
         self.storm.strikes()
     }
 
-    /// How often each fault point was reached and taken.
+    /// Returns how often each fault point was reached and how often it fired.
     #[must_use]
     pub fn chances(&self) -> Vec<Chances> {
         self.core.points.counts()
     }
 
-    /// What the protocol's author seems to have overlooked, in the order of happening.
+    /// Returns warnings about likely mistakes in the protocol, in order of first occurrence.
     #[must_use]
     pub fn oversights(&self) -> Vec<Oversight> {
         self.core.oversights()
     }
 
-    /// Writes down what becomes of every message. Changes nothing else.
+    /// Starts recording the delivery outcome of every message. Recording does not affect the run.
     pub fn record_sends(&mut self) {
         self.core.sends.get_or_insert_default().record();
         self.alters = true;
     }
 
-    /// The messages so far, if they are recorded.
+    /// Removes and returns the messages recorded so far. The result is empty unless recording is
+    /// enabled.
     pub fn take_sends(&mut self) -> Vec<Sent> {
         self.core.sends.as_mut().map(|sends| sends.take_recorded()).unwrap_or_default()
     }
 
-    /// What the plan says and this run had no use for, in a sentence each.
+    /// Returns a description of each plan entry that had no effect on this run.
     #[must_use]
     pub fn unapplied(&self) -> Vec<String> {
         self.core.unapplied(&self.unfired(), self.strikes())
     }
 
-    /// The memory of a node that is up and at rest.
+    /// Returns a node's in-memory state, if the node is up and at rest.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<&P::Node> {
         self.core.nodes.get(node.index()).filter(|state| state.at_rest())?;
         self.host.node(node)
     }
 
-    /// What a node that is up and at rest shows of itself.
+    /// Returns a node's view, if the node is up and at rest.
     #[must_use]
     pub fn view(&self, node: NodeId) -> Option<View> {
         let mut view = View::default();
         self.show(node, &mut view).then_some(view)
     }
 
-    /// Writes over a view with what a node shows of itself, if it is up and at rest.
+    /// Overwrites `view` with a node's view. Returns false, leaving `view` unchanged, unless the
+    /// node is up and at rest.
     pub(crate) fn show(&self, node: NodeId, view: &mut View) -> bool {
         let shows = self.core.nodes.get(node.index()).is_some_and(|state| state.at_rest());
         if shows {
@@ -142,22 +145,22 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         shows
     }
 
-    /// Whether a node is up, at rest or busy.
+    /// Returns true if the node is up, whether idle or busy.
     #[must_use]
     pub fn is_up(&self, node: NodeId) -> bool {
         self.core.nodes.get(node.index()).is_some_and(|state| state.up)
     }
 
-    /// Whether a node is paused.
+    /// Returns true if the node is paused.
     #[must_use]
     pub fn is_paused(&self, node: NodeId) -> bool {
         self.core.nodes.get(node.index()).is_some_and(|state| state.paused_at.is_some())
     }
 
-    /// A node's disk as it is at this instant.
+    /// Returns the current state of a node's disk.
     ///
     /// # Panics
-    /// If there is no such node.
+    /// Panics if the node does not exist.
     #[must_use]
     pub fn disk(&self, node: NodeId) -> &crate::disk::Disk {
         &self.core.nodes[node.index()].seat.disk

@@ -1,8 +1,8 @@
-//! A run as a value: everything that is scheduled, in flight or remembered, and the step that
-//! takes the next event.
+//! The simulation kernel. [`Sim`] holds the complete state of a run and advances it one event at a
+//! time.
 //!
-//! The invariant: a step does what is scheduled next and nothing else; whoever looks between two
-//! steps sees every node at the same instant. A run is a loop over [`Sim::step`].
+//! Invariant: a step executes only the next scheduled entry, so an observer between two steps sees
+//! every node at the same simulated time. A run is a loop over [`Sim::step`].
 
 mod bounds;
 mod cause;
@@ -58,7 +58,7 @@ use crate::slab::Slab;
 use crate::storm::{Alarm, HandlerInput, Storm};
 use std::rc::Rc;
 
-/// A message on its way.
+/// A message that has been sent but not yet delivered.
 #[derive(Debug)]
 struct Travelling<M> {
     from: NodeId,
@@ -68,7 +68,7 @@ struct Travelling<M> {
     message: M,
 }
 
-/// What may be due.
+/// An action that can be scheduled in the event queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum What {
     Message { envelope: u32, to: NodeId },
@@ -89,58 +89,60 @@ enum What {
     Calm,
 }
 
-/// How many steps are taken in one go.
+/// Whether to stop after one step or to run every step that is due.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Steps {
     One,
     All,
 }
 
-/// What deliveries touch stays in the nearest caches with up to this many messages on their way.
+/// Number of in-flight messages above which deliveries are prefetched. Up to this number, the data
+/// that they touch stays in the CPU's nearest caches.
 const CACHED: u32 = 256;
 
-/// A run of a protocol.
+/// A single simulated run of a protocol.
 pub struct Sim<P: Protocol, D: Decider = Seeded, H: Host<P> = Native<P>> {
-    /// All that knows no type of the protocol.
+    /// The state that does not depend on the protocol's types.
     core: Core,
     storm: Storm,
     config: P::Config,
-    /// The configurations with which restarts let nodes boot, as data and typed.
+    /// Configurations that nodes boot with after a restart, both as JSON and parsed.
     configs: Vec<(serde_json::Value, P::Config)>,
     decider: D,
     host: H,
-    /// The messages that are on their way or in an inbox, by the number of their envelope.
+    /// Messages that are in flight or in an inbox, keyed by envelope id.
     messages: Slab<Travelling<MessageOf<P>>>,
     sessions: sessions::Sessions<MessageOf<P>>,
-    /// By node: its timers, and the effects that wait for their instants.
+    /// Each node's timers and, in the next field, its deferred effects.
     timers: Vec<timers::Timers<TimerOf<P>>>,
     later: Vec<Staged<MessageOf<P>, TimerOf<P>>>,
     operations: clients::Operations<P>,
     model: Option<Box<dyn NetworkModel<MessageOf<P>>>>,
-    /// Whether more is to be said of a message than what the links make of it.
+    /// Whether sends must take the slow path, because there is a network model, a message override
+    /// or send recording.
     alters: bool,
     monitors: watch::Monitors<P>,
-    /// What the handler that runs has said so far.
+    /// Effects that the running handler has requested so far.
     staged: Staged<MessageOf<P>, TimerOf<P>>,
-    /// What the handler that runs was told, if a fault looks at that.
+    /// The running handler's input, recorded only if a fault trigger inspects it.
     told: Option<HandlerInput>,
-    /// The event after which everything is drawn anew.
+    /// Id of the event after which all random streams are reseeded.
     redrawn_after: u64,
 }
 
-/// Which limit a run has reached.
+/// The limit that a run has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Overflow {
-    /// `limits.events`.
+    /// The run reached `limits.events`.
     Events,
-    /// `limits.effects`, in a handler of this node.
+    /// A handler of the given node exceeded `limits.effects`.
     Effects(NodeId),
-    /// `limits.in_flight`.
+    /// The number of in-flight messages exceeded `limits.in_flight`.
     InFlight,
 }
 
 impl<P: Protocol> Sim<P> {
-    /// A run of `plan` at its beginning, decided by its seed.
+    /// Creates a run of `plan` whose random choices come from the plan's seed.
     #[must_use]
     pub fn new(plan: Plan, config: P::Config) -> Sim<P> {
         let decider = Seeded::of(&plan);
@@ -149,7 +151,7 @@ impl<P: Protocol> Sim<P> {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// A run of `plan` at its beginning, on this host, decided by `decider`.
+    /// Creates a run of `plan` on `host` whose random choices come from `decider`.
     #[must_use]
     pub fn with(plan: Plan, config: P::Config, mut decider: D, host: H) -> Sim<P, D, H> {
         let mut core = Core::new(plan, Declared::of::<P>(), &mut decider);
@@ -178,7 +180,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         sim
     }
 
-    /// Schedules what a run begins with.
+    /// Schedules the run's initial events.
     fn prepare(&mut self) {
         self.core.schedule_calm();
         self.core.begin_roles();
@@ -187,41 +189,43 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.schedule_clients();
     }
 
-    /// Lets events carry text for whoever reads them. Changes nothing else.
+    /// Makes events carry human-readable text. This does not affect the run.
     pub fn watch(&mut self) {
         self.core.watched = true;
         self.core.nodes.iter_mut().for_each(|node| node.seat.watched = true);
     }
 
-    /// Tells somebody outside of every handler that begins and returns.
+    /// Registers a tracker that is notified whenever a handler starts or returns.
     pub fn tell(&mut self, pulse: Rc<dyn Pulse>) {
         self.core.pulse = Some(pulse);
     }
 
-    /// Takes what is next. Returns the events that happened: at least one, or none at the end.
+    /// Executes the next step and returns its events. The result is empty only when nothing is left
+    /// to run.
     ///
     /// # Panics
-    /// If the protocol's code panics; [`run`](crate::run::run) makes a violation of that.
+    /// Panics if the protocol's code panics. [`run`](crate::run::run) reports such a panic as a
+    /// violation.
     pub fn step(&mut self) -> &[Event] {
         self.step_until(Time::MAX)
     }
 
-    /// Takes what is next and due at or before `until`. Returns the events that happened: at
-    /// least one, or none if nothing is left to happen by then.
+    /// Executes the next step that is due at or before `until` and returns its events. The result
+    /// is empty only if there is no such step.
     ///
     /// # Panics
-    /// As [`Sim::step`].
+    /// Panics in the same cases as [`Sim::step`].
     pub fn step_until(&mut self, until: Time) -> &[Event] {
         self.advance(until);
         &self.core.happened
     }
 
-    /// Takes what is next if it is due at or before `until`; whether anything happened.
+    /// Executes the next step that is due at or before `until`. Returns false if there is none.
     pub(crate) fn advance(&mut self, until: Time) -> bool {
         self.through_halt(|sim| sim.take_steps(until, Steps::One)).unwrap_or(true)
     }
 
-    /// Takes steps that are due at or before `until`; false if there are no more.
+    /// Executes steps that are due at or before `until`. Returns false if it ran out of steps.
     #[inline(never)]
     fn take_steps(&mut self, until: Time, steps: Steps) -> bool {
         self.core.happened.clear();
@@ -254,10 +258,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         true
     }
 
-    /// Steps until nothing is due at or before `until`, a property is broken or a limit reached.
+    /// Runs until nothing is due at or before `until`, a property is violated or a limit is
+    /// reached.
     ///
     /// # Panics
-    /// As [`Sim::step`].
+    /// Panics in the same cases as [`Sim::step`].
     pub fn run_until(&mut self, until: Time) {
         self.core.handed_out = false;
         let all = |sim: &mut Self| sim.core.may_go_on() && sim.take_steps(until, Steps::All);
@@ -265,18 +270,18 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.handed_out = true;
     }
 
-    /// Whether no property is broken and no limit reached.
+    /// Returns true if no property has been violated and no limit has been reached.
     #[must_use]
     pub fn may_go_on(&self) -> bool {
         self.core.may_go_on()
     }
 
-    /// When what is scheduled next is due; nothing may come of it.
+    /// Returns the time of the next scheduled entry. The entry may be stale and produce no event.
     pub fn next_at(&mut self) -> Option<Time> {
         self.core.queue.next_at()
     }
 
-    /// Makes what happens next the first of the queue. Returns its instant.
+    /// Moves the entry to execute next to the front of the queue and returns its time.
     #[inline(always)]
     fn choose_first(&mut self, until: Time) -> Option<Time> {
         match self.decider.next() {
@@ -303,7 +308,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Asks for the memory of a message that arrives soon, and of its node.
+    /// Prefetches a message that is about to arrive, and the state of its destination node.
     #[inline]
     fn prefetch(&self) {
         if let Some(What::Message { envelope, to }) = self.core.queue.soon() {
@@ -320,7 +325,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Entry { what, sequence, .. } = *self.core.queue.first();
         self.core.queue.pop();
         match what {
-            What::Message { .. } | What::Later { .. } => unreachable!("these are not rare"),
+            What::Message { .. } | What::Later { .. } => unreachable!("these entries are handled on the fast path"),
             What::Flight { flight } => {
                 if Self::HAS_SESSIONS {
                     self.land(flight);

@@ -1,7 +1,7 @@
-//! What the kernel keeps for each node while it runs, apart from its timers and messages.
+//! The kernel's per-node state, excluding timers and messages.
 //!
-//! The invariant: between two events a node is busy exactly while effects of its last handler wait
-//! to be performed, and only then, or while it is paused, does anything wait in its inbox.
+//! Invariant: between events, a node is busy if and only if its last handler has effects that are
+//! not yet performed. Inputs are queued in its inbox only while it is busy or paused.
 
 use super::What;
 use super::core::Core;
@@ -20,16 +20,17 @@ use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 
-/// An effect that waits for its instant. What it is lies apart, in the same order.
+/// Scheduling data for a deferred effect. The effects themselves are stored separately, in the same
+/// order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Later {
     pub(super) at: Time,
     pub(super) sequence: u64,
-    /// Whether it ends or begins a sync.
+    /// Whether the effect starts or completes a disk sync.
     pub(super) syncs: bool,
 }
 
-/// What waits for a busy node, in order of arrival.
+/// An input queued in the inbox of a busy node. Inputs are processed in arrival order.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Waiting {
     Message { envelope: u32 },
@@ -38,55 +39,54 @@ pub(super) enum Waiting {
     Session { peer: NodeId, session: Session, cause: EventId },
 }
 
-/// What the kernel keeps for one node.
+/// The kernel's state for one node.
 ///
-/// What every delivery touches stands together, in the order written here: with a thousand nodes
-/// each cache line less is felt. They are three, beside the line of the first timer: what is
-/// counted and whether the node is at leisure, with the head of its seat; the words at hand in its
-/// stream; its clock.
+/// The fields that every delivery touches come first and must stay in this order, because each
+/// extra cache line is measurable with a thousand nodes. Apart from the node's first timer, a
+/// delivery touches three cache lines: one with the counters, the fast-path flag and the start of
+/// `env`, one with the random stream's buffered values, and one with the clock.
 #[derive(Debug)]
 #[repr(C, align(64))]
 pub(super) struct NodeState {
-    /// Whether nothing is in the way of what arrives now, and nothing waits for what it does: all
-    /// that [`NodeState::is_at_leisure`] looks at, in one place.
+    /// Cached result of [`NodeState::compute_fast_path`], so that a delivery reads only one field.
     leisure: bool,
-    /// Whether a handler has started whose last effect is not yet performed.
+    /// Whether a handler has started and its last effect has not yet been performed.
     pub(super) busy: bool,
     pub(super) up: bool,
-    /// Whether it is to be booted when it is taken in hand.
+    /// Whether the node must boot before it processes any input.
     pub(super) booting: bool,
     pub(super) waiting_messages: u32,
-    /// The event whose handler said what is in `later`.
+    /// The event whose handler produced the deferred effects.
     pub(super) handling: EventId,
-    /// Messages sent, and disk effects and sends performed, since the run began, restarts
-    /// included.
+    /// Number of messages sent since the run began, across restarts. `steps` counts disk effects
+    /// and sends in the same way.
     pub(super) sent: u64,
     pub(super) steps: u64,
-    /// The id of the node's streams.
+    /// The id that keys the node's random streams.
     pub(super) stream_id: u64,
     pub(super) seat: Seat,
-    // From here on: what few deliveries touch.
+    // Most deliveries do not touch the remaining fields.
     pub(super) paused_at: Option<Time>,
     pub(super) later: VecDeque<Later>,
     pub(super) inbox: VecDeque<Waiting>,
-    /// Faults that strike before a step, the next one last.
+    /// Faults to inject before a given step, as (step, fault index) pairs with the earliest last.
     pub(super) strikes: Vec<(u64, u32)>,
-    /// Whether the queue holds an entry that will look into the inbox.
+    /// Whether the event queue already has an entry to process this node's inbox.
     pub(super) ready: bool,
-    /// Whether it is in the cluster: a spare is not before it joins.
+    /// Whether the node is a cluster member. False for a spare until it joins.
     pub(super) joined: bool,
-    /// Whether it is in the cluster from the beginning and has not left it.
+    /// Whether the node is an initial member that has never left the cluster.
     pub(super) founder: bool,
-    /// Whether it never boots again.
+    /// Whether the node is permanently down.
     pub(super) lost: bool,
-    /// With which configuration it boots: that of the run, or one of those that restarts made.
+    /// Index of the boot configuration set by a restart, or `None` for the run's own configuration.
     pub(super) config: Option<u32>,
-    /// What brought it up.
+    /// The event that caused the node's latest boot.
     pub(super) booted_by: EventId,
     pub(super) boots: u32,
-    /// The faults that hold it: down if it is down, else paused.
+    /// The active faults that keep the node down or, if it is up, paused.
     pub(super) held_by: Vec<u32>,
-    /// The sequence number of the queue entry for the first of `later`.
+    /// Sequence number of the event queue entry for the first deferred effect.
     pub(super) later_entry: u64,
 }
 
@@ -129,7 +129,7 @@ impl NodeState {
         }
     }
 
-    /// Asks for the memory that a delivery touches.
+    /// Prefetches the cache lines that a delivery touches.
     #[inline]
     pub(super) fn prefetch(&self) {
         prefetch(&self.handling);
@@ -137,28 +137,30 @@ impl NodeState {
         prefetch(&self.seat.clock);
     }
 
-    /// Whether its memory can be seen: up, booted, and no effect outstanding.
+    /// Returns true if the node's state may be observed: the node is up, has booted and has no
+    /// outstanding effects.
     #[inline]
     pub(super) fn at_rest(&self) -> bool {
         self.up && !self.booting && !self.busy
     }
 
-    /// Whether what its handlers say takes place.
+    /// Returns true if the node is up and not paused, so that its effects can be performed.
     #[inline]
     pub(super) fn runs(&self) -> bool {
         self.is_at_leisure() || (self.up && self.paused_at.is_none())
     }
 
-    /// Whether what arrives now must wait.
+    /// Returns true if an input that arrives now must be queued in the inbox.
     #[inline]
     pub(super) fn must_wait(&self) -> bool {
         !self.later.is_empty() || self.paused_at.is_some() || !self.inbox.is_empty() || self.booting
     }
 
-    /// Whether it runs, nothing that arrives must wait, and no fault waits for one of its steps.
+    /// Returns true if the node is running, can handle an input immediately and has no fault
+    /// scheduled at one of its steps.
     #[inline]
     pub(super) fn is_at_leisure(&self) -> bool {
-        debug_assert_eq!(self.leisure, self.looks_at_leisure(), "somebody forgot to tell it");
+        debug_assert_eq!(self.leisure, self.looks_at_leisure(), "the cached fast-path flag is stale");
         self.leisure
     }
 
@@ -167,7 +169,7 @@ impl NodeState {
         self.up && !self.must_wait() && self.strikes.is_empty()
     }
 
-    /// Takes the first of the effects that wait.
+    /// Removes and returns the first deferred effect.
     #[inline]
     pub(super) fn pop_later(&mut self) -> Option<Later> {
         let later = self.later.pop_front();
@@ -175,21 +177,22 @@ impl NodeState {
         later
     }
 
-    /// Lets a fault begin before the node's step with this number.
+    /// Schedules `fault` to be injected just before the node's step number `step`.
     pub(super) fn strike_at(&mut self, place: u64, fault: u32) {
         self.strikes.push((place, fault));
         self.strikes.sort_by_key(|strike| std::cmp::Reverse(*strike));
         self.look_at_leisure();
     }
 
-    /// Must be called when anything has changed that [`NodeState::is_at_leisure`] speaks of.
+    /// Must be called after any change to the state that [`NodeState::can_use_fast_path`] depends
+    /// on.
     #[inline]
     pub(super) fn look_at_leisure(&mut self) {
         self.leisure = self.looks_at_leisure();
     }
 }
 
-/// What the kernel keeps for each node, by index.
+/// The state of every node, indexed by node number.
 #[derive(Debug)]
 pub(super) struct Nodes {
     states: Vec<NodeState>,
@@ -253,7 +256,8 @@ impl IndexMut<usize> for Nodes {
 }
 
 impl Core {
-    /// Lets a node that is not in the cluster boot and be in it.
+    /// Adds a node to the cluster and schedules its boot. Does nothing if the node is already a
+    /// member.
     pub(super) fn join(&mut self, id: NodeId, cause: EventId) {
         let state = &mut self.nodes[id.index()];
         if !state.joined {
@@ -264,7 +268,7 @@ impl Core {
         }
     }
 
-    /// Lets the node look into its inbox, or boot, as soon as it is at rest.
+    /// If the node is idle and has a pending boot or queued input, schedules it to be processed.
     pub(super) fn mark_ready(&mut self, node: usize) {
         let state = &mut self.nodes[node];
         let idle = state.up && state.later.is_empty() && state.paused_at.is_none();
@@ -274,7 +278,7 @@ impl Core {
         }
     }
 
-    /// Schedules the first of the effects that wait.
+    /// Schedules the node's first deferred effect.
     pub(super) fn schedule_later(&mut self, node: usize) {
         let state = &mut self.nodes[node];
         if let Some(first) = state.later.front() {
@@ -289,7 +293,7 @@ impl Core {
         }
     }
 
-    /// How many messages nodes have sent.
+    /// Returns the total number of messages that nodes have sent.
     pub(super) fn sent_by_nodes(&self) -> u64 {
         self.nodes.iter().map(|node| node.sent).sum()
     }
@@ -305,8 +309,7 @@ mod tests {
     use crate::subject::{Of, Planner};
     use crate::units::Span;
 
-    /// Ten nodes hand messages on to each other; all others were told that they are there, and are
-    /// silent.
+    /// A protocol in which ten nodes forward messages to each other and all other nodes stay idle.
     struct Few;
 
     struct Hand;
@@ -357,8 +360,8 @@ mod tests {
         }
     }
 
-    /// How many events happen in a second in which no fault begins or ends but some are in force
-    /// and others wait, and how often the kernel looks at a node in it.
+    /// Returns the number of events and of node-state accesses during one simulated second. Some
+    /// faults are active and others pending, but none starts or ends in that second.
     fn second(nodes: u32) -> (u64, u64) {
         let text = format!(
             "[scenario]
@@ -397,10 +400,10 @@ mod tests {
             nodes = 'it'
             crash = {{ down = '1s' }}"
         );
-        let document = Document::parse_in_test("few", &text, "few").expect("it is TOML");
+        let document = Document::parse_in_test("few", &text, "few").expect("the scenario is valid TOML");
         let subject = Of::<Few>::new();
-        let planner = Planner::new(&subject, document).expect("it is a scenario");
-        let mut sim = Sim::<Few>::new(planner.plan(1).expect("nothing varies"), ());
+        let planner = Planner::new(&subject, document).expect("the scenario is valid");
+        let mut sim = Sim::<Few>::new(planner.plan(1).expect("the scenario has no varying keys"), ());
         sim.run_until(Time::ZERO + Span::secs(2));
         let before = (sim.last_event().0, sim.core.nodes.looks.get());
         sim.run_until(Time::ZERO + Span::secs(3));
@@ -411,7 +414,7 @@ mod tests {
     fn nothing_costs_more_per_event_the_more_nodes_there_are() {
         let (events, looks) = second(10);
         assert!(events > 1000, "{events} events");
-        assert!(looks < 30 * events, "{looks} looks at {events} events");
+        assert!(looks < 30 * events, "{looks} node accesses for {events} events");
         assert_eq!(second(10_000), (events, looks));
     }
 }

@@ -1,4 +1,4 @@
-//! What comes of a run that is over: what is judged at its end, and the outcome.
+//! Runs the end-of-run checks and builds the run's outcome.
 
 use super::cause::{Cause, Undecided};
 use super::core::Core;
@@ -15,16 +15,16 @@ use crate::seat::TooManyEffects;
 use crate::storm::Storm;
 use std::any::Any;
 
-/// What is known at the end of a run beside its violation.
+/// Results of the end-of-run checks, other than a violation.
 #[derive(Default)]
 pub(crate) struct Judgement {
     undecided: Option<Undecided>,
-    /// Measures whose bounds had nothing to judge.
+    /// Measures whose bounds could not be checked because they have no samples.
     unsampled: Vec<String>,
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Judges what is judged at the end; `finished` if the run came to the end of its plan.
+    /// Runs the end-of-run checks. `finished` is true if the run reached its planned end.
     pub(crate) fn judge(&mut self, finished: bool) -> Judgement {
         self.core.restore_statistics();
         self.look_at_end();
@@ -42,13 +42,15 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Some(_) => None,
         };
         self.core.judge_extension();
-        // Nothing else of the protocol runs than what goes with the run.
+        // The only protocol code that runs after this point is the destructors, when the run is
+        // dropped.
         self.core.enters(Outside::Drop);
         let unsampled = if finished { bounds::judge(&mut self.core) } else { Vec::new() };
         Judgement { undecided, unsampled }
     }
 
-    /// Judges what the calm had to bring, once, at the planned end of the run.
+    /// Checks progress and the `eventually` properties at the planned end of the run. Later calls
+    /// do nothing.
     pub(super) fn judge_calm(&mut self) {
         if !std::mem::replace(&mut self.core.progress.is_judged, true) {
             self.judge_progress();
@@ -56,17 +58,19 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Whether the run reached its planned end, and was not extended since the calm had failed.
+    /// Returns true if the run reached its planned end and was not extended. For a failed run, this
+    /// means that a check of the calm failed.
     pub(crate) fn failed_in_calm(&self) -> bool {
         self.core.progress.is_judged && !self.core.extension.is_active()
     }
 
-    /// What came of the run, which ends at `end`.
+    /// Builds the outcome of a run that ended at `end`.
     pub(crate) fn outcome(&mut self, end: Time, judgement: Judgement) -> Outcome {
         self.core.outcome(end, judgement, &self.storm, H::REPRODUCIBLE)
     }
 
-    /// Lends the events of the last step out, so that somebody may look at both.
+    /// Takes the last step's events, so that the caller can borrow them and the run at the same
+    /// time.
     pub(crate) fn take_happened(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.core.happened)
     }
@@ -75,14 +79,15 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.happened = happened;
     }
 
-    /// Writes down what is due by the end of a run whose last event came earlier.
+    /// Records any statistics snapshots that fall due between the last event and `end`.
     pub(crate) fn write_down(&mut self, end: Time) {
         if self.core.ledger.is_due(end) {
             self.core.ledger.write_down(end, &self.core.stats);
         }
     }
 
-    /// A handler, or a monitor, panicked or was stopped.
+    /// Records a panic from a handler or monitor as a violation, or as an overflow if the handler
+    /// exceeded the effect limit.
     pub(crate) fn caught(&mut self, panic: Box<dyn Any + Send>) {
         self.core.caught(panic);
     }
@@ -146,13 +151,13 @@ impl Core {
         }
     }
 
-    /// Which limit was reached, in a sentence.
+    /// Returns a message that describes the limit that was reached.
     fn reached(&self, overflow: Overflow) -> String {
         let limits = &self.plan.limits;
         match overflow {
-            Overflow::Events => format!("{} events, the limit, were reached", limits.events),
+            Overflow::Events => format!("the limit of {} events was reached", limits.events),
             Overflow::Effects(node) => format!(
-                "one handler of {} said more than {} effects",
+                "one handler of {} produced more than {} effects",
                 self.roster.name(node),
                 limits.effects
             ),

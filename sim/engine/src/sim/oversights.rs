@@ -1,6 +1,6 @@
-//! What the author of a protocol has probably overlooked: messages to nobody, timers without a
-//! handler, answers that no client understands. It is reported beside the verdict and changes
-//! neither that nor the digest.
+//! Warnings about likely mistakes in a protocol, such as messages to nonexistent nodes, timers
+//! without a handler and responses that no client recognises. Warnings are reported with the
+//! verdict and affect neither the verdict nor the digest.
 
 use super::core::Core;
 use crate::ids::{EventId, NodeId, Time};
@@ -8,37 +8,38 @@ use crate::scenario::roster::Roster;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
-/// How many different ones a run remembers.
+/// Maximum number of distinct warnings recorded per run.
 const KEPT: usize = 16;
 
-/// Something that a protocol's code does and that can hardly be meant.
+/// A warning about protocol behaviour that is almost certainly unintended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Oversight {
-    /// What it is, in a word, such as `message-to-nobody`, `timer-unhandled` or `answers-unheard`.
+    /// The reason code, such as `message-to-nobody`, `timer-unhandled` or `answers-unheard`.
     pub reason: String,
-    /// Who did what, for the first time.
+    /// A description of the first occurrence.
     pub sentence: String,
-    /// At which event that was.
+    /// The event of the first occurrence.
     pub event: EventId,
-    /// At which instant.
+    /// The time of the first occurrence.
     pub at: Time,
-    /// How often it happened.
+    /// The number of occurrences.
     pub times: u64,
 }
 
-/// What a run has found so far.
+/// The warnings collected during a run.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Oversights {
-    /// Each with the kind of message or timer that it is about.
+    /// Each warning, paired with the kind of message or timer that caused it.
     found: Vec<(String, Oversight)>,
-    /// Whether a message was replaced by another: whom it names, nobody's code has said.
+    /// Whether any message has been replaced, for example by corruption. An invalid destination may
+    /// then come from the replacement and not from a protocol bug.
     pub(super) replaced: bool,
-    /// How many messages to clients their protocol took for an answer.
+    /// Number of messages that clients have recognised as responses.
     answers: u64,
 }
 
 impl Oversights {
-    /// Notes one, and of those of one reason and kind the first in full.
+    /// Records a warning. Repeats with the same reason and kind only increment its count.
     fn note(&mut self, kind: String, moment: (EventId, Time), said: (&str, String)) {
         let ((event, at), (reason, sentence)) = (moment, said);
         let known =
@@ -53,19 +54,19 @@ impl Oversights {
 }
 
 impl Core {
-    /// What the protocol's author seems to have overlooked, in the order of happening.
+    /// Returns the warnings to report, in order of first occurrence.
     pub(super) fn oversights(&self) -> Vec<Oversight> {
         let Oversights { found, answers, .. } = &self.oversights;
         let counts = |found: &&Oversight| found.reason != UNHEARD || *answers == 0;
         found.iter().map(|(_, found)| found).filter(counts).cloned().collect()
     }
 
-    /// Warns that a check could not be made.
+    /// Warns that a check could not be performed.
     pub(super) fn warn(&mut self, reason: &str, sentence: String) {
         self.oversights.note(sentence.clone(), (self.last, self.now), (reason, sentence));
     }
 
-    /// A message of this kind was sent to whoever does not exist.
+    /// Warns that a message was sent to a node or client that does not exist.
     pub(super) fn sent_to_nobody(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -77,11 +78,11 @@ impl Core {
         }
         let kind = kind().into_owned();
         let (sender, there) = (self.roster.name(from), there(&self.roster, to.is_client()));
-        let sentence = format!("{sender} sends {kind} to {to}, but there {there}");
+        let sentence = format!("{sender} sends {kind} to {to}, but {there}");
         self.oversights.note(kind, (event, self.now), ("message-to-nobody", sentence));
     }
 
-    /// A timer fired, and the node has no handler for timers.
+    /// Warns that a timer fired on a node that has no timer handler.
     #[cold]
     pub(super) fn timer_unhandled(&mut self, node: NodeId, timer: &str, event: EventId) {
         let kind = timer.chars().take_while(|letter| letter.is_alphanumeric()).collect();
@@ -90,17 +91,18 @@ impl Core {
         self.oversights.note(kind, (event, self.now), ("timer-unhandled", sentence));
     }
 
-    /// Whether no client has understood any message so far.
+    /// Returns true if no client has recognised any message as a response yet.
     pub(super) fn is_unheard(&self) -> bool {
         self.oversights.answers == 0
     }
 
-    /// A client took a message for an answer.
+    /// Records that a client recognised a message as a response.
     pub(super) fn understood(&mut self) {
         self.oversights.answers += 1;
     }
 
-    /// A client did not understand a message of this kind, nor any before it.
+    /// Warns that a client did not recognise a message. Called only while no response has been
+    /// recognised.
     pub(super) fn not_understood(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -109,24 +111,24 @@ impl Core {
     ) {
         let (node, client) = (self.roster.name(from), self.roster.name(to));
         let sentence =
-            format!("{node} sends {client} {kind}, but `answer` takes nothing for an answer");
+            format!("{node} sends {client} {kind}, but `answer` never returns a reply");
         self.oversights.note(kind, (event, self.now), (UNHEARD, sentence));
     }
 }
 
-/// Clients were told things, and understood none of them.
+/// Reason code for a run in which clients received messages but recognised none as a response.
 const UNHEARD: &str = "answers-unheard";
 
-/// Who is there: `are n1 to n3`.
+/// Describes which nodes or clients exist, for example `only n1 to n3 exist`.
 fn there(roster: &Roster, clients: bool) -> String {
     let (count, first) = match clients {
         true => (roster.client_count(), NodeId::client(0)),
         false => (roster.node_count(), NodeId::node(0)),
     };
     match count {
-        0 => "is no client".to_string(),
-        1 => format!("is {first} alone"),
-        _ if clients => format!("are {first} to {}", NodeId::client(count - 1)),
-        _ => format!("are {first} to {}", NodeId::node(count - 1)),
+        0 => "there are no clients".to_string(),
+        1 => format!("only {first} exists"),
+        _ if clients => format!("only {first} to {} exist", NodeId::client(count - 1)),
+        _ => format!("only {first} to {} exist", NodeId::node(count - 1)),
     }
 }

@@ -1,4 +1,4 @@
-//! What is scheduled, for those who take events out of their turn.
+//! Exposes the event queue to callers that choose the order of events themselves.
 
 use super::queue::Entry;
 use super::{Sim, What};
@@ -8,26 +8,26 @@ use crate::host::Host;
 use crate::ids::{NodeId, Time};
 use crate::protocol::Protocol;
 
-/// Something that is scheduled, for who chooses the order.
+/// A scheduled entry that has not been executed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pending {
-    /// Its number, for [`Sim::take`].
+    /// The sequence number to pass to [`Sim::execute_pending`].
     pub sequence: u64,
-    /// When it is due.
+    /// The time at which the entry is due.
     pub at: Time,
-    /// A message on its way, with its sender and addressee; `None` for anything else.
+    /// The sender and destination if the entry is an in-flight message, otherwise `None`.
     pub message: Option<(NodeId, NodeId)>,
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Everything that is scheduled, in order.
+    /// Returns all scheduled entries in execution order.
     #[must_use]
     pub fn pending(&self) -> Vec<Pending> {
         self.core.queue.entries().into_iter().map(|entry| self.describe(entry)).collect()
     }
 
-    /// Takes one of the pending events out of its turn, by its number. Returns the events that
-    /// happened: none if there is no such number or nothing came of it.
+    /// Executes the entry with the given sequence number out of order and returns its events. The
+    /// result is empty if there is no such entry or the entry had no effect.
     pub fn take(&mut self, sequence: u64) -> &[Event] {
         self.core.happened.clear();
         if let Some(at) = self.core.queue.bring_forward(sequence) {

@@ -1,6 +1,7 @@
-//! Sending: what becomes of a message when it leaves.
+//! Sends messages: decides the delivery outcome of each message and schedules its arrival.
 //!
-//! The invariant: the fate of a message is asked for here alone, once, and uses up its four words.
+//! Invariant: only this module makes the delivery decision for a message. It does so once, and
+//! always consumes the message's four random values.
 
 use super::core::Core;
 use super::{Overflow, Sim, Travelling, What};
@@ -12,7 +13,7 @@ use crate::node::Node;
 use crate::protocol::Protocol;
 use crate::stream::hashed;
 
-/// What the words of a message are hashed with for what corruption makes of it.
+/// Salt for deriving the random values that corrupt a message.
 const REPLACEMENT: u64 = 0x636f_7272_7570_7432;
 
 impl Core {
@@ -34,12 +35,12 @@ impl Core {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Sends a message: the one place where its fate is asked for.
+    /// Sends a message. This is the only function that generates a message's random values.
     #[inline(never)]
     pub(super) fn post(&mut self, from: NodeId, to: NodeId, message: MessageOf<P>, event: EventId) {
         let (stream_id, count) = self.next_message(from);
         self.core.stats.sent += 1;
-        // One by one they stay in registers: an array would be written and read back.
+        // Separate variables stay in registers, whereas an array would be stored and reloaded.
         let [first, second, third, fourth] = self.decider.fate_words(stream_id, count);
         let words = || [first, second, third, fourth];
         if !self.core.exists(to) {
@@ -68,7 +69,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.lose(from, (from, to), Loss::Nobody, event, message);
     }
 
-    /// Sends a message of which more is to be said than its latency.
+    /// Slow path for a message that may be lost, duplicated, corrupted, overridden or recorded.
     #[cold]
     #[inline(never)]
     fn post_altered(
@@ -94,8 +95,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Decides what becomes of a message: what the links make of it, what corruption leaves of it,
-    /// and what the protocol's own network has to say.
+    /// Makes the delivery decision for a message by applying the link's settings, then corruption,
+    /// then the protocol's own network model.
     pub(super) fn fate(
         &mut self,
         envelope: Envelope<'_, MessageOf<P>>,
@@ -118,7 +119,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Puts what the plan says of a message in the place of its fate.
+    /// Replaces the delivery decision if the plan overrides this message, and records the send if
+    /// recording is enabled.
     pub(super) fn settle(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -156,7 +158,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         core.queue.push(sent_at, at, sequence, What::Message { envelope, to });
     }
 
-    /// As [`Sim::carry`], for the few messages that are copied or altered.
+    /// Non-inlined version of [`Sim::schedule_arrival`] for the slow path.
     #[inline(never)]
     fn carry_rare(
         &mut self,
@@ -168,13 +170,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.carry(from, to, message, sent_by, after);
     }
 
-    /// Takes a message that has arrived out of its envelope.
+    /// Removes and returns the message with the given envelope id.
     #[inline(always)]
     pub(super) fn take_message(&mut self, envelope: u32) -> Travelling<MessageOf<P>> {
         self.messages.remove(envelope)
     }
 
-    /// The id of a sender's streams and the number of its next message.
+    /// Returns the sender's stream id and allocates the sequence number of its next message.
     #[inline]
     fn next_message(&mut self, from: NodeId) -> (u64, u64) {
         if from.is_client() {

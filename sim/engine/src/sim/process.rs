@@ -1,4 +1,4 @@
-//! Processes: nodes go down, come back and stand still.
+//! The lifecycle of node processes: halting, crashing, pausing, resuming and restarting.
 
 use super::core::Core;
 use super::nodes::Waiting;
@@ -15,11 +15,12 @@ use crate::stream::Stream;
 use crate::units::Span;
 use std::collections::VecDeque;
 
-/// How long a node that has halted stays down.
+/// Delay before the simulated supervisor restarts a node that halted itself.
 const SUPERVISED: Span = Span::secs(1);
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// A node ends its own process. What it has written is kept, unless it failed.
+    /// Stops a node at its own request and schedules its restart. Unsynced writes survive, except
+    /// those that failed.
     pub(super) fn halt_node(&mut self, id: NodeId, reason: &str, cause: EventId) {
         self.core.annotate(cause, &format!("halts: {reason}"));
         self.stop_process(id, cause);
@@ -27,7 +28,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.schedule(self.core.now + SUPERVISED, What::Revive { node: id.raw(), boot });
     }
 
-    /// Ends the process of a node that is up in good order: what it has written is kept.
+    /// Stops a node's process cleanly, so that its unsynced writes survive. Does nothing if the
+    /// node is down.
     pub(super) fn stop_process(&mut self, id: NodeId, cause: EventId) {
         if self.core.nodes[id.index()].up {
             let event = self.take_down(id, cause);
@@ -39,7 +41,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Ends a node's process: memory, timers and inbox are gone, and no fault holds it.
+    /// Kills a node's process, discarding its memory, timers and inbox and releasing it from all
+    /// faults.
     pub(super) fn take_down(&mut self, id: NodeId, cause: EventId) -> EventId {
         let (event, inbox) = self.core.take_down(id, cause);
         self.core.enters(Outside::Drop);
@@ -60,7 +63,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 }
 
 impl Core {
-    /// Ends a node's process. Returns the event, and what waited for the node.
+    /// Marks a node as down. Returns the crash event and the contents of the node's inbox.
     fn take_down(&mut self, id: NodeId, cause: EventId) -> (EventId, VecDeque<Waiting>) {
         let event = self.emit(Some(id), EventKind::Crash, cause, (), None);
         let state = &mut self.nodes[id.index()];
@@ -76,7 +79,7 @@ impl Core {
         (event, inbox)
     }
 
-    /// Pauses a node that is up and not paused yet.
+    /// Pauses a node. Does nothing if the node is down or already paused.
     pub(super) fn pause(&mut self, id: NodeId, cause: EventId) {
         let state = &mut self.nodes[id.index()];
         if state.up && state.paused_at.is_none() {
@@ -86,7 +89,7 @@ impl Core {
         }
     }
 
-    /// A supervisor starts a node that has halted, unless a fault holds it down.
+    /// Restarts a halted node, as a supervisor would, unless a fault is keeping it down.
     pub(super) fn revive(&mut self, node: usize, boot: u32) {
         let state = &self.nodes[node];
         if !state.up && state.boots == boot && state.held_by.is_empty() {
@@ -94,7 +97,7 @@ impl Core {
         }
     }
 
-    /// A fault holds a node no longer; when none does, the node comes back.
+    /// Releases a node from a fault. The node restarts or resumes once no fault holds it.
     pub(super) fn release(&mut self, node: usize, fault: u32, cause: EventId) {
         let holders = &mut self.nodes[node].held_by;
         let held = holders.len();
@@ -104,7 +107,8 @@ impl Core {
         }
     }
 
-    /// Boots a node that is down, unless it is lost or has left, or lets one that is paused go on.
+    /// Resumes a paused node, or boots a node that is down unless it is permanently lost or has
+    /// left the cluster.
     fn bring_back(&mut self, node: usize, cause: EventId) {
         let state = &mut self.nodes[node];
         if let Some(paused_at) = state.paused_at.take() {
@@ -121,7 +125,8 @@ impl Core {
         self.mark_ready(node);
     }
 
-    /// Puts off what a node that was paused has yet to perform, as if its thread had stood still.
+    /// Delays a resumed node's deferred effects by the length of the pause, as if its thread had
+    /// been suspended.
     fn shift_later(&mut self, node: usize, paused_at: Time) {
         let by = self.now.since(paused_at);
         let mut sequence = self.sequence;

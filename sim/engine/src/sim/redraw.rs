@@ -1,8 +1,7 @@
-//! Drawing anew: a run that has come to a certain event goes on under another seed.
+//! Reseeding: after a given event, the run continues with a different seed.
 //!
-//! The invariant: what has happened stays as it was; everything that is drawn from here on comes
-//! from a stream at its beginning, and what a plan says of later operations and messages no longer
-//! counts.
+//! Invariant: earlier events are unchanged. After the reseed, every random stream starts from its
+//! beginning, and the plan's entries for later operations and messages are ignored.
 
 use super::Sim;
 use super::core::Core;
@@ -15,7 +14,7 @@ use crate::protocol::Protocol;
 use crate::stream::{StreamKind, name_id};
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Begins every stream anew.
+    /// Restarts every random stream with the new seed.
     #[cold]
     pub(super) fn draw_anew(&mut self) {
         self.redrawn_after = u64::MAX;

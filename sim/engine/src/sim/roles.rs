@@ -1,4 +1,4 @@
-//! Roles: whether as many nodes show one as the scenario says.
+//! The role check: the number of nodes in each role must stay within the scenario's bounds.
 
 use super::core::Core;
 use super::{Progress, Sim, Standing, What};
@@ -10,26 +10,27 @@ use crate::protocol::Protocol;
 use crate::scenario::facts::ROLES;
 use crate::scenario::tables::{Checks, RoleBounds};
 
-/// What is known of the roles that a scenario bounds.
+/// State of the role check.
 #[derive(Debug, Default)]
 pub(super) struct RoleWatch {
     rules: Vec<Rule>,
-    /// By node: the rule for the role that it shows, and the event since which it does.
+    /// For each node, the index of the rule for its current role and the event at which it took
+    /// that role.
     shown: Vec<Option<(usize, EventId)>>,
     looks: u64,
     failed: bool,
 }
 
-/// A role with its bounds.
+/// The bounds on one role, and the role's current state.
 #[derive(Debug)]
 struct Rule {
     role: String,
     bounds: RoleBounds,
-    /// How many nodes are in it.
+    /// Number of nodes that currently hold the role.
     count: u32,
-    /// Since when those are too few or too many.
+    /// The time at which the count went out of bounds, or `None` if it is within bounds.
     since: Option<Time>,
-    /// The event with which a node left it last.
+    /// The most recent event at which a node left the role.
     left: Option<EventId>,
 }
 
@@ -47,13 +48,13 @@ impl RoleWatch {
         RoleWatch { rules, shown, looks: 0, failed: false }
     }
 
-    /// Whether somebody asks for roles.
+    /// Returns true if the scenario bounds any role.
     #[inline]
     pub(super) fn is_asked(&self) -> bool {
         !self.rules.is_empty()
     }
 
-    /// How roles stand, if somebody asks for them.
+    /// Returns the status of the role property, or `None` if the check is disabled.
     pub(super) fn standing(&self) -> Option<Standing> {
         let progress = if self.failed { Progress::Failed } else { Progress::Held(self.looks) };
         let standing = Standing { name: ROLES.name.to_string(), form: Form::Always, progress };
@@ -62,12 +63,12 @@ impl RoleWatch {
 }
 
 impl Core {
-    /// Judges the roles of a cluster in which nobody has any yet.
+    /// Checks every role's bounds at the start of the run, when no node has a role yet.
     pub(super) fn begin_roles(&mut self) {
         (0..self.roles.rules.len()).for_each(|rule| self.judge_role(rule));
     }
 
-    /// A node shows this role from now on.
+    /// Records that a node now reports `role`.
     fn role_shown(&mut self, node: usize, role: &str, event: EventId) {
         let watch = &mut self.roles;
         watch.looks += 1;
@@ -88,7 +89,8 @@ impl Core {
         }
     }
 
-    /// Looks whether a role has too few or too many nodes, and when that will have lasted too long.
+    /// Checks a role's count against its bounds. If it has just gone out of bounds, schedules a
+    /// check for the end of the grace period.
     fn judge_role(&mut self, number: usize) {
         let now = self.now;
         let rule = &mut self.roles.rules[number];
@@ -101,7 +103,7 @@ impl Core {
         }
     }
 
-    /// A role may have had too few or too many nodes for too long.
+    /// Records a violation if a role's count has been out of bounds for the whole grace period.
     pub(super) fn look_at_role(&mut self, number: u32) {
         let Rule { role, bounds, since, left, .. } = &self.roles.rules[number as usize];
         let Some(since) = since.filter(|since| *since + bounds.lasts <= self.now) else { return };
@@ -112,13 +114,12 @@ impl Core {
         let holders = self.roles.shown.iter().enumerate().filter_map(holder);
         let (names, since_events): (Vec<String>, Vec<EventId>) = holders.unzip();
         let (reason, who) = match names.as_slice() {
-            [] => ("nobody", "nobody holds it".to_string()),
+            [] => ("nobody", "no node holds it".to_string()),
             [one] => ("count", format!("{one} holds it")),
             several => ("count", format!("{} hold it", several.join(", "))),
         };
         let sentence = format!(
-            "the role `{role}` should be held by {bounds}, and for {}, since {since} ms, it \
-             has not been: {who}",
+            "the role `{role}` should be held by {bounds}, but has been out of bounds for {} since {since} ms: {who}",
             bounds.lasts
         );
         let breach = Breach::new(reason, sentence).witnessed(since_events.into_iter().chain(*left));
@@ -128,7 +129,7 @@ impl Core {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Looks at the role that a node shows at this moment.
+    /// Updates the role check when a node becomes idle or goes down.
     #[cold]
     pub(super) fn look_at_roles(&mut self, moment: Moment, event: EventId) {
         match moment {

@@ -1,8 +1,7 @@
-//! Messages by name: the first `Append` from `n1` to `n2`, the second, and so on; what a plan says
-//! of single ones, and what became of all of them if somebody writes that down.
+//! Identifies messages by link, kind and ordinal, such as the second `Append` from `n1` to `n2`.
+//! This is used to apply a plan's per-message overrides and to record the outcome of every send.
 //!
-//! The invariant: a plan that names no message, in a run that nobody records, costs a sender
-//! nothing.
+//! Invariant: sending has no overhead if the plan has no overrides and recording is disabled.
 
 use super::core::Core;
 use crate::ids::{EventId, NodeId, Time};
@@ -12,46 +11,46 @@ use crate::scenario::roster::Roster;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A message that was sent, and what became of it on its way.
+/// A record of a sent message and its delivery outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
-    /// The event with which it was sent.
+    /// The event that sent the message.
     pub event: EventId,
-    /// When.
+    /// The time at which the message was sent.
     pub at: Time,
-    /// Who sent it.
+    /// The sender.
     pub from: NodeId,
-    /// To whom.
+    /// The destination.
     pub to: NodeId,
-    /// Its kind.
+    /// The message's kind, such as `Append`.
     pub kind: String,
-    /// Which of the messages of its kind on this link, from 1.
+    /// The message's 1-based ordinal among messages of the same kind on the same link.
     pub nth: u64,
-    /// After how many nanoseconds it arrives, or why it does not.
+    /// The latency in nanoseconds, or the reason why the message was lost.
     pub arrival: Result<u64, Loss>,
-    /// After how many nanoseconds a second copy of it arrives.
+    /// The latency of the duplicate in nanoseconds, if the message was duplicated.
     pub copy: Option<u64>,
 }
 
-/// A sender and an addressee.
+/// A sender and a destination.
 type Link = (NodeId, NodeId);
-/// A kind of message, and how many there were.
+/// A message kind and the number of such messages sent.
 type Count = (String, u64);
 
-/// The messages of a run by name.
+/// Per-link message counts, the plan's message overrides and the optional log of sends.
 #[derive(Debug, Default)]
 pub(super) struct Sends {
-    /// How many messages of each kind every link that is followed has taken.
+    /// Number of messages of each kind sent on each tracked link.
     counts: BTreeMap<Link, Vec<Count>>,
-    /// Those that the plan names: for each link kind, number and place in the plan's list.
+    /// The plan's overrides for each link, as (kind, ordinal, index in the plan's list).
     named: BTreeMap<Link, Vec<(String, u64, usize)>>,
-    /// Whether the message of each was sent.
+    /// For each override, whether its message has been sent.
     met: Vec<bool>,
     recorded: Option<Vec<Sent>>,
 }
 
 impl Sends {
-    /// Looks up the messages that a plan names, if it names any.
+    /// Indexes the plan's message overrides. Returns `None` if there are none.
     pub(super) fn named(plan: &Plan, roster: &Roster) -> Option<Sends> {
         if plan.overrides.is_empty() {
             return None;
@@ -66,28 +65,28 @@ impl Sends {
         Some(sends)
     }
 
-    /// Writes down what becomes of every message from now on.
+    /// Starts recording the outcome of every message.
     pub(super) fn record(&mut self) {
         self.recorded = Some(Vec::new());
     }
 
-    /// The messages that were written down.
+    /// Removes and returns the messages recorded so far.
     pub(super) fn take_recorded(&mut self) -> Vec<Sent> {
         self.recorded.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Forgets what the plan says of messages that have yet to be sent.
+    /// Discards the overrides for messages that have not been sent yet.
     pub(super) fn forget_named(&mut self) {
         self.named.clear();
     }
 
-    /// Whether anybody asks for the names of the messages on a link. Finding the kind of a message
-    /// may mean printing it.
+    /// Returns true if messages on `link` must be identified. Callers check this first, because
+    /// determining a message's kind may require formatting it.
     pub(super) fn follows(&self, link: Link) -> bool {
         self.recorded.is_some() || self.named.contains_key(&link)
     }
 
-    /// Counts a message and returns which of its kind on its link it is.
+    /// Counts a message and returns its 1-based ordinal among messages of its kind on its link.
     fn count(&mut self, link: Link, kind: &str) -> u64 {
         let counts = self.counts.entry(link).or_default();
         let at = counts.iter().position(|(known, _)| known == kind).unwrap_or_else(|| {
@@ -98,7 +97,7 @@ impl Sends {
         counts[at].1
     }
 
-    /// The place in the plan's list of a message, if that names it.
+    /// Returns the index of the plan's override for a message, if there is one.
     fn place(&self, link: Link, kind: &str, nth: u64) -> Option<usize> {
         let named = self.named.get(&link)?.iter();
         let mut of_it = named.filter(|(other, number, _)| *number == nth && other == kind);
@@ -107,7 +106,7 @@ impl Sends {
 }
 
 impl Override {
-    /// What it makes of a message.
+    /// Returns the link outcome that this override forces.
     fn course(&self) -> Course {
         let arrival = match self.fate {
             NamedFate::Drop => Err(Loss::Dropped),
@@ -116,7 +115,7 @@ impl Override {
         Course { arrival, copy: self.copy.map(|span| span.as_nanos()), corrupted: false }
     }
 
-    /// Which message it is about: `the 3rd Append from n1 to n2`.
+    /// Describes the overridden message, for example `the 3rd Append from n1 to n2`.
     #[must_use]
     pub fn describe(&self) -> String {
         let Override { from, to, kind, nth, .. } = self;
@@ -138,8 +137,8 @@ impl Override {
 }
 
 impl Core {
-    /// Counts a message of this kind, of which the links make `course`. Returns what the plan makes
-    /// of it, if that names it.
+    /// Counts and optionally records a message for which the network chose `outcome`. Returns the
+    /// overriding outcome if the plan has one for this message.
     pub(super) fn settle(
         &mut self,
         Passage { from, to }: Passage,
@@ -162,7 +161,7 @@ impl Core {
         named
     }
 
-    /// The messages that the plan names and nobody sent, in a sentence each.
+    /// Returns a description of each override whose message was never sent.
     pub(super) fn not_sent(&self) -> Vec<String> {
         let met = self.sends.as_ref().map_or(&[][..], |sends| &sends.met);
         let named = self.plan.overrides.iter().zip(met).filter(|(_, met)| !**met);

@@ -1,5 +1,5 @@
-//! Service at every moment of a run, the storm included: whether anybody is answered while clients
-//! wait.
+//! The service check: while clients are waiting, some client must get a response within a time
+//! limit. It applies to the whole run, including the storm.
 
 use super::core::Core;
 use super::progress::HeldUp;
@@ -12,18 +12,18 @@ use crate::protocol::Protocol;
 use crate::scenario::facts::SERVICE;
 use crate::units::Span;
 
-/// What is known of the service that a scenario asks for.
+/// State of the service check.
 #[derive(Debug, Default)]
 pub(super) struct ServiceWatch {
-    /// How long clients may wait without any answer; absent: nobody asks.
+    /// Maximum time that clients may wait without any response, or `None` if the check is disabled.
     within: Option<Span>,
-    /// How many operations are under way.
+    /// Number of outstanding operations.
     open: u64,
-    /// Since when somebody has waited and nobody had an answer.
+    /// Start of the current period in which clients have been waiting without any response.
     since: Option<Time>,
-    /// When the last operation under way was given up.
+    /// The time at which the last outstanding operation was abandoned.
     given_up: Option<Time>,
-    /// Whether a look is scheduled.
+    /// Whether a deadline check is already scheduled.
     looks: bool,
     answers: u64,
     failed: bool,
@@ -34,7 +34,7 @@ impl ServiceWatch {
         ServiceWatch { within, ..ServiceWatch::default() }
     }
 
-    /// How service stands, if somebody asks for it.
+    /// Returns the status of the service property, or `None` if the check is disabled.
     pub(super) fn standing(&self) -> Option<Standing> {
         self.within?;
         let progress = if self.failed { Progress::Failed } else { Progress::Held(self.answers) };
@@ -43,13 +43,14 @@ impl ServiceWatch {
 }
 
 impl Core {
-    /// A client has called an operation.
+    /// Records the start of a client operation for the service check.
     pub(super) fn service_wanted(&mut self) {
         let now = self.now;
         let service = &mut self.service;
         let Some(within) = service.within else { return };
         service.open += 1;
-        // Who gives an operation up and calls the next one at once has waited all the time.
+        // A client that abandons an operation and immediately starts another counts as waiting
+        // continuously.
         if service.given_up.take().is_some_and(|at| at < now) {
             service.since = None;
         }
@@ -59,7 +60,7 @@ impl Core {
         }
     }
 
-    /// An operation has ended, with an answer or given up.
+    /// Records that an operation got a response or was abandoned.
     pub(super) fn service_ended(&mut self, answered: bool) {
         let service = &mut self.service;
         if service.within.is_none() {
@@ -75,8 +76,8 @@ impl Core {
         }
     }
 
-    /// How long nobody has been answered while somebody waits, if that is too long; else comes back
-    /// when it may be.
+    /// If clients have waited too long for a response, returns the start of the wait and the time
+    /// limit. Otherwise schedules the next check, if one is needed.
     fn look_at_service(&mut self) -> Option<(Time, Span)> {
         if self.extension.is_active() {
             return None;
@@ -95,21 +96,21 @@ impl Core {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Looks whether clients have waited too long for any answer.
+    /// Records a violation if clients have waited too long without any response.
     #[cold]
     pub(super) fn look_at_service(&mut self) {
         let Some((since, within)) = self.core.look_at_service() else { return };
-        let place = self.core.clients.oldest().expect("an operation is under way");
+        let place = self.core.clients.oldest().expect("an operation is outstanding");
         let call = &self.core.clients.calls()[place];
         let operation = &self.operations.history.operations[place].operation;
         let (process, called_at, called) = (call.process, call.called_at, call.called);
         let waits = if called_at > since {
-            "whatever they asked before was given up".to_string()
+            "their earlier operations were abandoned".to_string()
         } else {
-            format!("the {operation} of {process}, called at {called_at} ms, waits longest")
+            format!("the {operation} of {process}, called at {called_at} ms, has waited longest")
         };
         let mut sentence = format!(
-            "no client had an answer from {since} ms to {} ms, which is {within}: {waits}",
+            "no client got a response from {since} ms to {} ms ({within}): {waits}",
             self.core.now
         );
         let mut witnesses = vec![called];

@@ -1,7 +1,7 @@
-//! Issues the operations of the extension, and retries each until it succeeds or time is up.
+//! Issues the operations of an extended run, and retries each until it succeeds or times out.
 //!
-//! Each client has one operation in flight. An operation that fails goes to the next client, since
-//! a client may be tied to a node that is down.
+//! Each client has at most one operation in flight. A failed operation is retried by the next
+//! client, because a client may be pinned to a node that is down.
 
 use super::Observe;
 use crate::decider::Decider;
@@ -13,46 +13,48 @@ use crate::sim::clients::{AnswerOf, OperationOf};
 use crate::units::Span;
 use std::collections::VecDeque;
 
-/// How long a client waits after its first failure in a row; it doubles up to [`BACKOFF_MAX`].
+/// A client's backoff after its first failure. It doubles with each consecutive failure, up to
+/// [`BACKOFF_MAX`].
 const BACKOFF_MIN: Span = Span::millis(50);
 const BACKOFF_MAX: Span = Span::secs(1);
 
-/// Operations that all have to succeed.
+/// A set of operations that must all succeed.
 pub(super) struct Batch<'a, P: Protocol> {
-    /// What events call them.
+    /// Label added to the text of each operation's event.
     pub(super) label: &'static str,
     pub(super) tasks: usize,
-    /// The operation for a task, given the client (from 1) and its index in the history.
+    /// Builds an operation from the task index, the 1-based client number and the operation's index
+    /// in the history.
     pub(super) operation: &'a dyn Fn(usize, u32, usize) -> OperationOf<P>,
-    /// Whether a task that succeeded with this answer is issued again.
+    /// Returns true if a task that succeeded with the given result must be issued again.
     pub(super) repeats: &'a mut dyn FnMut(&AnswerOf<P>) -> bool,
-    /// Counts from the last success, so it need not grow with the number of tasks.
+    /// Timeout, measured from the last success so that it need not grow with the number of tasks.
     pub(super) limit: Span,
 }
 
-/// A batch whose time ran out.
+/// The result of a batch that timed out.
 pub(super) struct TimedOut {
-    /// The tasks that never succeeded, in order.
+    /// The tasks that never succeeded, in ascending order.
     pub(super) tasks: Vec<usize>,
     /// The first operation that was issued after the last success.
     pub(super) witness: Option<EventId>,
-    /// Whether nodes that are down for good explain it.
+    /// Whether the timeout is explained by nodes that are permanently down.
     pub(super) is_excused: bool,
 }
 
 #[derive(Clone, Copy)]
 struct Worker {
-    /// Its task, and the index of its operation in the history.
+    /// The client's current task, and the index of its operation in the history.
     busy: Option<(usize, usize)>,
     not_before: Time,
     backoff: Span,
 }
 
-/// Which client works on which task.
+/// Assigns tasks to clients in round-robin order.
 struct Pool {
     pending: VecDeque<usize>,
     workers: Vec<Worker>,
-    /// The client that is offered the next task first.
+    /// Index of the client to try first for the next task.
     next: usize,
 }
 
@@ -62,7 +64,8 @@ impl Pool {
         Pool { pending: (0..tasks).collect(), workers: vec![idle; clients], next: 0 }
     }
 
-    /// The next client and its task, if both are available.
+    /// Assigns the next pending task to an idle client and returns both, or `None` if either is
+    /// unavailable.
     fn assign(&mut self, now: Time, index: usize) -> Option<(u32, usize)> {
         let task = *self.pending.front()?;
         let count = self.workers.len();
@@ -89,7 +92,7 @@ impl Pool {
         worker.backoff = (worker.backoff * 2).min(BACKOFF_MAX);
     }
 
-    /// When a pending task can next be assigned without any operation ending.
+    /// Returns the earliest time at which a currently idle client can take a pending task.
     fn next_assignment(&self) -> Option<Time> {
         self.pending.front()?;
         let idle = self.workers.iter().filter(|worker| worker.busy.is_none());
@@ -103,7 +106,7 @@ impl Pool {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Lets the operations in flight finish, and gives up on those that take longer than `limit`.
+    /// Waits for in-flight operations to finish, and abandons any that take longer than `limit`.
     pub(super) fn finish_operations(&mut self, limit: Span, observe: Observe<'_, Self>) {
         let deadline = self.core.now + limit;
         while self.outstanding() > 0 && self.may_go_on() {
@@ -114,7 +117,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Runs a batch. `None` if all of it succeeded, or if the run was stopped.
+    /// Runs a batch. Returns `None` if every task succeeded or the run was stopped.
     pub(super) fn run_batch(
         &mut self,
         batch: Batch<'_, P>,

@@ -1,5 +1,6 @@
-//! Why an operation was not answered in time. Of several that were not, the one with the earliest
-//! deadline is reported; one that was answered late only if all were answered.
+//! Diagnoses why an operation did not complete in time. If several are overdue, the one with the
+//! earliest deadline is reported. An operation that completed late is reported only if no operation
+//! is stuck.
 
 use super::{Late, Record, Waiting, hash};
 use crate::decider::Decider;
@@ -14,21 +15,23 @@ use crate::sim::queue::Entry;
 use crate::sim::{Sim, What};
 use crate::units::Span;
 
-/// A timer that fired this often and moved nothing moves nothing.
+/// Number of times that a timer must fire without effect before it is assumed never to make
+/// progress.
 const PERIODS: u32 = 10;
 
-/// What only those who know the types of the protocol can say of a run that has ended.
+/// Type-erased callbacks for the queries that depend on the protocol's types.
 struct Typed<'a> {
-    /// What the operation with this place in the history asked.
+    /// Formats the operation at the given history index.
     operation: &'a dyn Fn(usize) -> String,
-    /// The hash and name of each timer of a node that is pending.
+    /// Returns the hash and name of each pending timer of the given node.
     timers: &'a dyn Fn(usize) -> Vec<(u64, String)>,
-    /// Whether a message of a node is on its way, or will be sent again.
+    /// Returns true if a queue entry is an in-flight message from a node, or a pending
+    /// retransmission.
     on_its_way: &'a dyn Fn(&Entry) -> bool,
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Judges, at the end of a run, whether every operation of the calm was answered in time.
+    /// Checks at the end of a run that every operation in the calm completed in time.
     pub(crate) fn judge_progress(&mut self) {
         let operations = &self.operations.history.operations;
         let (timers, messages, sessions) = (&self.timers, &self.messages, &self.sessions);
@@ -54,7 +57,8 @@ impl Core {
         let end = Time::ZERO + self.plan.scenario.duration;
         let overdue = |waiting: &Waiting| waiting.since + within < end;
         let waiting = self.clients.waiting(self.storm_end()).filter(overdue);
-        // Who has waited no longer yet than another that was answered after all is slow as well.
+        // An operation counts as stuck only if it has waited longer than the slowest operation that
+        // completed. Otherwise it may merely be slow.
         let longest = self.progress.latest.map_or(Span::ZERO, |late| late.by + within);
         let stuck = waiting.filter(|waiting| end.since(waiting.since) > longest);
         if let Some(waiting) = stuck.min_by_key(|waiting| waiting.since) {
@@ -74,7 +78,8 @@ impl Core {
         }
     }
 
-    /// `; n1, n2 are down`: the nodes that did not come back.
+    /// Returns a message suffix that lists the nodes that are still down, such as `; n1, n2 are
+    /// down`.
     fn who_is_down(&self) -> String {
         let down = self.nodes.iter().filter(|state| !state.up && state.boots > 0);
         let down: Vec<String> = down.map(|state| self.roster.name(state.seat.id)).collect();
@@ -98,18 +103,18 @@ impl Core {
         let by = rounded(late.by);
         let call = &self.clients.calls()[place];
         if call.called_at > since {
-            // It was quick itself, but its client had given up others before it.
+            // This operation was fast, but its client had abandoned earlier operations.
             let process = call.process;
             return format!(
-                "{process} had no answer to any operation from {since} ms to {at} ms, {by} more \
-                 than the {within} that one may take"
+                "{process} got no response to any operation from {since} ms to {at} ms, {by} over the limit of {within}"
             );
         }
         let (who, waited) = (self.operation(place, typed), rounded(at.since(since)));
-        format!("{who} was answered after {waited}, {by} more than the {within} that it may take")
+        format!("{who} completed after {waited}, {by} over the limit of {within}")
     }
 
-    /// The nodes that have waited for their disk, or have been busy, since this instant or longer.
+    /// Returns the nodes that have been syncing or running one handler continuously since `since`
+    /// or earlier.
     pub(in crate::sim) fn held_up(&self, since: Time) -> Option<HeldUp> {
         let held_up = |state: &NodeState| {
             let asynchronous = state.seat.disk.first_sync().map(|begun| ("syncing", begun));
@@ -126,7 +131,7 @@ impl Core {
         (!nodes.is_empty()).then(|| HeldUp { nodes: nodes.join(", "), events })
     }
 
-    /// Why an operation was not answered.
+    /// Classifies a stuck operation as starvation, deadlock, livelock or a stall.
     fn hindrance(&self, waiting: Waiting, deadline: Time, typed: &Typed<'_>) -> Breach {
         let waits = self.unanswered(waiting, deadline, typed);
         let Some(record) = &self.progress.record else {
@@ -134,12 +139,12 @@ impl Core {
         };
         if self.progress.answered_at >= record.begun {
             let others = self.others(waiting.client);
-            return Breach::new("starvation", format!("{waits}, while {others} answered"));
+            return Breach::new("starvation", format!("{waits}, while {others} completed"));
         }
         match self.movement(record, typed) {
             Movement::None(timers) => Breach::new(
                 "deadlock",
-                format!("{waits}: no message of a node is on its way{timers}"),
+                format!("{waits}: no node has a message in flight{timers}"),
             ),
             Movement::May(timer) => {
                 Breach::new("stalled", format!("{waits}: no node sends anything, but {timer}"))
@@ -147,36 +152,37 @@ impl Core {
             Movement::Some => match record.turns.repeated() {
                 Some((turn, rounds)) => Breach::new(
                     "livelock",
-                    format!("{waits}: the cluster went round in circles, {rounds} times: {turn}"),
+                    format!("{waits}: the cluster repeated the same cycle {rounds} times: {turn}"),
                 ),
                 None => {
                     let sent = self.sent_by_nodes() - record.sent;
-                    let order = "messages meanwhile, in no order that repeats";
+                    let order = "messages meanwhile, with no repeating pattern";
                     Breach::new("stalled", format!("{waits}: nodes sent {sent} {order}"))
                 }
             },
         }
     }
 
-    /// Who had no answer, and until when: to one operation, or to several given up in turn.
+    /// Describes the stuck operation, or the series of operations that its client abandoned, and
+    /// the missed deadline.
     fn unanswered(&self, waiting: Waiting, deadline: Time, typed: &Typed<'_>) -> String {
         let Waiting { since, place, .. } = waiting;
         let call = &self.clients.calls()[place];
         if call.called_at <= since {
-            return format!("{} had no answer by {deadline} ms", self.operation(place, typed));
+            return format!("{} got no response by {deadline} ms", self.operation(place, typed));
         }
         let process = call.process;
-        format!("{process} had no answer to any operation from {since} ms to {deadline} ms")
+        format!("{process} got no response to any operation from {since} ms to {deadline} ms")
     }
 
-    /// `the Write 5 of c1, called at 12.000 ms,`.
+    /// Describes an operation, for example `the Write 5 of c1, called at 12.000 ms,`.
     fn operation(&self, place: usize, typed: &Typed<'_>) -> String {
         let call = &self.clients.calls()[place];
         let (operation, process) = ((typed.operation)(place), call.process);
         format!("the {operation} of {process}, called at {} ms,", call.called_at)
     }
 
-    /// Who else had answers: `3 operations of c1, c2 were`.
+    /// Describes the operations that completed in the calm, for example `3 operations of c1, c2`.
     fn others(&self, client: u32) -> String {
         let (mut count, mut names) = (0, Vec::new());
         for (at, answered) in self.progress.answered.iter().enumerate() {
@@ -187,12 +193,12 @@ impl Core {
             }
         }
         match count {
-            1 => format!("one operation of {} was", names.join(", ")),
-            _ => format!("{count} operations of {} were", names.join(", ")),
+            1 => format!("one operation of {}", names.join(", ")),
+            _ => format!("{count} operations of {}", names.join(", ")),
         }
     }
 
-    /// Whether anything moved among the nodes, or may yet.
+    /// Determines whether the nodes are still exchanging messages, or might do so later.
     fn movement(&self, record: &Record, typed: &Typed<'_>) -> Movement {
         if self.queue.entries().iter().any(typed.on_its_way) || self.sent_by_nodes() > record.sent {
             return Movement::Some;
@@ -207,7 +213,7 @@ impl Core {
                 let count = record.firings.get(&(index as u32, key)).copied().unwrap_or(0);
                 if count < PERIODS {
                     return Movement::May(format!(
-                        "{name}'s timer {timer} fired {count} times only"
+                        "{name}'s timer {timer} fired only {count} times"
                     ));
                 }
                 fired.push(format!("{name}'s timer {timer} fired {count} times"));
@@ -224,25 +230,25 @@ impl Core {
     }
 }
 
-/// Nodes that one thing has kept busy for long.
+/// Nodes that have been blocked for a long time on a single sync or handler.
 pub(in crate::sim) struct HeldUp {
-    /// Who they are: `n1 has been syncing since 1002.000 ms`.
+    /// A description of the nodes, such as `n1 has been syncing since 1002.000 ms`.
     pub(in crate::sim) nodes: String,
-    /// The events with which that began.
+    /// The event that started each blocking sync or handler.
     pub(in crate::sim) events: Vec<EventId>,
 }
 
-/// Whether the cluster moves.
+/// Whether the cluster is still active.
 enum Movement {
-    /// It stands still for good; the text says which timers changed nothing.
+    /// The cluster is permanently idle. The string lists the timers that fired without effect.
     None(String),
-    /// It stands still, but a timer has not had its chance.
+    /// The cluster is idle, but a timer or busy node might still make progress.
     May(String),
-    /// It moves.
+    /// Nodes are still sending messages.
     Some,
 }
 
-/// The span in whole milliseconds, if it is long enough.
+/// Truncates a span of 10 ms or more to whole milliseconds.
 fn rounded(span: Span) -> Span {
     let nanos = span.as_nanos();
     if nanos < 10_000_000 { span } else { Span::nanos(nanos - nanos % 1_000_000) }

@@ -1,5 +1,5 @@
-//! Progress in the calm: whether every operation is answered in time. What nodes do is written down
-//! only while some operation has waited for half of its time.
+//! The progress check: every operation in the calm must complete within a time limit. Node activity
+//! is recorded only while some operation has been waiting for at least half of that limit.
 
 mod hindrance;
 mod turns;
@@ -20,27 +20,27 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use turns::Turns;
 
-/// What is known of the progress that a scenario asks for.
+/// State of the progress check.
 #[derive(Debug, Default)]
 pub(super) struct ProgressWatch {
-    /// How long an operation may wait in the calm; absent: nobody asks.
+    /// Maximum time that an operation may take in the calm, or `None` if the check is disabled.
     pub(super) within: Option<Span>,
-    /// What happens while somebody has waited for long.
+    /// Node activity, recorded while an operation has been waiting for at least half of the limit.
     record: Option<Record>,
-    /// The first operation that was not answered in time: its deadline, and the event before.
+    /// The first missed deadline, and the last event before it.
     overdue: Option<(Time, EventId)>,
-    /// Of the operations that were answered too late, the one that waited longest.
+    /// The slowest of the operations that completed after their deadline.
     latest: Option<Late>,
-    /// When an operation was answered last.
+    /// The time at which an operation last completed.
     answered_at: Time,
-    /// How many operations of each client were answered in the calm.
+    /// Number of operations that each client completed in the calm.
     answered: Vec<u64>,
     failed: bool,
-    /// Whether the calm is over and has been judged.
+    /// Whether the calm has ended and its checks have run.
     pub(super) is_judged: bool,
 }
 
-/// An operation that was answered too late.
+/// An operation that completed after its deadline.
 #[derive(Clone, Copy, Debug)]
 struct Late {
     place: usize,
@@ -50,24 +50,24 @@ struct Late {
     at: Time,
 }
 
-/// What happened since an operation had waited for half of its time.
+/// Node activity since an operation passed half of its time limit.
 #[derive(Debug)]
 pub(super) struct Record {
     begun: Time,
-    /// How many messages nodes had sent.
+    /// Number of messages that nodes had sent when recording started.
     sent: u64,
-    /// How often each timer of each node fired.
+    /// Number of firings of each timer, keyed by node index and timer hash.
     firings: BTreeMap<(u32, u64), u32>,
     turns: Turns,
 }
 
-/// An operation that waits, or the last of several that a client gave up one after another.
+/// An outstanding operation, which may be the last of a series that its client abandoned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Waiting {
-    /// When the first of them was issued, or when the calm began.
+    /// The time at which the client started waiting, or the start of the calm if that is later.
     pub(super) since: Time,
     pub(super) client: u32,
-    /// Its place in the history.
+    /// The operation's index in the history.
     pub(super) place: usize,
 }
 
@@ -76,7 +76,7 @@ impl ProgressWatch {
         ProgressWatch { within, answered: vec![0; clients as usize], ..ProgressWatch::default() }
     }
 
-    /// How progress stands, if somebody asks for it.
+    /// Returns the status of the progress property, or `None` if the check is disabled.
     pub(super) fn standing(&self, calm: bool) -> Option<Standing> {
         self.within?;
         let progress = match (self.failed, calm) {
@@ -91,7 +91,7 @@ impl ProgressWatch {
         self.record = None;
     }
 
-    /// Whether what happens is written down.
+    /// Returns true if node activity is being recorded.
     #[inline]
     pub(super) fn records(&self) -> bool {
         self.record.is_some()
@@ -105,14 +105,15 @@ pub(super) fn hash(value: &impl Hash) -> u64 {
 }
 
 impl Core {
-    /// Schedules the first look at who waits, if somebody asks for progress.
+    /// Schedules the first poll for overdue operations, if the progress check is enabled.
     pub(super) fn schedule_progress(&mut self) {
         if let Some(within) = self.progress.within {
             self.schedule(self.storm_end() + within / 2, What::Progress);
         }
     }
 
-    /// Looks whether somebody has waited for long, and comes back when that may have changed.
+    /// Checks how long the oldest operation has waited, starts or stops recording accordingly, and
+    /// schedules the next poll.
     pub(super) fn look_at_progress(&mut self) {
         let Some(within) = self.progress.within else { return };
         let waits = self.clients.waiting(self.storm_end()).min_by_key(|waiting| waiting.since);
@@ -138,7 +139,7 @@ impl Core {
         }
     }
 
-    /// An operation was answered.
+    /// Records a completed operation for the progress check.
     pub(super) fn answered(&mut self, waiting: Waiting, event: EventId) {
         self.clients.forget_given_up(waiting.client);
         let Some(within) = self.progress.within else { return };
@@ -155,7 +156,7 @@ impl Core {
         }
     }
 
-    /// Writes down what happens at somebody who plays this role, if any.
+    /// Records an action of a participant, identified by its role or else its kind.
     fn note_turn(&mut self, id: NodeId, role: &str, what: &str, by_client: bool) {
         let Some(record) = &mut self.progress.record else { return };
         let role = match (id.is_client(), role, self.membership.kind(id)) {
@@ -167,25 +168,25 @@ impl Core {
         record.turns.add(format!("a {role} {what}"), by_client || id.is_client());
     }
 
-    /// Writes down that a timer of a node fired. Returns what it is called.
+    /// Counts a timer firing and returns its description.
     fn note_firing(&mut self, node: usize, key: u64, text: &str) -> String {
         if let Some(record) = &mut self.progress.record {
             *record.firings.entry((node as u32, key)).or_default() += 1;
         }
         let word = text.split(|letter: char| !letter.is_alphanumeric()).find(|w| !w.is_empty());
-        format!("has its timer {}", word.unwrap_or_default())
+        format!("fires timer {}", word.unwrap_or_default())
     }
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Writes down what happens at a node, with the part that it plays.
+    /// Records an action of a node under the node's current role.
     #[cold]
     pub(super) fn note_turn(&mut self, id: NodeId, what: &str, by_client: bool) {
         let view = self.host.view(id);
         self.core.note_turn(id, view.shown_role(), what, by_client);
     }
 
-    /// Writes down that a timer fired.
+    /// Records a timer firing for the progress diagnosis.
     #[cold]
     pub(super) fn note_firing(&mut self, node: usize, timer: &TimerOf<P>) {
         let what = self.core.note_firing(node, hash(timer), &format!("{timer:?}"));

@@ -1,17 +1,17 @@
-//! Finds the turn that a run repeats while it gets nowhere. A turn has no numbers in it, so that
-//! two rounds in which different nodes do the same are equal.
+//! Finds the cycle of actions that a livelocked run repeats. Actions contain no node ids or other
+//! numbers, so two rounds are equal even if different nodes perform them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The most that is remembered.
+/// Maximum number of recent actions to retain.
 const REMEMBERED: usize = 1 << 13;
-/// How often a turn comes one after another before it is called one.
+/// Number of consecutive repetitions required to report a cycle.
 const ROUNDS: usize = 3;
-/// How often what begins a turn may come within it.
+/// Maximum number of times that a cycle's first action may occur within the cycle.
 const STRIDE: usize = 8;
 
-/// What happened, in order, each as the number of its act.
+/// The sequence of recent actions, with each action interned as an integer id.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     acts: Vec<Act>,
@@ -19,16 +19,16 @@ pub(super) struct Turns {
     happened: VecDeque<u32>,
 }
 
-/// Something that participants do: `a leader gets Append`.
+/// An action of a participant, such as `a leader gets Append`.
 #[derive(Debug)]
 struct Act {
     text: String,
-    /// Whether a client does it, or brought it about.
+    /// Whether a client performed or caused the action.
     by_client: bool,
 }
 
 impl Turns {
-    /// Adds what happened; `by_client` if a client did it or brought it about.
+    /// Appends an action. `by_client` is true if a client performed or caused it.
     pub(super) fn add(&mut self, text: String, by_client: bool) {
         let next = self.acts.len() as u32;
         let number = *self.numbers.entry(text.clone()).or_insert(next);
@@ -41,8 +41,8 @@ impl Turns {
         self.happened.push_back(number);
     }
 
-    /// The turn that was repeated and how often: of all that happened, or else of what nodes did
-    /// among themselves.
+    /// Returns a description of the repeating cycle and its number of rounds. If the full sequence
+    /// has no cycle, searches again without the clients' actions.
     pub(super) fn repeated(&self) -> Option<(String, usize)> {
         let all: Vec<u32> = self.happened.iter().copied().collect();
         let among_nodes: Vec<u32> =
@@ -51,7 +51,8 @@ impl Turns {
         Some((self.describe(&items), rounds))
     }
 
-    /// `a leader timer Heartbeat; a follower gets Append (2 times)`.
+    /// Formats a cycle, for example `a leader fires timer Heartbeat; a follower gets Append (2
+    /// times)`.
     fn describe(&self, turn: &[u32]) -> String {
         let mut acts: Vec<(u32, usize)> = Vec::new();
         for number in turn {
@@ -68,12 +69,12 @@ impl Turns {
     }
 }
 
-/// A turn, how often it comes, and how much of the sequence that makes up.
+/// A repeating subsequence of actions and its number of rounds.
 #[derive(Clone, Debug)]
 struct Turn {
     items: Vec<u32>,
     rounds: usize,
-    /// Where it begins first.
+    /// Index in the sequence at which the first round starts.
     at: usize,
 }
 
@@ -83,8 +84,9 @@ impl Turn {
     }
 }
 
-/// The turn that comes at least three times in a row and of which at least half of a sequence is
-/// made: the shortest that makes up four fifths of it, else the one that makes up most.
+/// Finds a cycle that repeats at least three times in a row and covers at least half of `sequence`.
+/// Prefers the shortest cycle that covers four fifths of the sequence, and otherwise the one that
+/// covers the most.
 fn repeated(sequence: &[u32]) -> Option<Turn> {
     let mut places: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for (place, number) in sequence.iter().enumerate() {
@@ -104,8 +106,8 @@ fn repeated(sequence: &[u32]) -> Option<Turn> {
     shortest.or_else(|| found.into_iter().min_by_key(|turn| (Reverse(turn.covers()), turn.at)))
 }
 
-/// The turn between one place and the next. Within it order does not count, since messages
-/// overtake each other.
+/// Splits `sequence` at `positions` and looks for a cycle among the pieces. Order within a piece is
+/// ignored, because messages can be reordered.
 fn from_one_to_next(sequence: &[u32], places: &[usize]) -> Option<Turn> {
     let turns: Vec<&[u32]> = places.windows(2).map(|pair| &sequence[pair[0]..pair[1]]).collect();
     let sorted = |turn: &&[u32]| {

@@ -1,8 +1,9 @@
-//! The queue of what is scheduled: a sorted list of what is near, a bucket wheel behind it when
-//! the queue is crowded, and a heap for what fits into neither.
+//! The event queue: a sorted list for imminent entries, a timing wheel for later entries when the
+//! queue is large, and a heap for entries that fit in neither.
 //!
-//! The invariant: entries leave in exact order of (instant, sequence number). All of the list is
-//! due before all of the wheel, so what leaves next is the first of the list or of the heap.
+//! Invariant: entries are popped in strict (time, sequence number) order. Every entry in the list
+//! is due before every entry in the wheel, so the next entry is at the head of either the list or
+//! the heap.
 
 mod wheel;
 
@@ -13,7 +14,7 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use wheel::Wheel;
 
-/// Something scheduled at `at`, after everything scheduled before it for that instant.
+/// An action scheduled for time `at`. Entries with the same time are ordered by sequence number.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
     pub(super) at: Time,
@@ -24,7 +25,7 @@ pub(super) struct Entry {
 reusable!(Entry);
 
 impl Entry {
-    /// What entries are ordered by: one number is compared without a branch.
+    /// Returns the sort key, packed into one integer so that comparison is branch-free.
     #[inline]
     fn key(&self) -> u128 {
         u128::from(self.at.as_nanos()) << 64 | u128::from(self.sequence)
@@ -53,21 +54,22 @@ impl PartialEq for Entry {
 
 impl Eq for Entry {}
 
-/// An entry joins the list only if fewer than this many leave before it: it moves them all.
+/// An entry is inserted into the sorted list only if fewer than this many entries are due before
+/// it, because insertion shifts them all.
 const DEPTH: usize = 24;
-/// The queue is faster without a wheel up to this many entries.
+/// Queue length up to which the queue is faster without a wheel.
 const CROWD: usize = 32;
-/// The wheel is looked at anew after this many entries that did not join the list.
+/// Number of pushes to the wheel or heap after which the wheel's size is re-evaluated.
 const LOOK: u32 = 1024;
-/// The fewest and the most buckets of a wheel.
+/// The allowed range for the wheel's bucket count.
 const BUCKETS: std::ops::RangeInclusive<usize> = 16..=256;
 
-/// The entries that are near, in order, the next one last.
+/// The imminent entries, sorted in descending order so that the next entry is last.
 #[derive(Debug, Default)]
 struct Near(Reused<Entry>);
 
 impl Near {
-    /// Takes an entry, unless too many leave before it.
+    /// Inserts an entry, or returns false if too many entries are due before it.
     #[inline(always)]
     fn insert(&mut self, entry: Entry) -> bool {
         let before = |other: &Entry| other.key() < entry.key();
@@ -90,17 +92,17 @@ impl Near {
     }
 }
 
-/// The queue.
+/// A priority queue of scheduled entries, ordered by time and then by sequence number.
 #[derive(Debug)]
 pub(super) struct Queue {
     near: Near,
     wheel: Wheel,
     heap: BinaryHeap<Reverse<Entry>>,
-    /// Since the wheel was last looked at: entries that did not join the list, and the sum of how
-    /// far ahead they were.
+    /// Number of pushes to the wheel or heap since the wheel was last tuned. The next field is the
+    /// sum of their delays, in nanoseconds.
     pushes: u32,
     ahead: u64,
-    /// How often the wheel was looked at since it was built.
+    /// Number of tuning passes since the wheel was built.
     looks: u32,
 }
 
@@ -114,7 +116,7 @@ impl Queue {
         self.near.0.len() + self.wheel.len() + self.heap.len()
     }
 
-    /// Schedules something; `now` is the instant of what left last.
+    /// Schedules an action. `now` is the time of the last entry that was popped.
     #[inline(always)]
     pub(super) fn push(&mut self, now: Time, at: Time, sequence: u64, what: What) {
         if at < self.wheel.start() && self.near.insert(Entry { at, sequence, what }) {
@@ -136,20 +138,21 @@ impl Queue {
         self.wheel.follow(now);
     }
 
-    /// The entry that [`Queue::next_at`] or [`Queue::bring_forward`] has found. It is read where it
-    /// lies: a copy of what was just written in parts would wait for memory.
+    /// Returns the entry selected by [`Queue::next_at`] or [`Queue::move_to_front`]. It is returned
+    /// by reference, because copying an entry that was just written field by field would stall on
+    /// memory.
     #[inline(always)]
     pub(super) fn first(&self) -> &Entry {
-        self.near.0.last().expect("an entry was found")
+        self.near.0.last().expect("the next entry has been selected")
     }
 
-    /// Lets the first entry leave.
+    /// Removes the first entry.
     #[inline(always)]
     pub(super) fn pop(&mut self) {
         self.near.0.pop();
     }
 
-    /// The instant of what is next, which is the first of the list from here on.
+    /// Returns the time of the next entry, and ensures that this entry is at the head of the list.
     #[inline(always)]
     pub(super) fn next_at(&mut self) -> Option<Time> {
         match self.near.0.last() {
@@ -160,11 +163,12 @@ impl Queue {
         }
     }
 
-    /// Brings what is next into the list, from the wheel or the heap. Returns its instant.
+    /// Moves the next entry from the wheel or the heap into the list, and returns its time.
     #[inline(never)]
     fn fetch(&mut self) -> Option<Time> {
         let Queue { near, wheel, heap, .. } = self;
-        // A wheel that turned early would leave all that is scheduled until then to the heap.
+        // Advancing the wheel too early would force every entry scheduled before its new start into
+        // the heap.
         let early = heap.peek().is_some_and(|far| far.0.at < wheel.start());
         if near.0.is_empty() && wheel.len() > 0 && !early {
             wheel.turn(&mut near.0);
@@ -179,14 +183,14 @@ impl Queue {
         near.0.last().map(|entry| entry.at)
     }
 
-    /// What will leave soon, if nothing is scheduled before it: good for asking for memory ahead,
-    /// and for nothing else.
+    /// Returns an action that is likely to be popped soon. The result is only a hint for
+    /// prefetching.
     #[inline]
     pub(super) fn soon(&self) -> Option<What> {
         self.near.0.get(self.near.0.len().wrapping_sub(3)).map(|entry| entry.what)
     }
 
-    /// Every entry, in order.
+    /// Returns all entries in execution order.
     pub(super) fn entries(&self) -> Vec<Entry> {
         let mut entries = self.near.0.to_vec();
         entries.extend(self.wheel.entries().chain(self.heap.iter().map(|far| far.0)));
@@ -194,8 +198,8 @@ impl Queue {
         entries
     }
 
-    /// Makes the entry with this sequence number the first, which has to leave before anything is
-    /// scheduled. Returns its instant. Costs the whole queue.
+    /// Moves the entry with the given sequence number to the front and returns its time. The caller
+    /// must pop that entry before pushing another. This rebuilds the whole queue.
     pub(super) fn bring_forward(&mut self, sequence: u64) -> Option<Time> {
         let mut entries = self.entries();
         let entry = entries.remove(entries.iter().position(|entry| entry.sequence == sequence)?);
@@ -204,8 +208,8 @@ impl Queue {
         Some(entry.at)
     }
 
-    /// Switches the wheel on or off, and builds it anew when its size no longer fits what is
-    /// scheduled: a bucket for 64 entries, and a horizon of four times the mean distance.
+    /// Enables or disables the wheel, and rebuilds it if its size no longer suits the load. The
+    /// target is one bucket per 64 entries and a horizon of four times the mean delay.
     #[cold]
     fn look(&mut self, now: Time) {
         let ahead = self.ahead / u64::from(self.pushes);
@@ -244,7 +248,7 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
-    /// A queue beside what it has to behave like.
+    /// A queue paired with a reference implementation, for differential testing.
     struct Both {
         queue: Queue,
         reference: BTreeSet<(Time, u64)>,
@@ -264,7 +268,7 @@ mod tests {
             self.sequence += 1;
         }
 
-        /// Looks at what is next, and leaves it there.
+        /// Asserts that the queue and the reference agree on the time of the next entry.
         fn peek(&mut self) {
             let next = self.reference.first().map(|(at, _)| *at);
             assert_eq!(self.queue.next_at(), next);
@@ -285,8 +289,9 @@ mod tests {
 
     proptest! {
         #![proptest_config(crate::proptest_config(64))]
-        /// Law 5 at its root: entries leave by instant, and at one instant as they were scheduled.
-        /// In each phase they lie ahead by another spread, and the queue grows or runs empty.
+        /// Tests law 5 of ARCHITECTURE.md: entries are popped by time, and ties in scheduling
+        /// order. Each phase uses a different range of delays, and either grows or drains the
+        /// queue.
         #[test]
         fn entries_leave_in_order_of_instant_and_sequence(
             phases in proptest::collection::vec((0u64..40, 2u64..9), 1..20),
@@ -315,6 +320,6 @@ mod tests {
     fn the_list_stays_short_whatever_is_scheduled_for_one_instant() {
         let mut both = Both::new(Time::ZERO);
         (0..10_000).for_each(|_| both.push(0));
-        assert!(both.queue.near.0.len() <= DEPTH, "the others belong into the heap");
+        assert!(both.queue.near.0.len() <= DEPTH, "the remaining entries belong in the heap");
     }
 }

@@ -1,5 +1,5 @@
-//! The wheel: buckets of equal width over a horizon that moves on. A bucket is a list in the order
-//! in which its entries came, and is sorted when its time comes.
+//! A timing wheel: equal-width buckets that cover a moving time horizon. Each bucket holds its
+//! entries in insertion order and is sorted only when it is drained.
 
 use super::Entry;
 use crate::ids::Time;
@@ -7,30 +7,32 @@ use crate::prefetch::prefetch;
 use crate::reused::Reused;
 use std::cmp::Reverse;
 
-/// Up to this many entries of a slice of a bucket are sorted by insertion.
+/// Insertion sort is used if no time slice of a bucket has more than this many entries.
 const FEW: u32 = 16;
 
-/// The wheel.
+/// A timing wheel of queue entries.
 #[derive(Debug)]
 pub(super) struct Wheel {
-    /// An empty bucket has no list, so that few lists go round and stay in the caches.
+    /// Empty buckets hold no allocation, so that only a few vectors are recycled and they stay in
+    /// cache.
     buckets: Vec<Option<Reused<Entry>>>,
     /// Each bucket is 2^shift nanoseconds wide.
     shift: u32,
-    /// Where its first bucket begins.
+    /// Start time of the first bucket.
     start: Time,
     len: usize,
-    /// Room to sort in.
+    /// Scratch space for the counting sort.
     counts: Vec<u32>,
 }
 
 impl Wheel {
-    /// A wheel that takes nothing.
+    /// Returns a wheel that rejects every entry.
     pub(super) fn off() -> Wheel {
         Wheel { buckets: Vec::new(), shift: 0, start: Time::MAX, len: 0, counts: Vec::new() }
     }
 
-    /// An empty wheel with so many buckets, a power of two, each 2^shift nanoseconds wide.
+    /// Creates an empty wheel with buckets of 2^shift nanoseconds. `buckets` must be a power of
+    /// two.
     pub(super) fn new(now: Time, buckets: usize, shift: u32) -> Wheel {
         let mut wheel = Wheel { buckets: vec![None; buckets], shift, start: now, ..Wheel::off() };
         wheel.follow(now);
@@ -42,12 +44,12 @@ impl Wheel {
         self.len
     }
 
-    /// How many buckets it has, and how wide they are: 2^shift nanoseconds.
+    /// Returns the number of buckets and the base-2 logarithm of their width in nanoseconds.
     pub(super) fn size(&self) -> (usize, u32) {
         (self.buckets.len(), self.shift)
     }
 
-    /// It holds nothing that is due before this instant, which never goes back.
+    /// Returns a lower bound on the time of every entry in the wheel. The bound never decreases.
     #[inline]
     pub(super) fn start(&self) -> Time {
         self.start
@@ -59,25 +61,26 @@ impl Wheel {
         &mut self.buckets[place]
     }
 
-    /// Begins with the bucket after that of an instant.
+    /// Moves the start of the wheel to the bucket after the one that contains `at`.
     fn start_after(&mut self, at: Time) {
         self.start = Time::from_nanos((at.as_nanos() | ((1 << self.shift) - 1)).saturating_add(1));
     }
 
-    /// Moves the horizon of an empty wheel on, which no entry does.
+    /// Advances an empty wheel past `now`. This is needed because the horizon otherwise moves only
+    /// when a bucket is drained.
     pub(super) fn follow(&mut self, now: Time) {
         if self.len == 0 && self.start <= now {
             self.start_after(now);
         }
     }
 
-    /// Takes an entry if it is within the horizon.
+    /// Inserts an entry, or returns false if it is outside the horizon.
     #[inline(always)]
     pub(super) fn push(&mut self, entry: Entry) -> bool {
         let Some(ahead) = entry.at.as_nanos().checked_sub(self.start.as_nanos()) else {
             return false;
         };
-        // No bucket begins after the end of time.
+        // No bucket can start after `Time::MAX`, so an entry at that time is rejected.
         if ahead >> self.shift >= self.buckets.len() as u64 || entry.at == Time::MAX {
             return false;
         }
@@ -90,8 +93,8 @@ impl Wheel {
         true
     }
 
-    /// Empties the first bucket in use of a wheel that is not empty into an empty list, the next
-    /// entry last.
+    /// Drains the first non-empty bucket into `sorted`, in descending order. The wheel must not be
+    /// empty, and `sorted` must be empty.
     pub(super) fn turn(&mut self, sorted: &mut Vec<Entry>) {
         let bucket = loop {
             let bucket = self.bucket(self.start).take();
@@ -113,8 +116,8 @@ impl Wheel {
         }
     }
 
-    /// Puts a bucket nearly in order without comparing: a counting sort by slices of its time, the
-    /// last first. Returns how many entries the fullest slice has.
+    /// Approximately sorts a bucket in descending order with a counting sort on time slices.
+    /// Returns the number of entries in the fullest slice.
     fn spread(&mut self, bucket: &[Entry], sorted: &mut [Entry]) -> u32 {
         let bits = (bucket.len().ilog2() + 2).min(self.shift);
         let shift = self.shift - bits;
@@ -139,7 +142,7 @@ impl Wheel {
         most
     }
 
-    /// Every entry, in no particular order.
+    /// Returns all entries in arbitrary order.
     pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
         self.buckets.iter().flatten().flat_map(|bucket| bucket.iter().copied())
     }

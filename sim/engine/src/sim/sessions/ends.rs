@@ -1,7 +1,8 @@
-//! The two ends of every session, as data: what each has sent, heard and not yet handed on.
+//! The state of session endpoints: their send buffers, receive buffers and retransmission timers.
 //!
-//! The invariant: nothing is kept for two participants until one speaks to the other; what a
-//! session has not handed on when it ends is gone, so that what it did hand on is a prefix.
+//! Invariant: no state is allocated for a pair of participants until one sends to the other.
+//! Messages that are undelivered when a session ends are discarded, so the delivered messages are a
+//! prefix of those sent.
 
 use crate::ids::{EventId, NodeId, Time};
 use crate::scenario::tables::Streams as Table;
@@ -9,53 +10,57 @@ use crate::slab::Slab;
 use crate::units::Span;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The sessions of a run, between each two participants that have spoken to each other.
+/// The sessions between all pairs of participants that have communicated.
 #[derive(Debug)]
 pub(in crate::sim) struct Sessions<M> {
     pub(super) table: Table,
     pub(super) ends: Vec<End<M>>,
-    /// The end of a participant towards another.
+    /// Endpoint index for each (owner, peer) pair.
     known: BTreeMap<(NodeId, NodeId), u32>,
     pub(super) flights: Slab<Flight<M>>,
-    /// For each node the ends of which it has not taken all that arrived, its inbox being full.
+    /// For each node, the endpoints that hold undelivered segments because the node's inbox was
+    /// full.
     pub(super) pushed_back: BTreeMap<NodeId, VecDeque<u32>>,
 }
 
-/// One end of what two participants say to each other.
+/// One participant's side of the connection to a peer.
 #[derive(Debug)]
 pub(super) struct End<M> {
     pub(super) own: NodeId,
     pub(super) peer: NodeId,
-    /// The other end.
+    /// Index of the peer's endpoint.
     pub(super) mate: u32,
-    /// The session that it is in, counted from 1; 0 for none.
+    /// Number of the current session, starting at 1, or 0 if there is none.
     pub(super) session: u64,
-    /// The newest session that it has been in.
+    /// The highest session number that this endpoint has used.
     pub(super) latest: u64,
-    /// Whether somebody at the other end has been heard in this session.
+    /// Whether anything has been received from the peer in this session.
     pub(super) heard: bool,
-    /// How many of its sessions ended without its node having been told yet.
+    /// Number of sessions that have ended but have not yet been reported to the owning node.
     pub(super) untold: u32,
-    /// What it sent and the other end has not acknowledged; the number of the first.
+    /// Segments that were sent but not yet acknowledged. The next field is the sequence number of
+    /// the first.
     pub(super) unacknowledged: VecDeque<Segment<M>>,
     pub(super) first: u64,
-    /// Since when the first of these has waited, or since the other end last said that it is full.
+    /// Start of the session timeout: when the oldest segment began waiting, or when the peer last
+    /// reported a full inbox.
     pub(super) since: Time,
-    /// How long it waits before it sends again, and when that is over.
+    /// The current retransmission timeout. The next field is the time at which it expires.
     pub(super) wait: Span,
     pub(super) due: Time,
-    /// The one queue entry that wakes it, and when; an acknowledgement leaves it where it is.
+    /// Time and sequence number of this endpoint's single timer entry in the event queue. An
+    /// acknowledgement does not cancel the entry.
     pub(super) alarm: Option<(Time, u64)>,
-    /// The number of the segment that is handed on next, and those that arrived: as they were
-    /// sent, or what corruption made of them.
+    /// Sequence number of the next segment to deliver. The next field holds the segments that have
+    /// arrived, each with its corrupted replacement, if any.
     pub(super) expected: u64,
     pub(super) arrived: BTreeMap<u64, Option<M>>,
 }
 
-/// A message that was sent in a session.
+/// A message sent within a session.
 #[derive(Debug)]
 pub(super) struct Segment<M> {
-    /// Until it is handed on.
+    /// The message, or `None` once it has been delivered.
     pub(super) message: Option<M>,
     pub(super) words: [u32; 4],
     pub(super) attempts: u64,
@@ -63,10 +68,10 @@ pub(super) struct Segment<M> {
     pub(super) sent_at: Time,
 }
 
-/// What travels between two ends.
+/// A packet in flight between two endpoints.
 #[derive(Debug)]
 pub(super) struct Flight<M> {
-    /// The end to which it goes.
+    /// Index of the destination endpoint.
     pub(super) to: u32,
     pub(super) session: u64,
     pub(super) load: Load<M>,
@@ -74,11 +79,13 @@ pub(super) struct Flight<M> {
 
 #[derive(Debug)]
 pub(super) enum Load<M> {
-    /// The segment with this number of the other end, or what corruption made of it.
+    /// The sender's segment with sequence number `number`. `replaced` holds the corrupted message,
+    /// if any.
     Segment { number: u64, words: [u32; 4], replaced: Option<M> },
-    /// All before this number were handed on; with `full`, the rest waits for an inbox.
+    /// Acknowledges all segments before `next`. If `full` is set, later segments are waiting for
+    /// inbox space.
     Acknowledgement { next: u64, full: bool },
-    /// The other end is not in this session.
+    /// The sender is no longer in this session.
     Reset,
 }
 
@@ -93,7 +100,7 @@ impl<M> Sessions<M> {
         }
     }
 
-    /// The end of `own` towards `peer`, made with the other end if they have never spoken.
+    /// Returns the index of `owner`'s endpoint for `peer`, creating both endpoints on first use.
     pub(super) fn end(&mut self, own: NodeId, peer: NodeId) -> u32 {
         if let Some(end) = self.known.get(&(own, peer)) {
             return *end;
@@ -106,28 +113,29 @@ impl<M> Sessions<M> {
         at
     }
 
-    /// All ends of a participant.
+    /// Returns the indices of all of a participant's endpoints.
     pub(super) fn ends_of(&self, own: NodeId) -> Vec<u32> {
         let from = (own, NodeId::node(0));
         let own_only = self.known.range(from..).take_while(|((other, _), _)| *other == own);
         own_only.map(|(_, end)| *end).collect()
     }
 
-    /// Whether a node's end will send again when this queue entry leaves.
+    /// Returns true if the queue entry `entry` will trigger a retransmission from a node's
+    /// endpoint.
     pub(in crate::sim) fn resends(&self, end: u32, entry: u64) -> bool {
         let end = &self.ends[end as usize];
         let awake = end.alarm.is_some_and(|(_, alarm)| alarm == entry);
         awake && !end.unacknowledged.is_empty() && !end.own.is_client()
     }
 
-    /// From whom to whom a flight goes.
+    /// Returns the sender and destination of a packet.
     pub(in crate::sim) fn passage(&self, flight: u32) -> (NodeId, NodeId) {
         let end = &self.ends[self.flights.get(flight).to as usize];
         (end.peer, end.own)
     }
 
-    /// Puts an end into a session: the one that the other end has begun and this one has not been
-    /// in, or a new one.
+    /// Opens a session on an endpoint. Joins the peer's current session if this endpoint has not
+    /// been in it yet, and otherwise starts a new one.
     pub(super) fn open(&mut self, end: u32) {
         let mate = self.ends[end as usize].mate;
         let (own, other) = (self.ends[end as usize].latest, &self.ends[mate as usize]);
@@ -159,13 +167,13 @@ impl<M> End<M> {
         }
     }
 
-    /// Begins a session with nothing in it.
+    /// Enters a session with empty buffers.
     pub(super) fn enter(&mut self, session: u64, wait: Span) {
         self.leave();
         (self.session, self.latest, self.wait) = (session, session, wait);
     }
 
-    /// Leaves its session; what was in it is gone.
+    /// Leaves the current session and discards all buffered segments.
     pub(super) fn leave(&mut self) {
         (self.session, self.heard) = (0, false);
         (self.first, self.expected) = (0, 0);
@@ -173,12 +181,12 @@ impl<M> End<M> {
         self.arrived.clear();
     }
 
-    /// Whether it has sent anything in its session.
+    /// Returns true if the endpoint has sent a segment in the current session.
     pub(super) fn has_sent(&self) -> bool {
         self.first > 0 || !self.unacknowledged.is_empty()
     }
 
-    /// How many messages that it sent were never handed on.
+    /// Returns the number of sent messages that have not been delivered.
     pub(super) fn undelivered(&self) -> u64 {
         self.unacknowledged.iter().filter(|segment| segment.message.is_some()).count() as u64
     }
@@ -197,7 +205,7 @@ mod tests {
         assert_eq!(sessions.ends.len(), 2);
         let other = sessions.end(second, first);
         assert_eq!(sessions.ends[other as usize].mate, end);
-        assert_eq!(sessions.ends.len(), 2, "the other end is there already");
+        assert_eq!(sessions.ends.len(), 2, "the peer's endpoint already exists");
         assert!(sessions.ends_of(third).is_empty());
         assert_eq!(sessions.ends_of(first), [end]);
     }

@@ -1,7 +1,7 @@
-//! Sessions: what two participants say to each other on a stream, in order each way.
+//! TCP-like sessions that deliver messages between two participants in order, in both directions.
 //!
-//! The invariant: in a session each message is handed on once and after all that were sent before
-//! it; no message of a session is handed on in a later one, and none after its sender or addressee
+//! Invariant: within a session, each message is delivered at most once, and only after all earlier
+//! messages. A message is never delivered in a later session, or after its sender or destination
 //! has left the session.
 
 mod ends;
@@ -20,16 +20,18 @@ use crate::protocol::{Links, Protocol};
 use crate::stream::hashed;
 use ends::{Flight, Load, Segment};
 
-/// What the words of a message are hashed with for each time it is sent again, and for the answer
-/// that it gets.
+/// Salts for deriving the random values of a message's retransmissions and of its acknowledgement
+/// or reset.
 const AGAIN: u64 = 0x6167_6169_6e00_0000;
 const ANSWER: u64 = 0x616e_7377_6572_0000;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Whether messages travel in sessions. Where they do not, nothing here is compiled.
+    /// Whether the protocol uses sessions. If it does not, the code in this module is never
+    /// instantiated.
     pub(super) const HAS_SESSIONS: bool = matches!(P::LINKS, Links::Stream);
 
-    /// Sends a message in the session with its addressee, with the words that it owns.
+    /// Sends a message in the session with its destination. `random` holds the message's random
+    /// values.
     pub(super) fn post_in_session(
         &mut self,
         (from, to): (NodeId, NodeId),
@@ -39,7 +41,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     ) {
         let end = self.sessions.end(from, to);
         if self.sessions.ends[end as usize].untold > 0 {
-            // The node has yet to be told that the session to which this belongs is over.
+            // The message belongs to a session that has ended, although the node has not been
+            // notified yet.
             return self.lose(from, (from, to), Loss::Reset, event, &message);
         }
         if self.sessions.ends[end as usize].session == 0 {
@@ -65,7 +68,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Sends a segment for the first time or again.
+    /// Transmits or retransmits a segment.
     fn transmit(&mut self, end: u32, number: u64) {
         let state = &mut self.sessions.ends[end as usize];
         let segment = &mut state.unacknowledged[(number - state.first) as usize];
@@ -77,7 +80,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let (first_time, sent_by) = (segment.attempts == 1, segment.sent_by);
         let (to, session) = (state.mate, state.session);
         let Some(message) = &segment.message else {
-            // It was handed on, which only its acknowledgement can tell.
+            // The segment was already delivered, but the sender cannot know that until it is
+            // acknowledged.
             let passage = Passage { from: state.own, to: state.peer };
             let course = self.core.network.course(passage, self.core.now, words, || 0);
             let load = Load::Segment { number, words, replaced: None };
@@ -99,7 +103,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Sends an end's answer to what the other end sent with these words.
+    /// Sends an acknowledgement or reset in reply to the segment whose random values are `random`.
     fn answer(&mut self, end: u32, session: u64, words: [u32; 4], load: Load<MessageOf<P>>) {
         let state = &self.sessions.ends[end as usize];
         let (to, passage) = (state.mate, Passage { from: state.own, to: state.peer });
@@ -120,7 +124,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.schedule(at, What::Flight { flight });
     }
 
-    /// Something has come to one end of a session.
+    /// Handles the arrival of a packet at its destination endpoint.
     pub(super) fn land(&mut self, flight: u32) {
         let Flight { to: end, session, load } = self.sessions.flights.remove(flight);
         let state = &self.sessions.ends[end as usize];
@@ -144,8 +148,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// An end hears of a session: whether it is in it. One that it has left is answered with a
-    /// reset; a newer one ends that in which it is.
+    /// Returns true if the endpoint accepts a segment of `session`. A segment of an old session
+    /// gets a reset, and a segment of a newer session ends the current one.
     fn contact(&mut self, end: u32, session: u64, words: [u32; 4]) -> bool {
         let state = &self.sessions.ends[end as usize];
         if state.session != session && state.latest >= session {
@@ -163,7 +167,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         true
     }
 
-    /// The other end was heard: the session is up.
+    /// Marks the session as established, and notifies the endpoint's owner the first time.
     fn hear(&mut self, end: u32) {
         let state = &mut self.sessions.ends[end as usize];
         if !std::mem::replace(&mut state.heard, true) {
@@ -172,13 +176,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Hands on what has arrived in order, as far as the addressee has room for it, and says how
-    /// far that is.
+    /// Delivers received segments in order while the destination's inbox has space, then sends a
+    /// cumulative acknowledgement.
     fn hand_on(&mut self, end: u32, words: [u32; 4]) {
         let session = self.sessions.ends[end as usize].session;
         let full = loop {
             let state = &mut self.sessions.ends[end as usize];
-            // What is handed on may end the session.
+            // Delivering a message may end the session.
             if state.session != session || session == 0 {
                 return;
             }
@@ -201,7 +205,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.answer(end, session, words, Load::Acknowledgement { next, full });
     }
 
-    /// Hands on the segment with this number; false if its sender has left the session.
+    /// Delivers one segment. Returns false if its sender has left the session.
     fn hand_on_one(&mut self, end: u32, number: u64) -> bool {
         let state = &mut self.sessions.ends[end as usize];
         let (from, to, mate) = (state.peer, state.own, state.mate as usize);
@@ -211,7 +215,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let at = number.checked_sub(sender.first).filter(|_| sender.session == session);
         let segment = at.and_then(|at| sender.unacknowledged.get_mut(at as usize));
         let Some(segment) = segment else { return false };
-        let message = segment.message.take().expect("a segment is handed on once");
+        let message = segment.message.take().expect("a segment is delivered only once");
         let (sent_by, sent_at) = (segment.sent_by, segment.sent_at);
         self.sessions.ends[end as usize].expected += 1;
         let message = replaced.unwrap_or(message);
@@ -226,7 +230,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         state.must_wait() && state.waiting_messages >= self.core.plan.limits.inbox
     }
 
-    /// The node has room in its inbox again: sessions that wait for it go on.
+    /// Resumes delivery on sessions that were blocked because the node's inbox was full.
     pub(super) fn pull(&mut self, node: usize) {
         let own = NodeId::node(node as u32);
         while !self.inbox_is_full(node) {
@@ -252,7 +256,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Wakes when it is time to send again, or to give the session up.
+    /// Sets the endpoint's timer for the next retransmission or the session timeout, whichever
+    /// comes first.
     fn wait_for_acknowledgement(&mut self, end: u32) {
         let state = &mut self.sessions.ends[end as usize];
         let give_up = state.since + self.sessions.table.session_timeout;
@@ -270,8 +275,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.sessions.ends[end as usize].alarm = Some((due, entry));
     }
 
-    /// An end's alarm goes off. If no acknowledgement has come in time, all that has none is sent
-    /// again, and the wait doubles, or the session has lasted long enough.
+    /// Handles an endpoint's timer. If no acknowledgement arrived in time, retransmits all
+    /// unacknowledged segments and doubles the timeout, or ends the session if it has timed out.
     pub(super) fn resend(&mut self, end: u32, entry: u64) {
         let (now, limit) = (self.core.now, self.sessions.table.session_timeout);
         let state = &mut self.sessions.ends[end as usize];
@@ -298,7 +303,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.wait_for_acknowledgement(end);
     }
 
-    /// An end leaves its session, and everything in it is gone.
+    /// Ends an endpoint's session, discards its buffered segments and notifies its owner.
     fn end_session(&mut self, end: u32, cause: EventId) {
         let state = &mut self.sessions.ends[end as usize];
         self.core.stats.lost += state.undelivered();
@@ -313,9 +318,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.announce_session(own, peer, Session::Down, cause);
     }
 
-    /// Whether a node never hears of a session that is over, in which it sent nothing: it has yet
-    /// to be told that it is up, and nothing of it waits. So what waits at a node that stands
-    /// still is bounded, however often others come and go.
+    /// Removes the session-up notification from a node's inbox if it is the last queued input from
+    /// `peer`, and returns true if it did. The node then never learns of the ended session. This
+    /// bounds a stalled node's inbox, however often peers reconnect.
     fn forgets_session(&mut self, own: NodeId, peer: NodeId) -> bool {
         let inbox = &self.core.nodes[own.index()].inbox;
         let last = inbox.iter().rposition(|waiting| match waiting {
@@ -332,8 +337,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         true
     }
 
-    /// Lets a node know of its session, after everything that it has yet to take in hand; clients
-    /// know at once.
+    /// Notifies a participant that a session went up or down. A node is notified through its inbox,
+    /// and a client immediately.
     fn announce_session(&mut self, own: NodeId, peer: NodeId, session: Session, cause: EventId) {
         if own.is_client() {
             self.session_event(own, peer, session, cause);
@@ -342,7 +347,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.await_node(own.index(), Waiting::Session { peer, session, cause });
     }
 
-    /// Runs the handler of a node for a session that began or ended.
+    /// Runs a node's handler for a session that went up or down.
     pub(super) fn handle_session(
         &mut self,
         node: usize,
@@ -357,7 +362,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             state.untold = state.untold.saturating_sub(1);
         }
         if self.core.progress.records() {
-            self.note_turn(own, "is told of a session", false);
+            self.note_turn(own, "gets a session event", false);
         }
         let event = self.session_event(own, peer, session, cause);
         self.handle(node, Input::Session { peer, session }, event);
@@ -382,7 +387,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.emit(Some(own), kind, cause, (peer.raw(), session), text)
     }
 
-    /// A node has crashed: it knows no session any more.
+    /// Discards all sessions of a crashed node.
     pub(super) fn forget_sessions(&mut self, node: NodeId) {
         for end in self.sessions.ends_of(node) {
             let state = &mut self.sessions.ends[end as usize];

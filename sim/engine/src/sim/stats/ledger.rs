@@ -1,5 +1,5 @@
-//! Writes down what a run has counted at instants that are fixed beforehand: at the ends of windows
-//! and phases, and when a bound begins to judge. Between them counting costs one addition.
+//! Takes snapshots of a run's counters at predetermined times: at the end of each window and phase,
+//! and when a bound starts to apply. Between snapshots, counting costs a single addition.
 
 use super::over_time::Windowed;
 use super::phases::Phases;
@@ -12,19 +12,19 @@ use crate::plan::Plan;
 use crate::protocol::{Declared, Measure};
 use crate::scenario::roster::Roster;
 
-/// The books of a run.
+/// Aggregates a run's statistics by time window, by phase and by bound.
 #[derive(Debug)]
 pub(crate) struct Ledger {
     windows: Windows,
     phases: Phases,
     windowed: Windowed,
-    /// What is written down, in room that is used again.
+    /// The latest snapshot. Its allocation is reused.
     sums: Sums,
-    /// The next instant at which something is written down.
+    /// Time of the next snapshot.
     next: Time,
     declared: &'static [Measure],
     derived: Vec<Derived>,
-    /// How many nodes the cluster was founded with.
+    /// Number of initial cluster members.
     nodes: u32,
 }
 
@@ -54,13 +54,13 @@ impl Ledger {
         ledger
     }
 
-    /// Whether something is to be written down before anything else happens.
+    /// Returns true if a snapshot must be taken before the next event runs.
     #[inline]
     pub(in crate::sim) fn is_due(&self, now: Time) -> bool {
         now >= self.next
     }
 
-    /// Writes down what is due.
+    /// Takes a snapshot, and opens or closes the windows and phases that are due.
     #[cold]
     pub(in crate::sim) fn write_down(&mut self, now: Time, stats: &Stats) {
         self.sums.write(stats);
@@ -75,7 +75,7 @@ impl Ledger {
         self.next = next.into_iter().flatten().min().unwrap_or(Time::MAX);
     }
 
-    /// A fault has ended: what is judged after it opens.
+    /// Schedules the opening of the bound windows that start after `fault` ends.
     pub(in crate::sim) fn ended(&mut self, fault: &str, now: Time) {
         self.windows.ended(fault, now);
         self.look_ahead();
@@ -85,7 +85,7 @@ impl Ledger {
         self.windows.count(node, measure, by);
     }
 
-    /// A sample of the declared measure with this index.
+    /// Records a sample of the declared measure at `index`.
     pub(in crate::sim) fn sample(&mut self, node: Option<NodeId>, index: usize, value: u64) {
         self.windows.sample(node, self.declared[index].name, value);
         self.windowed.sample(index, value);
@@ -94,7 +94,7 @@ impl Ledger {
         }
     }
 
-    /// An operation ended ok, after so many nanoseconds.
+    /// Records the latency of a successful operation.
     pub(in crate::sim) fn latency(&mut self, nanos: u64) {
         self.windows.sample(None, "latency", nanos);
         self.windowed.latency(nanos);
@@ -103,17 +103,18 @@ impl Ledger {
         }
     }
 
-    /// What the bound of a measure judges.
+    /// Returns the window over which a measure's bound is checked.
     pub(crate) fn window(&self, measure: &str) -> Option<&Window> {
         self.windows.of(measure)
     }
 
-    /// How a measure is made of counts, if it is.
+    /// Returns the formula of a derived measure, or `None` if the measure is not derived.
     pub(crate) fn formula(&self, measure: &str) -> Option<Formula> {
         self.derived.iter().find(|derived| derived.name == measure).map(|derived| derived.formula)
     }
 
-    /// What was counted from the opening of a measure's window on; none if it has not opened.
+    /// Returns the totals since a measure's window opened and the opening time, or `None` if it has
+    /// not opened.
     pub(crate) fn since_open(&self, measure: &str, stats: &Stats) -> Option<(Sums, Time)> {
         let window = self.windows.of(measure)?;
         let base = window.base.as_ref()?;
@@ -122,19 +123,20 @@ impl Ledger {
         Some((sums, window.opens.unwrap_or(Time::ZERO)))
     }
 
-    /// The value of a measure that is made of what was counted in a part of the run.
+    /// Evaluates a derived measure's formula on the totals of a time interval.
     pub(crate) fn value(&self, formula: Formula, sums: &Sums, part: [Time; 2]) -> Option<Quantity> {
         let [from, until] = part;
         let count = |name: &str| {
             let found = sums.named(name, self.declared);
             found.unwrap_or_else(|| {
-                blame_protocol(|| panic!("a measure is made of `{name}`, which nobody counts"))
+                blame_protocol(|| panic!("a derived measure uses `{name}`, which is not a known counter"))
             })
         };
         formula.value(count, until.since(from), self.nodes)
     }
 
-    /// The counts and distributions of a run that ends here, with all that is made of them.
+    /// Returns the final statistics of a run that ended at `end`, including derived measures,
+    /// phases and time series.
     pub(in crate::sim) fn balance(
         &mut self,
         (stats, plan, roster): (&Stats, &Plan, &Roster),

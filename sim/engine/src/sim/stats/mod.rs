@@ -1,6 +1,6 @@
-//! What a run counts while it goes on.
+//! Statistics collected during a run.
 //!
-//! The invariant: memory does not grow with the length of the run.
+//! Invariant: memory use does not grow with the length of the run.
 
 mod ledger;
 mod over_time;
@@ -22,98 +22,100 @@ use crate::protocol::Measure;
 use crate::scenario::bound::Unit;
 use serde::{Deserialize, Serialize};
 
-/// Counts and distributions of a run.
+/// The counters and distributions collected during a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stats {
-    /// Messages that were sent, to every addressee of a broadcast one.
+    /// Number of messages sent. A broadcast counts once per destination.
     pub sent: u64,
-    /// Messages among those that clients sent.
+    /// Number of messages sent by clients. These are included in `sent`.
     #[serde(default)]
     pub sent_by_clients: u64,
-    /// Messages that were taken in hand.
+    /// Number of messages delivered.
     pub delivered: u64,
-    /// Messages that were lost.
+    /// Number of messages lost.
     pub lost: u64,
-    /// Writes that a crash lost or tore.
+    /// Number of writes lost or torn by crashes.
     pub writes_lost: u64,
-    /// Operations that clients called.
+    /// Number of operations that clients invoked.
     #[serde(default)]
     pub called: u64,
-    /// Operations that took effect.
+    /// Number of operations that took effect.
     pub ok: u64,
-    /// Operations among those that ended within `[workload] timeout` of their call.
+    /// Number of successful operations that completed within `[workload] timeout`.
     #[serde(default)]
     pub good: u64,
-    /// Operations that did not take effect.
+    /// Number of operations that did not take effect.
     pub failed: u64,
-    /// Operations of which nobody knows.
+    /// Number of operations whose outcome is unknown.
     pub unknown: u64,
-    /// Attempts of clients beyond the first of an operation.
+    /// Number of client retries, not counting each operation's first attempt.
     #[serde(default)]
     pub retries: u64,
-    /// How long operations that took effect took, in nanoseconds of true time.
+    /// Latency of successful operations, in nanoseconds of simulated time.
     pub latency: Distribution,
-    /// What nodes and monitors reported.
+    /// The counts and samples that nodes and monitors reported, one entry per declared measure.
     pub measures: Vec<Reported>,
-    /// Measures made of counts, once the run has ended.
+    /// The values of derived measures. Empty until the run ends.
     #[serde(default)]
     pub derived: Vec<Made>,
-    /// The parts of the run that `[[workload.phases]]` make, once it has ended; none without them.
+    /// Statistics for each of the `[[workload.phases]]`. Empty until the run ends, or if there are
+    /// no phases.
     #[serde(default)]
     pub phases: Vec<PhaseStats>,
-    /// The run in windows of equal length, once it has ended.
+    /// Statistics over equal-length time windows. Empty until the run ends.
     #[serde(default)]
     pub over_time: OverTime,
-    /// The operations that were drawn, by the index of their kind in the model. Those that a plan
-    /// lists have no kind.
+    /// Counts of generated operations, indexed by the model's operation kind. Operations listed
+    /// explicitly in the plan have no kind and are not counted here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<KindStats>,
-    /// When an operation first succeeded.
+    /// The time of the first successful operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_success: Option<Time>,
-    /// When the last operation ended.
+    /// The time at which the last operation ended.
     #[serde(default)]
     pub last_operation_end: Time,
 }
 
-/// Counts of one kind of operation.
+/// Counts for one kind of operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KindStats {
-    /// Operations that clients called.
+    /// Number of operations that clients invoked.
     pub called: u64,
-    /// Operations among those that succeeded.
+    /// Number of operations that succeeded.
     pub ok: u64,
-    /// Operations among those that changed nothing, according to the model.
+    /// Number of successful operations that changed nothing, according to the model.
     pub read_only: u64,
 }
 
-/// One measure of the protocol with what was reported.
+/// The count and samples reported for one of the protocol's measures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reported {
-    /// Its name.
+    /// The measure's name.
     pub name: String,
-    /// Whether its samples are nanoseconds.
+    /// Whether the samples are durations in nanoseconds.
     pub time: bool,
-    /// What was counted.
+    /// The total count.
     pub count: u64,
-    /// What was sampled.
+    /// The distribution of the samples.
     pub samples: Distribution,
-    /// The same by node or kind, in the window of its bound, where the scenario asks for it.
+    /// Counts and samples per node or node kind within the bound's window. Empty unless the
+    /// scenario requests this breakdown.
     #[serde(default)]
     pub by: Vec<(String, Tally)>,
 }
 
-/// A measure that is made of counts.
+/// The value of a measure that is derived from counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Made {
-    /// Its name.
+    /// The measure's name.
     pub name: String,
-    /// Over the whole run; none if there was nothing to divide by.
+    /// The value over the whole run, or `None` if the denominator was zero.
     pub whole: Option<Quantity>,
-    /// What its bound judges, where the scenario has one.
+    /// The value over the bound's window, if the scenario bounds the measure.
     pub judged: Option<Quantity>,
-    /// Whether the scenario asks for it.
+    /// Whether the scenario lists the measure.
     pub asked: bool,
 }
 
@@ -129,7 +131,7 @@ impl Stats {
         Stats { measures: measures.iter().map(reported).collect(), ..Stats::default() }
     }
 
-    /// The counts of the kind of operation with this index.
+    /// Returns the counts for the operation kind at `index`, creating them if needed.
     pub(super) fn kind(&mut self, index: usize) -> &mut KindStats {
         if self.kinds.len() <= index {
             self.kinds.resize(index + 1, KindStats::default());
@@ -137,13 +139,13 @@ impl Stats {
         &mut self.kinds[index]
     }
 
-    /// Adds to a count.
+    /// Adds `by` to a measure's count.
     pub(super) fn count(&mut self, measure: &str, by: u64) {
         let index = self.index(measure);
         self.measures[index].count += by;
     }
 
-    /// Adds a sample; of which of the declared measures it is.
+    /// Records a sample and returns the index of its measure.
     pub(super) fn sample(&mut self, measure: &str, value: u64) -> usize {
         let index = self.index(measure);
         self.measures[index].samples.add(value);
@@ -157,7 +159,7 @@ impl Stats {
         })
     }
 
-    /// All operations that ended, known or not.
+    /// Returns the number of operations that have ended, including those with an unknown outcome.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.ok + self.failed + self.unknown

@@ -1,7 +1,6 @@
-//! A run in windows of equal length, so that rates, queues and latencies can be drawn over time.
+//! Statistics over equal-length time windows, for plotting rates, queue lengths and latencies.
 //!
-//! The invariant: there are at most a hundred windows, and room for them is made at the
-//! beginning.
+//! Invariant: there are at most 100 windows, and their storage is allocated up front.
 
 use super::{Stats, Sums};
 use crate::ids::Time;
@@ -9,36 +8,36 @@ use crate::measure::Distribution;
 use crate::units::Span;
 use serde::{Deserialize, Serialize};
 
-/// Into how many windows the planned length of a run is parted.
+/// Number of windows into which a run's planned duration is divided.
 const WINDOWS: u64 = 100;
 
-/// What was counted and sampled, by window.
+/// Time series of a run's statistics, with one element per window.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverTime {
-    /// How long a window is; the last may be shorter.
+    /// The length of each window. The last window may be shorter.
     pub window: Span,
-    /// Operations that clients called.
+    /// Number of operations that clients invoked in each window.
     pub called: Vec<u64>,
-    /// Operations that took effect.
+    /// Number of operations that took effect in each window.
     pub ok: Vec<u64>,
-    /// Operations among those that ended within `[workload] timeout` of their call.
+    /// Number of successful operations in each window that completed within `[workload] timeout`.
     pub good: Vec<u64>,
-    /// Operations that did not take effect.
+    /// Number of operations in each window that did not take effect.
     pub failed: Vec<u64>,
-    /// Operations of which nobody knows.
+    /// Number of operations in each window whose outcome is unknown.
     pub unknown: Vec<u64>,
-    /// Attempts of clients beyond the first of an operation.
+    /// Number of client retries in each window.
     pub retries: Vec<u64>,
-    /// Messages that nodes sent.
+    /// Number of messages that nodes sent in each window.
     pub sent: Vec<u64>,
-    /// How long operations took that ended ok: count, p50, p99 and maximum in nanoseconds.
+    /// Latency of successful operations in each window: the count, then p50, p99 and maximum in
+    /// nanoseconds.
     pub latency: Vec<[u64; 4]>,
-    /// What nodes and monitors reported, by declared measure.
+    /// One time series per declared measure.
     pub measures: Vec<Track>,
 }
 
 impl OverTime {
-    /// Adds a window in which nothing happened.
     fn pass(&mut self) {
         let OverTime { window: _, called, ok, good, failed, unknown, retries, sent, .. } = self;
         for counts in [called, ok, good, failed, unknown, retries, sent] {
@@ -52,27 +51,27 @@ impl OverTime {
     }
 }
 
-/// One declared measure by window.
+/// The time series of one declared measure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Track {
-    /// Its name.
+    /// The measure's name.
     pub name: String,
-    /// Whether its samples are nanoseconds.
+    /// Whether the samples are durations in nanoseconds.
     pub time: bool,
-    /// What was counted.
+    /// The count in each window.
     pub counts: Vec<u64>,
-    /// What was sampled.
+    /// A summary of the samples in each window.
     pub samples: Vec<Brief>,
 }
 
-/// Samples in brief.
+/// The count, sum and maximum of a set of samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Brief {
-    /// How many there were.
+    /// The number of samples.
     pub count: u64,
-    /// Their sum.
+    /// The sum of the samples.
     pub sum: u64,
-    /// The greatest.
+    /// The largest sample.
     pub max: u64,
 }
 
@@ -84,14 +83,14 @@ impl Brief {
     }
 }
 
-/// The windows of a run as it goes on.
+/// Builds the time series while a run is in progress.
 #[derive(Debug)]
 pub(super) struct Windowed {
     done: OverTime,
     end: Time,
-    /// When the window that goes on ends; none if it is the last.
+    /// End time of the current window, or `None` if it is the last window.
     pub(super) next: Option<Time>,
-    /// What had been counted when it began.
+    /// The totals at the start of the current window.
     began: Sums,
     latency: Distribution,
     samples: Vec<Brief>,
@@ -139,20 +138,20 @@ impl Windowed {
         self.samples[measure].add(value);
     }
 
-    /// Ends the windows whose time has come.
+    /// Closes every window that ends at or before `now`.
     pub(super) fn turn(&mut self, now: Time, sums: &Sums) {
         if self.next.is_some_and(|end| end <= now) {
             self.end(sums);
             self.next = self.end_of_next();
         }
-        // In those that follow nothing has happened.
+        // Any further windows that have elapsed are empty.
         while self.next.is_some_and(|end| end <= now) {
             self.done.pass();
             self.next = self.end_of_next();
         }
     }
 
-    /// When the window ends that has not been written down; none if the run ends no later.
+    /// Returns the end time of the current window, or `None` if it lasts until the end of the run.
     fn end_of_next(&self) -> Option<Time> {
         let after = self.done.window * (self.done.sent.len() as u64 + 1);
         Some(Time::ZERO + after).filter(|end| *end < self.end)
@@ -178,7 +177,7 @@ impl Windowed {
         sums.copy_to(began);
     }
 
-    /// Gives away all windows, at the end of the run: the one that goes on ends there.
+    /// Closes the current window at the end of the run and returns the time series.
     pub(super) fn finish(&mut self, end: Time, sums: &Sums) -> OverTime {
         let begun = Time::ZERO + self.done.window * self.done.sent.len() as u64;
         if begun < end {

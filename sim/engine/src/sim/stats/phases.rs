@@ -1,8 +1,8 @@
-//! The parts of a run that `[[workload.phases]]` make: the phases, and what lies before, between
-//! and after them.
+//! Statistics for each of the `[[workload.phases]]`, and for the intervals before, between and
+//! after the phases.
 //!
-//! The invariant: the parts follow each other without a gap, and what ends belongs to the part in
-//! which it ends.
+//! Invariant: the intervals are contiguous, and an operation is attributed to the interval in which
+//! it ends.
 
 use super::Sums;
 use crate::ids::Time;
@@ -10,33 +10,33 @@ use crate::measure::Distribution;
 use crate::plan::Plan;
 use serde::{Deserialize, Serialize};
 
-/// One part of a run.
+/// Statistics for one workload phase, or for an interval outside the phases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PhaseStats {
-    /// The name of the phase; `before NAME` and `after NAME` for what has none.
+    /// The phase's name, or `before NAME` or `after NAME` for an interval outside the phases.
     pub name: String,
-    /// When it began.
+    /// The start time of the phase.
     pub from: Time,
-    /// When it ended.
+    /// The end time of the phase.
     pub until: Time,
-    /// What was counted in it.
+    /// The counts accumulated during the phase.
     pub sums: Sums,
-    /// How long operations took that ended ok in it, in nanoseconds.
+    /// Latency of the operations that succeeded during the phase, in nanoseconds.
     pub latency: Distribution,
-    /// What was sampled in it, by declared measure.
+    /// The samples recorded during the phase, one distribution per declared measure.
     pub samples: Vec<Distribution>,
-    /// Measures made of counts, in the order of [`Stats::derived`](super::Stats::derived).
+    /// The values of derived measures, in the order of [`Stats::derived`](super::Stats::derived).
     pub derived: Vec<InPhase>,
 }
 
-/// The value of a measure in a phase; none if there was nothing to divide by.
+/// The value of a derived measure in one phase, or `None` if the denominator was zero.
 pub type InPhase = Option<crate::derived::Quantity>;
 
-/// The parts of a run as it goes on.
+/// Collects per-phase statistics while a run is in progress.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Phases {
     parts: Vec<PhaseStats>,
-    /// How many of them have begun.
+    /// Number of intervals that have started.
     begun: usize,
 }
 
@@ -73,12 +73,12 @@ impl Phases {
         Phases { parts, begun: 0 }
     }
 
-    /// The next instant at which one begins.
+    /// Returns the start time of the next interval.
     pub(super) fn next(&self) -> Option<Time> {
         self.parts.get(self.begun).map(|part| part.from)
     }
 
-    /// Ends and begins those whose time has come.
+    /// Starts every interval that is due by `now`, closing the previous one.
     pub(super) fn turn(&mut self, now: Time, sums: &Sums) {
         while self.next().is_some_and(|from| from <= now) {
             self.end(sums);
@@ -87,7 +87,8 @@ impl Phases {
         }
     }
 
-    /// The part that goes on has what was counted since it began.
+    /// Closes the current interval by replacing its starting totals with the counts accumulated
+    /// since then.
     fn end(&mut self, sums: &Sums) {
         if let Some(part) = self.current() {
             let began = part.sums.clone();
@@ -100,7 +101,7 @@ impl Phases {
         self.parts[..self.begun].last_mut()
     }
 
-    /// All parts that began, at the end of the run.
+    /// Returns the statistics of every interval that started, for a run that ended at `end`.
     pub(super) fn finished(&self, end: Time, sums: &Sums) -> Vec<PhaseStats> {
         let mut finished = self.clone();
         finished.end(sums);

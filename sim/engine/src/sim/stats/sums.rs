@@ -1,30 +1,30 @@
-//! The counts of a run at an instant, which only grow: what lies between two instants is their
-//! difference.
+//! Snapshots of a run's counters. The counters are monotonic, so the counts for an interval are the
+//! difference between two snapshots.
 //!
-//! The invariant: once made, writing sums down allocates nothing.
+//! Invariant: updating an existing snapshot does not allocate.
 
 use super::Stats;
 use crate::protocol::Measure;
 use serde::{Deserialize, Serialize};
 
-/// What was counted up to an instant, or between two.
+/// Counter values up to a point in time, or over an interval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sums {
-    /// Operations that clients called.
+    /// Number of operations that clients invoked.
     pub called: u64,
-    /// Operations that took effect.
+    /// Number of operations that took effect.
     pub ok: u64,
-    /// Operations among those that ended within `[workload] timeout` of their call.
+    /// Number of successful operations that completed within `[workload] timeout`.
     pub good: u64,
-    /// Operations that did not take effect.
+    /// Number of operations that did not take effect.
     pub failed: u64,
-    /// Operations of which nobody knows.
+    /// Number of operations whose outcome is unknown.
     pub unknown: u64,
-    /// Attempts of clients beyond the first of an operation.
+    /// Number of client retries, not counting each operation's first attempt.
     pub retries: u64,
-    /// Messages that nodes sent.
+    /// Number of messages that nodes sent.
     pub sent: u64,
-    /// What nodes and monitors counted, by declared measure.
+    /// The counts that nodes and monitors reported, one per declared measure.
     pub counts: Vec<u64>,
 }
 
@@ -35,7 +35,7 @@ impl Sums {
         sums
     }
 
-    /// Writes down what was counted up to now.
+    /// Overwrites the totals with the current counter values.
     pub(super) fn write(&mut self, stats: &Stats) {
         (self.called, self.retries) = (stats.called, stats.retries);
         (self.ok, self.good) = (stats.ok, stats.good);
@@ -46,7 +46,7 @@ impl Sums {
         }
     }
 
-    /// As `self`, in the room that `other` has.
+    /// Copies the totals into `other`, reusing its allocation.
     pub(super) fn copy_to(&self, other: &mut Sums) {
         let room = std::mem::take(&mut other.counts);
         *other = Sums { counts: room, ..*self };
@@ -54,7 +54,7 @@ impl Sums {
         other.counts.extend_from_slice(&self.counts);
     }
 
-    /// Makes of sums up to an instant those since an earlier one.
+    /// Subtracts an earlier snapshot, leaving the counts accumulated since that snapshot.
     pub(super) fn take_away(&mut self, before: &Sums) {
         let Sums { called, ok, good, failed, unknown, retries, sent, counts } = self;
         let mine = [called, ok, good, failed, unknown, retries, sent];
@@ -72,7 +72,7 @@ impl Sums {
         pairs.chain(counts).for_each(|(mine, theirs)| *mine -= theirs);
     }
 
-    /// A count by its name: of those that the protocol declares, or built in.
+    /// Returns the declared or built-in counter with the given name.
     pub(crate) fn named(&self, name: &str, measures: &[Measure]) -> Option<u64> {
         if let Some(index) = measures.iter().position(|measure| measure.name == name) {
             return Some(self.counts[index]);

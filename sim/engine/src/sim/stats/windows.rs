@@ -1,7 +1,7 @@
-//! What the bounds of measures judge: from the beginning, or from some time after the end of a
-//! phase or fault.
+//! The time windows over which measure bounds are checked. A window opens either at the start of
+//! the run or a given time after a phase or fault ends.
 //!
-//! The invariant: a window that has not opened holds nothing.
+//! Invariant: a window records nothing until it opens.
 
 use super::Sums;
 use crate::ids::{NodeId, Time};
@@ -13,30 +13,31 @@ use crate::units::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What one node, or all of one kind, counted and sampled.
+/// The count and samples reported by one node, or by all nodes of one kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// What was counted.
+    /// The total count.
     pub count: u64,
-    /// What was sampled.
+    /// The distribution of the samples.
     pub samples: Distribution,
 }
 
-/// The part of a run that one bound judges.
+/// The interval of a run over which one measure's bound is checked.
 #[derive(Clone, Debug)]
 pub(crate) struct Window {
     measure: String,
-    /// Judging begins this long after the end of this phase or fault; absent: at once.
+    /// The phase or fault whose end opens the window, and the delay before it opens. If `None`, the
+    /// window is open from the start.
     after: Option<(String, Span)>,
     pub(crate) opens: Option<Time>,
-    /// What had been counted when it opened; none before.
+    /// The totals at the time the window opened, or `None` if it has not opened yet.
     pub(super) base: Option<Sums>,
     pub(crate) samples: Distribution,
     pub(crate) by: Option<By>,
     nodes: BTreeMap<NodeId, Tally>,
 }
 
-/// A window for each measure that the plan names, in the order of their names.
+/// One window for each measure listed in the plan, sorted by measure name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Windows(Vec<Window>);
 
@@ -65,7 +66,7 @@ impl Windows {
         Windows(plan.measures.iter().map(window).collect())
     }
 
-    /// A fault has ended: what is judged after it opens.
+    /// Sets the opening time of the windows that start after `fault` ends.
     pub(super) fn ended(&mut self, fault: &str, now: Time) {
         for window in &mut self.0 {
             if let Some((_, within)) = window.after.as_ref().filter(|(name, _)| name == fault) {
@@ -74,12 +75,12 @@ impl Windows {
         }
     }
 
-    /// The next instant at which one opens.
+    /// Returns the earliest known opening time of the windows that are not open yet.
     pub(super) fn next(&self) -> Option<Time> {
         self.0.iter().filter(|window| window.base.is_none()).filter_map(|window| window.opens).min()
     }
 
-    /// Opens those whose time has come.
+    /// Opens every window that is due by `now`.
     pub(super) fn open_at(&mut self, now: Time, sums: &Sums) {
         for window in &mut self.0 {
             if window.base.is_none() && window.opens.is_some_and(|opens| opens <= now) {
@@ -108,7 +109,7 @@ impl Windows {
         self.0.iter_mut().filter(open)
     }
 
-    /// What the bound of a measure judges.
+    /// Returns the window over which a measure's bound is checked.
     pub(crate) fn of(&self, measure: &str) -> Option<&Window> {
         self.0.iter().find(|window| window.measure == measure)
     }
@@ -119,7 +120,8 @@ impl Window {
         self.nodes.entry(node).or_default()
     }
 
-    /// What was reported, by node or kind: of all nodes whose kind reported anything at all.
+    /// Returns the tallies per node or per node kind. Includes every node of a kind if any node of
+    /// that kind reported a value.
     pub(crate) fn parts(&self, roster: &Roster) -> Vec<(String, Tally)> {
         let kinds: Vec<Option<usize>> = self.nodes.keys().map(|id| roster.kind_of(*id)).collect();
         let nodes = roster.nodes().filter(|id| kinds.contains(&roster.kind_of(*id)));
