@@ -1,4 +1,4 @@
-//! What came of many seeds of one scenario, in words and as JSON.
+//! Formats the aggregate results of many seeds of one scenario, as text or JSON.
 
 use crate::console::Paint;
 use crate::exit::Exit;
@@ -10,10 +10,10 @@ use squall_engine::scenario::Waiver;
 use squall_explore::coverage::Seen;
 use squall_explore::{Failures, Gap, Judgement, Missing, Tally};
 
-/// How many kinds of failure get a command of their own.
+/// Maximum number of distinct failures for which a rerun command is printed.
 const EXAMPLES: usize = 3;
 
-/// The exit code of many runs of one scenario.
+/// Returns the exit code for a set of runs of one scenario.
 pub(crate) fn exit(tally: &Tally) -> Exit {
     let lacking = tally.not_come() || tally.is_vacuous();
     let lacking = if lacking { Exit::Violated } else { Exit::Fine };
@@ -21,7 +21,7 @@ pub(crate) fn exit(tally: &Tally) -> Exit {
     failures.fold(lacking, Exit::worse)
 }
 
-/// Seeds to look at: one for each of the first kinds of failure.
+/// Returns an example seed for each of the first few distinct failures, unexpected failures first.
 pub(crate) fn examples(tally: &Tally) -> Vec<u64> {
     let expected = |failures: &&Failures| failures.judgement == Judgement::AsExpected;
     let unexpected = tally.failures.values().filter(|failures| !expected(failures));
@@ -29,13 +29,11 @@ pub(crate) fn examples(tally: &Tally) -> Vec<u64> {
     unexpected.chain(expected).take(EXAMPLES).map(|failures| failures.example).collect()
 }
 
-/// A line of progress.
 pub(crate) fn progress(failed: u64, done: u64, all: u64) -> String {
     let failed = if failed == 0 { String::new() } else { format!(", {failed} did not pass") };
     format!("{} of {}{failed}", number(done), count(all, "run"))
 }
 
-/// The summary.
 pub(crate) fn lines(tally: &Tally, paint: Paint) -> Vec<String> {
     let mut lines = vec![String::new(), verdict(tally, paint)];
     for (label, items) in rows(tally) {
@@ -50,8 +48,8 @@ pub(crate) fn lines(tally: &Tally, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// A row for each thing that the runs did not exercise. Runs that fail end early, which explains
-/// what they did not reach, so where a failure is reported only their own warnings are shown.
+/// Formats a row for each coverage gap. Failing runs end early and therefore cover less, so if
+/// `reports_failure` is true only the runs' own warnings are shown.
 pub(crate) fn gaps(tally: &Tally, reports_failure: bool, paint: Paint) -> Vec<String> {
     let gaps = if reports_failure { tally.warnings().collect() } else { tally.gaps() };
     let lines = |gap: &Gap| {
@@ -95,7 +93,8 @@ fn rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
     rows
 }
 
-/// What the runs did and did not see.
+/// Returns labelled rows that list the operations, faults, fault points and marks that the runs
+/// covered or missed.
 pub(crate) fn seen(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
     let coverage = &tally.coverage;
     let of =
@@ -116,7 +115,7 @@ pub(crate) fn seen(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
     ]
 }
 
-/// What the runs did not exercise, as a list of objects.
+/// Returns the coverage gaps as a JSON array of objects.
 pub(crate) fn gaps_json(tally: &Tally) -> Value {
     let object = |gap: &Gap| {
         let rule = gap.waiver.map(Waiver::name);
@@ -125,7 +124,6 @@ pub(crate) fn gaps_json(tally: &Tally) -> Value {
     tally.gaps().iter().map(object).collect()
 }
 
-/// The summary as an object.
 pub(crate) fn json(tally: &Tally, called: &str, (first, last): (u64, u64)) -> Value {
     let violated: Vec<Value> = tally
         .failures

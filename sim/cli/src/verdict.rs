@@ -1,6 +1,6 @@
-//! The verdict on one run, to be understood in one look.
+//! Formats the verdict of a single run as a compact summary.
 //!
-//! What passed takes at most 15 lines, the heading included.
+//! A passing run takes at most 15 lines, including the heading.
 
 use crate::console::Paint;
 use crate::words::{count, number, rate, ratio, shortened, span, spread, wrapped_list};
@@ -20,29 +20,29 @@ use squall_explore::text::wrapped;
 use squall_explore::{Judgement, Ran};
 use std::collections::BTreeMap;
 
-/// How wide the labels of the rows are.
+/// Width of the label column, in characters.
 const LABEL: usize = 12;
 
-/// Everything that a verdict tells.
+/// The inputs for formatting the verdict of a run.
 pub(crate) struct Page<'a> {
     pub(crate) subject: &'a dyn Subject,
     pub(crate) ran: &'a Ran,
     pub(crate) story: Option<&'a Story>,
     /// The command that repeats the run.
     pub(crate) again: &'a str,
-    /// The command that opens it to be walked through.
+    /// The command that opens the run in the interactive replay.
     pub(crate) watch: &'a str,
-    /// The command that tries many seeds, unless a repro was run.
+    /// The command that runs more seeds, or `None` if the run came from a repro.
     pub(crate) more: Option<&'a str>,
-    /// The command that makes the run smaller.
+    /// The command that shrinks the run.
     pub(crate) smaller: Option<&'a str>,
-    /// The command that explains it, if a repro was run.
+    /// The command that explains the failure, if the run came from a repro.
     pub(crate) why: Option<&'a str>,
-    /// What the verdict is worth, if that needs a word.
+    /// An optional caveat that is printed below the verdict.
     pub(crate) note: Option<&'a str>,
 }
 
-/// The lines of the verdict, after the heading.
+/// Formats the lines of the verdict that follow the heading.
 pub(crate) fn verdict(page: &Page<'_>, paint: Paint) -> Vec<String> {
     let mut lines = vec![String::new()];
     lines.extend(opening(page, paint));
@@ -66,7 +66,7 @@ pub(crate) fn verdict(page: &Page<'_>, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// What to do next about a run that did not just pass.
+/// Formats the suggested follow-up commands. A plain pass has none.
 fn commands(page: &Page<'_>, paint: Paint) -> Vec<String> {
     let at = match &page.ran.report.outcome.ending {
         Ending::Violated(violation) => format!("{} --at {}", page.watch, violation.event.0),
@@ -89,7 +89,7 @@ fn commands(page: &Page<'_>, paint: Paint) -> Vec<String> {
     std::iter::once(String::new()).chain(commands.into_iter().map(line)).collect()
 }
 
-/// The verdict itself, and what is wrong in a sentence.
+/// Formats the verdict line and, for a violation, the violation's message.
 fn opening(page: &Page<'_>, paint: Paint) -> Vec<String> {
     let outcome = &page.ran.report.outcome;
     let simulated = span(outcome.simulated.as_nanos());
@@ -106,7 +106,7 @@ fn opening(page: &Page<'_>, paint: Paint) -> Vec<String> {
         (Ending::OutOfSteps(why), _) => {
             let mut lines = vec![format!("{}: {why}; {took}", paint.odd("OUT OF STEPS"))];
             let limit = page.ran.plan.limits.events;
-            // A loop at one instant does not end with more of them.
+            // Raising the event limit does not help if simulated time never advances.
             if outcome.events >= limit && outcome.simulated.as_nanos() > 0 {
                 lines.push(format!("  to simulate more: --set limits.events={}", limit * 10));
             }
@@ -123,7 +123,8 @@ fn opening(page: &Page<'_>, paint: Paint) -> Vec<String> {
     }
 }
 
-/// Why the history of the clients says nothing, if there are clients and it does not.
+/// Returns the reason why the client history is too empty to check, or `None` if there are no
+/// clients or an operation succeeded.
 fn idle(ran: &Ran) -> Option<&'static str> {
     let stats = &ran.report.outcome.stats;
     match (stats.operations(), stats.ok, stats.failed) {
@@ -135,7 +136,7 @@ fn idle(ran: &Ran) -> Option<&'static str> {
     }
 }
 
-/// The properties that are expected to be violated: `linearizable or progress`.
+/// Lists the properties that are expected to be violated, such as `linearizable or progress`.
 fn expected(ran: &Ran) -> Option<String> {
     let expect = ran.plan.scenario.expect.as_ref()?;
     Some(expect.properties().collect::<Vec<_>>().join(" or "))
@@ -168,7 +169,7 @@ fn violated(
     lines
 }
 
-/// The facts below: a label and what it says.
+/// Returns the non-empty detail rows of the verdict, each with its label.
 fn rows(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
     let ran = page.ran;
     let mut rows = vec![("operations", operations(ran)), ("faults", faults(ran))];
@@ -187,7 +188,7 @@ fn rows(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
     rows
 }
 
-/// The table of the phases.
+/// Formats the per-phase statistics table with its row label.
 fn phases(stats: &Stats, paint: Paint) -> Vec<String> {
     let room = paint.room().saturating_sub(LABEL + 2);
     let label = |index: usize| if index == 0 { "phases" } else { "" };
@@ -199,12 +200,12 @@ fn phases(stats: &Stats, paint: Paint) -> Vec<String> {
     phase_table(stats, room).iter().enumerate().map(line).collect()
 }
 
-/// A row, wrapped below its first item.
+/// Formats a labelled list, wrapping long lists so that they align with the first item.
 pub(crate) fn row(label: &str, items: &[String], paint: Paint) -> Vec<String> {
     labelled(label, &wrapped_list(items, paint.width() - LABEL - 2), paint)
 }
 
-/// A row of running text.
+/// Formats a labelled paragraph of wrapped text.
 pub(crate) fn paragraph(label: &str, text: &str, paint: Paint) -> Vec<String> {
     labelled(label, &wrapped(text, paint.room().saturating_sub(LABEL + 2)), paint)
 }
@@ -218,7 +219,7 @@ fn labelled(label: &str, lines: &[String], paint: Paint) -> Vec<String> {
     lines.iter().enumerate().map(line).collect()
 }
 
-/// Fault points that were taken: how often, of how often they were reached.
+/// Lists each fault point that fired, with the number of times it fired and was reached.
 fn points(ran: &Ran) -> Vec<String> {
     let taken = ran.report.outcome.chances.iter().filter(|chance| chance.taken > 0);
     let told = |chance: &Chances| {
@@ -240,7 +241,7 @@ fn operations(ran: &Ran) -> Vec<String> {
     items
 }
 
-/// Operations by how they ended, and how long they took: `61 ok`, `3 unknown`, ….
+/// Formats operation counts by result (`61 ok`, `3 unknown`, …), followed by latency percentiles.
 pub(crate) fn ended([ok, unknown, failed]: [u64; 3], latency: &Distribution) -> Vec<String> {
     let mut items = vec![format!("{} ok", number(ok)), format!("{} unknown", number(unknown))];
     let failed = format!("{} failed", number(failed));
@@ -261,14 +262,15 @@ fn faults(ran: &Ran) -> Vec<String> {
     }
 }
 
-/// The properties by how they stand.
+/// Groups the properties into rows by status: failed, held, reached, not reached and not due.
 fn properties(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
     let mut held = Vec::new();
     let mut failed = Vec::new();
     let mut reached = Vec::new();
     let mut missed = Vec::new();
     let mut not_due = Vec::new();
-    // Of the marks those that the scenario asks for; the others are counted over many seeds.
+    // List only the marks that the scenario requires. The other marks are only meaningful across
+    // many seeds.
     let asked = &page.ran.plan.checks.sometimes;
     for standing in &page.ran.report.outcome.standings {
         let name = standing.name.clone();
@@ -301,7 +303,7 @@ fn properties(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
     ]
 }
 
-/// The properties that the history of clients is judged by, and how they are told.
+/// Returns the name and display label of each property that the client history is checked against.
 fn judged(page: &Page<'_>) -> Vec<(&'static str, String)> {
     let (plan, facts) = (&page.ran.plan, page.subject.facts());
     if plan.cluster.clients == 0 {
@@ -333,13 +335,14 @@ fn events(ran: &Ran) -> Vec<String> {
     vec![happened(outcome.events, ran.wall_ns), format!("digest {}", outcome.digest)]
 }
 
-/// `1,204 (630,000/s)`.
+/// Formats an event count and its wall-clock rate, such as `1,204 (630,000/s)`.
 pub(crate) fn happened(events: u64, wall_ns: u64) -> String {
     let rate = rate(events, wall_ns).map(|rate| format!(" ({rate})"));
     format!("{}{}", number(events), rate.unwrap_or_default())
 }
 
-/// `seed 42 · raft/partition · 5 nodes, 3 clients · storm 0 s to 20 s, calm to 30 s`.
+/// Formats the heading of a run, such as `seed 42 · raft/partition · 5 nodes, 3 clients · storm 0 s
+/// to 20 s, calm to 30 s`.
 pub(crate) fn heading(called: &str, plan: &Plan) -> String {
     let seed = plan.seed;
     format!("seed {seed} · {called} · {} · {}", participants(&plan.cluster), stretches(plan))
@@ -372,11 +375,11 @@ fn stretches(plan: &Plan) -> String {
     }
 }
 
-/// Up to so many faults are told one by one.
+/// Maximum number of faults that are listed individually instead of counted by kind.
 const APART: usize = 3;
 
-/// `partition n1 | n2, n3 from 640 ms to 1.2 s`, or `12 partitions`, and `2 skipped` with the
-/// reason: items of a list.
+/// Lists the injected faults, either individually (`partition n1 | n2, n3 (640 ms to 1.2 s)`) or by
+/// kind (`12 partitions`). Faults that were skipped or had no effect are counted by reason.
 fn struck(outcome: &Outcome) -> Vec<String> {
     let (struck, others): (Vec<&Strike>, Vec<&Strike>) =
         outcome.strikes.iter().partition(|strike| outcome.why_not_injected(strike).is_none());
@@ -419,16 +422,16 @@ fn by_kind(strikes: &[&Strike]) -> Vec<String> {
     kinds.into_iter().map(|(kind, number)| count(number, kind)).collect()
 }
 
-/// The header, and the columns of it that every run with phases has.
+/// The columns that every phase table has, after the phase name.
 const FIXED: [&str; 6] = ["from", "p50", "p90", "p99", "p99.9", "max"];
 
-/// What nobody asks for in a table of clients.
+/// A built-in measure that is hidden unless the scenario requests it.
 const PER_NODE: &str = "messages-per-node-per-second";
 
-/// The columns that a narrow terminal goes without, the first of them first.
+/// The columns to drop, in this order, if the terminal is too narrow.
 const SPARE: [&str; 3] = ["p99.9", "p90", "throughput"];
 
-/// The lines of the table; none without phases.
+/// Formats the per-phase statistics table. Returns no lines if the run has no phases.
 fn phase_table(stats: &Stats, room: usize) -> Vec<String> {
     if stats.phases.is_empty() {
         return Vec::new();
@@ -448,7 +451,7 @@ fn phase_table(stats: &Stats, room: usize) -> Vec<String> {
     fitting(rows, room)
 }
 
-/// The table, without the columns that there is no room for.
+/// Formats a table, dropping optional columns while the table is wider than `max_width`.
 fn fitting(mut rows: Vec<Vec<String>>, room: usize) -> Vec<String> {
     let mut lines = aligned(&rows);
     for spare in SPARE {
@@ -481,7 +484,7 @@ fn phase_row(phase: &PhaseStats, told: &[usize]) -> Vec<String> {
     cells
 }
 
-/// Cells in columns, the first to the left and all others to the right.
+/// Aligns cells in columns. The first column is left-aligned and the others are right-aligned.
 fn aligned(rows: &[Vec<String>]) -> Vec<String> {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..rows[0].len()).map(|column| width(column).unwrap_or(0)).collect();
@@ -496,8 +499,8 @@ fn aligned(rows: &[Vec<String>]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// A measure as an item of a list: `goodput 758.2/s`; with what its bound judges, if that is
-/// another part of the run.
+/// Formats each derived measure as a list item, such as `goodput 758.2/s`. If a bound applies to
+/// only part of the run, the value for that part is shown.
 fn derived(stats: &Stats) -> Vec<String> {
     let own = |name: &str| !of_clients(name) && !["retry-ratio", PER_NODE].contains(&name);
     let told = stats.derived.iter().filter(|made| made.asked || own(&made.name));
@@ -508,8 +511,8 @@ fn derived(stats: &Stats) -> Vec<String> {
     told.filter_map(item).collect()
 }
 
-/// What nodes or kinds of node reported by themselves, where the scenario asks for it: the least
-/// and the greatest.
+/// Formats the minimum and maximum of each measure that the scenario breaks down by node or by node
+/// kind.
 fn by_node(stats: &Stats) -> Vec<String> {
     let parted = stats.measures.iter().filter(|measure| measure.by.len() > 1);
     let item = |measure: &Reported| {

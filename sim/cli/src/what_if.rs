@@ -1,7 +1,7 @@
-//! The workbench of the replay: runs with something otherwise, what was needed for a violation, and
-//! plans that are kept in files.
+//! Runs plans for the interactive replay: tries what-if changes, finds the events that a violation
+//! depends on, and saves plans to files.
 //!
-//! The invariant: a file that is there is never written over.
+//! Invariant: an existing file is never overwritten.
 
 use crate::exit::Stop;
 use crate::explain::{kind_word, without_words};
@@ -26,21 +26,21 @@ use squall_replay::{
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a node stays down that a what-if crashes.
+/// How long a node stays down after a what-if crash.
 const DOWN: Span = Span::secs(1);
-/// The most events that the draws of one what-if may take, or nearly, and the most draws.
+/// Approximate limit on the total number of events in the reseeded runs of one what-if.
 const EVENTS_MAX: u64 = 2_000_000;
 const DRAWS_MAX: u64 = 16;
-/// The most events of a run of which it is found out what was needed while somebody waits.
+/// Runs with more events than this are too slow to explain interactively.
 const STORY_MAX: u64 = 300_000;
 
-/// The code of a protocol, at hand for whoever looks at a run of it.
+/// Runs a protocol on behalf of the interactive replay.
 pub(crate) struct Workbench<'a> {
     pub(crate) subject: &'a dyn Subject,
     pub(crate) origin: Origin,
     pub(crate) planner: Option<&'a Planner<'a>>,
     pub(crate) program: String,
-    /// What a printed command ends with.
+    /// Flags to append to printed commands.
     pub(crate) flags: &'static str,
     pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
 }
@@ -68,7 +68,8 @@ impl<'a> Workbench<'a> {
         Ok(Tried { recording, what, share: None })
     }
 
-    /// Draws anew several times; the first run that does not fail in the same way is opened.
+    /// Reruns the plan several times, reseeded from `event` onwards. Returns the first run that
+    /// does not fail in the same way, or the first run if all of them do.
     fn anew(&self, recording: &Recording, event: &Event) -> Result<Tried, String> {
         let outcome = &recording.outcome;
         let given = (&recording.header.plan, outcome);
@@ -88,7 +89,7 @@ impl<'a> Workbench<'a> {
                 chosen = Some((changed, same));
             }
         }
-        let (changed, _) = chosen.expect("there is at least one draw");
+        let (changed, _) = chosen.expect("there is at least one attempt");
         let share = signature.map(|_| (failing, draws as u32));
         Ok(Tried { share, ..self.record(changed)? })
     }
@@ -114,7 +115,7 @@ impl Runner for Workbench<'_> {
 
     fn findings(&mut self, recording: &Recording) -> Result<Findings, String> {
         if recording.outcome.events > STORY_MAX {
-            return Err("a long run: this is what led to it, whether needed or not".to_string());
+            return Err("too long to analyse: showing all events that led to the violation".to_string());
         }
         let plan = &recording.header.plan;
         let (subject, mut executor) = (self.subject, self.executor());
@@ -138,25 +139,25 @@ impl Runner for Workbench<'_> {
     }
 }
 
-/// A name that no file has.
+/// Returns a plan file name that does not exist yet in the current directory.
 fn unused(at: EventId) -> String {
     let name = |number: u64| match number {
         1 => format!("squall-{}.json", at.0),
         _ => format!("squall-{}-{number}.json", at.0),
     };
     let mut names = (1..).map(name);
-    names.find(|name| !Path::new(name).exists()).expect("some number is not taken")
+    names.find(|name| !Path::new(name).exists()).expect("some file name is unused")
 }
 
 fn words(stop: Stop) -> String {
     match stop {
         Stop::Words(words) => words,
         Stop::Scenario(error) => error.to_string(),
-        Stop::Closed => "nobody reads the output".to_string(),
+        Stop::Closed => "the output was closed".to_string(),
     }
 }
 
-/// What an explanation says, for whoever shows it.
+/// Converts an explanation into the form that the replay displays.
 pub(crate) fn findings(found: &Explanation) -> Findings {
     let tried = || found.ingredients.iter().filter(|one| one.without != Without::Untried);
     let need = |event: EventId| {

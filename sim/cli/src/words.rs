@@ -1,4 +1,4 @@
-//! Numbers, times and lists as people read them.
+//! Formats numbers, durations and lists for human readers.
 
 use squall_engine::measure::Distribution;
 
@@ -6,10 +6,10 @@ pub(crate) use squall_explore::text::{
     one_line, quoted, quoted_path, shortened, wrapped, wrapped_list,
 };
 
-/// The width that lines of prose are wrapped to.
+/// Column at which prose output is wrapped.
 pub(crate) const WIDTH: usize = 100;
 
-/// `1,204,551`.
+/// Formats an integer with thousands separators, such as `1,204,551`.
 pub(crate) fn number(number: u64) -> String {
     let digits = number.to_string();
     let mut grouped = String::new();
@@ -22,7 +22,7 @@ pub(crate) fn number(number: u64) -> String {
     grouped
 }
 
-/// `1 seed`, `1,204 events`.
+/// Formats a count with a singular or plural noun, such as `1 seed` or `1,204 events`.
 pub(crate) fn count(count: u64, noun: &str) -> String {
     match count {
         1 => format!("1 {noun}"),
@@ -40,7 +40,8 @@ fn plural(noun: &str) -> String {
     format!("{noun}{}", if hissing { "es" } else { "s" })
 }
 
-/// Nanoseconds in the unit that suits them, three digits: `12.3 ms`, `1.2 s`, `30 s`.
+/// Formats nanoseconds with three significant digits in a suitable unit, such as `12.3 ms` or `30
+/// s`.
 pub(crate) fn span(nanos: u64) -> String {
     let units = [("s", 1_000_000_000), ("ms", 1_000_000), ("us", 1_000), ("ns", 1)];
     let fits = |(_, size): &(&str, u64)| nanos >= *size;
@@ -48,7 +49,8 @@ pub(crate) fn span(nanos: u64) -> String {
     format!("{} {unit}", ratio(nanos, size))
 }
 
-/// A quotient with three digits, no zeros at its end: `12.3`, `0.5`, `630`.
+/// Formats a quotient with about three significant digits and no trailing zeros, such as `12.3`,
+/// `0.5` or `630`.
 pub(crate) fn ratio(dividend: u64, divisor: u64) -> String {
     let whole = dividend / divisor;
     let decimals = match whole {
@@ -66,7 +68,8 @@ pub(crate) fn ratio(dividend: u64, divisor: u64) -> String {
     }
 }
 
-/// How many a second, two digits: `630,000/s`; nothing if no time has passed.
+/// Formats a per-second rate with two significant digits, such as `630,000/s`. Returns `None` if no
+/// time has passed.
 pub(crate) fn rate(count: u64, nanos: u64) -> Option<String> {
     let exact = (u128::from(count) * 1_000_000_000).checked_div(u128::from(nanos))?;
     let exact = u64::try_from(exact).unwrap_or(u64::MAX);
@@ -74,7 +77,8 @@ pub(crate) fn rate(count: u64, nanos: u64) -> Option<String> {
     Some(format!("{}/s", number((exact + unit / 2) / unit * unit)))
 }
 
-/// A distribution: `p50 12.3 ms, p99 80 ms, max 1.2 s`; nothing without samples.
+/// Formats a distribution, such as `p50 12.3 ms, p99 80 ms, max 1.2 s`. Returns `None` if there are
+/// no samples.
 pub(crate) fn spread(samples: &Distribution, time: bool) -> Option<String> {
     let shown = |value: u64| if time { span(value) } else { number(value) };
     let (middle, high) = (samples.quantile(500)?, samples.quantile(990)?);

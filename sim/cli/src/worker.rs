@@ -1,4 +1,5 @@
-//! This program started again as a worker: it runs a plan for another squall process.
+//! Implements the worker mode, in which this executable runs a plan on behalf of a parent squall
+//! process.
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;
@@ -12,7 +13,7 @@ use squall_explore::worker::{self, Lost, answer, watchdog};
 use std::process::Command;
 use std::time::Duration;
 
-/// The command of a worker, which no user types.
+/// Name of the internal subcommand that starts a worker.
 const WORKER: &str = "worker";
 
 impl From<Lost> for Stop {
@@ -23,22 +24,22 @@ impl From<Lost> for Stop {
     }
 }
 
-/// A worker that is yet to be started.
+/// Builds the command that starts this executable as a worker.
 pub(crate) fn command() -> Result<Command, Lost> {
     let program = std::env::current_exe()
-        .map_err(|error| Lost::Ended(format!("cannot find this program's own file: {error}")))?;
+        .map_err(|error| Lost::Ended(format!("cannot locate the current executable: {error}")))?;
     let mut command = Command::new(program);
     command.arg(WORKER);
     Ok(command)
 }
 
-/// The protocol, each run of which has a worker of its own.
+/// Wraps a protocol so that each run executes in a separate worker process.
 pub(crate) fn isolated(subject: &'static dyn Subject, patience: Duration) -> &'static dyn Subject {
-    // As a catalogue, it lasts as long as its program.
+    // Leaking is fine, because the subject lives as long as the process, like the catalogue.
     Box::leak(Box::new(Isolated::new(subject, patience, command)))
 }
 
-/// Answers what comes in on the standard input.
+/// Reads one request from stdin, runs it and prints the response.
 pub(crate) fn work(
     catalogue: &Catalogue,
     compare: bool,
@@ -61,7 +62,7 @@ pub(crate) fn work(
 
 fn asked<T: DeserializeOwned>() -> Result<T, Stop> {
     worker::asked()
-        .map_err(|error| Stop::Words(format!("`{WORKER}` is for squall's own use: {error}")))
+        .map_err(|error| Stop::Words(format!("`{WORKER}` is for squall's internal use: {error}")))
 }
 
 fn subject<'a>(catalogue: &'a Catalogue, plan: &Plan) -> Result<&'a dyn Subject, Stop> {

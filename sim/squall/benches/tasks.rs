@@ -1,5 +1,5 @@
-//! What an event costs on a node of async tasks, and on the same service as a state machine. Both
-//! run in turns, and the time of this thread counts.
+//! Compares the cost per event of a service written as async tasks and as a state machine. The two
+//! versions run alternately, and the benchmark measures this thread's CPU time.
 
 #[path = "../guide/service.rs"]
 mod service;
@@ -9,14 +9,14 @@ use service::{WithStates, WithTasks};
 use squall::Check;
 use squall::prelude::*;
 
-/// Nothing goes wrong, so that events are messages, timers and syncs.
+/// A fault-free scenario, so that all events are messages, timers and syncs.
 const STEADY: &str = scenario! {
     [scenario] duration = "20s" calm = "1s"
     [cluster] nodes = 3 clients = 3
     [network] latency = "1ms..10ms"
     [checks] consistency = "none"
 };
-/// How many turns each has, and how many seeds a turn.
+/// Number of measurements for each version. Each measurement runs all of `SEEDS`.
 const TURNS: usize = 9;
 const SEEDS: std::ops::Range<u64> = 0..20;
 
@@ -32,7 +32,7 @@ fn main() {
     println!("ratio          {:.2}", tasks / states);
 }
 
-/// The nanoseconds that an event takes.
+/// Runs all seeds and returns the mean CPU time per event, in nanoseconds.
 fn turn(check: Check) -> f64 {
     let runs = check.scenario(STEADY).seeds(SEEDS).outcomes();
     let begun = ThreadTime::now();

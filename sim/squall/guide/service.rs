@@ -1,5 +1,5 @@
-//! A small service written with tasks and channels, and the same as a state machine: a register
-//! that its keeper answers for when every other node has a copy.
+//! A replicated register, implemented once with tasks and channels and once as a state machine. The
+//! primary acknowledges a write after every other node has stored a copy.
 
 use squall::prelude::*;
 use squall::{Handle, TaskNode, channel};
@@ -13,16 +13,16 @@ pub(crate) enum Message {
     Copied(u64),
 }
 
-/// How long the keeper waits for a copy to be acknowledged before it sends it again.
+/// How long the primary waits for an acknowledgement before it resends a copy.
 const DEADLINE: Span = Span::millis(50);
-/// The node that answers.
+/// The node that serves client requests.
 const KEEPER: NodeId = NodeId::node(0);
 
 fn answer(message: Message) -> Option<Reply<Register>> {
     if let Message::Tell(reply) = message { Some(reply) } else { None }
 }
 
-/// With tasks: one takes messages in, one works off what clients ask.
+/// The async version. One task receives messages, and another serves client requests.
 pub(crate) struct WithTasks;
 
 impl Protocol for WithTasks {
@@ -38,7 +38,7 @@ impl Protocol for WithTasks {
             loop {
                 match cx.recv().await {
                     (from, Message::Ask(request)) if cx.id() == KEEPER => {
-                        // Without room the client is not answered, and asks again.
+                        // If the queue is full, drop the request. The client will retry.
                         drop(queue.try_send((from, request)));
                     }
                     (from, Message::Ask(request)) => {
@@ -63,7 +63,7 @@ impl Protocol for WithTasks {
     }
 }
 
-/// Works off what clients ask, one after another.
+/// Serves queued client requests one at a time.
 async fn work_off(cx: Handle<Message>, mut work: channel::Receiver<(NodeId, Request<Register>)>) {
     let stored = cx.disk(|disk| disk.slot::<u64>("value").read()).await;
     let mut value = stored.unwrap_or(0);
@@ -85,10 +85,10 @@ async fn work_off(cx: Handle<Message>, mut work: channel::Receiver<(NodeId, Requ
 
 async fn keep(cx: &Handle<Message>, value: u64) {
     cx.disk(move |disk| disk.slot("value").write(&value)).await;
-    cx.sync().await.expect("nothing breaks a sync in these storms");
+    cx.sync().await.expect("these scenarios inject no sync failures");
 }
 
-/// Copies a value to another node, as often as it takes.
+/// Sends a value to a peer, retrying until the peer acknowledges it.
 async fn copy(cx: &Handle<Message>, peer: NodeId, value: u64) {
     let copied = move |from, message: &Message| {
         from == peer && matches!(message, Message::Copied(other) if *other == value)
@@ -96,16 +96,18 @@ async fn copy(cx: &Handle<Message>, peer: NodeId, value: u64) {
     while cx.request(peer, Message::Copy(value), DEADLINE, copied).await.is_err() {}
 }
 
-/// The same as a state machine.
+/// The state machine version of the same service.
 pub(crate) struct WithStates;
 
 #[derive(Default)]
 pub(crate) struct Machine {
     value: u64,
     waiting: VecDeque<(NodeId, Request<Register>)>,
-    /// The write in hand: who asked, what is written, and who has still to copy it.
+    /// The write in progress: the client, its request, the value and the peers that have not
+    /// acknowledged it yet.
     write: Option<(NodeId, Request<Register>, u64, VecDeque<NodeId>)>,
-    /// What each sync is for: the keeper's own write, or whom to tell of a copy.
+    /// For each pending sync, the sender and value to acknowledge, or `None` for the primary's own
+    /// write.
     syncs: VecDeque<Option<(NodeId, u64)>>,
 }
 
@@ -135,7 +137,8 @@ impl Machine {
         }
     }
 
-    /// Sends the next copy, or answers if there is none to send.
+    /// Sends the value to the next peer, or replies to the client once all peers have acknowledged
+    /// it.
     fn copy(&mut self, cx: &mut Context<'_, Self>) {
         let Some((from, request, value, missing)) = &self.write else { return };
         if let Some(peer) = missing.front() {

@@ -1,16 +1,16 @@
-//! Types without `Hash` in messages.
+//! A wrapper that lets messages contain types that do not implement `Hash`.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Deref;
 
-/// A library's value in a message although its type has no `Hash`: what `Debug` prints of it is
-/// hashed instead.
+/// Implements `Hash` for a value by hashing its `Debug` output. Use this wrapper to put a
+/// third-party type without `Hash` into a message.
 ///
 /// ```
 /// use squall::ByDebug;
 ///
-/// /// Somebody else's type.
+/// /// A type from another crate.
 /// #[derive(Clone, Debug)]
 /// struct Vote {
 ///     weight: f64,

@@ -1,21 +1,22 @@
-//! A small protocol for examples: a register, of which every node has a copy.
+//! A small protocol for examples: a register that is replicated on every node.
 //!
-//! It has a bug: a node acknowledges a write before the others have it, so a read may miss it.
+//! The protocol has a deliberate bug. A node acknowledges a write before the other nodes have
+//! received it, so a later read may return a stale value.
 
 use squall::prelude::*;
 
-/// What clients and nodes send each other.
+/// The messages that clients and nodes exchange.
 #[derive(Clone, Debug, Hash)]
 pub enum Message {
-    /// A request of a client.
+    /// A request from a client.
     Ask(Request<Register>),
-    /// A node's reply to it.
+    /// A node's reply to a client request.
     Tell(Reply<Register>),
-    /// A node has a new value.
+    /// A newly written value, broadcast to the other nodes.
     Copy(u64),
 }
 
-/// A node: the value in memory, and on disk.
+/// A node that holds the register's value in memory and on disk.
 #[derive(Debug, Default)]
 pub struct Replica {
     value: u64,
@@ -60,14 +61,14 @@ impl Replica {
     }
 }
 
-/// The protocol.
+/// The example protocol, a replicated register that is not linearizable.
 #[derive(Debug)]
 pub struct Copies;
 
 impl Protocol for Copies {
     type Config = ();
     type Node = Replica;
-    type Model = Register; // what clients do, and which answers are correct
+    type Model = Register; // defines the client operations and their correct results
     const NAME: &'static str = "copies";
 
     fn node((): &(), _: Boot) -> Replica {

@@ -1,14 +1,15 @@
-//! The guide, one page for each topic. `squall help guide` prints the same pages in a terminal.
+//! The user guide, with one page per topic. `squall help guide` prints the same pages in a
+//! terminal.
 
-/// Where the links between pages lead in this documentation. In the files they lead from file to
-/// file; of two definitions the first counts, and this one stands before the page.
+/// Generates link definitions that point to the guide's rustdoc modules. They are placed before
+/// each page and override the page's own file links, because Markdown uses the first definition.
 macro_rules! links {
     ($($name:ident $file:literal $(+ $more:ident)?)*) => {
         concat!($("[", $file, "]: crate::guide::", stringify!($name), "\n"),*)
     };
 }
 
-/// The service that the page on tasks shows in both forms.
+/// Includes the source of the example service for the guide page on tasks.
 macro_rules! service {
     () => {
         concat!("```ignore\n", include_str!("../guide/service.rs"), "```\n")

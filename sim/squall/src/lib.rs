@@ -1,6 +1,6 @@
 //! Tests distributed protocols by simulation.
 //!
-//! A test names a protocol, a scenario and seeds. For each seed, squall runs a whole cluster,
+//! A test specifies a protocol, a scenario and seeds. For each seed, squall runs a whole cluster,
 //! injects network, process, disk and clock faults, and checks the protocol's properties:
 //!
 //! ```
@@ -13,13 +13,13 @@
 //!     [workload] operations = 200
 //! };
 //!
-//! // Nodes acknowledge a write before the others have it, and some seed shows that.
+//! // Nodes acknowledge a write before replicating it, and some seed exposes the bug.
 //! squall::check::<Copies>().scenario(STORM).seeds(0..50).finds("linearizable");
 //! // A single node has no such problem.
 //! squall::check::<Copies>().scenario(STORM).set("cluster.nodes=1").seeds(0..50).holds();
 //! ```
 //!
-//! This is the whole protocol:
+//! The complete source of the example protocol:
 //!
 //! ```
 #![doc = include_str!("example.rs")]
@@ -29,15 +29,15 @@
 //! |---|---|
 //! | write a protocol | [`prelude`]; [a tutorial](guide::first_protocol) |
 //! | test it under many seeds | [`check()`] |
-//! | choose what clients do, and which answers are correct | [`models`] |
+//! | define client operations and their correct results | [`models`] |
 //! | write nodes as async tasks | [`task_node`] |
-//! | drive a single node by hand | [`Harness`] |
+//! | unit-test a single node | [`Harness`] |
 //! | look something up | the [`guide`] |
 //!
 //! # Features
 //!
-//! * `cli`: `squall::main`, the command line with your own protocols and scenarios.
-//! * `proptest`: plans, faults and workloads as strategies for the crate `proptest`.
+//! * `cli`: enables `squall::main`, the command line with your own protocols and scenarios.
+//! * `proptest`: enables `proptest` strategies for plans, faults and workloads.
 
 // Lets the examples in this crate use the name `squall`, as they would outside.
 extern crate self as squall;
@@ -59,8 +59,8 @@ pub use schemars;
 pub use serde;
 pub use squall_check as check_histories;
 pub use squall_engine as engine;
-/// Drives one node by hand: a test delivers messages to it, fires its timers, crashes it, and looks
-/// at what it sends and stores.
+/// Drives a single node manually. A test can deliver messages, fire timers, crash the node, and
+/// inspect the messages it sends and the data it stores.
 ///
 /// ```
 /// use squall::Harness;
@@ -69,7 +69,7 @@ pub use squall_engine as engine;
 ///
 /// let mut node: Harness<Copies> = Harness::new((), Nodes::Count(3), NodeId::node(0), 1);
 /// node.deliver(NodeId::node(1), Message::Copy(5));
-/// node.crash(Unsynced::Drop); // what was synced is still there
+/// node.crash(Unsynced::Drop); // synced data survives the crash
 /// assert_eq!(node.disk().durable_slot("value"), Some(5_u64));
 ///
 /// let read = node.request(RegisterOp::Read);

@@ -1,27 +1,29 @@
-//! The models that come with squall: what clients ask of a service, and which answers are right.
+//! The built-in models. A model defines the operations that clients invoke and which responses are
+//! correct.
 //!
-//! Name one as a protocol's `Model`. Its operations (`…Op`) and answers (`…Answer`) are here too.
+//! Use one of these types as a protocol's `Model`. This module also exports their operation (`…Op`)
+//! and response (`…Answer`) types.
 //!
 //! | model | the service |
 //! |---|---|
 //! | [`Register`], [`CasRegister`], [`MultiRegister`] | one number; with compare-and-set; several |
-//! | [`Kv`], [`TextKv`] | numbers by key; texts by key, with append |
-//! | [`Queue`], [`Stack`], [`PriorityQueue`] | containers that differ in what comes out next |
+//! | [`Kv`], [`TextKv`] | numbers by key; strings by key, with append |
+//! | [`Queue`], [`Stack`], [`PriorityQueue`] | containers that differ in their removal order |
 //! | [`Set`], [`GrowingSet`] | a set; one that only grows |
-//! | [`Counter`], [`Log`], [`UniqueIds`] | a sum; an append-only list; ids given out once |
-//! | [`Lock`], [`Semaphore`], [`Lease`] | who holds what, and for how long |
+//! | [`Counter`], [`Log`], [`UniqueIds`] | a sum; an append-only list; a generator of unique ids |
+//! | [`Lock`], [`Semaphore`], [`Lease`] | exclusive, counted or time-limited ownership |
 //! | [`Bank`] | accounts and transfers between them |
 //! | [`ListAppend`], [`RegisterTxn`], [`AuditedBank`] | transactions, checked for their isolation |
 //!
-//! # A model of your own
+//! # Writing a custom model
 //!
-//! Implement [`Model`], and [`Generate`] so that scenarios can mix its operations:
+//! Implement [`Model`], and also [`Generate`] so that scenarios can generate its operations:
 //!
 //! ```
 //! use squall::models::{Draws, Generate, Kind, Model};
 //! use std::fmt;
 //!
-//! /// A light that clients switch.
+//! /// A light that clients turn on and off.
 //! struct Light;
 //!
 //! #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -36,15 +38,15 @@
 //!
 //! impl Model for Light {
 //!     type Operation = Toggle;
-//!     type Answer = bool; // whether it is on now
+//!     type Answer = bool; // whether the light is now on
 //!     type State = bool;
 //!
 //!     fn initial() -> bool {
 //!         false
 //!     }
 //!
-//!     /// The state afterwards, or `None` if the answer is wrong. An operation that was never
-//!     /// answered has no answer.
+//!     /// Returns the next state, or `None` if `answer` is incorrect. `answer` is `None` if the
+//!     /// operation never completed.
 //!     fn step(on: &bool, _: &Toggle, answer: Option<&bool>) -> Option<bool> {
 //!         let now = !on;
 //!         answer.is_none_or(|answer| *answer == now).then_some(now)
@@ -61,8 +63,8 @@
 //! assert_eq!(Light::step(&true, &Toggle, Some(&true)), None);
 //! ```
 //!
-//! If the operations are transactions, say so with [`Model::TRANSACTIONS`] and describe each with
-//! [`Model::transaction`]. Scenarios can then ask for an `isolation`.
+//! If the operations are transactions, set [`Model::TRANSACTIONS`] and describe each one with
+//! [`Model::transaction`]. Scenarios can then specify an `isolation` level.
 
 pub use squall_check::format::Datum;
 pub use squall_check::txn::{Level, TxnOp};

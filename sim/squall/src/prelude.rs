@@ -1,7 +1,7 @@
-//! What the file of a protocol imports: `use squall::prelude::*;`.
+//! The items that most protocols need. Import them with `use squall::prelude::*;`.
 //!
-//! Nothing here clashes with the standard prelude. Models whose names a protocol is likely to need
-//! for itself are in [`crate::models`] alone.
+//! No name in this module conflicts with the standard prelude. Models whose names are likely to
+//! conflict with a protocol's own types are exported only from [`crate::models`].
 
 pub use crate::scenario;
 pub use schemars::JsonSchema;
@@ -31,7 +31,8 @@ pub use squall_engine::stream::{Stream, hashed};
 pub use squall_engine::units::{Ratio, Span, SpanRange};
 pub use squall_engine::view::View;
 
-/// A node that sends a heartbeat every 50 ms, and notices when it has heard none for a second:
+/// This example node sends a heartbeat every 50 ms and detects when it has received none for a
+/// second:
 ///
 /// ```
 /// use squall::prelude::*;
@@ -57,7 +58,7 @@ pub use squall_engine::view::View;
 ///
 ///     fn on_message(&mut self, cx: &mut Context<'_, Self>, _: NodeId, (): ()) {
 ///         self.alone = false;
-///         cx.set_timer(Timer::Silence, Span::secs(1)); // replaces the one that is pending
+///         cx.set_timer(Timer::Silence, Span::secs(1)); // replaces the pending timer
 ///     }
 ///
 ///     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
@@ -78,7 +79,7 @@ pub use squall_engine::view::View;
 /// ```
 pub use squall_engine::node::Node;
 
-/// A handler that promises something only once it is on disk:
+/// This example handler grants a vote only after the vote is durable on disk:
 ///
 /// ```
 /// use squall::prelude::*;
@@ -93,7 +94,7 @@ pub use squall_engine::node::Node;
 ///         let voted: u64 = cx.disk().slot("voted").read().unwrap_or(0);
 ///         if term > voted {
 ///             cx.disk().slot("voted").write(&term);
-///             cx.disk().sync(); // takes simulated time, and a crash may come before it is done
+///             cx.disk().sync(); // takes simulated time; the node may crash before it completes
 ///             cx.send(candidate, term);
 ///         }
 ///     }
@@ -102,8 +103,8 @@ pub use squall_engine::node::Node;
 /// ```
 pub use squall_engine::node::Context;
 
-/// [`crate::example`] is a whole protocol of 80 lines. One without clients has [`NoClients`] as its
-/// model:
+/// See [`crate::example`] for a complete protocol in about 80 lines. A protocol without clients
+/// uses [`NoClients`] as its model:
 ///
 /// ```
 /// use squall::prelude::*;
@@ -141,7 +142,7 @@ pub use squall_engine::node::Context;
 /// ```
 pub use squall_engine::protocol::Protocol;
 
-/// Two properties over all nodes of a protocol whose nodes have a `term` and may lead:
+/// This example defines two cluster-wide properties for a leader election protocol:
 ///
 /// ```
 /// # use squall::prelude::*;
@@ -177,7 +178,7 @@ pub use squall_engine::protocol::Protocol;
 ///                 None => Ok(()),
 ///             }
 ///         })
-///         .eventually("led", "Somebody leads in the end.", |world, _| {
+///         .eventually("led", "Some node eventually becomes leader.", |world, _| {
 ///             at_rest(world).any(|(_, server)| server.leads)
 ///         })
 /// }

@@ -1,11 +1,11 @@
-//! Scenarios of real programs in `cargo test`.
+//! Runs scenarios of real programs from `cargo test`.
 
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Checks a scenario of [real programs](crate::guide::programs) in a test. The command `squall`
-/// runs it, which has to be installed.
+/// Starts building a test of a scenario with [real programs](crate::guide::programs). The test
+/// invokes the `squall` executable, which must be installed.
 ///
 /// ```no_run
 /// #[test]
@@ -13,14 +13,14 @@ use std::process::Command;
 ///     squall::programs("scenarios/failover.toml").seeds(0..20).holds();
 /// }
 /// ```
-#[must_use = "a check runs nothing before it is told what to expect"]
+#[must_use = "nothing runs until `holds` or `finds` is called"]
 pub fn programs(scenario: impl Into<PathBuf>) -> Programs {
     Programs { scenario: scenario.into(), seeds: 0..10, sets: Vec::new(), squall: "squall".into() }
 }
 
-/// A scenario of real programs, and how it is to be checked: [`programs`].
+/// A builder for a test that runs a scenario of real programs. Created by [`programs`].
 #[derive(Clone, Debug)]
-#[must_use = "a check runs nothing before it is told what to expect"]
+#[must_use = "nothing runs until `holds` or `finds` is called"]
 pub struct Programs {
     scenario: PathBuf,
     seeds: Range<u64>,
@@ -29,35 +29,36 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// Runs these seeds; by default ten.
+    /// Sets the seeds to run. The default is `0..10`.
     pub fn seeds(self, seeds: Range<u64>) -> Programs {
         Programs { seeds, ..self }
     }
 
-    /// Overrides a key of the scenario: `cluster.nodes.server=5`.
+    /// Overrides a scenario key, such as `cluster.nodes.server=5`.
     pub fn set(mut self, change: impl Into<String>) -> Programs {
         self.sets.push(change.into());
         self
     }
 
-    /// Runs the command at this path instead of the one that is installed.
+    /// Uses the `squall` executable at the given path instead of the installed one.
     pub fn by(self, squall: impl Into<PathBuf>) -> Programs {
         Programs { squall: squall.into(), ..self }
     }
 
-    /// Asserts that all seeds keep all promises.
+    /// Asserts that every property holds for every seed.
     ///
     /// # Panics
-    /// If one does not, or the programs cannot run: with what the command said.
+    /// Panics with the command's output if a seed fails or the programs cannot be run.
     pub fn holds(&self) {
         let (code, said) = self.run();
         assert!(code == Some(0), "{}\n{said}", self.scenario.display());
     }
 
-    /// Asserts that some seed breaks this property.
+    /// Asserts that at least one seed violates `property`.
     ///
     /// # Panics
-    /// If none does, or the programs cannot run: with what the command said.
+    /// Panics with the command's output if no seed violates `property` or the programs cannot be
+    /// run.
     pub fn finds(&self, property: &str) {
         let (code, said) = self.run();
         let is_found = code == Some(1) && said.contains(&format!("{property} at #"));

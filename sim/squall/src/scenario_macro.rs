@@ -1,8 +1,8 @@
-//! The macro `scenario!`: the text of a scenario file, without quotes around it.
+//! Defines the `scenario!` macro for writing scenarios inline.
 
-/// The text of a scenario file, written without quotes around it.
+/// Expands inline TOML-like tokens to the text of a scenario file.
 ///
-/// Mistakes in it are reported when the test runs, as those in a file are.
+/// Errors in the scenario are reported when the test runs, as they are for a scenario file.
 ///
 /// ```
 /// let text = squall::scenario! {
@@ -13,7 +13,7 @@
 /// assert!(text.starts_with("[cluster]\nnodes = 3\nclients = 2\n"));
 /// ```
 ///
-/// Put a key that is not a Rust identifier in quotes: `[vary] "network.loss" = ["0%", "5%"]`.
+/// Quote any key that is not a Rust identifier: `[vary] "network.loss" = ["0%", "5%"]`.
 #[macro_export]
 macro_rules! scenario {
     (@text [$($text:tt)*]) => { ::core::concat!($($text)*) };

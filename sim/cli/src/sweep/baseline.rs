@@ -1,6 +1,7 @@
-//! The groups of failures that are known, as a file that people keep beside their code.
+//! Reads and writes the baseline, a file of known failure groups that users keep in their
+//! repository.
 //!
-//! The file is sorted, so that a change of it reads well.
+//! The entries are sorted so that diffs are easy to read.
 
 use crate::exit::Stop;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use squall_explore::sweep::{Finding, Known};
 use squall_explore::{files, pretty};
 use std::path::Path;
 
-/// The version of the format.
+/// Version of the baseline file format.
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -19,14 +20,15 @@ struct Baseline {
     known: Known,
 }
 
-/// The groups in a baseline. One that is to be written need not be there yet.
+/// Returns the known failure groups in a baseline file. If `allow_missing` is true, a missing file
+/// counts as an empty baseline.
 pub(super) fn read(path: &str, written: bool) -> Result<Known, Stop> {
     if written && !Path::new(path).exists() {
         return Ok(Known::default());
     }
     let wrong = |message: String| Stop::Words(format!("{path}: {message}"));
     let text = files::read(Path::new(path))
-        .map_err(|words| Stop::Words(format!("{words}; add --write-baseline to make one")))?;
+        .map_err(|words| Stop::Words(format!("{words}; add --write-baseline to create it")))?;
     let baseline: Baseline =
         serde_json::from_str(&text).map_err(|error| wrong(format!("not a baseline: {error}")))?;
     if baseline.version != VERSION || baseline.kind != "baseline" {
@@ -37,7 +39,7 @@ pub(super) fn read(path: &str, written: bool) -> Result<Known, Stop> {
     Ok(baseline.known)
 }
 
-/// Writes a baseline with what was known and what was found, whole or not at all.
+/// Atomically writes a baseline that contains both the known and the newly found failure groups.
 pub(super) fn write(path: &str, mut known: Known, groups: &[Finding]) -> Result<(), Stop> {
     groups.iter().filter(|group| group.is_news()).for_each(|group| known.add(group));
     let baseline = Baseline { version: VERSION, kind: "baseline".to_string(), known };

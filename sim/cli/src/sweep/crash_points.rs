@@ -1,5 +1,5 @@
-//! Crashes before every disk effect and send of some nodes: whose they are, and the table of what
-//! came of each.
+//! Implements `--crash-points`, which crashes the selected nodes before each disk operation and
+//! each send, and prints a table of the results.
 
 use super::Wanted;
 use super::args::SweepArgs;
@@ -13,10 +13,10 @@ use squall_engine::units::Span;
 use squall_explore::Judgement;
 use squall_explore::sweep::{CrashPoints, Folder, Lane, Point};
 
-/// How long a node stays down.
+/// How long a crashed node stays down.
 const DOWN: Span = Span::secs(1);
 
-/// The crashes that the arguments ask for, if they do.
+/// Returns the crash points that `--crash-points` specifies, or `None` if the flag is absent.
 pub(super) fn wanted(
     options: &SweepArgs,
     wanted: &Wanted,
@@ -52,7 +52,7 @@ pub(super) fn wanted(
     Ok(Some(CrashPoints::new(seed, nodes, DOWN)))
 }
 
-/// Writes the table to the folder, and tells it.
+/// Writes the results to `crash-points.csv` in the output directory and prints them.
 pub(super) fn tell(
     points: &[Point],
     folder: &Folder,
@@ -66,7 +66,6 @@ pub(super) fn tell(
     }
 }
 
-/// The table, as comma-separated values.
 fn table(points: &[Point]) -> String {
     let mut text = "node,step,at_ns,outcome,signature\n".to_string();
     for point in points {
@@ -77,7 +76,6 @@ fn table(points: &[Point]) -> String {
     text
 }
 
-/// A point as an object.
 fn json(point: &Point) -> Value {
     json!({
         "version": VERSION,
@@ -91,7 +89,7 @@ fn json(point: &Point) -> Value {
     })
 }
 
-/// The table in lines, points in a row that came to the same in one.
+/// Formats the result table, merging consecutive crash points with the same outcome into one row.
 fn lines(points: &[Point], paint: Paint) -> Vec<String> {
     let alike = |one: &Point, other: &Point| {
         (&one.node, outcome(one), &one.signature) == (&other.node, outcome(other), &other.signature)

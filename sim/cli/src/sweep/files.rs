@@ -1,7 +1,7 @@
-//! What a sweep writes when it ends: its summary, what was covered, a trace of each group, and a
-//! report in the form that build servers read.
+//! Writes the output files of a sweep: the summary, the coverage report, a trace for each failure
+//! group and a JUnit report.
 //!
-//! The invariant: every file is written whole or not at all; the summary comes last.
+//! Invariant: every file is written atomically, and the summary is written last.
 
 use super::outside::Machine;
 use super::shrinking::Finished;
@@ -14,7 +14,7 @@ use squall_explore::sweep::{
 };
 use squall_explore::{Executor, Missing};
 
-/// What is the same all through a sweep.
+/// The parts of a sweep summary that stay constant during the sweep.
 pub(super) struct Page<'a> {
     pub(super) swept: &'a Swept,
     pub(super) shards: &'a [Shard],
@@ -22,7 +22,7 @@ pub(super) struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// What there is to be said of a sweep that is so far.
+    /// Builds the summary of the runs that have completed so far.
     pub(super) fn summary(&self, progress: &Progress, found: Finished, state: State) -> Summary {
         let lane = |(lane, tally): (&Lane<'_>, &squall_explore::Tally)| LaneSummary {
             scenario: lane.called.clone(),
@@ -50,7 +50,7 @@ impl Page<'_> {
     }
 }
 
-/// The exit code of a sweep that did all it was told to do.
+/// Returns the exit code of a sweep that ran to completion.
 pub(super) fn exit(summary: &Summary) -> Exit {
     let found = summary.groups.iter().filter(|group| group.is_news());
     let found = found.map(|group| Exit::from(group.judgement));
@@ -59,13 +59,14 @@ pub(super) fn exit(summary: &Summary) -> Exit {
     found.fold(lacking, Exit::worse)
 }
 
-/// Whether the runs of a lane did not bring what they were to bring.
+/// Returns true if a scenario variant was run but was vacuous or never produced its expected
+/// violation.
 pub(super) fn lacks(lane: &LaneSummary) -> bool {
     lane.tally.runs > 0 && (lane.tally.not_come() || lane.tally.is_vacuous())
 }
 
-/// Writes the traces of the `traced` groups, then the reports and the summary. Returns whether
-/// every traced run went the same way again.
+/// Writes the traces of the `traced` groups, then the reports and the summary. Returns true if
+/// every traced run reproduced its recorded result.
 pub(super) fn write(
     catalogue: &Catalogue,
     folder: &Folder,
@@ -88,7 +89,8 @@ pub(super) fn write(
     Ok(same)
 }
 
-/// Runs a group's plan once more and writes its trace. Whether it went the same way.
+/// Reruns a failure group's plan and writes the trace. Returns true if the run reproduced the
+/// recorded signature and event count.
 fn write_trace(
     catalogue: &Catalogue,
     folder: &Folder,

@@ -1,4 +1,4 @@
-//! What GitHub Actions shows of a sweep: an annotation for each group, and a summary of the step.
+//! Reports a sweep to GitHub Actions, with an annotation for each failure group and a step summary.
 
 use super::report::{again, plan_file};
 use crate::console::Console;
@@ -10,7 +10,8 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Annotates what is news and what is missing, and adds to the summary of the step.
+/// Emits annotations for new failures, missing expected violations and coverage gaps, and appends
+/// to the step summary. Does nothing outside GitHub Actions.
 pub(super) fn tell(summary: &Summary, out: &str, console: &mut Console<'_>) -> Result<(), Stop> {
     if (console.environment)("GITHUB_ACTIONS").as_deref() != Some("true") {
         return Ok(());
@@ -65,8 +66,8 @@ pub(super) fn tell(summary: &Summary, out: &str, console: &mut Console<'_>) -> R
     written.map_err(|error| Stop::Words(format!("cannot write {path}: {error}")))
 }
 
-/// The line that becomes an annotation: where the code panicked, or the file of the scenario, or
-/// that of the plan.
+/// Formats the annotation for a failure group. The annotation points to the panic location if there
+/// is one, and otherwise to the scenario file or the plan file.
 fn found(group: &Finding, out: &str, root: Option<&Path>) -> String {
     let place = group.panicked_at.as_deref().and_then(|place| {
         let mut parts = place.rsplitn(3, ':');
@@ -82,7 +83,7 @@ fn found(group: &Finding, out: &str, root: Option<&Path>) -> String {
     annotation(&place, &group.signature, &message)
 }
 
-/// A violation was expected, and no run showed it.
+/// Formats the annotation for an expected violation that no run produced.
 fn not_come(lane: &LaneSummary, root: Option<&Path>) -> String {
     let place = match is_file(&lane.scenario) {
         true => format!("file={},line=1,", property(&in_repository(&lane.scenario, root))),
@@ -96,8 +97,9 @@ fn annotation(place: &str, title: &str, message: &str) -> String {
     format!("::error {place}title={}::{}", property(title), data(message))
 }
 
-/// A path as GitHub wants it: from the root of the repository. The compiler names files from the
-/// root of the workspace, which may be a folder in it, and so may be the one that we are in.
+/// Returns `file` relative to the repository root, as GitHub requires. The compiler's paths are
+/// relative to the workspace root, and both the workspace and the current directory may be
+/// subdirectories of the repository.
 fn in_repository(file: &str, root: Option<&Path>) -> String {
     let from_root = || {
         let root = root?.canonicalize().ok()?;
@@ -116,7 +118,7 @@ fn property(text: &str) -> String {
     data(text).replace(':', "%3A").replace(',', "%2C")
 }
 
-/// A text in Markdown that is nothing but text.
+/// Escapes a string so that Markdown renders it literally, on one line.
 fn plain(text: &str) -> String {
     let mut plain = String::new();
     for letter in one_line(text).chars() {
@@ -128,7 +130,7 @@ fn plain(text: &str) -> String {
     plain
 }
 
-/// A text as code in a table.
+/// Formats a string as inline code for a Markdown table cell.
 fn code(text: &str) -> String {
     format!("`{}`", one_line(text).replace('`', "'").replace('|', "\\|"))
 }

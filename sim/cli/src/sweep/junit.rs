@@ -1,7 +1,7 @@
-//! A sweep as JUnit wrote its reports: what GitLab, Jenkins and others read.
+//! Formats a sweep as a JUnit XML report, which GitLab, Jenkins and other CI systems read.
 //!
-//! Each failure is a case of its own, since most readers show one a case; its text says all that
-//! there is to say, since some do not show its message.
+//! Each failure gets its own test case, because most CI systems show only one failure per case. The
+//! element's body repeats the message, because some systems ignore the `message` attribute.
 
 use super::files::lacks;
 use squall_check::markup::escaped;
@@ -9,26 +9,25 @@ use squall_explore::sweep::{Finding, LaneSummary, Summary};
 use squall_explore::{Failures, Gap, Judgement};
 use std::fmt::Write;
 
-/// What a reader counts.
+/// The result of a JUnit test case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Passed,
     Skipped,
     Failure,
-    /// Nothing was judged.
+    /// The run was undecided or reached a step limit.
     Error,
 }
 
-/// One case.
+/// A `<testcase>` element of the JUnit report.
 struct Case {
     name: String,
     seconds: f64,
     kind: Kind,
-    /// What went wrong, in a word, in a sentence, and whatever else there is to say.
+    /// The failure's type, its message and additional details, in that order.
     told: [String; 3],
 }
 
-/// The text of the file.
 pub(super) fn junit(summary: &Summary) -> String {
     let cases: Vec<Case> = summary.lanes.iter().flat_map(|lane| cases(summary, lane)).collect();
     let count = |kind: Kind| cases.iter().filter(|case| case.kind == kind).count();
@@ -59,19 +58,21 @@ pub(super) fn junit(summary: &Summary) -> String {
             "  <testcase classname=\"squall\" name=\"{name}\" time=\"{seconds:.3}\">\n\
              {inside}  </testcase>\n"
         )
-        .expect("a string can be written to");
+        .expect("writing to a String cannot fail");
     }
     text + "</testsuite>\n"
 }
 
-/// Any text as XML 1.0 character data, without terminal escape sequences.
+/// Escapes a string as XML 1.0 character data and removes terminal escape sequences.
 fn xml_text(text: &str) -> String {
-    // `escaped` replaces control characters. These two are the only others that XML forbids.
+    // `escaped` replaces control characters. U+FFFE and U+FFFF are the only other characters that
+    // XML forbids.
     let plain = anstream::adapter::strip_str(text).to_string();
     escaped(&plain).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
-/// The cases of a scenario, or of a cell of its grid: one if all is well, else one a failure.
+/// Returns the test cases of a scenario variant: one for each failure, or a single passing or
+/// skipped case if there are no failures.
 fn cases(summary: &Summary, lane: &LaneSummary) -> Vec<Case> {
     let cell = lane.cell.iter().map(|(key, value)| format!(" {key}={value}"));
     let name = format!("{}{}", lane.scenario, cell.collect::<String>());
@@ -96,7 +97,7 @@ fn cases(summary: &Summary, lane: &LaneSummary) -> Vec<Case> {
     cases
 }
 
-/// The case of a failure; none if it is known.
+/// Returns the test case for a failure, or `None` if the failure is in the baseline.
 fn failed(
     summary: &Summary,
     lane: &LaneSummary,
@@ -111,7 +112,7 @@ fn failed(
     };
     let mut groups = summary.groups.iter().filter(is_it).peekable();
     let sentence = groups.peek().map_or(symptom.clone(), |group| group.sentence.clone());
-    // Of several shapes, one that is not known is enough.
+    // If several groups match, report the failure unless all of them are in the baseline.
     if groups.peek().is_some() && groups.all(|group| group.known) {
         return None;
     }
@@ -140,7 +141,7 @@ mod tests {
 
     #[test]
     fn every_character_becomes_one_that_xml_allows() {
-        // The production `Char` of XML 1.0, without what would be markup.
+        // The `Char` production of XML 1.0, excluding markup characters.
         let is_allowed = |letter: char| match letter {
             '<' | '>' | '"' => false,
             '\t' | '\n' | '\r' | ' '..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' => true,

@@ -1,6 +1,6 @@
-//! `squall merge`: the results of a sharded sweep, merged.
+//! Implements `squall merge`, which combines the results of a sharded sweep.
 //!
-//! They are those of one sweep over all seeds.
+//! The merged results equal those of a single sweep over all seeds.
 
 use super::args::MergeArgs;
 use super::outside::Machine;
@@ -17,10 +17,10 @@ use squall_explore::watch::PATIENCE;
 use std::fs;
 use std::path::Path;
 
-/// How many missing shards are listed.
+/// Maximum number of missing shards to list individually.
 const MISSING_LISTED: usize = 20;
 
-/// Merges what the arguments say.
+/// Runs `squall merge` on the result directories named in `options`.
 pub(crate) fn merge(
     catalogue: &Catalogue,
     options: &MergeArgs,
@@ -70,12 +70,12 @@ pub(crate) fn merge(
     Ok(exit)
 }
 
-/// Reads and checks the folders to merge, before anything is written.
+/// Reads and validates the input directories before any output is written.
 fn read_parts<'a>(catalogue: &Catalogue, options: &'a MergeArgs) -> Result<Vec<Part<'a>>, Stop> {
-    // A folder that is not there yet is none of them.
+    // If the output directory does not exist yet, it cannot be one of the inputs.
     let out = fs::canonicalize(&options.out).ok();
     if out.is_some() && options.folders.iter().any(|part| fs::canonicalize(part).ok() == out) {
-        let message = format!("--out {}: this is one of the folders to merge", options.out);
+        let message = format!("--out {}: this is one of the directories to merge", options.out);
         return Err(Stop::Words(message));
     }
     let mut parts = Vec::new();
@@ -87,12 +87,13 @@ fn read_parts<'a>(catalogue: &Catalogue, options: &'a MergeArgs) -> Result<Vec<P
     Ok(parts)
 }
 
-/// The runs of all parts, in groups.
+/// Groups the failing runs of all shards.
 fn findings(Rechecked { samples, .. }: &Rechecked<'_>) -> Findings {
     let mut findings = Findings::default();
     for (sample, repro) in samples {
         let mut sample = sample.clone();
-        // A part that an earlier merge has shrunk keeps its groups, and they need their own files.
+        // Groups that an earlier merge has shrunk stay separate, so each needs a distinct file
+        // name.
         let collides = |(other, _): &(Finding, _)| {
             other.stem == sample.stem && other.fingerprint() != sample.fingerprint()
         };
@@ -106,8 +107,8 @@ fn findings(Rechecked { samples, .. }: &Rechecked<'_>) -> Findings {
     findings
 }
 
-/// A group whose run has changed keeps the trace that its sweep wrote, because a new one would not
-/// show what the summary says. Returns the other groups.
+/// Copies the original trace of each group whose run has changed since the sweep, because a new
+/// trace would not match the summary. Returns the remaining groups.
 fn copy_recorded_traces(
     groups: &[Finding],
     rechecked: &Rechecked<'_>,
@@ -123,7 +124,7 @@ fn copy_recorded_traces(
             others.push(group.clone());
             continue;
         };
-        // Traces are not needed for merging, and may not have been kept.
+        // Traces are optional for merging, so the file may be missing.
         if let Ok(bytes) = fs::read(trace) {
             folder.write(&format!("{}.trace", group.stem), &bytes)?;
         }
@@ -131,12 +132,12 @@ fn copy_recorded_traces(
     Ok(others)
 }
 
-/// The sums of all parts, without groups.
+/// Adds up the run counts and statistics of all shards. Failure groups are merged separately.
 fn joined(parts: &[Part<'_>]) -> Result<Summary, Stop> {
-    let [first, others @ ..] = parts else { unreachable!("a folder is required") };
+    let [first, others @ ..] = parts else { unreachable!("clap requires at least one directory") };
     let (first, mut whole) = (first.name, first.remains.summary.clone());
     let refused = |name: &str, reason: String| {
-        Stop::Words(format!("{name}: not another part of the sweep in {first}: {reason}"))
+        Stop::Words(format!("{name}: cannot be merged with the sweep in {first}: {reason}"))
     };
     for Part { name, remains } in others {
         let summary = &remains.summary;
@@ -151,7 +152,7 @@ fn joined(parts: &[Part<'_>]) -> Result<Summary, Stop> {
         for shard in &summary.shards {
             let count = whole.shards.iter().find(|other| other.count() != shard.count());
             if let Some(other) = count {
-                return Err(refused(name, format!("shard {shard} does not fit {other}")));
+                return Err(refused(name, format!("shards {shard} and {other} have different shard counts")));
             }
             if whole.shards.contains(shard) {
                 return Err(refused(name, format!("both have shard {shard}")));
@@ -167,7 +168,7 @@ fn joined(parts: &[Part<'_>]) -> Result<Summary, Stop> {
     Ok(whole)
 }
 
-/// What keeps the parts from being the whole, in words.
+/// Returns a message for each shard that is missing, was interrupted or was killed.
 fn lacking(parts: &[Part<'_>], shards: &[Shard]) -> Vec<String> {
     let count = shards.first().map_or(1, |shard| shard.count());
     let has = |index: u64| shards.iter().any(|shard| shard.index() == index);

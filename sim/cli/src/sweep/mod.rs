@@ -1,4 +1,4 @@
-//! `squall sweep`: many seeds in parallel, and their failures in groups.
+//! Implements `squall sweep`, which runs many seeds in parallel and groups the failures.
 
 mod args;
 mod baseline;
@@ -38,9 +38,8 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
-/// The seeds that are run by default.
 const SEEDS: RangeInclusive<u64> = 0..=999;
-/// How often the summary in the folder is updated.
+/// How often the summary file is updated during a sweep.
 const KEPT_EVERY: Duration = Duration::from_secs(1);
 
 const NOT_DETERMINISTIC: &str = "squall: not deterministic: a second run diverged";
@@ -60,7 +59,7 @@ impl From<SweepError> for Stop {
     }
 }
 
-/// Sweeps what the arguments say.
+/// Runs `squall sweep` and returns the exit code.
 pub(crate) fn sweep(
     catalogue: &Catalogue,
     options: &SweepArgs,
@@ -120,7 +119,7 @@ pub(crate) fn sweep(
         crash_points::tell(points.points(), &folder, options.json, console)?;
     }
     github::tell(&summary, &options.out, console)?;
-    // What was found has been told, whether it could be written or not.
+    // Check for write errors only now, so that the findings are printed even if writing failed.
     if !written? {
         console.flush()?;
         console.remark(NOT_DETERMINISTIC);
@@ -132,7 +131,7 @@ pub(crate) fn sweep(
     })
 }
 
-/// Runs everything, says how far it is, and lets the folder know.
+/// Runs all seeds, displaying progress and periodically saving the summary.
 fn run_and_tell(
     sweep: &Sweep<'_>,
     strategy: &mut dyn Strategy,
@@ -168,14 +167,14 @@ fn run_and_tell(
     Ok(progress?)
 }
 
-/// What the user wants, read.
+/// Parsed and validated command-line options of a sweep.
 struct Wanted {
     seeds: RangeInclusive<u64>,
-    /// Whether the seeds come to an end before the numbers do.
+    /// Whether the seed range has an upper bound.
     ends: bool,
     lasts: Option<Duration>,
     patience: Duration,
-    /// For how long runs are shrunk, if they are.
+    /// Time limit for shrinking, or `None` if shrinking is disabled.
     shrinks: Option<Duration>,
 }
 
@@ -193,7 +192,7 @@ impl Wanted {
         }
         if options.shard.is_some() && options.strategy.0.learns() {
             let name = options.strategy.0.name();
-            let message = format!("--strategy {name} learns from every run, so it has no --shard");
+            let message = format!("--strategy {name} learns from every run, so it does not support --shard");
             return Err(Stop::Words(message));
         }
         let ends = options.seeds.is_some() || lasts.is_none();
@@ -202,7 +201,7 @@ impl Wanted {
         Ok(Wanted { seeds, ends, lasts, patience, shrinks })
     }
 
-    /// What is done with the shortest runs of this part.
+    /// Returns the shrink mode. A sharded sweep leaves shrinking to `squall merge`.
     fn how(&self, shard: Shard) -> How {
         match self.shrinks {
             _ if shard != Shard::WHOLE => How::Keep,
@@ -216,7 +215,7 @@ pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// The scenarios, or the cells of their grids.
+/// Returns one variant per scenario, or one per grid cell if `grid` is true.
 fn lanes<'a>(chosen: Vec<Chosen<'a>>, grid: bool) -> Result<Vec<Lane<'a>>, Stop> {
     let mut lanes = Vec::new();
     for Chosen { called, planner } in chosen {
@@ -232,7 +231,7 @@ fn lanes<'a>(chosen: Vec<Chosen<'a>>, grid: bool) -> Result<Vec<Lane<'a>>, Stop>
     Ok(lanes)
 }
 
-/// The line before the first run.
+/// Prints the heading line before the first run starts.
 fn announce(
     wanted: &Wanted,
     (lanes, shard, jobs): (&[Lane<'_>], Shard, usize),
@@ -265,7 +264,7 @@ fn announce(
     Ok(())
 }
 
-/// What a sweep into the same folder had found when it was killed, run again.
+/// Recovers the findings of a killed sweep in the same output directory by rerunning its repros.
 fn taken_up(
     catalogue: &Catalogue,
     leftovers: &Leftovers,
@@ -276,7 +275,7 @@ fn taken_up(
     let mut findings = Findings::beside(known);
     for run in &leftovers.in_hand {
         console
-            .remark(&format!("squall: an earlier sweep into this folder was killed during {run}"));
+            .remark(&format!("squall: an earlier sweep in this directory was killed during {run}"));
     }
     let Some(remains) = &leftovers.remains else { return Ok(findings) };
     for (stem, repro) in &remains.repros {
@@ -292,13 +291,13 @@ fn taken_up(
         0 => {}
         groups => {
             let what = count(groups, "group");
-            console.remark(&format!("squall: resumed with {what} of a sweep that was killed"));
+            console.remark(&format!("squall: resumed with {what} from a killed sweep"));
         }
     }
     Ok(findings)
 }
 
-/// Repros that a sweep had kept, run again: what they show now.
+/// Reruns the repros that an earlier sweep saved and returns those that still fail.
 fn again<'a>(
     catalogue: &Catalogue,
     remains: &'a Remains,
@@ -318,7 +317,8 @@ fn again<'a>(
     Ok(findings)
 }
 
-/// What a repro shows when it is run; nothing if it passes, or its protocol is gone.
+/// Reruns a repro and returns its finding, or `None` if the run passes or the protocol is no longer
+/// in the catalogue.
 fn once_more(
     catalogue: &Catalogue,
     repro: &Repro,
@@ -328,7 +328,7 @@ fn once_more(
     let Some(subject) = catalogue.subject(&repro.plan.scenario.protocol) else { return Ok(None) };
     let ran = machine.run(subject, repro.plan.clone(), None, watchdog)?;
     let finding = Finding::of(&repro.origin.scenario, &ran);
-    // A shrunk plan has a seed of its own.
+    // Shrinking may have changed the plan's seed, so report the original seed.
     let seed = repro.origin.seed.parse();
     Ok(finding.map(|finding| Finding { seed: seed.unwrap_or(finding.seed), ..finding }))
 }

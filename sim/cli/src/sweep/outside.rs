@@ -1,4 +1,5 @@
-//! What a sweep needs of this machine: when to stop, a watchdog, a folder for findings.
+//! Provides the host services that a sweep needs: a clock, a stop condition, watchdogs and an
+//! output directory.
 
 use crate::console::watchdog;
 use squall_explore::repro::Repro;
@@ -6,13 +7,13 @@ use squall_explore::sweep::{Finding, Folder, Outside};
 use squall_explore::watch::Watchdog;
 use std::time::Duration;
 
-/// This machine.
+/// The host environment in which a sweep runs.
 #[derive(Clone, Copy)]
 pub(super) struct Machine<'a> {
     pub(super) folder: &'a Folder,
     pub(super) clock: &'a (dyn Fn() -> Duration + Sync),
     pub(super) interrupted: &'a (dyn Fn() -> bool + Sync),
-    /// When no more runs begin, by the clock.
+    /// The value of `clock` after which no new run starts.
     pub(super) deadline: Option<Duration>,
     pub(super) patience: Duration,
 }
@@ -32,7 +33,7 @@ impl Outside for Machine<'_> {
     }
 
     fn found(&self, finding: &Finding, repro: &Repro) -> Result<(), String> {
-        // What cannot be written ends the sweep, and is told at its end with all that was found.
+        // A write error stops the sweep and is reported at the end, together with the findings.
         self.folder.note(self.folder.write_repro(&finding.stem, repro));
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! How far a sweep is, while it goes on: a bar on a terminal, a line now and then elsewhere.
+//! Displays the progress of a sweep, as a progress bar on a terminal and as periodic log lines
+//! otherwise.
 
 use crate::console::Console;
 use crate::words::{count, number, rate, ratio};
@@ -6,17 +7,17 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use squall_explore::sweep::Progress;
 use std::time::Duration;
 
-/// How often a line is written where there is no terminal.
+/// Interval between progress lines when stderr is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);
-/// How many groups the bar names.
+/// Maximum number of failure groups listed below the progress bar.
 const NAMED: usize = 5;
 
-/// The bar or the lines.
+/// Updates the progress bar, or prints progress lines when stderr is not a terminal.
 pub(super) struct Teller {
     bar: Option<ProgressBar>,
     begun: Duration,
     told: Duration,
-    /// How many runs there are, if that is known, and how long they may take.
+    /// Total number of runs, if known in advance.
     runs: Option<u64>,
     lasts: Option<Duration>,
 }
@@ -27,13 +28,13 @@ impl Teller {
             let bar = ProgressBar::with_draw_target(runs, ProgressDrawTarget::stderr());
             let whole = if runs.is_some() { "{wide_bar} " } else { "" };
             let style = ProgressStyle::with_template(&format!("{whole}{{msg}}"));
-            bar.with_style(style.expect("the template is one"))
+            bar.with_style(style.expect("the progress bar template is valid"))
         });
         let begun = (console.clock)();
         Teller { bar, begun, told: begun, runs, lasts }
     }
 
-    /// Whether a line is due.
+    /// Returns true if it is time to update the progress display.
     pub(super) fn is_due(&self, console: &Console<'_>) -> bool {
         self.bar.is_some() || (console.clock)().saturating_sub(self.told) >= LINE_EVERY
     }
@@ -52,14 +53,15 @@ impl Teller {
         }
     }
 
-    /// Leaves nothing of the bar.
+    /// Removes the progress bar from the terminal.
     pub(super) fn end(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
     }
 
-    /// `1,204 of 10,000 runs, 130/s, 1,300 s simulated/s, 2 groups, 35 min left`.
+    /// Formats a status line such as `1,204 of 10,000 runs, 130/s, 1,300 s simulated/s, 2 groups,
+    /// 35 min left`.
     fn line(&self, progress: &Progress, took: Duration) -> String {
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         let simulated = progress.tallies.iter().map(|tally| tally.simulated_ns).sum::<u64>();
@@ -76,7 +78,6 @@ impl Teller {
         parts.join(", ")
     }
 
-    /// How long it will take from now on.
     fn left(&self, done: u64, took: Duration) -> Option<Duration> {
         let time = self.lasts.map(|lasts| lasts.saturating_sub(took));
         let runs = self.runs.filter(|_| done > 0).map(|runs| {
@@ -87,7 +88,7 @@ impl Teller {
     }
 }
 
-/// A time on the wall, as exactly as it is of use: `41 s`, `35 min`, `2.5 h`.
+/// Formats a wall-clock duration coarsely, such as `41 s`, `35 min` or `2.5 h`.
 fn about(time: Duration) -> String {
     match time.as_secs() {
         seconds @ 0..120 => format!("{seconds} s"),
@@ -96,7 +97,7 @@ fn about(time: Duration) -> String {
     }
 }
 
-/// What stands below the bar: groups by signature, and how many marks were reached.
+/// Formats the lines below the progress bar: the failure groups and the number of marks reached.
 fn below(progress: &Progress) -> Vec<String> {
     let groups = progress.findings.ranked();
     let group = |group: &squall_explore::sweep::Finding| {

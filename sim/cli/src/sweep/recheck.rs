@@ -1,5 +1,5 @@
-//! Reruns the failures that the parts of a sweep have stored, before they are merged: the protocol
-//! may have changed since.
+//! Reruns the failures saved by each shard before merging, because the protocol may have changed
+//! since the sweep.
 
 use super::again;
 use super::outside::Machine;
@@ -13,27 +13,28 @@ use squall_explore::sweep::{Finding, Outside, Remains, State};
 use squall_explore::{Executor, Ran};
 use std::path::{Path, PathBuf};
 
-/// The folder of one part, and what is in it.
+/// The path and contents of one shard's output directory.
 pub(super) struct Part<'a> {
     pub(super) name: &'a str,
     pub(super) remains: Remains,
 }
 
-/// The failures of all parts.
+/// The results of rerunning the saved failures of all shards.
 #[derive(Default)]
 pub(super) struct Rechecked<'a> {
-    /// Every stored run, as a group with its repro.
+    /// The finding and the repro of every saved run.
     pub(super) samples: Vec<(Finding, &'a Repro)>,
-    /// The repros whose run is not the recorded one, each with the trace that was recorded.
+    /// Repros that no longer reproduce their recorded run, each with the path of the original
+    /// trace.
     pub(super) changed: Vec<(&'a Repro, PathBuf)>,
-    /// How they have changed, for the user.
+    /// Messages that tell the user how each changed run differs from its recording.
     pub(super) remarks: Vec<String>,
-    /// Whether two runs of one repro differed now.
+    /// Whether rerunning the same repro twice gave different results.
     pub(super) diverged: bool,
 }
 
 impl Part<'_> {
-    /// Checks the plan of every repro that merging will run.
+    /// Validates the plan of every repro that the merge will run.
     pub(super) fn check(&self, catalogue: &Catalogue) -> Result<(), Stop> {
         let Remains { summary, repros } = &self.remains;
         let stems: Vec<String> = if summary.state == State::Running {
@@ -45,7 +46,7 @@ impl Part<'_> {
         stems.iter().try_for_each(|stem| repro_file::read(catalogue, &self.file(stem)).map(drop))
     }
 
-    /// The stems and repros of a group's runs, the shortest first.
+    /// Returns the file stem and repro of each saved run in a group, shortest run first.
     fn samples(&self, group: &Finding) -> impl Iterator<Item = (String, &Repro)> {
         let others = (1..).map(|index| sample_stem(&group.stem, index));
         std::iter::once(group.stem.clone()).chain(others).map_while(|stem| {
@@ -60,7 +61,7 @@ impl Part<'_> {
 }
 
 impl<'a> Rechecked<'a> {
-    /// Adds a part that has been checked.
+    /// Reruns and adds the failures of a shard. The shard's repros must already be validated.
     pub(super) fn add(
         &mut self,
         catalogue: &Catalogue,
@@ -75,7 +76,7 @@ impl<'a> Rechecked<'a> {
         for group in &part.remains.summary.groups {
             for (stem, repro) in part.samples(group) {
                 let subject = catalogue.subject(&repro.plan.scenario.protocol);
-                let subject = subject.expect("the part has been checked");
+                let subject = subject.expect("the shard's repros were validated");
                 let mut executor = Executor::new(subject, machine.clock, &mut watchdog);
                 let ran = executor.search(repro.plan.clone(), None)?;
                 if stem == group.stem {
@@ -89,7 +90,7 @@ impl<'a> Rechecked<'a> {
         Ok(())
     }
 
-    /// Compares the run of a group's repro with what was recorded of it.
+    /// Compares a fresh run of a group's repro with the recorded run, and notes any differences.
     fn compare(
         &mut self,
         group: &Finding,
@@ -124,14 +125,15 @@ impl<'a> Rechecked<'a> {
     }
 }
 
-/// One of a group's longer runs, if it still fails in that way. It is counted with the shortest.
+/// Returns the finding for one of a group's longer runs, if the run still fails in the same way.
+/// Its run count is 0, because the finding of the shortest run holds the group's total.
 fn further_sample(group: &Finding, repro: &Repro, ran: &Ran) -> Option<Finding> {
     if !group.is_shown_by(ran) {
         return None;
     }
     let now = Finding::of(&group.scenario, ran)?;
     let Finding { cause, stem, known, .. } = group.clone();
-    // A shrunk plan has a seed of its own.
+    // Shrinking may have changed the plan's seed, so report the original seed.
     let seed = repro.origin.seed.parse().unwrap_or(now.seed);
     Some(Finding { runs: 0, seed, cause, stem, known, ..now })
 }

@@ -1,4 +1,4 @@
-//! What a sweep says when it ends.
+//! Prints the final report of a sweep, as text or JSON.
 
 use super::files::{exit, lacks};
 use crate::console::{Console, Paint};
@@ -13,19 +13,18 @@ use squall_explore::sweep::{Finding, LaneSummary, Smaller, State, Summary};
 use squall_explore::{Judgement, Tally};
 use std::path::Path;
 
-/// How many groups get a command of their own.
+/// Maximum number of failure groups for which a rerun command is printed.
 const COMMANDS: usize = 3;
 
-/// How a sweep is told.
+/// Options for printing the final report of a sweep.
 pub(super) struct Telling<'a> {
-    /// Its folder.
+    /// Path of the sweep's output directory.
     pub(super) out: &'a str,
     pub(super) json: bool,
-    /// The complete command that does it again.
+    /// The full command line that repeats the sweep.
     pub(super) command: String,
 }
 
-/// Prints what came of a sweep.
 pub(super) fn report(
     summary: &Summary,
     telling: &Telling<'_>,
@@ -90,10 +89,10 @@ fn verdict(summary: &Summary, paint: Paint) -> String {
     }
 }
 
-/// A group: what, where, how often, and in a sentence.
+/// Formats a failure group: its signature, scenario, run count, message and shortest run.
 fn told(index: usize, group: &Finding, paint: Paint) -> Vec<String> {
     let note = match group.judgement {
-        // Without its shape, another bug may be behind the same signature.
+        // Without a cause or fingerprint, a different bug could have the same signature.
         _ if group.known && group.cause.is_none() && group.fingerprint().is_none() => {
             ", known by its signature"
         }
@@ -118,7 +117,7 @@ fn told(index: usize, group: &Finding, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// Which run stands for a group, and what was made of it.
+/// Describes a group's shortest run and the result of shrinking it.
 fn shortest(group: &Finding) -> String {
     let Some(shrunk) = &group.shrunk else {
         return format!("shortest run: seed {}, {}", group.seed, count(group.events, "event"));
@@ -160,7 +159,7 @@ fn gaps(summary: &Summary, lane: &LaneSummary, paint: Paint) -> Vec<String> {
     tally::gaps(&lane.tally, has_failed && news.any(|group| group.scenario == lane.scenario), paint)
 }
 
-/// What the time for shrinking cut off.
+/// Returns a warning if shrinking stopped before all runs were fully shrunk.
 fn unshrunk(summary: &Summary) -> Option<String> {
     let left = count(summary.unshrunk, "run");
     let why = match summary.state {
@@ -175,7 +174,7 @@ fn name(lane: &LaneSummary) -> String {
     format!("{}{cell}", lane.scenario)
 }
 
-/// What came of one of several lanes.
+/// Formats the one-line result of a variant in a sweep over several variants.
 fn lane_line(lane: &LaneSummary, width: usize, paint: Paint) -> String {
     let tally = &lane.tally;
     let runs = count(tally.runs, "run");
@@ -197,7 +196,8 @@ fn lane_line(lane: &LaneSummary, width: usize, paint: Paint) -> String {
     format!("  {:<width$}  {head}, {runs}{took}", name(lane))
 }
 
-/// What to do next.
+/// Formats the suggested follow-up commands for rerunning, replaying, shrinking or explaining a
+/// failure.
 fn commands(summary: &Summary, telling: &Telling<'_>, console: &Console<'_>) -> Vec<String> {
     let groups = summary.groups.iter().filter(|group| group.is_news() || !group.known);
     let mut commands: Vec<String> = groups
@@ -227,7 +227,8 @@ fn commands(summary: &Summary, telling: &Telling<'_>, console: &Console<'_>) -> 
     blank.into_iter().chain(lines).collect()
 }
 
-/// The command that runs a group's shortest run: that of its file, if it could be written.
+/// Returns the command that repeats a group's shortest run. The command uses the plan file if it
+/// exists, and otherwise the scenario and seed.
 pub(super) fn again(summary: &Summary, group: &Finding, out: &str, program: &str) -> String {
     let file = plan_file(group, out);
     if Path::new(&file).is_file() {
@@ -239,7 +240,7 @@ pub(super) fn again(summary: &Summary, group: &Finding, out: &str, program: &str
     format!("{program} run {} --seed {}{sets}", quoted(&group.scenario), group.seed)
 }
 
-/// The file of a group's plan.
+/// Returns the path of a failure group's plan file.
 pub(super) fn plan_file(group: &Finding, out: &str) -> String {
     format!("{}/{}.json", out.trim_end_matches('/'), group.stem)
 }

@@ -1,11 +1,12 @@
-//! Which part of a sweep this machine does.
+//! Determines which shard of a sweep this process runs, from `--shard` and the job scheduler's
+//! environment variables.
 
 use crate::exit::Stop;
 use squall_explore::sweep::Shard;
 
-/// A scheduler that numbers the machines of one job.
+/// The environment variables through which a CI or batch scheduler numbers parallel tasks.
 struct Scheduler {
-    /// The number of this machine, the number of the first, and how many there are.
+    /// Name of the environment variable that holds this task's index.
     index: &'static str,
     first: u64,
     count: &'static str,
@@ -27,7 +28,7 @@ const SCHEDULERS: [Scheduler; 6] = [
     scheduler("CIRCLE_NODE_INDEX", 0, "CIRCLE_NODE_TOTAL"),
 ];
 
-/// The part that `--shard` says.
+/// Parses the value of `--shard`, resolving `auto` from the environment.
 pub(super) fn shard(
     option: Option<&str>,
     environment: &dyn Fn(&str) -> Option<String>,
@@ -55,7 +56,7 @@ pub(super) fn shard(
     found.map_err(wrong)
 }
 
-/// The environment, as far as numbers are in it.
+/// Reads numeric scheduler settings from environment variables.
 struct Variables<'a>(&'a dyn Fn(&str) -> Option<String>);
 
 impl Variables<'_> {
@@ -79,8 +80,9 @@ impl Variables<'_> {
         shard.map_err(|error| format!("{name} is {index}: {error}"))
     }
 
-    /// An array of Slurm has any numbers. A task does the part that is the remainder of its own, so
-    /// that it does the same one when it is sent again by itself.
+    /// Returns the shard of a Slurm array task. Task ids can be arbitrary, so the shard is derived
+    /// from the id modulo the shard count. A task that is resubmitted on its own then runs the same
+    /// shard.
     fn slurm(&self, count: Option<u64>) -> Result<Shard, String> {
         let index = self.number(SLURM)?.unwrap_or_default();
         let tasks = self.number(SLURM_COUNT)?;
@@ -94,8 +96,7 @@ impl Variables<'_> {
         let whole =
             tasks.filter(|tasks| *tasks > 1 && most.saturating_sub(least) / step + 1 == *tasks);
         let count = whole.ok_or(
-            "this array has gaps, or is a single task, and does not say how many parts there are; \
-             use auto/COUNT with --array=0-LAST",
+            "cannot infer the shard count from an array that has gaps or a single task; use auto/COUNT with --array=0-LAST",
         )?;
         Shard::new(index / step % count + 1, count)
     }
@@ -131,7 +132,7 @@ mod tests {
         check("auto", &[("CIRCLE_NODE_INDEX", "3"), ("CIRCLE_NODE_TOTAL", "4")], "4/4");
     }
 
-    /// The parts that the tasks of a Slurm array do.
+    /// Returns the sorted shards that the tasks of a Slurm array resolve to.
     fn parts(option: &str, tasks: &[u64], step: u64) -> Vec<String> {
         let part = |task: &u64| {
             let numbers = [*task, tasks[0], tasks[tasks.len() - 1], step, tasks.len() as u64];

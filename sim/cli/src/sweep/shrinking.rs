@@ -1,4 +1,4 @@
-//! What becomes of what a sweep has found: its shortest runs are made small, and written.
+//! Shrinks the shortest failing runs of a sweep and writes them as repro files.
 
 use super::outside::Machine;
 use crate::catalogue::Catalogue;
@@ -9,7 +9,7 @@ use squall_explore::repro::Origin;
 use squall_explore::sweep::{Divided, Finding, Findings, Kept, Outside, Shrinker, divide};
 use std::time::Duration;
 
-/// How what was found is finished.
+/// Shrinks and saves the findings after all seeds have run.
 pub(super) struct Finishing<'a> {
     pub(super) catalogue: &'a Catalogue,
     pub(super) machine: &'a Machine<'a>,
@@ -17,18 +17,18 @@ pub(super) struct Finishing<'a> {
     pub(super) how: How,
 }
 
-/// What is done with the shortest runs.
+/// How the shortest runs of each failure group are processed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum How {
-    /// They are shrunk, for so long at most.
+    /// Shrink the runs, within the given time limit.
     Shrink(Duration),
-    /// The shortest of each group stays as it is.
+    /// Save only the shortest run of each group, without shrinking it.
     Leave,
-    /// They are kept for whoever merges the parts.
+    /// Save all sampled runs, so that `squall merge` can shrink them later.
     Keep,
 }
 
-/// The groups, and how many runs were to be shrunk and were not.
+/// The final failure groups, and the number of runs that could not be shrunk in time.
 #[derive(Debug)]
 pub(super) struct Finished {
     pub(super) groups: Vec<Finding>,
@@ -36,7 +36,7 @@ pub(super) struct Finished {
 }
 
 impl Finishing<'_> {
-    /// Shrinks and writes what was found.
+    /// Shrinks the findings if the mode requires it, and writes their repro files.
     pub(super) fn finish(
         &self,
         findings: &Findings,
@@ -63,7 +63,7 @@ impl Finishing<'_> {
         Ok(Finished { groups, unshrunk: wanted - done })
     }
 
-    /// Writes the shortest runs of each group as they were found, at most so many.
+    /// Writes up to `limit` of each group's shortest runs without shrinking them.
     fn as_found(&self, findings: &Findings, most: usize) -> Result<Finished, Stop> {
         let (folder, sampled) = (self.machine.folder, findings.sampled());
         for (finding, samples) in &sampled {
@@ -100,7 +100,8 @@ impl Finishing<'_> {
     }
 }
 
-/// The stem of the file of a further run of a group, by how many are shorter.
+/// Returns the file stem of an additional run in a group. `index` is the run's zero-based rank by
+/// length.
 pub(super) fn sample_stem(stem: &str, index: usize) -> String {
     format!("{stem}+{}", index + 1)
 }

@@ -1,18 +1,18 @@
-//! What a test knows of its environment: variables, its own name, folders. None of it reaches a run
-//! except for the choice of seeds.
+//! Reads a test's environment: variables, the test's name and Cargo's directories. The environment
+//! can select the seeds, but has no other effect on a run.
 
 use super::failure::Failure;
 use squall_explore::seeds;
 use std::path::{Path, PathBuf};
 
-/// The variable that makes every check run one seed alone.
+/// Environment variable that makes every check run only the given seed.
 pub(super) const SEED: &str = "SQUALL_SEED";
-/// The variable that makes every check run these seeds.
+/// Environment variable that makes every check run the given range of seeds.
 const SEEDS: &str = "SQUALL_SEEDS";
-/// The variable that says how many seeds run at once.
+/// Environment variable that sets how many seeds run in parallel.
 const JOBS: &str = "SQUALL_JOBS";
 
-/// The seeds that the environment asks for, if it does.
+/// Returns the seeds that `SQUALL_SEED` or `SQUALL_SEEDS` specifies, if either is set.
 pub(super) fn wanted_seeds() -> Result<Option<Vec<u64>>, Failure> {
     if let Some(text) = variable(SEED) {
         let seed = seeds::seed(&text);
@@ -27,27 +27,28 @@ pub(super) fn wanted_seeds() -> Result<Option<Vec<u64>>, Failure> {
     Ok(None)
 }
 
-/// How many seeds run at once: one, unless the environment says otherwise.
+/// Returns the number of seeds to run in parallel: `SQUALL_JOBS`, or 1 by default.
 pub(super) fn jobs() -> Result<usize, Failure> {
     let Some(text) = variable(JOBS) else { return Ok(1) };
     match text.parse() {
         Ok(jobs) if jobs > 0 => Ok(jobs),
-        _ => Err(Failure::misused(format!("{JOBS}: `{text}` is not a number of jobs such as 4"))),
+        _ => Err(Failure::misused(format!("{JOBS}: expected a positive number such as 4, found `{text}`"))),
     }
 }
 
-/// The folder of the crate under test; the current one if cargo does not run the test.
+/// Returns the directory of the crate under test, or the current directory if the test does not run
+/// under Cargo.
 pub(super) fn manifest() -> PathBuf {
     variable("CARGO_MANIFEST_DIR").map(PathBuf::from).unwrap_or_default()
 }
 
-/// The package under test.
+/// Returns the name of the Cargo package under test.
 pub(super) fn package() -> Option<String> {
     variable("CARGO_PKG_NAME")
 }
 
-/// The name of this test: that of its thread, or, in a process of its own, the one that follows
-/// `--exact`.
+/// Returns the name of the running test. The name comes from the `--exact` filter if the test has
+/// its own process, and otherwise from the thread name.
 pub(super) fn test() -> Option<String> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.iter().any(|argument| argument == "--exact") {
@@ -60,14 +61,15 @@ pub(super) fn test() -> Option<String> {
     thread.name().filter(|name| *name != "main").map(str::to_string)
 }
 
-/// The target folder that this test was built in: the one that cargo has marked as a cache.
+/// Returns the target directory that contains the test binary, identified by Cargo's `CACHEDIR.TAG`
+/// file.
 pub(super) fn target() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     let marked = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").is_file());
     marked.map_or_else(|| manifest().join("target"), Path::to_path_buf)
 }
 
-/// The command that runs this test with a variable set.
+/// Returns the command that reruns this test with the given environment variable assignment.
 pub(super) fn command(assignment: &str) -> String {
     let runner = if variable("NEXTEST").is_some() { "nextest run" } else { "test" };
     let package = package().map(|name| format!(" -p {name}")).unwrap_or_default();
@@ -75,8 +77,8 @@ pub(super) fn command(assignment: &str) -> String {
     format!("{assignment} cargo {runner}{package}{test}")
 }
 
-/// The program that knows the protocols of this crate: its own, if it has one with the feature
-/// `cli` as `squall new` makes it.
+/// Returns the command that starts a CLI for this crate's protocols: the crate's own binary if it
+/// has the `cli` feature that `squall new` generates, and `squall` otherwise.
 pub(super) fn program() -> String {
     let settings = std::fs::read_to_string(manifest().join("Cargo.toml")).unwrap_or_default();
     let has_feature = settings.lines().any(|line| line.starts_with("cli ="));
@@ -88,7 +90,7 @@ pub(super) fn program() -> String {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "no run sees a variable")]
+#[expect(clippy::disallowed_methods, reason = "environment variables never reach a run")]
 pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }

@@ -1,5 +1,5 @@
-//! What a failing test shows of its run: the smallest run that fails in the same way, its story,
-//! and both as files in the target folder.
+//! Collects diagnostics for a failing test. Shrinks the run, formats its story, and writes a repro
+//! and a trace to the target directory.
 
 use super::failure::{NOT_DETERMINISTIC, Row};
 use super::{environment, regressions, runs};
@@ -16,16 +16,17 @@ use squall_explore::{Executor, Ran, files, panics};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What there is to see of a run.
+/// The diagnostics that are printed for a failing run.
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
-    /// How far the run was shrunk, what is wrong with it, and its events, one a line.
+    /// Output lines that describe the shrinking result, the violation and the events that led to
+    /// it.
     pub(super) story: Vec<String>,
-    /// The files that were written, or why they were not, and the commands that open them.
+    /// Labelled rows with the written files (or the write errors) and the commands that open them.
     pub(super) rows: Vec<Row>,
 }
 
-/// The first events of a run, one a line.
+/// Formats the first events of a run, one per line.
 pub(super) fn beginning(subject: &dyn Subject, ran: &Ran) -> Vec<String> {
     let mut beginning = Beginning::default();
     match runs::executor(subject).search(ran.plan.clone(), Some(&mut beginning)) {
@@ -34,7 +35,7 @@ pub(super) fn beginning(subject: &dyn Subject, ran: &Ran) -> Vec<String> {
     }
 }
 
-/// Shrinks a run if it broke a property, tells its story, and writes it to files.
+/// Shrinks a run if it violated a property, formats its story, and writes its repro and trace.
 pub(super) fn gather(subject: &dyn Subject, ran: &Ran, origin: Origin) -> Evidence {
     panics::with_context(&ran.plan, || evidence(subject, ran, origin))
 }
@@ -70,7 +71,8 @@ impl Gatherer<'_> {
         self.evidence.rows.push(Row::new(label, text));
     }
 
-    /// The smallest plan that fails in the same way, and what came of it.
+    /// Returns the smallest plan found that fails in the same way, together with the report of its
+    /// run.
     fn shrink(&mut self, plan: &Plan) -> Option<(Plan, Report)> {
         let subject = self.executor.subject();
         let mut run = self.executor.runner();
@@ -93,7 +95,7 @@ impl Gatherer<'_> {
         Some((shrunk.plan, report))
     }
 
-    /// Writes repro and trace beside each other, and tells the story.
+    /// Writes the repro and the trace to the same directory and adds the story to the diagnostics.
     fn write(&mut self, plan: &Plan, first: &Report, origin: Origin, stem: &Path) {
         let mut why = None;
         if violation(first).is_some() {
@@ -117,7 +119,7 @@ impl Gatherer<'_> {
         files::write(path, repro.map_err(|error| error.to_string())?.text())
     }
 
-    /// Runs the plan once more, to write the trace and to tell the story.
+    /// Reruns the plan to build the story and, if a path is given, to write the trace.
     fn tell(&mut self, plan: &Plan, first: &Report, trace: Option<&Path>) {
         let mut teller = violation(first).map(Teller::new);
         let reader = teller.as_mut().map(|teller| teller as &mut dyn Reader);
@@ -165,7 +167,7 @@ fn violation(report: &Report) -> Option<&Violation> {
     }
 }
 
-/// `13 events, 1 fault and 2 operations`.
+/// Formats the size of a run, such as `13 events, 1 fault and 2 operations`.
 fn size(size: &Size) -> String {
     let count =
         |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
@@ -173,7 +175,8 @@ fn size(size: &Size) -> String {
     format!("{events}, {faults} and {}", count(size.operations, "operation"))
 }
 
-/// The path of a run's files, without their endings: `target/squall/PACKAGE/TEST-SEED`.
+/// Creates the output directory and returns the path of a run's files without an extension:
+/// `target/squall/PACKAGE/TEST-SEED`.
 fn stem(plan: &Plan) -> Result<PathBuf, String> {
     let mut folder = environment::target().join("squall");
     folder.extend(environment::package());

@@ -1,4 +1,4 @@
-//! What a failing test prints: what is wrong, in which seed, and how to run it again.
+//! Formats the message of a failing test: the problem, the seed and the command that reproduces it.
 
 use super::environment;
 use super::evidence::Evidence;
@@ -9,15 +9,15 @@ use squall_explore::determinism::Difference;
 use squall_explore::{Gap, Ran};
 use std::fmt;
 
-/// What is said of a protocol whose runs are not functions of their plans.
+/// The explanation that is printed when two runs of the same plan differ.
 pub(super) const NOT_DETERMINISTIC: &str = "\
     a second run of the same plan diverged: the protocol reads something that differs from run to \
     run, such as the order of a HashMap, a clock, an address or a static";
 
-/// The width of the labels.
+/// Width of the label column, in characters.
 const LABEL: usize = 8;
 
-/// Why a test fails.
+/// A test failure, with all the text that the panic message contains.
 #[derive(Debug)]
 pub(super) struct Failure {
     headline: String,
@@ -26,7 +26,7 @@ pub(super) struct Failure {
     rows: Vec<Row>,
 }
 
-/// A file or command to go on with, under a label.
+/// A labelled file path or follow-up command at the end of a failure message.
 #[derive(Debug)]
 pub(super) struct Row(&'static str, String);
 
@@ -36,17 +36,17 @@ impl Row {
     }
 }
 
-/// What is known when no run broke the property that a test expects to break.
+/// Statistics that are reported when no run violated the property that the test expects to fail.
 #[derive(Debug, Default)]
 pub(super) struct Unfound {
     pub(super) seeds: usize,
     pub(super) undecided: usize,
-    /// A likely mistake in the protocol's code, which may be the reason.
+    /// The first protocol warning, which may explain why no violation occurred.
     pub(super) mistake: Option<String>,
 }
 
 impl Failure {
-    /// The test itself is wrong.
+    /// Creates a failure that has only a headline, typically for an error in the test's own setup.
     pub(super) fn misused(headline: impl Into<String>) -> Failure {
         let headline = headline.into();
         Failure { headline, lines: Vec::new(), story: Vec::new(), rows: Vec::new() }
@@ -56,11 +56,11 @@ impl Failure {
         Failure::misused(error.to_string())
     }
 
-    /// A run did not pass.
+    /// Creates the failure for a run that violated a property, was undecided or reached a limit.
     pub(super) fn not_passed(ran: &Ran) -> Failure {
         let (name, seed) = (&ran.plan.name, ran.plan.seed);
         let what = match &ran.report.outcome.ending {
-            Ending::Passed => unreachable!("a run that passed is no failure"),
+            Ending::Passed => unreachable!("the run must not have passed"),
             Ending::Violated(violation) if violation.property == "panic" => "panic".to_string(),
             Ending::Violated(violation) => format!("{} violated", violation.property),
             Ending::Undecided(_) => "undecided".to_string(),
@@ -69,17 +69,17 @@ impl Failure {
         Failure::of(ran, format!("{name}: {what} in seed {seed}"))
     }
 
-    /// A run broke another property than the test expects.
+    /// Creates the failure for a run that violated a different property than the test expects.
     pub(super) fn unexpected(ran: &Ran, expected: &str) -> Failure {
         let (name, seed) = (&ran.plan.name, ran.plan.seed);
         let broken = match &ran.report.outcome.ending {
             Ending::Violated(violation) => violation.signature(),
-            _ => unreachable!("only a violation can be another one"),
+            _ => unreachable!("the run must have ended in a violation"),
         };
         Failure::of(ran, format!("{name}: {broken} violated in seed {seed}, expected {expected}"))
     }
 
-    /// No run broke the property.
+    /// Creates the failure for an expected violation that no run produced.
     pub(super) fn not_found(name: &str, property: &str, unfound: Unfound) -> Failure {
         let Unfound { seeds, undecided, mistake } = unfound;
         let headline = format!("{name}: expected {property} to be violated, but it never was");
@@ -96,14 +96,15 @@ impl Failure {
         failure
     }
 
-    /// The runs, such as `20 seeds`, passed without testing enough.
+    /// Creates the failure for runs that passed but were vacuous. `runs` describes them, such as
+    /// `20 seeds`.
     pub(super) fn vacuous(name: &str, runs: &str, gaps: &[Gap]) -> Failure {
         let mut failure = Failure::misused(format!("{name}: vacuous: {runs} passed, but"));
         failure.lines.extend(gaps.iter().map(Gap::sentence));
         failure
     }
 
-    /// Adds the first events of a seed.
+    /// Adds the first events of a seed's run to the failure message.
     pub(super) fn beginning_with(mut self, seed: u64, events: Vec<String>) -> Failure {
         self.story = vec![format!("  seed {seed} begins with:"), String::new()];
         self.story.extend(events);
@@ -111,7 +112,7 @@ impl Failure {
         self
     }
 
-    /// A run passed, but the protocol's code did something that is hardly intended.
+    /// Creates the failure for a run that passed but raised a protocol warning.
     pub(super) fn likely_mistake(ran: &Ran, mistake: &Oversight) -> Failure {
         let (name, seed) = (&ran.plan.name, ran.plan.seed);
         let Oversight { reason, event, .. } = mistake;
@@ -120,7 +121,7 @@ impl Failure {
         failure
     }
 
-    /// A second run of the same plan differed.
+    /// Creates the failure for a plan whose second run differed from the first.
     pub(super) fn not_deterministic(ran: &Ran, difference: &Difference) -> Failure {
         let (name, seed) = (&ran.plan.name, ran.plan.seed);
         let mut failure = Failure::of(ran, format!("{name}: seed {seed} is not deterministic"));
@@ -152,14 +153,14 @@ impl Failure {
         Failure { headline, lines, story: Vec::new(), rows: vec![again(ran.plan.seed)] }
     }
 
-    /// Adds the shrunk run, its story and its files.
+    /// Adds the shrunk run, its story and the paths of its files to the failure message.
     pub(super) fn with(mut self, evidence: Evidence) -> Failure {
         self.story.extend(evidence.story);
         self.rows.extend(evidence.rows);
         self
     }
 
-    /// Adds where the seed was saved.
+    /// Adds a row that states whether and where the failing seed was saved.
     pub(super) fn saved(mut self, place: String) -> Failure {
         self.rows.push(Row::new("saved", place));
         self
@@ -170,7 +171,7 @@ fn again(seed: u64) -> Row {
     Row::new("again", environment::command(&format!("{}={seed}", environment::SEED)))
 }
 
-/// A likely mistake in a line.
+/// Formats a protocol warning on one line, with its first event and repeat count.
 pub(super) fn mistake(found: &Oversight) -> String {
     let Oversight { sentence, event, times, .. } = found;
     match times {

@@ -1,7 +1,7 @@
-//! Checks whose runs each have a process of their own: the program of the test, started again for
-//! this test alone.
+//! Runs each plan of a check in a separate process, by re-executing the test binary for the current
+//! test only.
 //!
-//! The invariant: such a process does what the test does before the check, runs one plan, and ends.
+//! Invariant: a worker process executes the test up to the check, runs one plan and exits.
 
 use super::environment;
 use squall_engine::subject::Subject;
@@ -11,13 +11,14 @@ use squall_explore::worker::{Lost, answer, asked, watchdog};
 use std::io::Write;
 use std::process::Command;
 
-/// The variable that says to the program of a test of which protocol it runs one plan.
+/// Environment variable that marks a test process as a worker. Its value is the protocol's name.
 const WORKER: &str = "SQUALL_WORKER";
 
-/// The protocol, each run of which has a process of its own.
+/// Wraps a protocol so that each run executes in a separate process. In a worker process for that
+/// protocol, runs the requested plan and exits instead.
 ///
 /// # Panics
-/// If nothing says which test this is.
+/// Panics if the name of the current test cannot be determined.
 #[track_caller]
 pub(super) fn isolated(subject: &'static dyn Subject) -> &'static dyn Subject {
     let protocol = subject.facts().protocol;
@@ -25,26 +26,26 @@ pub(super) fn isolated(subject: &'static dyn Subject) -> &'static dyn Subject {
         work(subject);
     }
     let Some(test) = environment::test() else {
-        panic!("`isolate` starts this test again and cannot tell its name: use two test threads");
+        panic!("`isolate` cannot determine the name of this test: use at least two test threads");
     };
     let command = move || {
         let program = std::env::current_exe()
-            .map_err(|error| Lost::Ended(format!("cannot find the test's own file: {error}")))?;
+            .map_err(|error| Lost::Ended(format!("cannot locate the test executable: {error}")))?;
         let mut command = Command::new(program);
         command.args([&test, "--exact", "--nocapture", "--include-ignored"]);
         command.env(WORKER, protocol);
         Ok(command)
     };
-    // A check is made once for each test.
+    // The leak is small, because each test creates its check only once.
     Box::leak(Box::new(Isolated::new(subject, PATIENCE, command)))
 }
 
-/// Runs what comes in on the standard input, and ends the process.
+/// Runs the request from stdin, prints the response and exits the process.
 fn work(subject: &dyn Subject) -> ! {
-    let asked: Asked = asked().expect("a check asks");
+    let asked: Asked = asked().expect("the parent process sends a valid request");
     let mut watchdog = watchdog(asked.patience);
     let said = answer(&answered(subject, asked, &mut watchdog));
-    // Who asked reads it, if it is still there.
+    // Ignore write errors, because the parent process may have exited.
     let _ = writeln!(std::io::stdout().lock(), "{said}");
     std::process::exit(0);
 }

@@ -1,4 +1,4 @@
-//! The test harness: a protocol in a scenario, run under many seeds.
+//! The test harness, which runs a protocol in a scenario under many seeds.
 
 mod environment;
 mod evidence;
@@ -21,7 +21,8 @@ use squall_explore::Ran;
 use squall_explore::repro::Origin;
 use std::path::{Path, PathBuf};
 
-/// Begins a test of the protocol `P`: add a scenario and seeds, and say what is expected.
+/// Starts building a test of the protocol `P`. Add a scenario and seeds, then call [`Check::holds`]
+/// or [`Check::finds`].
 ///
 /// ```
 /// use squall::example::Copies;
@@ -44,13 +45,15 @@ pub fn check<P: Protocol>() -> Check {
     }
 }
 
-/// The first of this many seeds is run twice, unless the test says otherwise.
+/// By default, one in this many seeds is run twice to check determinism.
 const RERUN_EVERY: u32 = 32;
 
-/// A protocol, a scenario and seeds, and what a test expects of them: see [`check()`].
+/// A builder for a test that runs a protocol in a scenario under many seeds. Created by
+/// [`check()`].
 ///
-/// The environment can choose other seeds: `SQUALL_SEED=7` runs that one alone,
-/// `SQUALL_SEEDS=0..10000` runs those after the saved ones. `SQUALL_JOBS=4` runs four at once.
+/// Environment variables can override the seeds. `SQUALL_SEED=7` runs only seed 7, and
+/// `SQUALL_SEEDS=0..10000` runs that range after the saved regression seeds. `SQUALL_JOBS=4` runs
+/// four seeds in parallel.
 #[derive(Clone)]
 #[must_use = "nothing runs before `holds`, `finds` or `outcomes`"]
 pub struct Check {
@@ -65,11 +68,11 @@ pub struct Check {
 }
 
 impl Check {
-    /// Sets the scenario: its text, as [`scenario!`](crate::scenario!) makes it, or the path of a
-    /// `.toml` file in this crate.
+    /// Sets the scenario, either as TOML text (see [`scenario!`](crate::scenario!)) or as the path
+    /// of a `.toml` file in this crate.
     ///
-    /// It needs neither `format` nor `protocol`. Without `duration` it lasts 30s, the last 10s of
-    /// them calm.
+    /// The `format` and `protocol` keys are optional. Without `duration`, a run lasts 30s, of which
+    /// the last 10s are calm.
     ///
     /// ```
     /// use squall::example::Copies;
@@ -86,18 +89,19 @@ impl Check {
         Check { source: Some(text_or_file.to_string()), ..self }
     }
 
-    /// Names a scenario that is given as text, for messages and for the file of its regressions.
+    /// Names a scenario that is given as text. The name appears in messages and in the name of the
+    /// regressions file.
     pub fn named(self, name: &str) -> Check {
         Check { name: Some(name.to_string()), ..self }
     }
 
-    /// Sets a key of the scenario, as `--set` does: `.set("network.loss=5%")`.
+    /// Overrides a scenario key, like `--set` on the command line: `.set("network.loss=5%")`.
     pub fn set(mut self, assignment: &str) -> Check {
         self.settings.push(assignment.to_string());
         self
     }
 
-    /// Adds seeds to run: `.seeds(0..500)`.
+    /// Adds seeds to run, such as `.seeds(0..500)`.
     pub fn seeds(mut self, seeds: impl IntoIterator<Item = u64>) -> Check {
         self.seeds.extend(seeds);
         self
@@ -108,28 +112,28 @@ impl Check {
         self.seeds([seed])
     }
 
-    /// Sets the folder where failing seeds are saved. The default is `regressions`, beside the
-    /// scenario's file, or in the crate if the scenario is given as text.
+    /// Sets the directory in which failing seeds are saved. The default is `regressions` next to
+    /// the scenario file, or in the crate root if the scenario is given as text.
     pub fn regressions(self, folder: impl Into<PathBuf>) -> Check {
         Check { regressions: Some(folder.into()), ..self }
     }
 
-    /// Allows a likely mistake that otherwise fails the test: `message-to-nobody`,
-    /// `timer-unhandled` or `answers-unheard`. Also waives a rule against vacuous tests, such as
-    /// `no-faults`, as `checks.allow` does.
+    /// Allows a protocol warning that would otherwise fail the test: `message-to-nobody`,
+    /// `timer-unhandled` or `answers-unheard`. Like `checks.allow`, this method can also waive a
+    /// vacuity rule such as `no-faults`.
     pub fn allow(mut self, mistake: &str) -> Check {
         self.allowed.push(mistake.to_string());
         self
     }
 
-    /// Runs the first of this many seeds twice, and fails if the two runs differ. The default is
-    /// 32; 1 does it for every seed, 0 for none.
+    /// Runs one in every `seeds` seeds twice, starting with the first, and fails if the two runs
+    /// differ. The default is 32. Use 1 to check every seed and 0 to disable the check.
     pub fn check_determinism_every(self, seeds: u32) -> Check {
         Check { rerun_every: seeds, ..self }
     }
 
-    /// Runs the protocol in a new process each time, for code that keeps state outside its nodes or
-    /// may end the process. Call it first: each process does all that the test does until here.
+    /// Executes each run in a new process, for code that keeps global state or may exit the
+    /// process. Call this method early, because each process repeats the test up to this call.
     ///
     /// ```no_run
     /// # use squall::example::Copies;
@@ -141,7 +145,8 @@ impl Check {
     /// ```
     ///
     /// # Panics
-    /// If it cannot tell which test it is in, as on a single test thread.
+    /// Panics if the name of the current test cannot be determined, as happens with a single test
+    /// thread.
     #[track_caller]
     pub fn isolate(self) -> Check {
         Check { subject: isolated::isolated(self.subject), ..self }
@@ -159,14 +164,15 @@ impl Check {
         self.check_determinism_every(seeds)
     }
 
-    /// Asserts that every seed passes, and that together they reach what the scenario asks for.
-    /// Seeds that failed before run first.
+    /// Asserts that every seed passes and that the runs together cover what the scenario requires.
+    /// Seeds that failed previously run first.
     ///
     /// # Panics
-    /// If a run breaks a property, reaches a limit or cannot be decided; if the runs are
-    /// vacuous, for example because no fault took effect or no run reached a point of
-    /// `checks.sometimes`; if the scenario is wrong or there are no seeds. The message says what is
-    /// wrong and how to run that seed again.
+    /// Panics in these cases, with a message that describes the problem and how to rerun the seed:
+    /// * A run violates a property, reaches a limit or is undecided.
+    /// * The runs are vacuous, for example because no fault took effect or no run reached a mark in
+    ///   `checks.sometimes`.
+    /// * The scenario is invalid or there are no seeds.
     #[track_caller]
     pub fn holds(self) {
         if let Err(failure) = self.try_holds() {
@@ -174,8 +180,9 @@ impl Check {
         }
     }
 
-    /// Asserts that some seed breaks this property and none breaks another; returns those seeds.
-    /// With a reason code (`linearizable/stale-read`) the property must break in that way.
+    /// Asserts that at least one seed violates `property` and that no seed violates another
+    /// property. Returns the violating seeds. If `property` includes a reason code
+    /// (`linearizable/stale-read`), the violation must have that reason.
     ///
     /// ```
     /// use squall::example::Copies;
@@ -186,8 +193,8 @@ impl Check {
     /// ```
     ///
     /// # Panics
-    /// If no run breaks the property, or one breaks another; if the scenario is wrong or there are
-    /// no seeds.
+    /// Panics if no run violates `property`, a run violates another property, the scenario is
+    /// invalid or there are no seeds.
     #[track_caller]
     pub fn finds(self, property: &str) -> Vec<u64> {
         match self.try_finds(property) {
@@ -196,7 +203,7 @@ impl Check {
         }
     }
 
-    /// Runs the seeds one by one, and leaves it to the test to judge them.
+    /// Runs the seeds lazily and yields each seed with its outcome, without asserting anything.
     ///
     /// ```
     /// use squall::example::Copies;
@@ -207,7 +214,7 @@ impl Check {
     /// ```
     ///
     /// # Panics
-    /// If the scenario is wrong or there are no seeds.
+    /// Panics if the scenario is invalid or there are no seeds.
     #[track_caller]
     pub fn outcomes(self) -> impl Iterator<Item = (u64, Outcome)> {
         let ready = match self.ready() {
@@ -228,7 +235,8 @@ impl Check {
         let mut coverage = vacuity::coverage(&ready.planner, &ready.allowed);
         let mut runs = 0;
         runs::each(&ready.planner, &seeds, ready.jobs, |ran| {
-            // Saved seeds do not make a set of a single seed.
+            // If the test has a single seed, exclude the regression seeds so that the vacuity rules
+            // still see one seed.
             if ready.seeds.len() > 1 || ready.seeds == [ran.plan.seed] {
                 coverage.add(&ran);
             }
@@ -238,7 +246,7 @@ impl Check {
         })?;
         let gaps = vacuity::judge(ready.name(), &coverage);
         if gaps.is_empty() {
-            // Shown by `cargo test -- --nocapture`.
+            // This output is visible with `cargo test -- --nocapture`.
             let never: Vec<String> = coverage.never().iter().map(ToString::to_string).collect();
             if !never.is_empty() {
                 println!("{}: never in {} seeds: {}", ready.name(), seeds.len(), never.join(", "));
@@ -287,7 +295,8 @@ impl Check {
         if found.is_empty() {
             return Err(Failure::not_found(ready.name(), property, unfound));
         }
-        // `order/strict` is a property of its own, and not a reason why `order` breaks.
+        // A name such as `order/strict` can be a separate property rather than a reason code of
+        // `order`. In that case a violation of `order` is unexpected.
         match other_reason {
             Some(ran) if is_name => Err(ready.unexpected(&ran, property)),
             _ => Ok(found),
@@ -301,7 +310,7 @@ impl Check {
         }
     }
 
-    /// Reads and checks the scenario.
+    /// Loads the scenario, applies the overrides and validates the result.
     fn planner(&self) -> Result<Planner<'static>, Failure> {
         let mut document = self.document(&self.source()?)?;
         for assignment in &self.settings {
@@ -310,7 +319,7 @@ impl Check {
         Planner::new(self.subject, document).map_err(Failure::scenario)
     }
 
-    /// Reads and checks the scenario, and decides which seeds to run.
+    /// Validates the scenario and determines which seeds to run.
     fn ready(self) -> Result<Ready, Failure> {
         let (planner, source) = (self.planner()?, self.source()?);
         let wanted = environment::wanted_seeds()?;
@@ -350,7 +359,7 @@ impl Check {
     }
 }
 
-/// Where a scenario comes from.
+/// A scenario given either as inline text or as a file path.
 enum Source<'a> {
     Text(&'a str),
     File(&'a str),
@@ -369,7 +378,7 @@ impl<'a> Source<'a> {
         )))
     }
 
-    /// The folder of the file, or of the crate.
+    /// Returns the directory of the scenario file, or the crate root for an inline scenario.
     fn folder(&self) -> PathBuf {
         match self {
             Source::Text(_) => environment::manifest(),
@@ -380,7 +389,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The name of the file, without its ending.
+    /// Returns the scenario's file name without its extension.
     fn name(&self) -> Option<String> {
         match self {
             Source::Text(_) => None,
@@ -391,16 +400,17 @@ impl<'a> Source<'a> {
     }
 }
 
-/// How a violation compares with the one that a test expects.
+/// How a violation compares with the violation that a test expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
     Wanted,
-    /// The right property, broken in another way than the test names.
+    /// The expected property was violated, but with a different reason code.
     OtherReason,
     OtherProperty,
 }
 
-/// Compares a violation with a property, or with a property and reason: `linearizable/stale-read`.
+/// Compares a violation with an expected property, which may include a reason code
+/// (`linearizable/stale-read`).
 fn compare(violation: &Violation, wanted: &str) -> Found {
     if violation.property == wanted || violation.signature() == wanted {
         return Found::Wanted;
@@ -411,7 +421,7 @@ fn compare(violation: &Violation, wanted: &str) -> Found {
     }
 }
 
-/// A scenario that has been checked, and how to run it.
+/// A validated scenario together with the seeds and settings for running it.
 struct Ready {
     planner: Planner<'static>,
     seeds: Vec<u64>,
@@ -423,7 +433,7 @@ struct Ready {
 }
 
 impl Ready {
-    /// Runs a plan again if it is the turn of run number `index`.
+    /// Reruns the plan and compares the two runs if `index` is a multiple of the rerun interval.
     fn check_determinism(&self, ran: &Ran, index: u32) -> Result<(), Failure> {
         if self.rerun_every > 0 && index.is_multiple_of(self.rerun_every) {
             runs::check_determinism(self.planner.subject(), ran)?;
@@ -431,7 +441,7 @@ impl Ready {
         Ok(())
     }
 
-    /// Fails unless the run passed, without a likely mistake in the protocol's code.
+    /// Returns an error if the run did not pass or raised a protocol warning that is not allowed.
     fn check_passed(&self, ran: &Ran) -> Result<(), Failure> {
         match &ran.report.outcome.ending {
             Ending::Passed => {}
@@ -452,7 +462,7 @@ impl Ready {
         Ok(())
     }
 
-    /// A run broke another property than the test expects.
+    /// Builds the failure, with diagnostics, for a run that violated an unexpected property.
     fn unexpected(&self, ran: &Ran, expected: &str) -> Failure {
         self.with_evidence(ran, Failure::unexpected(ran, expected))
     }
@@ -461,8 +471,8 @@ impl Ready {
         self.planner.document().name()
     }
 
-    /// The seeds that failed before, then all others. `SQUALL_SEED` runs alone, because it is how a
-    /// failure is reproduced.
+    /// Returns the saved regression seeds followed by the remaining seeds. If `SQUALL_SEED` is set,
+    /// returns only that seed, because the variable is used to reproduce a failure.
     fn regressions_first(&self) -> Result<Vec<u64>, Failure> {
         if environment::variable(environment::SEED).is_some() {
             return Ok(self.seeds.clone());
@@ -472,7 +482,7 @@ impl Ready {
         Ok(saved.iter().copied().chain(others).collect())
     }
 
-    /// A failure with the shrunk run, its story and its files.
+    /// Adds the shrunk run, its story and the paths of its files to a failure.
     fn with_evidence(&self, ran: &Ran, failure: Failure) -> Failure {
         let origin = Origin {
             scenario: self.name().to_string(),

@@ -1,20 +1,20 @@
-//! Seeds that failed before: a file in the folder `regressions`, with one line for each.
+//! Stores seeds that failed previously, one per line, in a file in the `regressions` directory.
 
 use super::failure::Failure;
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 
-/// What every file begins with.
+/// The comment at the top of every regressions file.
 const HEADING: &str = "# Seeds that failed before. Tests run them first. Commit this file.\n";
 /// Separates a seed and its settings from the reason why it failed.
 const WHY: &str = " # ";
 
-/// The file of one test or scenario. Lines are added, and never changed.
+/// The append-only file of failing seeds for one test or scenario.
 #[derive(Debug)]
 pub(super) struct Regressions {
     path: PathBuf,
-    /// What the test sets in the scenario, as on a command line.
+    /// The test's scenario overrides, formatted as `--set` arguments.
     settings: String,
 }
 
@@ -24,7 +24,7 @@ impl Regressions {
         Regressions { path, settings: settings.iter().map(|set| format!(" --set {set}")).collect() }
     }
 
-    /// The seeds that failed with these settings, oldest first.
+    /// Returns the saved seeds that failed with the same overrides, oldest first.
     pub(super) fn seeds(&self) -> Result<Vec<u64>, Failure> {
         let text = match fs::read_to_string(&self.path) {
             Ok(text) => text,
@@ -54,7 +54,8 @@ impl Regressions {
         Ok(seeds)
     }
 
-    /// Saves a seed and why it failed, and says where, or why it could not. That breaks nothing.
+    /// Saves a seed and the reason for its failure. Returns a message with the file's path or the
+    /// write error, which is not fatal.
     pub(super) fn save(&self, seed: u64, why: &str) -> String {
         let known = self.seeds().is_ok_and(|seeds| seeds.contains(&seed));
         let saved = if known { Ok(()) } else { self.append(seed, why) };
@@ -69,13 +70,13 @@ impl Regressions {
         let mut file = OpenOptions::new().append(true).create(true).open(&self.path)?;
         let heading = if file.metadata()?.len() == 0 { HEADING } else { "" };
         let why = why.replace(char::is_control, " ");
-        // One write, since other tests may write at the same time.
+        // Use a single write, because other tests may append to the file concurrently.
         let line = format!("{heading}{seed}{}{WHY}{why}\n", self.settings);
         file.write_all(line.as_bytes())
     }
 }
 
-/// Turns a name into that of a file.
+/// Converts a name into a safe file name by replacing runs of special characters with `-`.
 pub(super) fn file_name(name: &str) -> String {
     let plain = |letter: char| letter.is_alphanumeric() || "-_.".contains(letter);
     let parts = name.split(|letter| !plain(letter)).filter(|part| !part.is_empty());

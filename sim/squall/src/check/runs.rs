@@ -1,6 +1,6 @@
-//! Runs the seeds of a check, one after another or several at once.
+//! Runs the seeds of a check, sequentially or in parallel.
 //!
-//! The invariant: results come in the order of the seeds, however many jobs there are.
+//! Invariant: results are delivered in seed order, regardless of the number of jobs.
 
 use super::failure::Failure;
 use squall_engine::plan::Plan;
@@ -9,11 +9,11 @@ use squall_explore::watch::{PATIENCE, Watchdog};
 use squall_explore::{Crew, Executor, Ran};
 use std::time::Duration;
 
-/// How many seeds each job runs before the results are looked at: a test stops soon after a
-/// failure.
+/// Number of seeds that each job runs before the results are checked. The batch is small so that a
+/// test stops soon after a failure.
 const BATCH: usize = 4;
 
-/// Runs seeds and hands on the result of each, until `take` fails.
+/// Runs the seeds and passes each result to `on_run`, stopping at the first error.
 pub(super) fn each(
     planner: &Planner<'_>,
     seeds: &[u64],
@@ -32,7 +32,6 @@ pub(super) fn each(
     Ok(())
 }
 
-/// Runs one seed.
 pub(super) fn one(
     planner: &Planner<'_>,
     seed: u64,
@@ -42,7 +41,7 @@ pub(super) fn one(
     executor.search(plan, None).map_err(|error| not_run(seed, &error))
 }
 
-/// Fails if a second run of the same plan differs.
+/// Reruns a plan and returns an error if the second run differs from the first.
 pub(super) fn check_determinism(subject: &dyn Subject, ran: &Ran) -> Result<(), Failure> {
     match executor(subject).first_difference(ran) {
         Ok(None) => Ok(()),
@@ -59,7 +58,8 @@ pub(super) fn executor(subject: &dyn Subject) -> Executor<'_> {
     Executor::untimed(subject, watchdog())
 }
 
-/// A watchdog that ends the process: a handler that never returns cannot be stopped.
+/// Creates a watchdog that aborts the process, which is the only way to stop a handler that never
+/// returns.
 fn watchdog() -> Watchdog {
     Watchdog::new(PATIENCE, |stuck| {
         eprintln!("squall: {stuck}");

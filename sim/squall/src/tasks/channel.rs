@@ -1,6 +1,6 @@
-//! Channels between the tasks of a node: bounded, unbounded, for one value, and for the latest.
+//! Channels between the tasks of a node: bounded, unbounded, oneshot and watch.
 //!
-//! They work as tokio's do, on one thread and in simulated time.
+//! The channels behave like tokio's, but run on one thread and in simulated time.
 //!
 //! ```
 //! use squall::channel;
@@ -8,7 +8,7 @@
 //! let (sender, mut receiver) = channel::bounded(2);
 //! assert_eq!(sender.try_send("a"), Ok(()));
 //! assert_eq!(sender.try_send("b"), Ok(()));
-//! assert_eq!(sender.try_send("c"), Err("c")); // it is full
+//! assert_eq!(sender.try_send("c"), Err("c")); // the channel is full
 //! assert_eq!(receiver.try_recv(), Some("a"));
 //! ```
 
@@ -21,19 +21,19 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-/// The other end of a channel is gone.
+/// The error returned when the other end of a channel has been dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Closed;
 
 impl fmt::Display for Closed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the other end of the channel is gone")
+        f.write_str("the channel is closed")
     }
 }
 
 impl std::error::Error for Closed {}
 
-/// What both ends of a channel share.
+/// State shared by the senders and the receiver of a channel.
 #[derive(Debug)]
 struct Pipe<T> {
     values: VecDeque<T>,
@@ -59,17 +59,18 @@ pub struct Sender<T>(Rc<RefCell<Pipe<T>>>);
 #[derive(Debug)]
 pub struct Receiver<T>(Rc<RefCell<Pipe<T>>>);
 
-/// Makes a channel that is never full. [`Sender::send`] has to be awaited all the same;
-/// [`Sender::try_send`] does not.
+/// Creates an unbounded channel. [`Sender::send`] must still be awaited; use [`Sender::try_send`]
+/// to send without awaiting.
 #[must_use]
 pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
     bounded(usize::MAX)
 }
 
-/// Makes a channel that holds this many values. Sending another one waits for room.
+/// Creates a channel that buffers up to `capacity` values. Sending to a full channel waits until
+/// there is space.
 ///
 /// # Panics
-/// If `capacity` is 0.
+/// Panics if `capacity` is 0.
 #[must_use]
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     blame_protocol(|| assert!(capacity > 0, "a channel holds at least one value"));
@@ -79,12 +80,12 @@ pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     (Sender(pipe.clone()), Receiver(pipe))
 }
 
-/// A sending end that does not keep the channel open.
+/// A sender that does not keep the channel open.
 #[derive(Debug)]
 pub struct WeakSender<T>(Rc<RefCell<Pipe<T>>>);
 
 impl<T> WeakSender<T> {
-    /// A sender, unless all are gone.
+    /// Returns a [`Sender`], or `None` if all senders have been dropped.
     #[must_use]
     pub fn upgrade(&self) -> Option<Sender<T>> {
         let mut pipe = self.0.borrow_mut();
@@ -103,24 +104,24 @@ impl<T> Clone for WeakSender<T> {
 }
 
 impl<T> Sender<T> {
-    /// A sender that does not keep the channel open.
+    /// Returns a [`WeakSender`], which does not keep the channel open.
     #[must_use]
     pub fn downgrade(&self) -> WeakSender<T> {
         WeakSender(self.0.clone())
     }
 
-    /// Sends a value, once there is room.
+    /// Sends a value, waiting until the channel has capacity.
     ///
     /// # Errors
-    /// If the receiver is gone.
+    /// Returns an error if the receiver has been dropped.
     pub async fn send(&self, value: T) -> Result<(), Closed> {
         self.send_or_return(value).await.map_err(|_| Closed)
     }
 
-    /// The same; an error has the value.
+    /// Sends a value like [`Sender::send`], but returns the value on failure.
     ///
     /// # Errors
-    /// If the receiver is gone.
+    /// Returns the value as the error if the receiver has been dropped.
     pub async fn send_or_return(&self, value: T) -> Result<(), T> {
         let mut value = Some(value);
         poll_fn(|waiting| {
@@ -129,7 +130,7 @@ impl<T> Sender<T> {
                 pipe.waiting.push(waiting.waker().clone());
                 return Poll::Pending;
             }
-            let value = blame_protocol(|| value.take().expect("nobody polls what has ended"));
+            let value = blame_protocol(|| value.take().expect("future polled after completion"));
             if !pipe.has_receiver {
                 return Poll::Ready(Err(value));
             }
@@ -143,7 +144,7 @@ impl<T> Sender<T> {
     /// Sends a value without waiting.
     ///
     /// # Errors
-    /// If the channel is full or the receiver gone: the value is returned.
+    /// Returns the value as the error if the channel is full or the receiver has been dropped.
     pub fn try_send(&self, value: T) -> Result<(), T> {
         let mut pipe = self.0.borrow_mut();
         if !pipe.has_receiver || pipe.values.len() >= pipe.capacity {
@@ -171,12 +172,13 @@ impl<T> Drop for Sender<T> {
 }
 
 impl<T> Receiver<T> {
-    /// Receives the next value; `None` if none is left and all senders are gone.
+    /// Receives the next value. Returns `None` if the channel is empty and all senders have been
+    /// dropped.
     pub async fn recv(&mut self) -> Option<T> {
         poll_fn(|waiting| self.poll_recv(waiting)).await
     }
 
-    /// Receives a value without waiting.
+    /// Receives a value without waiting. Returns `None` if the channel is empty.
     pub fn try_recv(&mut self) -> Option<T> {
         let mut pipe = self.0.borrow_mut();
         let value = pipe.values.pop_front();
@@ -186,13 +188,14 @@ impl<T> Receiver<T> {
 }
 
 impl<T> Receiver<T> {
-    /// Whether all senders are gone. Values that they have sent may be left.
+    /// Returns true if all senders have been dropped. The channel may still contain buffered
+    /// values.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.0.borrow().senders == 0
     }
 
-    /// The next value, or that there will be none, once either is known.
+    /// Polls for the next value. Yields `None` once the channel is empty and closed.
     fn poll_recv(&mut self, waiting: &mut Context<'_>) -> Poll<Option<T>> {
         let mut pipe = self.0.borrow_mut();
         match pipe.values.pop_front() {
@@ -217,7 +220,7 @@ impl<T> Drop for Receiver<T> {
     }
 }
 
-/// Makes a channel for one value.
+/// Creates a channel that transfers a single value.
 ///
 /// ```
 /// use squall::channel;
@@ -235,20 +238,20 @@ pub fn oneshot<T>() -> (OneshotSender<T>, OneshotReceiver<T>) {
     (OneshotSender(sender), OneshotReceiver(receiver))
 }
 
-/// The sending end of a channel for one value.
+/// The sending end of a oneshot channel.
 #[derive(Debug)]
 pub struct OneshotSender<T>(Sender<T>);
 
 impl<T> OneshotSender<T> {
-    /// Sends the value. If the receiver is gone, the value is dropped.
+    /// Sends the value, or discards it if the receiver has been dropped.
     pub fn send(self, value: T) {
         drop(self.0.try_send(value));
     }
 
-    /// Sends the value.
+    /// Sends the value and reports whether the receiver still exists.
     ///
     /// # Errors
-    /// If the receiver is gone: the value is returned.
+    /// Returns the value as the error if the receiver has been dropped.
     pub fn try_send(self, value: T) -> Result<(), T> {
         self.0.try_send(value)
     }
@@ -260,7 +263,7 @@ impl<T> OneshotSender<T> {
     }
 }
 
-/// The receiving end of a channel for one value, and the future of that value.
+/// The receiving end of a oneshot channel. It can be awaited directly as a future.
 #[derive(Debug)]
 pub struct OneshotReceiver<T>(Receiver<T>);
 
@@ -273,7 +276,7 @@ impl<T> Future for OneshotReceiver<T> {
 }
 
 impl<T> OneshotReceiver<T> {
-    /// Waits for the value; `None` if the sender is gone without sending one.
+    /// Waits for the value. Returns `None` if the sender was dropped without sending.
     pub async fn recv(mut self) -> Option<T> {
         self.0.recv().await
     }
@@ -285,7 +288,7 @@ impl<T> OneshotReceiver<T> {
     }
 }
 
-/// What both ends of a watch share.
+/// State shared by the senders and receivers of a watch channel.
 #[derive(Debug)]
 struct Board<T> {
     value: T,
@@ -302,7 +305,7 @@ impl<T> Board<T> {
     }
 }
 
-/// Makes a channel for a value that changes: any number of receivers see the latest one.
+/// Creates a watch channel, in which any number of receivers observe the most recently sent value.
 ///
 /// ```
 /// use squall::channel;
@@ -318,12 +321,12 @@ pub fn watch<T>(value: T) -> (WatchSender<T>, WatchReceiver<T>) {
     (WatchSender(board.clone()), WatchReceiver { board, seen: 0 })
 }
 
-/// A sending end of a watch.
+/// The sending end of a watch channel.
 #[derive(Debug)]
 pub struct WatchSender<T>(Rc<RefCell<Board<T>>>);
 
 impl<T> WatchSender<T> {
-    /// Replaces the value.
+    /// Replaces the current value and notifies the receivers.
     pub fn send(&self, value: T) {
         self.send_if(|held| {
             *held = value;
@@ -331,7 +334,8 @@ impl<T> WatchSender<T> {
         });
     }
 
-    /// Changes the value in its place. If `change` returns false, receivers are not told.
+    /// Modifies the value in place and notifies the receivers only if `change` returns true.
+    /// Returns the result of `change`.
     pub fn send_if(&self, change: impl FnOnce(&mut T) -> bool) -> bool {
         let mut board = self.0.borrow_mut();
         let is_news = change(&mut board.value);
@@ -342,13 +346,13 @@ impl<T> WatchSender<T> {
         is_news
     }
 
-    /// The latest value. Do not hold it while you wait.
+    /// Borrows the latest value. Do not hold the borrow across an `.await`.
     #[must_use]
     pub fn borrow(&self) -> Ref<'_, T> {
         Ref::map(self.0.borrow(), |board| &board.value)
     }
 
-    /// A receiver that has seen the latest value.
+    /// Creates a receiver for which the current value is already marked as seen.
     #[must_use]
     pub fn subscribe(&self) -> WatchReceiver<T> {
         WatchReceiver { board: self.0.clone(), seen: self.0.borrow().version }
@@ -376,7 +380,7 @@ impl<T> Drop for WatchSender<T> {
     }
 }
 
-/// A receiving end of a watch.
+/// The receiving end of a watch channel.
 #[derive(Debug)]
 pub struct WatchReceiver<T> {
     board: Rc<RefCell<Board<T>>>,
@@ -390,23 +394,23 @@ impl<T> Clone for WatchReceiver<T> {
 }
 
 impl<T> WatchReceiver<T> {
-    /// The latest value. Do not hold it while you wait.
+    /// Borrows the latest value. Do not hold the borrow across an `.await`.
     #[must_use]
     pub fn borrow(&self) -> Ref<'_, T> {
         Ref::map(self.board.borrow(), |board| &board.value)
     }
 
-    /// The same, which counts as seen from now on.
+    /// Borrows the latest value and marks it as seen.
     #[must_use]
     pub fn borrow_and_update(&mut self) -> Ref<'_, T> {
         self.seen = self.board.borrow().version;
         self.borrow()
     }
 
-    /// Waits for a value that this receiver has not seen, which then counts as seen.
+    /// Waits for a value that this receiver has not seen yet, and marks that value as seen.
     ///
     /// # Errors
-    /// If there is none and all senders are gone.
+    /// Returns an error if there is no unseen value and all senders have been dropped.
     pub async fn updated(&mut self) -> Result<(), Closed> {
         poll_fn(|waiting| {
             let mut board = self.board.borrow_mut();
@@ -425,13 +429,14 @@ impl<T> WatchReceiver<T> {
 }
 
 impl<T: Clone> WatchReceiver<T> {
-    /// The latest value.
+    /// Returns a clone of the latest value.
     #[must_use]
     pub fn latest(&self) -> T {
         self.borrow().clone()
     }
 
-    /// Waits for a value that this receiver has not seen; `None` if all senders are gone.
+    /// Waits for a value that this receiver has not seen yet. Returns `None` if there is no such
+    /// value and all senders have been dropped.
     pub async fn changed(&mut self) -> Option<T> {
         self.updated().await.ok().map(|()| self.latest())
     }

@@ -1,6 +1,6 @@
-//! What a task sees of its node, and how it acts.
+//! Defines `Handle`, through which an async task interacts with its node.
 //!
-//! The invariant: effects take place in their order when the task next waits.
+//! Invariant: a task's effects are applied in order when the task next yields.
 
 use super::runtime::Sleep;
 use super::{Job, Message, TaskNode, channel};
@@ -20,12 +20,12 @@ use std::pin::pin;
 use std::rc::{Rc, Weak};
 use std::task::{Poll, Waker};
 
-/// What a task wants done, with the context of the node's handler.
+/// An effect that a task has queued, to be run with the context of the current handler.
 pub(crate) type Command<M> = Box<dyn FnOnce(&mut Context<'_, TaskNode<M>>)>;
-/// Whether a message is the answer to a request.
+/// A predicate that returns true if a message is the response to a pending request.
 type Answers<M> = Box<dyn Fn(NodeId, &M) -> bool>;
 
-/// What the tasks of a node share.
+/// State shared by all tasks of a node.
 pub(crate) struct State<M: Message> {
     id: NodeId,
     peers: Vec<NodeId>,
@@ -38,19 +38,20 @@ pub(crate) struct State<M: Message> {
     readers: Vec<Waker>,
     sessions: VecDeque<(NodeId, Session)>,
     listeners: Vec<Waker>,
-    /// The requests that wait for an answer, by number.
+    /// Requests that are waiting for a response, keyed by request id.
     requests: BTreeMap<u64, (Answers<M>, channel::OneshotSender<M>)>,
-    /// Numbers requests and sleeps.
+    /// The most recently assigned id. Requests and sleeps share this counter.
     pub(super) counted: u64,
     pub(super) sleepers: BTreeMap<u64, Option<Waker>>,
     pub(super) syncs: Vec<(Ticket, channel::OneshotSender<Result<(), DiskError>>)>,
-    /// What monitors may see from now on.
+    /// A newly exposed value, which monitors can read after the current handler returns.
     pub(super) exposed: Option<Rc<dyn Any>>,
 }
 
 impl<M: Message> State<M> {
     pub(super) fn new(cx: &mut Context<'_, TaskNode<M>>) -> State<M> {
-        // The tasks have a stream of their own, so that they can draw outside of a handler too.
+        // Tasks get a separate random stream, so that they can sample without the handler's
+        // context.
         let seed = cx.random().long();
         State {
             id: cx.id(),
@@ -72,7 +73,7 @@ impl<M: Message> State<M> {
         }
     }
 
-    /// Hands a message to the oldest request that it answers, or puts it into the inbox.
+    /// Delivers a message to the oldest pending request that matches it, or otherwise to the inbox.
     pub(super) fn arrive(&mut self, from: NodeId, message: M) {
         let found = self.requests.iter().find(|(_, (answers, _))| answers(from, &message));
         if let Some(number) = found.map(|(number, _)| *number)
@@ -84,7 +85,7 @@ impl<M: Message> State<M> {
         wake_all(&mut self.readers);
     }
 
-    /// A sleep is over.
+    /// Wakes the task whose sleep timer has fired.
     pub(super) fn ring(&mut self, alarm: u64) {
         if let Some(Some(sleeper)) = self.sleepers.remove(&alarm) {
             sleeper.wake();
@@ -109,16 +110,16 @@ fn wake_all(waiting: &mut Vec<Waker>) {
     }
 }
 
-/// The one of two futures that was ready first: see [`Handle::select`].
+/// The output of [`Handle::select`], which identifies the future that completed first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Either<A, B> {
-    /// The first argument.
+    /// The output of the first future.
     Left(A),
-    /// The second argument.
+    /// The output of the second future.
     Right(B),
 }
 
-/// The deadline of a request or timeout has passed.
+/// The error returned when a request or a future times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Elapsed;
 
@@ -130,12 +131,13 @@ impl fmt::Display for Elapsed {
 
 impl std::error::Error for Elapsed {}
 
-/// What a task sees of its node, and how it acts. Clone it for every task.
+/// A task's handle to its node, used to send and receive messages, sleep, spawn tasks and access
+/// the disk. Clone the handle for each task.
 ///
 /// ```
 /// use squall::prelude::*;
 ///
-/// /// Asks a peer until it answers, a second each time.
+/// /// Retries a request until the peer responds, with a timeout of one second per attempt.
 /// async fn ask(cx: &squall::Handle<String>, peer: NodeId) -> String {
 ///     loop {
 ///         let answered = move |from, _: &String| from == peer;
@@ -166,44 +168,45 @@ impl<M: Message> Handle<M> {
         Handle(Rc::downgrade(state))
     }
 
-    /// Borrows what all tasks of the node share.
+    /// Calls a closure with mutable access to the node's shared state.
     pub(super) fn with<R>(&self, look: impl FnOnce(&mut State<M>) -> R) -> R {
         let state = blame_protocol(|| self.0.upgrade().expect("tasks do not outlive their node"));
-        // It is borrowed if a closure that the handle runs uses the handle.
+        // The state is already borrowed if the handle is used inside one of its own callbacks.
         look(&mut blame_protocol(|| state.borrow_mut()))
     }
 
-    /// The same, for a task that may be dropped together with its node.
+    /// Calls a closure with the node's shared state, unless the node has been dropped. Intended for
+    /// destructors.
     pub(super) fn if_alive(&self, look: impl FnOnce(&mut State<M>)) {
         if let Some(state) = self.0.upgrade() {
             look(&mut state.borrow_mut());
         }
     }
 
-    /// This node.
+    /// Returns the id of this node.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.with(|state| state.id)
     }
 
-    /// Every other node of the cluster as it was when the run began.
+    /// Returns the ids of all other nodes in the initial cluster.
     #[must_use]
     pub fn peers(&self) -> Vec<NodeId> {
         self.with(|state| state.peers.clone())
     }
 
-    /// The time of this node's monotonic clock.
+    /// Returns the current time on this node's monotonic clock.
     #[must_use]
     pub fn now(&self) -> LocalTime {
         self.with(|state| state.now)
     }
 
-    /// Draws random numbers.
+    /// Calls a closure with the node's random stream and returns the closure's result.
     pub fn random<R>(&self, draw: impl FnOnce(&mut Stream) -> R) -> R {
         self.with(|state| draw(&mut state.stream))
     }
 
-    /// Draws a random span.
+    /// Returns a random duration within `range`.
     #[must_use]
     pub fn random_span(&self, range: SpanRange) -> Span {
         self.random(|stream| stream.span(range))
@@ -219,7 +222,8 @@ impl<M: Message> Handle<M> {
         self.with_context(move |cx| cx.broadcast(message));
     }
 
-    /// Does what a handler could do with its context: marks, measures, notes, claims.
+    /// Queues a closure to run with the handler's [`Context`], for example to record marks,
+    /// measures, notes or claims.
     pub fn with_context(&self, act: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
         self.with(|state| state.commands.push_back(Box::new(act)));
     }
@@ -230,17 +234,17 @@ impl<M: Message> Handle<M> {
         self.with_context(act);
     }
 
-    /// The same as [`Handle::with_context`], and waits for the result.
+    /// Runs a closure like [`Handle::with_context`] and waits for its result.
     pub async fn ask<R: 'static>(
         &self,
         ask: impl FnOnce(&mut Context<'_, TaskNode<M>>) -> R + 'static,
     ) -> R {
         let (sender, receiver) = channel::oneshot();
         self.with_context(move |cx| sender.send(ask(cx)));
-        receiver.recv().await.expect("what is asked is done before the task runs again")
+        receiver.recv().await.expect("queued commands run before the task is polled again")
     }
 
-    /// Uses the disk, and waits for the result.
+    /// Runs a closure with access to the node's disk and waits for its result.
     pub async fn disk<R: 'static>(
         &self,
         using: impl for<'d> FnOnce(DiskAccess<'d>) -> R + 'static,
@@ -248,10 +252,10 @@ impl<M: Message> Handle<M> {
         self.ask(move |cx| using(cx.disk())).await
     }
 
-    /// Waits until everything written before is durable. Other tasks go on meanwhile.
+    /// Waits until all earlier writes are durable. Other tasks keep running during the sync.
     ///
     /// # Errors
-    /// If the disk failed.
+    /// Returns an error if the disk fails.
     pub async fn sync(&self) -> Result<(), DiskError> {
         let (sender, receiver) = channel::oneshot();
         let tasks = self.clone();
@@ -259,23 +263,24 @@ impl<M: Message> Handle<M> {
             let ticket = cx.disk().begin_sync();
             tasks.with(|state| state.syncs.push((ticket, sender)));
         });
-        receiver.await.expect("a sync that was begun ends, or the node is gone")
+        receiver.await.expect("a pending sync completes unless the node is dropped")
     }
 
-    /// Sets what the node shows of itself from now on.
+    /// Replaces the node's view, which holds the fields that appear in traces.
     pub fn show(&self, show: impl FnOnce(&mut View)) {
         let mut view = View::default();
         show(&mut view);
         self.with(|state| state.view = view);
     }
 
-    /// Lets the protocol's monitors see this value: [`TaskNode::exposed`]. Tasks may go on changing
-    /// what is in its cells.
+    /// Makes a value available to the protocol's monitors through [`TaskNode::exposed`]. Tasks can
+    /// keep updating the value through interior mutability.
     pub fn expose(&self, value: Rc<impl Any>) {
         self.with(|state| state.exposed = Some(value));
     }
 
-    /// Starts another task. Its result can be waited for, or ignored.
+    /// Spawns a new task on this node. The returned receiver can be awaited for the task's result,
+    /// or dropped.
     pub fn spawn<T: 'static>(
         &self,
         task: impl Future<Output = T> + 'static,
@@ -286,7 +291,7 @@ impl<M: Message> Handle<M> {
         receiver
     }
 
-    /// Receives the next message that does not answer a request.
+    /// Receives the next message that is not the response to a pending request.
     pub async fn recv(&self) -> (NodeId, M) {
         poll_fn(|waiting| {
             self.with(|state| match state.inbox.pop_front() {
@@ -300,7 +305,8 @@ impl<M: Message> Handle<M> {
         .await
     }
 
-    /// Waits until a session with another participant is up or down, on streams.
+    /// Waits until a session with another node or client goes up or down. Sessions exist only on
+    /// stream links.
     pub async fn session(&self) -> (NodeId, Session) {
         poll_fn(|waiting| {
             self.with(|state| match state.sessions.pop_front() {
@@ -314,11 +320,11 @@ impl<M: Message> Handle<M> {
         .await
     }
 
-    /// Sends a message and waits for the first one that `answers` it. [`Handle::recv`] does not
-    /// return that one.
+    /// Sends a message and waits for the first incoming message for which `is_response` returns
+    /// true. The response is not delivered to [`Handle::recv`].
     ///
     /// # Errors
-    /// If none came before the deadline.
+    /// Returns an error if no response arrives within `deadline`.
     pub async fn request(
         &self,
         to: NodeId,
@@ -335,18 +341,18 @@ impl<M: Message> Handle<M> {
         let _waiting = Waiting { handle: self, number };
         self.send(to, message);
         let answer = self.timeout(deadline, receiver.recv()).await?;
-        Ok(answer.expect("a request is removed only when nobody waits for it"))
+        Ok(answer.expect("a pending request stays registered while it is awaited"))
     }
 
-    /// Sleeps, in simulated time.
+    /// Sleeps for the given duration of simulated time.
     pub async fn sleep(&self, time: Span) {
         Sleep::begin(self.0.clone(), time).await;
     }
 
-    /// Waits for a future, but no longer than `time`.
+    /// Waits at most `time` for a future to complete.
     ///
     /// # Errors
-    /// If it was not ready in time.
+    /// Returns an error if the future does not complete in time.
     pub async fn timeout<T>(
         &self,
         time: Span,
@@ -360,7 +366,8 @@ impl<M: Message> Handle<M> {
         .await
     }
 
-    /// Waits for the first of two futures. If both are ready, the seed decides.
+    /// Waits until either of two futures completes. If both are ready, the seed determines the
+    /// winner.
     pub async fn select<A, B>(
         &self,
         left: impl Future<Output = A>,
@@ -383,7 +390,7 @@ impl<M: Message> Handle<M> {
         .await
     }
 
-    /// Waits for two futures. The seed decides which one goes on first.
+    /// Waits until both futures complete. The seed determines the order in which they are polled.
     pub async fn join<A, B>(
         &self,
         left: impl Future<Output = A>,
@@ -424,7 +431,7 @@ fn ready<T>(poll: Poll<T>) -> Option<T> {
     }
 }
 
-/// Removes a request when nobody waits for its answer any more.
+/// Unregisters a pending request when its future completes or is dropped.
 struct Waiting<'a, M: Message> {
     handle: &'a Handle<M>,
     number: u64,

@@ -1,7 +1,8 @@
-//! Nodes written as async tasks, and the executor that runs them inside a node's handlers.
+//! Supports nodes written as async tasks, with an executor that polls the tasks inside the node's
+//! handlers.
 //!
-//! The invariant: tasks run only while a handler of their node does, one at a time, and only if
-//! they were woken. Of several that are ready, the node's random stream decides which runs first.
+//! Invariant: tasks run one at a time, only during a handler of their node, and only after being
+//! woken. If several tasks are ready, the node's random stream chooses the next one.
 
 pub mod channel;
 mod handle;
@@ -24,22 +25,23 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
-/// What nodes made of tasks send each other: any type with these traits.
+/// The bounds on messages between task-based nodes. Implemented automatically for every type that
+/// meets them.
 pub trait Message: Clone + Debug + Hash + 'static {}
 
 impl<M: Clone + Debug + Hash + 'static> Message for M {}
 
-/// The timer of a node made of tasks: each belongs to one sleep.
+/// The timer type of a task-based node. Each value identifies one sleep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Alarm(u64);
 
-/// A task.
+/// A spawned task, stored as a boxed future.
 pub(crate) type Job = Pin<Box<dyn Future<Output = ()>>>;
-/// Makes the first task of a node.
+/// A closure that creates the main task of a node.
 type Start<M> = Box<dyn FnOnce(Handle<M>) -> Job>;
 
-/// Makes a node that runs this task. A crash drops it, with all tasks that it has started; the next
-/// boot starts it again.
+/// Creates a node that runs an async main task. A crash drops the main task and all tasks that it
+/// spawned, and the next boot starts the main task again.
 ///
 /// ```
 /// use squall::prelude::*;
@@ -61,7 +63,7 @@ pub fn task_node<M: Message, F: Future<Output = ()> + 'static>(
     TaskNode { start: Some(Box::new(|handle| Box::pin(first(handle)))), running: None }
 }
 
-/// A node made of tasks, as [`task_node`] makes it.
+/// A node implemented as async tasks. Created by [`task_node`].
 pub struct TaskNode<M: Message> {
     start: Option<Start<M>>,
     running: Option<Running<M>>,
@@ -75,13 +77,13 @@ impl<M: Message> Debug for TaskNode<M> {
 }
 
 impl<M: Message> TaskNode<M> {
-    /// What its tasks have exposed to monitors, if it is a `T`.
+    /// Returns the value that the node's tasks exposed with [`Handle::expose`], if it has type `T`.
     ///
     /// ```
     /// use squall::TaskNode;
     /// use std::{cell::Cell, rc::Rc};
     ///
-    /// /// How many jobs a node has done, which its tasks count.
+    /// /// The number of jobs that a node has completed.
     /// struct Done(Cell<u64>);
     ///
     /// fn worker() -> TaskNode<u64> {
@@ -95,7 +97,7 @@ impl<M: Message> TaskNode<M> {
     ///     })
     /// }
     ///
-    /// /// For a monitor.
+    /// /// Reads the counter from a monitor.
     /// fn done(node: &TaskNode<u64>) -> u64 {
     ///     node.exposed::<Done>().map_or(0, |done| done.0.get())
     /// }
@@ -107,7 +109,7 @@ impl<M: Message> TaskNode<M> {
     }
 }
 
-/// The tasks of a node that has started.
+/// The executor that owns and polls the tasks of a running node.
 struct Running<M: Message> {
     tasks: BTreeMap<u64, (Job, Waker)>,
     spawned: u64,
@@ -116,7 +118,7 @@ struct Running<M: Message> {
     exposed: Option<Rc<dyn Any>>,
 }
 
-/// The tasks that were woken and have not run since, in the order of waking.
+/// The ids of the tasks that were woken and not yet polled, in wake order.
 #[derive(Default)]
 struct Ready(Mutex<Vec<u64>>);
 
@@ -126,7 +128,7 @@ impl Ready {
     }
 }
 
-/// Wakes one task.
+/// A waker that adds its task to the ready queue.
 struct Bell {
     task: u64,
     ready: Arc<Ready>,
@@ -142,7 +144,7 @@ impl Wake for Bell {
 }
 
 impl<M: Message> Running<M> {
-    /// Runs tasks until none is ready.
+    /// Polls tasks until none is ready.
     fn run(&mut self, cx: &mut Context<'_, TaskNode<M>>) {
         self.state.borrow_mut().now = cx.now();
         let _entered = runtime::Entered::into(self.state.clone());
@@ -161,7 +163,7 @@ impl<M: Message> Running<M> {
         }
     }
 
-    /// Adds the tasks that were spawned. They are ready.
+    /// Registers newly spawned tasks and marks them as ready.
     fn adopt(&mut self) {
         for job in std::mem::take(&mut self.state.borrow_mut().spawned) {
             self.spawned += 1;
@@ -172,7 +174,7 @@ impl<M: Message> Running<M> {
         }
     }
 
-    /// One of the tasks that are ready.
+    /// Removes and returns a randomly chosen task from the ready queue.
     fn next(&self) -> Option<u64> {
         let mut ready = self.ready.list();
         let index = match ready.len() {
@@ -183,7 +185,7 @@ impl<M: Message> Running<M> {
         Some(ready.remove(index))
     }
 
-    /// Does what the last task wants done, in its order.
+    /// Applies the effects that the last polled task queued, in order.
     fn perform(&mut self, cx: &mut Context<'_, TaskNode<M>>) {
         loop {
             let command: Option<Command<M>> = self.state.borrow_mut().commands.pop_front();
@@ -195,7 +197,7 @@ impl<M: Message> Running<M> {
 }
 
 impl<M: Message> TaskNode<M> {
-    /// Tells the tasks what has happened, and runs those that it wakes.
+    /// Applies an event to the shared state and then polls the tasks that were woken.
     fn notify(&mut self, cx: &mut Context<'_, Self>, event: impl FnOnce(&mut State<M>)) {
         if let Some(running) = &mut self.running {
             event(&mut running.state.borrow_mut());

@@ -1,18 +1,18 @@
-//! What a library asks of its async runtime: tasks, sleep, the clock and random numbers of the node
-//! whose task is running.
+//! Async runtime functions for libraries: spawning, sleeping, the clock and random numbers. Each
+//! function acts on the node whose task is currently running.
 //!
-//! Libraries that can run on several runtimes ask for these by functions that know no node. Give
-//! them the ones here:
+//! Runtime-agnostic libraries expect these services as free functions that take no node handle.
+//! Implement such a library's runtime interface with the functions in this module:
 //!
 //! ```
 //! use squall::prelude::*;
 //! use squall::runtime;
 //!
-//! /// Knows nothing of squall but these functions.
+//! /// Library code that depends only on the runtime functions.
 //! async fn library() -> u64 {
 //!     let before = runtime::now();
 //!     let other = runtime::spawn(async { runtime::sleep(Span::millis(5)).await });
-//!     other.await.expect("nothing ends a task but its node");
+//!     other.await.expect("a task is only dropped with its node");
 //!     (runtime::now() - before).as_nanos()
 //! }
 //!
@@ -36,11 +36,11 @@ use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
 
 thread_local! {
-    /// The node whose task is running. There is one only while a handler runs.
+    /// The node whose task is currently running. It is set only while a handler runs.
     static HOME: RefCell<Option<Rc<dyn Home>>> = const { RefCell::new(None) };
 }
 
-/// What tasks ask of their node that has nothing to do with its messages.
+/// The node services that tasks can use without knowing the message type.
 pub(super) trait Home {
     fn now(&self) -> LocalTime;
     fn draw(&self) -> u64;
@@ -90,7 +90,7 @@ impl<M: Message> Home for RefCell<State<M>> {
     }
 }
 
-/// Makes a node the one whose tasks run, until this is dropped.
+/// Sets the current node for this thread, and restores the previous node when dropped.
 pub(super) struct Entered(Option<Rc<dyn Home>>);
 
 impl Entered {
@@ -107,44 +107,45 @@ impl Drop for Entered {
 
 fn home() -> Rc<dyn Home> {
     let home = HOME.with_borrow(Clone::clone);
-    blame_protocol(|| home.expect("squall::runtime works in the tasks of a node alone"))
+    blame_protocol(|| home.expect("squall::runtime can only be used from a node's task"))
 }
 
-/// Starts a task. Its result can be awaited, or ignored.
+/// Spawns a task on the current node. The returned receiver can be awaited for the task's result,
+/// or dropped.
 ///
 /// # Panics
-/// As all functions here, if no task of a node is running.
+/// Panics if called outside a node's task, like every function in this module.
 pub fn spawn<T: 'static>(task: impl Future<Output = T> + 'static) -> channel::OneshotReceiver<T> {
     let (sender, receiver) = channel::oneshot();
     home().adopt(Box::pin(async move { sender.send(task.await) }));
     receiver
 }
 
-/// The time of the node's monotonic clock.
+/// Returns the current time on the node's monotonic clock.
 #[must_use]
 pub fn now() -> LocalTime {
     home().now()
 }
 
-/// Draws a random number, such as the seed of the library's own generator.
+/// Returns a random number, for example to seed a library's own generator.
 #[must_use]
 pub fn random() -> u64 {
     home().draw()
 }
 
-/// Sleeps, in simulated time.
+/// Returns a future that completes after the given duration of simulated time.
 pub fn sleep(time: Span) -> Sleep {
     Sleep::begin(Rc::downgrade(&home()), time)
 }
 
-/// Waits for a future, but no longer than `time`.
+/// Wraps a future so that it fails with [`Elapsed`] unless it completes within `time`.
 pub fn timeout<F: Future>(time: Span, what: F) -> Timeout<F> {
     Timeout { what: Box::pin(what), sleep: sleep(time) }
 }
 
-/// A future with a deadline.
+/// A future with a time limit. Created by [`timeout`].
 #[derive(Debug)]
-#[must_use = "it is not polled before somebody waits for it"]
+#[must_use = "futures do nothing unless you `.await` or poll them"]
 pub struct Timeout<F> {
     what: Pin<Box<F>>,
     sleep: Sleep,
@@ -161,8 +162,8 @@ impl<F: Future> Future for Timeout<F> {
     }
 }
 
-/// A sleep under way. One that is dropped leaves no timer behind.
-#[must_use = "nobody sleeps who does not wait"]
+/// The future returned by [`sleep`]. Dropping the future cancels its timer.
+#[must_use = "futures do nothing unless you `.await` or poll them"]
 pub struct Sleep {
     home: Weak<dyn Home>,
     alarm: u64,
@@ -175,7 +176,7 @@ impl std::fmt::Debug for Sleep {
 }
 
 impl Sleep {
-    /// Arms the timer.
+    /// Creates the future and starts its timer immediately.
     pub(super) fn begin(home: Weak<dyn Home>, time: Span) -> Sleep {
         let alarm = upgrade(&home).set_alarm(time);
         Sleep { home, alarm }

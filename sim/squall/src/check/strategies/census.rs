@@ -1,8 +1,8 @@
-//! Judges whether the cases of a proptest test are vacuous together.
+//! Checks whether the cases of a proptest test, taken together, are vacuous.
 //!
-//! proptest has no hook that runs after the last case, so the cases are counted as they are drawn.
-//! They are counted by the place where the strategy was made, because `prop_flat_map` makes a new
-//! strategy for every case.
+//! proptest has no hook that runs after the last case, so cases are counted as they are generated.
+//! The counts are keyed by the source location that created the strategy, because `prop_flat_map`
+//! creates a new strategy for every case.
 
 use crate::check::failure::Failure;
 use crate::check::vacuity;
@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::panic::Location;
 
-/// Where a test calls [`Check::plans`](crate::Check::plans).
+/// The source location at which a test calls [`Check::plans`](crate::Check::plans).
 pub(super) type Site = &'static Location<'static>;
 
 thread_local! {
@@ -21,13 +21,15 @@ thread_local! {
 #[derive(Default)]
 struct Census {
     coverage: Coverage,
-    /// Whether the test asserts `holds`. One that only looks at outcomes is not judged.
+    /// Whether the test calls `holds`. A test that only inspects outcomes is not checked for
+    /// vacuity.
     is_asserted: bool,
-    /// Whether a case failed. proptest then draws more to shrink it, and that failure counts.
+    /// Whether a case failed. proptest then generates more cases for shrinking, and the failure
+    /// takes precedence over vacuity.
     has_failed: bool,
 }
 
-/// Notes the result of `holds` on a case.
+/// Records the result of calling `holds` on a test case.
 pub(super) fn asserted(site: Site, holds: bool) {
     CENSUSES.with_borrow_mut(|all| {
         if let Some(census) = all.get_mut(site) {
@@ -37,7 +39,8 @@ pub(super) fn asserted(site: Site, holds: bool) {
     });
 }
 
-/// Adds the coverage of a case that was drawn, and judges all of them if it is the last of `cases`.
+/// Adds the coverage of a generated case. After the last of `cases`, returns an error if the cases
+/// were vacuous.
 pub(super) fn drawn(
     site: Site,
     scenario: &str,

@@ -1,4 +1,4 @@
-//! Plans, faults and workloads as strategies of the crate `proptest`, which draws and shrinks them.
+//! `proptest` strategies that generate and shrink plans, faults and workloads.
 //!
 //! ```
 //! use proptest::prelude::*;
@@ -16,7 +16,7 @@
 //!
 //! proptest! {
 //!     #![proptest_config(ProptestConfig::with_cases(8))]
-//!     // In a test file, with `#[test]`.
+//!     // In a test file, add `#[test]` here.
 //!     fn it_survives_any_storm(case in squall::check::<Copies>().scenario(STORM).plans()) {
 //!         case.holds()?;
 //!     }
@@ -24,8 +24,8 @@
 //! # fn main() { it_survives_any_storm(); }
 //! ```
 //!
-//! [`Check::faults`] and [`Check::workloads`] draw one part of a plan, for [`Case::with_faults`]
-//! and [`Case::with_workload`].
+//! [`Check::faults`] and [`Check::workloads`] generate only one part of a plan, for use with
+//! [`Case::with_faults`] and [`Case::with_workload`].
 
 mod census;
 
@@ -45,42 +45,45 @@ use std::panic::Location;
 use std::rc::Rc;
 
 impl Check {
-    /// A strategy of whole plans: what the scenario's chaos and clients do under some seed. It
-    /// shrinks them by leaving out faults and operations and by making faults shorter. The seeds
-    /// of the check play no part. Cases that all hold are vacuous where as many seeds would be.
+    /// Returns a strategy that generates complete plans from random seeds, including the scenario's
+    /// chaos and client operations. Shrinking removes faults and operations and shortens faults.
+    /// The check's own seeds are ignored. If all cases pass, the same vacuity rules apply as for
+    /// that number of seeds.
     ///
     /// # Panics
-    /// If the scenario is wrong.
+    /// Panics if the scenario is invalid.
     #[must_use]
     #[track_caller]
     pub fn plans(self) -> Plans {
         self.strategy(Parts { faults: true, operations: true })
     }
 
-    /// A strategy of a scenario's faults, listed or drawn by chaos, for [`Case::with_faults`].
+    /// Returns a strategy that generates the scenario's faults, both listed and from chaos, for use
+    /// with [`Case::with_faults`].
     ///
     /// # Panics
-    /// If the scenario is wrong.
+    /// Panics if the scenario is invalid.
     #[track_caller]
     pub fn faults(self) -> impl Strategy<Value = Vec<Fault>> {
         let plans = self.strategy(Parts { faults: true, operations: false });
         plans.prop_map(|case| case.plan.faults)
     }
 
-    /// A strategy of what a scenario's clients do, a list for each, for [`Case::with_workload`].
+    /// Returns a strategy that generates a list of operations for each client, for use with
+    /// [`Case::with_workload`].
     ///
     /// # Panics
-    /// If the scenario is wrong.
+    /// Panics if the scenario is invalid.
     #[track_caller]
     pub fn workloads(self) -> impl Strategy<Value = Vec<Vec<PlannedOperation>>> {
         let plans = self.strategy(Parts { faults: false, operations: true });
         plans.prop_map(|case| case.plan.operations.unwrap_or_default())
     }
 
-    /// The plan of one seed, to be given other faults or another workload.
+    /// Returns the test case for one seed, whose faults or workload can then be replaced.
     ///
     /// # Panics
-    /// If the scenario is wrong.
+    /// Panics if the scenario is invalid.
     #[must_use]
     #[track_caller]
     pub fn case(self, seed: u64) -> Case {
@@ -107,23 +110,24 @@ fn case(planner: &Planner<'static>, seed: u64) -> Result<Case, String> {
     Ok(Case { subject: planner.subject(), plan, site: None })
 }
 
-/// A plan, and how to run it.
+/// A test case, consisting of a plan and the protocol that runs it.
 #[derive(Clone)]
 pub struct Case {
     subject: &'static dyn Subject,
     plan: Plan,
-    /// The strategy that drew it, unless the test has changed it since.
+    /// The call site of the strategy that generated this case, or `None` if the test has modified
+    /// the case.
     site: Option<Site>,
 }
 
 impl Case {
-    /// The plan.
+    /// Returns the plan that this test case runs.
     #[must_use]
     pub fn plan(&self) -> &Plan {
         &self.plan
     }
 
-    /// Replaces the faults.
+    /// Replaces the faults in the plan.
     #[must_use]
     pub fn with_faults(mut self, faults: Vec<Fault>) -> Case {
         self.plan.faults = faults;
@@ -131,7 +135,7 @@ impl Case {
         self
     }
 
-    /// Replaces the operations: a list for each client.
+    /// Replaces the client operations in the plan. `operations` has one list per client.
     #[must_use]
     pub fn with_workload(mut self, operations: Vec<Vec<PlannedOperation>>) -> Case {
         self.plan.operations = Some(operations);
@@ -139,11 +143,11 @@ impl Case {
         self
     }
 
-    /// Runs the plan, and leaves it to the test to judge the outcome.
+    /// Runs the plan and returns the outcome without asserting anything.
     ///
     /// # Errors
-    /// If the plan makes no sense, for example because a fault waits for one that is missing: the
-    /// case is rejected, as by `prop_assume!`.
+    /// Rejects the case, like `prop_assume!`, if the plan is invalid, for example because a fault
+    /// depends on another fault that is missing.
     pub fn outcome(&self) -> Result<Outcome, TestCaseError> {
         let rejected = |words: String| TestCaseError::reject(words);
         let checked = self.subject.check(&self.plan.name, &self.plan);
@@ -152,11 +156,11 @@ impl Case {
         ran.map(|ran| ran.report.outcome).map_err(|error| rejected(error.to_string()))
     }
 
-    /// Runs the plan, and fails the test case unless every promise held.
+    /// Runs the plan and fails the test case unless every property held.
     ///
     /// # Errors
-    /// If a property was broken, a limit reached or nothing decided. A plan that makes no sense is
-    /// rejected.
+    /// Returns an error if a property was violated, a limit was reached or the run was undecided.
+    /// An invalid plan rejects the case.
     pub fn holds(&self) -> Result<(), TestCaseError> {
         let ending = self.outcome()?.ending;
         if let Some(site) = self.site {
@@ -193,19 +197,19 @@ fn json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// Which parts of a plan are shrunk.
+/// Selects the parts of a plan that shrinking may remove.
 #[derive(Clone, Copy, Debug)]
 struct Parts {
     faults: bool,
     operations: bool,
 }
 
-/// A strategy of plans: see [`Check::plans`].
+/// A `proptest` strategy that generates plans. Created by [`Check::plans`].
 #[derive(Clone)]
 pub struct Plans {
     planner: Rc<Planner<'static>>,
     parts: Parts,
-    /// The coverage of no runs.
+    /// Empty coverage for the scenario, cloned for each case.
     coverage: Rc<Coverage>,
     site: Site,
 }
@@ -224,7 +228,7 @@ impl Strategy for Plans {
         let seed = proptest::num::u64::ANY.new_tree(runner)?.current();
         let mut case = case(&self.planner, seed)?;
         if self.parts.operations {
-            // What the clients go on to ask is known when they have asked it.
+            // Clients choose their operations during the run, so run the plan once to record them.
             let recorded = runs::executor(case.subject).record(case.plan.clone());
             let (ran, decisions) = recorded.map_err(|error| error.to_string())?;
             case.plan.operations = decisions.map(|decisions| decisions.operations);
@@ -232,7 +236,7 @@ impl Strategy for Plans {
             let mut coverage = Coverage::clone(&self.coverage);
             coverage.add(&ran);
             let run = (&coverage, ran.report.outcome.ending == Ending::Passed);
-            // An error would only make proptest draw again.
+            // Panic, because returning an error would only make proptest generate another case.
             if let Err(failure) =
                 census::drawn(self.site, &ran.plan.name, run, runner.config().cases)
             {
@@ -243,16 +247,17 @@ impl Strategy for Plans {
     }
 }
 
-/// A plan that is being shrunk: parts are left out, first many at once, then faults are shortened.
+/// The `proptest` value tree of a plan. Shrinking first removes faults and operations in chunks of
+/// decreasing size, and then shortens the remaining faults.
 #[derive(Clone, Debug)]
 pub struct Tree {
     whole: Case,
     parts: Vec<Part>,
     left_out: BTreeSet<Part>,
-    /// How many parts are left out at once, and from which of those that are still there.
+    /// Number of items to remove in each step, starting at `cursor` among the remaining items.
     size: usize,
     place: usize,
-    /// Whether anything was left out for good since the last pass over single parts began.
+    /// Whether a removal has been accepted since the current pass started.
     progress: bool,
     last: Step,
 }
@@ -263,7 +268,7 @@ enum Part {
     Operation { client: usize, index: usize },
 }
 
-/// What the last step did, so that it can be undone.
+/// The most recent shrinking step, stored so that it can be undone.
 #[derive(Clone, Debug)]
 enum Step {
     None,
@@ -271,7 +276,7 @@ enum Step {
     Shortened { fault: usize, from: SpanRange },
 }
 
-/// No fault is made shorter than this.
+/// Shrinking never makes a fault shorter than this duration.
 const SHORTEST: Span = Span::millis(1);
 
 impl Tree {
@@ -289,7 +294,7 @@ impl Tree {
         Tree { whole, parts, left_out, size, place: 0, progress: false, last: Step::None }
     }
 
-    /// Leaves out the next parts; false if there are none left to try.
+    /// Removes the next chunk of items. Returns false if no chunks are left to try.
     fn leave_out(&mut self) -> bool {
         while self.size > 0 {
             let there: Vec<Part> =
@@ -309,7 +314,7 @@ impl Tree {
         false
     }
 
-    /// Halves the length of the next fault; false if there is none left to try.
+    /// Halves the duration of the next fault. Returns false if no faults are left to try.
     fn shorten(&mut self) -> bool {
         while self.place < self.whole.plan.faults.len() {
             let fault = self.place;
@@ -366,7 +371,7 @@ impl ValueTree for Tree {
     }
 }
 
-/// Keeps the items at some places of a list.
+/// Retains the elements whose index satisfies `is_kept`.
 fn keep<T>(list: &mut Vec<T>, is_kept: impl Fn(usize) -> bool) {
     let mut index = 0;
     list.retain(|_| {
