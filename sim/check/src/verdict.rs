@@ -1,52 +1,53 @@
-//! What a checker says, and what it says it by.
+//! Checker verdicts and their supporting evidence.
 //!
-//! The invariant: `Ok` carries an order and `Violated` carries operations, so neither has to be
-//! believed; whatever could not be decided within the budget is `Undecided`.
+//! Invariant: `Ok` carries a witness order and `Violated` carries the offending operations, so both
+//! can be verified independently. A check that exhausts its budget returns `Undecided`.
 
 use crate::sentence::{Moment, Sentence};
 use serde::Serialize;
 use std::fmt;
 
-/// How many steps a checker may take before it gives up. Steps are counted, never timed, so a
-/// verdict is the same on every machine.
+/// The maximum number of steps that a checker may take. The limit counts steps rather than time, so
+/// the verdict is the same on every machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct Budget(pub u64);
 
 impl Default for Budget {
-    /// Ten million steps: seconds, and a few hundred megabytes at worst.
+    /// Returns a budget of ten million steps, which takes seconds and at most a few hundred
+    /// megabytes.
     fn default() -> Self {
         Budget(10_000_000)
     }
 }
 
-/// The place of an operation in its history, from 0.
+/// The zero-based index of an operation in its history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct OperationIndex(pub u32);
 
 impl OperationIndex {
-    /// The place as an index.
+    /// Returns the index as a `usize`.
     #[must_use]
     pub fn get(self) -> usize {
         self.0 as usize
     }
 }
 
-/// What a checker found.
+/// The result of checking a history against a consistency model.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The history keeps the promise, as this order shows.
+    /// The history satisfies the consistency model, as proved by the witness order.
     Ok(Order),
-    /// It does not, as these operations show.
+    /// The history violates the consistency model, as proved by the evidence.
     Violated(Evidence),
-    /// The budget ran out before it was clear.
+    /// The checker could not reach a verdict within its budget.
     Undecided,
 }
 
 impl Verdict {
-    /// The order, if the history keeps the promise.
+    /// Returns the witness order, if the history satisfies the consistency model.
     #[must_use]
     pub fn order(&self) -> Option<&Order> {
         match self {
@@ -55,7 +56,7 @@ impl Verdict {
         }
     }
 
-    /// What shows the violation, if there is one.
+    /// Returns the evidence, if the history violates the consistency model.
     #[must_use]
     pub fn evidence(&self) -> Option<&Evidence> {
         match self {
@@ -65,92 +66,95 @@ impl Verdict {
     }
 }
 
-/// An order of the operations that took effect, one for each part of the state. Orders of the parts
-/// can always be merged into one of the whole.
+/// A witness order of the operations that took effect, given separately for each partition of the
+/// state. The per-partition orders can always be merged into a total order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Order {
-    /// The parts, in order of their numbers.
+    /// The order of each partition, sorted by partition number.
     pub parts: Vec<PartOrder>,
 }
 
-/// The order of the operations on one part of the state. Operations that are not in it never took
-/// effect.
+/// The order of the operations on one partition of the state. Operations that are not listed never
+/// took effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PartOrder {
-    /// What people call the part, such as the key `x`.
+    /// The display name of the partition, such as the key `x`.
     pub part: Option<String>,
-    /// The operations as they took effect.
+    /// The operations, in the order in which they took effect.
     pub operations: Vec<OperationIndex>,
 }
 
-/// Why a history breaks the promise.
+/// Evidence that a history violates a consistency model.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Evidence {
-    /// A stable code without names and numbers, such as `stale-read`.
+    /// A stable reason code that contains no names or numbers, such as `stale-read`.
     pub reason: &'static str,
-    /// The part of the state on which it shows, such as the key `x`.
+    /// The partition in which the violation occurs, such as the key `x`.
     pub part: Option<String>,
     /// The operations that cannot be ordered.
     pub window: Vec<OperationIndex>,
-    /// The operation whose completion nothing explains.
+    /// The operation whose result no valid order can explain.
     pub unexplained: OperationIndex,
-    /// The operation that contradicts it, where there is a single one.
+    /// The operation that contradicts `unexplained`, if a single operation does.
     pub contradicted_by: Option<OperationIndex>,
-    /// Why operations come before one another in a circle, for orders weaker than linearizability;
-    /// what a reason rests on stands before it.
+    /// The ordering constraints that form a cycle, for models weaker than linearizability. Each
+    /// constraint is listed after the constraints from which it is derived.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
-    /// Why the model refuses the answer in the states that were possible, in its own words
-    /// ([`crate::Model::refusal`]).
+    /// The model's explanations of why it rejects the result in each possible state (see
+    /// [`crate::Model::refusal`]).
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub refusals: Vec<String>,
-    /// The search for the operation that nothing explains was cut short: an earlier one may break
-    /// the promise.
+    /// Whether the search for the first unexplained operation stopped early. If so, an earlier
+    /// operation may already violate the model.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cut_short: bool,
     pub(crate) sentence: Sentence,
 }
 
-/// One operation before another, with the reason.
+/// An ordering constraint between two operations, and the reason for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Link {
-    /// The first.
+    /// The operation that must come first.
     pub from: OperationIndex,
-    /// The second.
+    /// The operation that must come second.
     pub to: OperationIndex,
-    /// Why.
+    /// The reason why `from` must precede `to`.
     pub why: Why,
 }
 
-/// Why an operation comes before another.
+/// The reason why the first operation of a [`Link`] must precede the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Why {
-    /// One process made both.
+    /// The same process issued both operations, in this order.
     Session,
-    /// The second read what the first wrote.
+    /// The second operation read the value that the first wrote.
     ReadsFrom,
-    /// This operation, of the second's process and before it, read what the first wrote.
+    /// The given read observed the first operation's write and precedes the second operation in the
+    /// same process.
     Follows(OperationIndex),
-    /// This operation saw the first, and yet read what the second wrote in its place.
+    /// The first write was visible to the given read, but the read returned the value of the second
+    /// write.
     Visible(OperationIndex),
-    /// The second had to see the first.
+    /// The first operation must be visible to the second.
     Seen,
-    /// The first read the initial value, which the second replaced.
+    /// The first operation read the initial value, which the second overwrote.
     Initial,
-    /// The first read what is known to have been written before the second.
+    /// The first operation read a value that is known to have been written before the second
+    /// operation.
     Later,
 }
 
 impl Evidence {
-    /// What is wrong, in one sentence for people.
+    /// Returns a human-readable description of the violation.
     #[must_use]
     pub fn sentence(&self) -> &str {
         self.sentence.spoken()
     }
 
-    /// The same sentence with moments called by `name` instead of by their positions: lines of a
-    /// file, or times.
+    /// Returns the description of the violation, using `name` to format each invocation or
+    /// completion, for example as a line number or a time instead of a history position.
     #[must_use]
     pub fn sentence_with(&self, name: &dyn Fn(Moment) -> String) -> String {
         self.sentence.speak(name)

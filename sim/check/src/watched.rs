@@ -1,12 +1,13 @@
-//! Watches of a store, as etcd has them: every change from a revision on, once and in order.
+//! Checks etcd-style watches, which must deliver every change from a starting revision exactly once
+//! and in order.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Judges what a watch brings by what has changed.
+/// Checks the events that a watch delivers against the store's actual changes.
 ///
-/// It needs all changes that the watch wants, by revision: from the store itself, or from a watch
-/// that was there from the beginning and is known to have missed none.
+/// The checker needs every change that matches the watch, by revision. These can come from the
+/// store itself, or from a watch that has run from the start and is known to be complete.
 ///
 /// ```
 /// use squall_check::{WatchFlaw, Watched};
@@ -18,22 +19,24 @@ use std::fmt;
 /// assert_eq!(watch.brings(&changes, 9, &"put x=2"), Err(WatchFlaw::Missed(7)));
 /// ```
 ///
-/// A watch that is told that what it wants is compacted is over, and has kept its promise. What it
-/// should have brought after the last change that it did bring is for the caller to ask for.
+/// A watch that is cancelled because its revision was compacted does not violate the guarantee. The
+/// caller must check for changes that are missing after the last delivered event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watched {
-    /// The first revision of which it has brought nothing yet.
+    /// The lowest revision that the watch has not yet delivered.
     next: u64,
 }
 
-/// What is wrong with what a watch has brought.
+/// A violation of the watch guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum WatchFlaw {
-    /// The changes of this revision should have come first.
+    /// The watch skipped the changes at this revision.
     Missed(u64),
-    /// The watch had passed this revision, or begins after it.
+    /// The watch delivered a revision that it had already passed or that precedes its starting
+    /// revision.
     Repeated(u64),
-    /// At this revision something else has changed, or nothing.
+    /// The delivered change does not match the store's change at this revision, or the store has no
+    /// such change.
     Differs(u64),
 }
 
@@ -43,23 +46,24 @@ impl fmt::Display for WatchFlaw {
             WatchFlaw::Missed(revision) => write!(f, "it has missed revision {revision}"),
             WatchFlaw::Repeated(revision) => write!(f, "it has gone back to revision {revision}"),
             WatchFlaw::Differs(revision) => {
-                write!(f, "something else has changed at revision {revision}")
+                write!(f, "the store has a different change at revision {revision}")
             }
         }
     }
 }
 
 impl Watched {
-    /// A watch from this revision on.
+    /// Creates a checker for a watch that starts at `revision`.
     #[must_use]
     pub const fn from(revision: u64) -> Watched {
         Watched { next: revision }
     }
 
-    /// The watch brings all that has changed at a revision.
+    /// Checks and records an event that delivers all changes at `revision`.
     ///
     /// # Errors
-    /// It should have brought something else.
+    /// Returns an error if the event skips a revision, repeats a revision or does not match
+    /// `changes`.
     pub fn brings<C: PartialEq>(
         &mut self,
         changes: &BTreeMap<u64, C>,

@@ -1,58 +1,64 @@
-//! Isolation levels, and which anomalies each forbids.
+//! Isolation levels and the anomalies that each level forbids.
 //!
-//! A level that implies another forbids all that the other forbids.
+//! A stronger level forbids every anomaly that the levels it implies forbid.
 
 use super::anomaly::{AnomalyKind, Reach};
 use std::fmt;
 
-/// An isolation level. Levels by a name of Elle's mean what they mean there; those that ask more of
-/// the transactions of one process, which may not miss what it did before, are called
-/// `strong-session-…`, or `causal`.
+/// A transaction isolation level. Levels that share a name with one of Elle's have the same meaning
+/// as in Elle. The `strong-session-…` levels and `causal` also require each transaction to observe
+/// the earlier transactions of its process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
-    /// No cycles of overwrites.
+    /// Forbids cycles of write-write dependencies (G0).
     ReadUncommitted,
-    /// Nothing is seen that was aborted or replaced before the commit, or in a circle.
+    /// Forbids aborted reads (G1a), intermediate reads (G1b) and cyclic information flow (G1c).
     ReadCommitted,
-    /// Once a transaction sees another, it goes on seeing it.
+    /// Once a transaction observes a write of another transaction, its later reads observe all of
+    /// that transaction's writes.
     MonotonicAtomicView,
-    /// The same, and each session sees its own past.
+    /// Monotonic atomic view that also respects the order of transactions in each session.
     StrongSessionMonotonicAtomicView,
-    /// A transaction sees others whole or not at all, and what it wrote itself.
+    /// A transaction observes its own writes, and either all or none of the writes of any other
+    /// transaction.
     ReadAtomic,
-    /// The same, and each session sees its own past.
+    /// Read atomic, and each transaction observes the earlier transactions of its session.
     StrongSessionReadAtomic,
-    /// What was read is not replaced by others unseen.
+    /// Forbids lost updates: two transactions cannot both read and then overwrite the same version.
     CursorStability,
-    /// A transaction sees all that happened before it, in its session or by what it read.
+    /// A transaction observes every transaction that precedes it through session order or
+    /// write-read dependencies.
     Causal,
-    /// A transaction sees a prefix of one order of commits.
+    /// Each transaction observes a prefix of a single global commit order.
     Prefix,
-    /// The same, and each session sees its own past.
+    /// Prefix consistency, and each transaction observes the earlier transactions of its session.
     StrongSessionPrefix,
-    /// Snapshots without lost updates, which need not agree on one order of commits.
+    /// Transactions read from snapshots and lose no updates, but the snapshots need not agree on a
+    /// global commit order.
     ParallelSnapshot,
-    /// The same, and each session sees its own past.
+    /// Parallel snapshot isolation, and each transaction observes the earlier transactions of its
+    /// session.
     StrongSessionParallelSnapshot,
-    /// No anti-dependency closes a cycle between items.
+    /// Forbids cycles that contain item anti-dependencies (G2-item).
     RepeatableRead,
-    /// A snapshot of one order of commits, without lost updates; what a transaction wrote itself it
-    /// may see only once it has committed.
+    /// Snapshot isolation, except that a transaction need not observe its own writes before it
+    /// commits.
     ExternalSnapshot,
-    /// A snapshot of one order of commits, without lost updates.
+    /// Each transaction reads from a snapshot of a single global commit order, and no updates are
+    /// lost.
     Snapshot,
-    /// The same, and each session sees its own past.
+    /// Snapshot isolation, and each transaction observes the earlier transactions of its session.
     StrongSessionSnapshot,
-    /// As if one after another.
+    /// Transactions appear to execute in some serial order.
     Serializable,
-    /// The same, in an order that agrees with sessions.
+    /// Serializable in an order that is consistent with session order.
     StrongSessionSerializable,
-    /// The same, in an order that agrees with real time.
+    /// Serializable in an order that is consistent with real time.
     StrictSerializable,
 }
 
 impl Level {
-    /// All levels, none stronger than a later one.
+    /// All levels, sorted so that each level comes after the levels that it implies.
     pub const ALL: [Level; 19] = [
         Level::ReadUncommitted,
         Level::ReadCommitted,
@@ -75,7 +81,7 @@ impl Level {
         Level::StrictSerializable,
     ];
 
-    /// What it is called on the command line, as in Elle.
+    /// Returns the level's command-line name, which follows Elle's naming.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -101,7 +107,7 @@ impl Level {
         }
     }
 
-    /// The level called `name`, by the other names that Elle has for it too.
+    /// Looks up a level by name. Also accepts Elle's aliases, such as `PL-SI`.
     ///
     /// ```
     /// use squall_check::txn::Level;
@@ -122,7 +128,7 @@ impl Level {
         })
     }
 
-    /// The levels right below: what holds at this one holds at those.
+    /// Returns the weaker levels that this level directly implies.
     #[must_use]
     pub fn implies(self) -> &'static [Level] {
         match self {
@@ -155,19 +161,19 @@ impl Level {
         }
     }
 
-    /// Whether it is `other` or implies it.
+    /// Returns true if this level equals or transitively implies `other`.
     #[must_use]
     pub fn covers(self, other: Level) -> bool {
         self == other || self.implies().iter().any(|below| below.covers(other))
     }
 
-    /// Whether each session has to see its own past.
+    /// Returns true if this level requires transactions to respect session order.
     #[must_use]
     pub fn has_sessions(self) -> bool {
         self.covers(Level::StrongSessionMonotonicAtomicView)
     }
 
-    /// Whether an anomaly of this kind rules it out.
+    /// Returns true if an anomaly of this kind violates the level.
     #[must_use]
     pub fn forbids(self, kind: AnomalyKind) -> bool {
         let weakest: &[Level] = match kind {

@@ -1,8 +1,8 @@
-//! Transactions: which anomalies a history of them shows, and which isolation levels it still
-//! agrees with.
+//! Checks transaction histories: finds their anomalies and determines which isolation levels they
+//! satisfy.
 //!
-//! The invariant: an anomaly is reported only with the operations that prove it; a level is `Ok`
-//! only if everything that could break it was looked at.
+//! Invariant: every reported anomaly includes the operations that prove it, and a level is `Ok`
+//! only if every possible violation has been ruled out.
 
 mod anomaly;
 mod append;
@@ -40,99 +40,103 @@ use crate::history::Process;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
-/// The name of the value whose write restores the initial state of a register.
+/// The name of the value that resets a register to its initial state when written.
 const NIL: &str = "nil";
 
-/// How a transaction ended.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TxnOutcome {
-    /// It took effect.
+    /// The transaction committed.
     Committed,
-    /// It did not.
+    /// The transaction aborted and had no effect.
     Aborted,
-    /// Nobody knows. It counts as committed once somebody saw what it wrote.
+    /// The outcome is unknown. The transaction counts as committed if another transaction read one
+    /// of its writes.
     Unknown,
 }
 
-/// A micro-operation of a transaction. Its keys and values are data, as a model tells them and a
-/// file has them, or numbers into [`Transactions`].
+/// A micro-operation of a transaction. Keys and values are either raw data from a model or file, or
+/// indices into the name tables of [`Transactions`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TxnOp<T = u32> {
-    /// Add an element to a list.
+    /// Appends an element to a list.
     Append {
-        /// The list.
+        /// The key of the list.
         key: T,
-        /// The element.
+        /// The element to append.
         value: T,
     },
-    /// Replace a register's value.
+    /// Overwrites the value of a register.
     Write {
-        /// The register.
+        /// The key of the register.
         key: T,
-        /// The value.
+        /// The value to write.
         value: T,
     },
-    /// Read a list.
+    /// Reads a list.
     List {
-        /// The list.
+        /// The key of the list.
         key: T,
-        /// The elements, if it is known what was read.
+        /// The elements that were read, or `None` if the result is unknown.
         values: Option<Vec<T>>,
     },
-    /// Read a register.
+    /// Reads a register.
     Read {
-        /// The register.
+        /// The key of the register.
         key: T,
-        /// The value, if it is known; `Some(None)` is the initial one.
+        /// The value that was read: `None` if the result is unknown, `Some(None)` for the initial
+        /// value.
         value: Option<Option<T>>,
     },
 }
 
-/// A transaction.
+/// A transaction with its timing, outcome and micro-operations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Txn {
-    /// Who asked.
+    /// The process that invoked the transaction.
     pub process: Process,
-    /// The line of its invocation, or of its completion if that is all there is.
+    /// The line number of the invocation, or of the completion if no invocation was recorded.
     pub line: u64,
-    /// Position of the invocation.
+    /// The position of the invocation in the history.
     pub invoked: u64,
-    /// Position of the completion, if it is known to have committed.
+    /// The position of the completion, if the transaction is known to have committed.
     pub completed: Option<u64>,
-    /// How it ended.
+    /// Whether the transaction committed, aborted or has an unknown outcome.
     pub outcome: TxnOutcome,
-    /// What it did, in order.
+    /// The micro-operations, in execution order.
     pub ops: Vec<TxnOp>,
 }
 
 /// A history of transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Transactions {
-    /// In order of invocation.
+    /// The transactions, in invocation order.
     pub txns: Vec<Txn>,
-    /// What the keys are called.
+    /// The name of each key, by key index.
     pub keys: Vec<String>,
-    /// What the values are called. Writing the one called `nil` restores the initial value.
+    /// The name of each value, by value index. Writing the value named `nil` restores the initial
+    /// value.
     pub values: Vec<String>,
-    /// What the transactions are called, if not by their lines in a file.
+    /// The display name of each transaction. If empty, transactions are identified by their line
+    /// numbers.
     pub names: Vec<TxnName>,
-    /// Whether positions say what was before what.
+    /// Whether invocation and completion positions reflect real-time order.
     pub realtime: bool,
 }
 
-/// What a transaction is called.
+/// The display names of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TxnName {
-    /// In full, where it is spoken of first.
+    /// The full name, used when the transaction is first mentioned.
     pub full: String,
-    /// In short, from then on.
+    /// The short name, used for later mentions.
     pub short: String,
 }
 
 impl Transactions {
-    /// How many transactions are known to have committed. If none is, there is nothing to judge,
-    /// and a verdict that all is well says nothing.
+    /// Returns the number of transactions that are known to have committed. If this is zero, a
+    /// passing verdict is vacuous.
     #[must_use]
     pub fn committed(&self) -> usize {
         self.txns.iter().filter(|txn| txn.outcome == TxnOutcome::Committed).count()
@@ -143,13 +147,13 @@ impl Transactions {
         ops.any(|op| matches!(op, TxnOp::Append { .. } | TxnOp::List { .. }))
     }
 
-    /// The value that stands for the initial one in writes.
+    /// Returns the index of the `nil` value, which represents the initial value in writes.
     fn nil(&self) -> Option<u32> {
         self.values.iter().position(|name| name == NIL).map(|index| index as u32)
     }
 
-    /// The same history, but where `nil` is written to a key, reads of its initial value return
-    /// that value. A read and a write then agree exactly if their values are equal.
+    /// Returns the history with reads of the initial value rewritten to `nil` on every key to which
+    /// `nil` is written. A read then matches a write if and only if their values are equal.
     fn with_nil_reads(&self) -> Cow<'_, Transactions> {
         let Some(nil) = self.nil() else { return Cow::Borrowed(self) };
         let mut written = vec![false; self.keys.len()];
@@ -169,7 +173,7 @@ impl Transactions {
         Cow::Owned(history)
     }
 
-    /// How many transactions, operations and elements of lists there are.
+    /// Returns the total number of transactions, operations and list elements.
     fn size(&self) -> usize {
         let size = |op: &TxnOp| match op {
             TxnOp::List { values: Some(values), .. } => 1 + values.len(),
@@ -178,8 +182,8 @@ impl Transactions {
         self.txns.len() + self.txns.iter().flat_map(|txn| &txn.ops).map(size).sum::<usize>()
     }
 
-    /// Lets every clock that gave positions be off by up to `clock_error`: transactions that may
-    /// have overlapped count as overlapping.
+    /// Allows each timestamp to be off by up to `clock_error`, so that transactions that may have
+    /// overlapped are treated as concurrent.
     pub fn tolerate(&mut self, clock_error: u64) {
         for txn in &mut self.txns {
             let bare = txn.completed.is_some_and(|at| at <= txn.invoked);
@@ -190,7 +194,7 @@ impl Transactions {
     }
 }
 
-/// Transactions as sentences name them.
+/// Formats the full names of `txns` as a comma-separated list.
 fn names(history: &Transactions, txns: &[u32]) -> String {
     let name = |&id: &u32| {
         let Txn { process, line, .. } = history.txns[id as usize];
@@ -201,27 +205,28 @@ fn names(history: &Transactions, txns: &[u32]) -> String {
     names.join(", ")
 }
 
-/// A transaction that was named in full before.
+/// Returns the short name of a transaction, for use after its first mention.
 fn short_name(history: &Transactions, id: u32) -> String {
     let given = history.names.get(id as usize).map(|name| name.short.clone());
     given.unwrap_or_else(|| format!("T{}", id + 1))
 }
 
-/// What may be taken for granted about registers, whose order of versions nobody reads.
+/// Assumptions used to infer the version order of registers, which reads do not reveal directly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Assume {
-    /// A transaction that reads a register and then writes it replaces what it read.
+    /// Whether a transaction that reads and then writes a register overwrites the version that it
+    /// read.
     pub writes_follow_reads: bool,
-    /// Each register by itself is sequentially consistent.
+    /// Whether each individual register is sequentially consistent.
     pub sequential_keys: bool,
-    /// Each register by itself is linearizable.
+    /// Whether each individual register is linearizable.
     pub linearizable_keys: bool,
-    /// Whatever is read was written in this history, or is the initial value.
+    /// Whether every value read is either the initial value or written within this history.
     pub closed: bool,
 }
 
 impl Default for Assume {
-    /// What holds at every level from read committed on, and nothing else.
+    /// Returns only the assumptions that hold at read committed and all stronger levels.
     fn default() -> Self {
         Assume {
             writes_follow_reads: true,

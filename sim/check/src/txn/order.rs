@@ -1,12 +1,12 @@
-//! The orders that come with a history: of each process, and of real time.
+//! Builds the process-order and real-time edges of the dependency graph.
 //!
-//! The invariant: edges are few, and their transitive closure is the whole order.
+//! Invariant: the edge set is sparse, but its transitive closure is the full order.
 
 use super::graph::{Edge, EdgeKind};
 use super::{Transactions, TxnOutcome};
 use crate::fixed::FixedMap;
 
-/// Edges between the transactions that `live` names, of the order of processes.
+/// Adds process-order edges between the committed transactions that are marked in `live`.
 pub(super) fn process_edges(history: &Transactions, live: &[bool], edges: &mut Vec<Edge>) {
     let mut last = FixedMap::default();
     for (id, txn) in (0..).zip(&history.txns) {
@@ -19,14 +19,14 @@ pub(super) fn process_edges(history: &Transactions, live: &[bool], edges: &mut V
     }
 }
 
-/// Edges between the transactions that `live` names, of the order of real time. Only those are kept
-/// that have completed and that nothing completed is known to follow.
+/// Adds real-time edges between the transactions that are marked in `live`. Edges start only at the
+/// frontier: completed transactions that no other completed transaction is known to follow.
 pub(super) fn realtime_edges(history: &Transactions, live: &[bool], edges: &mut Vec<Edge>) {
-    // Intervals are closed: at one instant what begins does so before anything ends.
+    // Intervals are closed, so at equal timestamps invocations sort before completions.
     let mut events: Vec<(u64, bool, u32)> = Vec::with_capacity(history.txns.len() * 2);
     for (id, txn) in (0..).zip(&history.txns).filter(|&(id, _)| live[id as usize]) {
         match txn.completed {
-            // Without an invocation, nothing is known about when it began.
+            // No invocation was recorded, so the start time is unknown.
             Some(at) if at <= txn.invoked => events.push((at, true, id)),
             Some(at) => events.extend([(txn.invoked, false, id), (at, true, id)]),
             None => events.push((txn.invoked, false, id)),

@@ -1,7 +1,7 @@
-//! Orders of transactions by which a level is seen to hold.
+//! Builds witness orders, which prove that a history satisfies an isolation level.
 //!
-//! An order is made of the edges by which its level was judged. Whether it shows the level is for
-//! the verifier to say, which knows nothing of edges.
+//! A witness is derived from the dependency edges that were used to check the level. The verifier
+//! validates the witness independently, without using those edges.
 
 use super::append::Findings;
 use super::graph::{EdgeKind, Graph, PROCESS, REALTIME, RW, WR, WW, components};
@@ -10,32 +10,35 @@ use super::weak::{self, Visible};
 use super::{Transactions, TxnOutcome};
 use crate::fixed::places_by;
 
-/// An order of the transactions that took effect, by which a level is seen to hold.
+/// An order of the transactions that took effect, which proves that a history satisfies an
+/// isolation level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TxnOrder {
-    /// The level; what it implies holds too.
+    /// The level that this order proves, along with all the levels that it implies.
     pub level: Level,
-    /// The transactions as they committed, by their places in the history.
+    /// The indices of the transactions, in commit order.
     pub commits: Vec<u32>,
-    /// For each of them, how many had committed when it took its snapshot. Empty if all before it
-    /// had, and for levels that know no snapshots.
+    /// For each entry of `commits`, the number of transactions that had committed when its snapshot
+    /// was taken. Empty if every snapshot includes all earlier commits, or if the level does not
+    /// use snapshots.
     pub snapshots: Vec<u32>,
 }
 
-/// What orders are made of.
+/// The analysis results from which witness orders are built.
 pub(super) struct Grounds<'g> {
     pub(super) history: &'g Transactions,
     pub(super) findings: &'g Findings,
-    /// What is known.
+    /// The graph of known dependencies.
     pub(super) known: &'g Graph,
-    /// The same with guesses at the order of what nobody read, if there are such.
+    /// The known dependencies plus a guessed order of the appends that were never read, if there
+    /// are any.
     pub(super) guessed: Option<&'g Graph>,
-    /// A level at which a search has found an order.
+    /// The serial order found by the search, if any, and the level that it satisfies.
     pub(super) found: Option<(Level, &'g [u32])>,
 }
 
 impl Grounds<'_> {
-    /// An order for `level`, which holds.
+    /// Builds a witness order for `level`, which the history must satisfy.
     pub(super) fn order(&self, level: Level) -> TxnOrder {
         let (commits, snapshots) = match (level, self.found) {
             (_, Some((reached, order))) if reached.covers(level) => (order.to_vec(), Vec::new()),
@@ -79,8 +82,8 @@ impl Grounds<'_> {
         self.sorted(graph.map(|graph| graph.components(u8::MAX)).unwrap_or_default())
     }
 
-    /// The transactions that took effect, by the components of a graph, which are numbered from
-    /// the sinks up.
+    /// Sorts the transactions that took effect topologically, given strongly connected components
+    /// that are numbered in reverse topological order.
     fn sorted(&self, components: Vec<u32>) -> Vec<u32> {
         let mut order = places_by(components.len(), &|id| u64::from(u32::MAX - components[id]));
         order.retain(|&id| self.counts(id));
@@ -92,8 +95,9 @@ impl Grounds<'_> {
         self.findings.live[id as usize] && !aborted
     }
 
-    /// An order of snapshots and commits: of transaction n as 2n and 2n + 1. What a transaction saw
-    /// had committed before its snapshot; what it missed commits after it.
+    /// Orders the snapshot (node 2n) and the commit (node 2n + 1) of each transaction n. Writes
+    /// that a transaction observed commit before its snapshot, and writes that it missed commit
+    /// after its snapshot.
     fn with_snapshots(&self, level: Level) -> (Vec<u32>, Vec<u32>) {
         let prefix = matches!(level, Level::Prefix | Level::StrongSessionPrefix);
         let guess = !prefix;

@@ -1,40 +1,42 @@
-//! Histories of transactions made to measure: a database that keeps one level and no stronger one.
+//! Generates transaction histories by simulating a database that provides one isolation level and
+//! no stronger level.
 //!
-//! A recipe is a pure function of its fields, and its history keeps its level.
+//! The generated history depends only on the generator's fields and always satisfies the configured
+//! level.
 
 use super::{Transactions, Txn, TxnOp, TxnOutcome};
 use crate::history::Process;
 use crate::recipe::Words;
 
-/// The level that the database keeps.
+/// The isolation level that the simulated database provides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// Every transaction happens at one instant.
+    /// Each transaction executes atomically at a single point in time.
     StrictSerializable,
-    /// Every transaction reads a snapshot of when it began, and the first to commit wins.
+    /// Each transaction reads from a snapshot taken at its start, and the first committer wins.
     Snapshot,
-    /// Every read sees what is committed just then; writes happen at the commit.
+    /// Each read returns the latest committed value, and writes are applied at commit.
     ReadCommitted,
 }
 
-/// How to make a history of transactions.
+/// Parameters for generating a random transaction history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TxnRecipe {
-    /// Where all choices come from.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// How many transactions are in flight at most.
+    /// The maximum number of concurrent transactions.
     pub clients: u32,
-    /// How many transactions there are.
+    /// The total number of transactions.
     pub transactions: u32,
-    /// How many keys are in use at a time.
+    /// The number of keys in use at any time.
     pub keys: u32,
-    /// How often a key is written before another takes its place.
+    /// The number of writes to a key before it is replaced by a fresh key.
     pub writes_per_key: u32,
-    /// How many micro-operations a transaction has at most.
+    /// The maximum number of micro-operations per transaction.
     pub ops_max: u32,
-    /// Lists that are appended to, instead of registers.
+    /// Whether keys are append-only lists instead of registers.
     pub lists: bool,
-    /// The level that is kept.
+    /// The isolation level that the generated history satisfies.
     pub isolation: Isolation,
 }
 
@@ -53,7 +55,6 @@ impl Default for TxnRecipe {
     }
 }
 
-/// A transaction in flight.
 struct Flight {
     place: usize,
     began: u64,
@@ -65,16 +66,16 @@ struct Database {
     words: Words,
     clock: u64,
     history: Transactions,
-    /// The values of each key with the instants of their commits, oldest first.
+    /// The versions of each key as (commit time, value), oldest first.
     versions: Vec<Vec<(u64, u32)>>,
-    /// The keys in use, and how often each was chosen for a write.
+    /// The keys in use, each with the number of writes generated for it.
     active: Vec<(u32, u32)>,
     flights: Vec<Option<Flight>>,
     values: u32,
 }
 
 impl TxnRecipe {
-    /// Makes the history.
+    /// Generates the history.
     #[must_use]
     pub fn make(self) -> Transactions {
         let keys = self.keys.max(1);
@@ -170,7 +171,7 @@ impl Database {
         }
     }
 
-    /// Gives a read its value, as of instant `at` and with the transaction's own writes.
+    /// Fills in the result of a read from the state at time `at` and the transaction's own writes.
     fn read(&mut self, place: usize, op: usize, at: u64) {
         let txn = &mut self.history.txns[place];
         let (before, rest) = txn.ops.split_at_mut(op);

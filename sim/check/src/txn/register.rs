@@ -1,6 +1,7 @@
-//! Registers that are read and written: nobody reads the order of versions, so it is inferred.
+//! Analyses read-write registers. Reads do not reveal a register's version order, so the order is
+//! inferred.
 //!
-//! The invariant: a version is put before another only for a reason that [`Assume`] allows.
+//! Invariant: two versions are ordered only by a rule that the [`Assumptions`] permit.
 
 use super::anomaly::AnomalyKind;
 use super::append::{Findings, Writer};
@@ -9,26 +10,26 @@ use super::{Assume, Transactions, Txn, TxnOp, TxnOutcome};
 use crate::fixed::FixedMap;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For each key the values in the order in which they were installed, where that is known.
+/// The values of each key in installation order, for the keys whose version order is known.
 pub type Versions = BTreeMap<u32, Vec<u32>>;
 
 struct Registers<'t> {
     history: &'t Transactions,
-    /// Orders of versions that need not be inferred.
+    /// Version orders supplied by the caller, which need no inference.
     given: &'t Versions,
     assume: Assume,
     findings: Findings,
-    /// Versions of each key, one before the other; `None` is the initial one.
+    /// For each key, the (earlier, later) pairs of versions. `None` is the initial version.
     orders: Vec<BTreeSet<(Option<u32>, u32)>>,
-    /// Which transactions put one version of a key before another.
+    /// The transactions that justify each ordered pair of versions.
     reasons: FixedMap<(u32, Option<u32>, u32), [u32; 2]>,
-    /// Who read each version of each key.
+    /// The transactions that read each version of each key.
     readers: FixedMap<(u32, Option<u32>), Vec<u32>>,
-    /// Values of each key that somebody wrote.
+    /// The values written to each key.
     written: Vec<Vec<u32>>,
 }
 
-/// What the reads and writes of `history` say.
+/// Infers dependencies and finds non-cycle anomalies in a history of register operations.
 pub(super) fn findings(history: &Transactions, given: &Versions, assume: Assume) -> Findings {
     let keys = history.keys.len();
     let mut registers = Registers {
@@ -93,7 +94,8 @@ impl<'t> Registers<'t> {
         }
     }
 
-    /// What each transaction sees of itself, and what of others.
+    /// Checks each committed transaction for internal consistency, and checks its reads of other
+    /// transactions' writes.
     fn look_inside(&mut self) {
         for (id, txn) in self.committed() {
             let mut seen: FixedMap<u32, Option<u32>> = FixedMap::default();
@@ -105,7 +107,7 @@ impl<'t> Registers<'t> {
                     TxnOp::Read { key, value: Some(value) } => match seen.insert(key, value) {
                         Some(before) if before != value => {
                             let sentence = format!(
-                                "it read {} = {} where it had to be {}.",
+                                "it read {} = {} but should have read {}.",
                                 self.name(key),
                                 self.value(value),
                                 self.value(before)
@@ -122,24 +124,25 @@ impl<'t> Registers<'t> {
         }
     }
 
-    /// A value that comes from another transaction.
+    /// Records a read of another transaction's write, and reports unwritten, future, aborted and
+    /// intermediate reads.
     fn stranger(&mut self, id: u32, key: u32, value: Option<u32>) {
         self.readers.entry((key, value)).or_default().push(id);
         let Some(version) = value else { return };
         let shown = format!("{} = {}", self.name(key), self.value(value));
         let Some(&writer) = self.findings.writers.get(&(key, version)) else {
             if self.assume.closed {
-                let sentence = format!("it read {shown}, but nothing wrote that.");
+                let sentence = format!("it read {shown}, but no transaction wrote that value.");
                 self.findings.report(AnomalyKind::UnwrittenRead, [id], sentence);
             }
             return;
         };
         let (kind, problem) = if writer.txn == id {
-            (AnomalyKind::FutureRead, "before it wrote that itself")
+            (AnomalyKind::FutureRead, "before writing that value itself")
         } else if self.history.txns[writer.txn as usize].outcome == TxnOutcome::Aborted {
-            (AnomalyKind::G1a, "though the transaction that wrote that was aborted")
+            (AnomalyKind::G1a, "from a transaction that aborted")
         } else if !writer.last {
-            (AnomalyKind::G1b, "though the transaction that wrote that wrote it again")
+            (AnomalyKind::G1b, "from a transaction that later overwrote it")
         } else {
             return;
         };
@@ -147,7 +150,8 @@ impl<'t> Registers<'t> {
         self.findings.report(kind, [id, writer.txn], sentence);
     }
 
-    /// Reads before writes in one transaction, and the initial value before all others.
+    /// Infers version order from two rules: a transaction's write follows the version that it read,
+    /// and the initial value precedes all others.
     fn follow_reads(&mut self) {
         for (id, txn) in self.committed() {
             for touch in touches(txn) {
@@ -178,7 +182,8 @@ impl<'t> Registers<'t> {
         }
     }
 
-    /// The order of versions that processes or real time give to a key.
+    /// Infers version order from process order or real time, if keys are assumed to be sequential
+    /// or linearizable.
     fn follow_sessions(&mut self) {
         let (sequential, linearizable) =
             (self.assume.sequential_keys, self.assume.linearizable_keys);
@@ -206,7 +211,7 @@ impl<'t> Registers<'t> {
                             Some(value) => {
                                 self.put_before(old.key, old.last, value, [*one, *two]);
                             }
-                            // Back to the initial value: no order has that.
+                            // No version order can return to the initial value.
                             None => self.cyclic(old.key, &[*one, *two]),
                         }
                     }
@@ -223,13 +228,12 @@ impl<'t> Registers<'t> {
         self.reasons.entry((key, before, after)).or_insert(shown);
     }
 
-    /// These transactions put versions of a key in a circle.
     fn cyclic(&mut self, key: u32, txns: &[u32]) {
-        let sentence = format!("they put versions of {} in a circle.", self.name(key));
+        let sentence = format!("they imply a cycle in the version order of {}.", self.name(key));
         self.findings.report(AnomalyKind::CyclicVersions, txns, sentence);
     }
 
-    /// The transactions that show a circle of versions of a key.
+    /// Returns the transactions that justify a cycle in the version order of `key`.
     fn circle(&self, key: u32, pairs: &[(u32, u32)]) -> Vec<u32> {
         let edge = |&(from, to): &(u32, u32)| Edge {
             from,
@@ -251,7 +255,7 @@ impl<'t> Registers<'t> {
         txns.into_iter().collect()
     }
 
-    /// Versions of a key must have an order.
+    /// Reports cyclic version orders, and records whether every key's versions are totally ordered.
     fn check_orders(&mut self) {
         for key in 0..self.orders.len() as u32 {
             let order = &self.orders[key as usize];
@@ -319,7 +323,8 @@ impl<'t> Registers<'t> {
         self.findings.edges.sort_unstable();
     }
 
-    /// Transactions that read the same version of a key and both wrote it.
+    /// Reports pairs of transactions that read the same version of a key and then both wrote the
+    /// key.
     fn lost_updates(&mut self) {
         let mut updates: Vec<(u32, Option<u32>, u32)> = Vec::new();
         for (id, txn) in self.committed() {
@@ -344,14 +349,14 @@ impl<'t> Registers<'t> {
     }
 }
 
-/// What a transaction did to one key.
+/// A summary of one transaction's reads and writes of one key.
 struct Touch {
     key: u32,
-    /// The version that it read or wrote first.
+    /// The first version that the transaction read or wrote.
     first: Option<u32>,
-    /// The version that it left or saw last.
+    /// The last version that the transaction read or wrote.
     last: Option<u32>,
-    /// It read the key before it wrote it.
+    /// Whether the first access was a read.
     read: bool,
     wrote: bool,
 }

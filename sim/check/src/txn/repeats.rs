@@ -1,10 +1,10 @@
-//! Values that are written to a key more than once, where the initial value counts as written.
+//! Handles values that are written to a key more than once. The initial value counts as one write.
 //!
-//! The analysis needs to know which write each read observed. [`Repeats`] gives every such write a
-//! value of its own and lists the observations that could stem from several of them. Choosing a
-//! [`Source`] for each gives a history of distinct values, and a level holds exactly if it holds
-//! for some choice. Observations without a choice are left out, so that an anomaly of what remains
-//! is an anomaly of every choice.
+//! The analysis needs to know which write each read observed. [`RepeatedValues`] gives each write
+//! of a repeated value a unique value, and lists the observations that could come from several
+//! writes. Choosing a [`Source`] for each observation yields a history of distinct values, and a
+//! level holds if and only if it holds for some choice. Observations with no chosen source are
+//! omitted, so any anomaly in the remaining history is an anomaly under every choice.
 
 use super::register::Versions;
 use super::{Transactions, TxnOp, TxnOutcome};
@@ -16,9 +16,10 @@ use std::ops::Range;
 pub(super) struct Write {
     pub(super) txn: u32,
     pub(super) op: usize,
-    /// The distinct value that replaces the repeated one.
+    /// The unique value that replaces the repeated value.
     value: u32,
-    /// Whether others may observe it at read committed: neither aborted nor intermediate.
+    /// Whether other transactions may observe this write under read committed, i.e. it is neither
+    /// aborted nor intermediate.
     pub(super) visible: bool,
 }
 
@@ -26,13 +27,13 @@ pub(super) struct Write {
 pub(super) struct Group {
     pub(super) key: u32,
     pub(super) value: u32,
-    /// Whether the value is also the initial one.
+    /// Whether the value is also the key's initial value.
     pub(super) initial: bool,
-    /// The visible writes by the time at which they ended, then the others.
+    /// The visible writes sorted by end time, followed by the other writes.
     pub(super) writes: Vec<Write>,
-    /// How many of the writes are visible.
+    /// The number of visible writes.
     pub(super) visible: usize,
-    /// The slots of the value's occurrences in the key's version order.
+    /// The range of slots for this value's occurrences in the key's version order.
     pub(super) occurrences: Range<usize>,
 }
 
@@ -40,41 +41,42 @@ pub(super) struct Group {
 #[derive(Clone, Copy)]
 pub(super) struct Slot {
     pub(super) group: usize,
-    /// The transaction and operation that read a register. `None` for an occurrence in a version
-    /// order: the longest list read of the key, or the order that the user gave.
+    /// The transaction and operation index of a register read. `None` for an occurrence in a
+    /// version order, which is either the longest list read of the key or an order supplied by the
+    /// user.
     pub(super) read: Option<(u32, usize)>,
 }
 
-/// Where an observed value came from.
+/// The origin of an observed value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Source {
     Initial,
-    /// An index into [`Group::writes`].
+    /// An index into [`WriteGroup::writes`].
     Write(usize),
 }
 
-/// For each slot, its source if one has been chosen.
+/// The source chosen for each slot, if any.
 pub(super) type Choices = Vec<Option<Source>>;
 
-/// The repeated values of a history.
+/// An index of the repeated values in a history and of their observations.
 pub(super) struct Repeats<'t> {
     pub(super) history: &'t Transactions,
     pub(super) groups: Vec<Group>,
-    /// Occurrences first, then reads in the order of the history.
+    /// Slots for version-order occurrences, followed by slots for register reads in history order.
     pub(super) slots: Vec<Slot>,
     versions: &'t Versions,
-    /// The index of the group of each repeated key and value.
+    /// Maps each repeated (key, value) pair to its group index.
     indices: FixedMap<(u32, u32), usize>,
-    /// The longest list read of each key; the first, if several are as long.
+    /// The longest list read of each key. Ties go to the earliest read.
     pub(super) longest: Vec<&'t [u32]>,
-    /// The history with distinct writes, in which reads of repeated values are unknown.
+    /// The history with all writes made distinct and all reads of repeated values marked unknown.
     distinct: Transactions,
-    /// The original of each value that `distinct` adds.
+    /// The original value behind each new value in `distinct`.
     added: Vec<u32>,
 }
 
 impl<'t> Repeats<'t> {
-    /// Returns `None` if all written values are distinct.
+    /// Indexes the repeated values in `history`. Returns `None` if all written values are distinct.
     pub(super) fn find(history: &'t Transactions, versions: &'t Versions) -> Option<Self> {
         let repeated = repeated_values(history);
         if repeated.is_empty() {
@@ -130,7 +132,8 @@ impl<'t> Repeats<'t> {
         }
     }
 
-    /// An occurrence beyond the number of writes can have no source, and gets no slot.
+    /// Adds a slot for each occurrence of a repeated value in a version order. Occurrences in
+    /// excess of the number of writes have no possible source and get no slot.
     fn list_occurrences(&mut self) {
         let mut counts = vec![0; self.groups.len()];
         for (key, &longest) in (0..).zip(&self.longest) {
@@ -148,7 +151,7 @@ impl<'t> Repeats<'t> {
 
     fn list_reads(&mut self, nil: Option<u32>) {
         for (id, txn) in (0..).zip(&self.history.txns) {
-            // For each key, the transaction's last write, until a read contradicts it.
+            // The transaction's last write to each key, kept until a read contradicts it.
             let mut own: FixedMap<u32, (u32, usize)> = FixedMap::default();
             let distinct = &mut self.distinct.txns[id as usize].ops;
             for (op, original) in txn.ops.iter().enumerate() {
@@ -178,23 +181,23 @@ impl<'t> Repeats<'t> {
         }
     }
 
-    /// The index of the group of a key and value, if the value is repeated.
+    /// Returns the group index of `value` on `key`, or `None` if the value is not repeated.
     pub(super) fn group_of(&self, key: u32, value: u32) -> Option<usize> {
         self.indices.get(&(key, value)).copied()
     }
 
-    /// The value of the original history that a value of a resolved one stands for.
+    /// Maps a value of a resolved history back to its value in the original history.
     pub(super) fn original(&self, value: u32) -> u32 {
         let added = (value as usize).checked_sub(self.history.values.len());
         added.map_or(value, |index| self.added[index])
     }
 
-    /// No choice for any slot.
+    /// Returns choices in which no slot has a source.
     pub(super) fn unchosen(&self) -> Choices {
         vec![None; self.slots.len()]
     }
 
-    /// The sources of a slot that read committed allows.
+    /// Returns the sources that read committed allows for `slot`.
     pub(super) fn visible_sources(&self, slot: Slot) -> impl Iterator<Item = Source> {
         let group = &self.groups[slot.group];
         let reader = slot.read.map(|(txn, _)| txn);
@@ -203,7 +206,8 @@ impl<'t> Repeats<'t> {
         initial.into_iter().chain(writes.map(Source::Write))
     }
 
-    /// The choices that every level from read committed on leaves no alternative to.
+    /// Returns choices for the slots that have only one possible source under read committed and
+    /// stronger levels.
     pub(super) fn forced(&self) -> Choices {
         let only = |(index, &slot): (usize, &Slot)| {
             let is_first = self.groups[slot.group].occurrences.start == index;
@@ -214,7 +218,8 @@ impl<'t> Repeats<'t> {
         self.slots.iter().enumerate().map(only).collect()
     }
 
-    /// The history of distinct values that `choices` make, and its version orders.
+    /// Applies `choices` and returns the resulting history of distinct values and its version
+    /// orders.
     pub(super) fn resolve(&self, choices: &[Option<Source>]) -> (Transactions, Versions) {
         let mut resolved = self.distinct.clone();
         for (slot, choice) in self.slots.iter().zip(choices) {
@@ -235,8 +240,8 @@ impl<'t> Repeats<'t> {
         (resolved, self.versions.iter().filter_map(order).collect())
     }
 
-    /// By distinct value: whether it is an append that an occurrence without a choice may stem
-    /// from. Left in the history, it would count as unread.
+    /// Marks, by distinct value, the appends that could be the source of an unresolved occurrence.
+    /// They must be omitted from the history, or they would be treated as never read.
     fn omitted_appends(&self, choices: &[Option<Source>]) -> Vec<bool> {
         let mut omitted = vec![false; self.distinct.values.len()];
         for group in &self.groups {
@@ -251,8 +256,8 @@ impl<'t> Repeats<'t> {
         omitted
     }
 
-    /// Renames the elements of the lists that a transaction read, and removes or makes unknown
-    /// whatever depends on a missing choice.
+    /// Renames the elements in a transaction's list reads. Operations that depend on an unresolved
+    /// slot are removed or marked unknown.
     fn omit_unresolved(
         &self,
         id: u32,
@@ -264,8 +269,8 @@ impl<'t> Repeats<'t> {
         let writes = |key: u32| {
             original.iter().any(|op| matches!(op, TxnOp::Write { key: it, .. } if *it == key))
         };
-        // An update is judged by the first thing that its transaction did to the key, so a later
-        // read must not move into the place of an omitted operation.
+        // Updates are detected from a transaction's first access to a key, so a later read must not
+        // become the first access when an earlier operation is omitted.
         let mut incomplete: Vec<u32> = Vec::new();
         for (op, before) in ops.iter_mut().zip(original) {
             match op {
@@ -286,7 +291,8 @@ impl<'t> Repeats<'t> {
         ops.retain(|op| !matches!(op, TxnOp::Append { value, .. } if omitted[*value as usize]));
     }
 
-    /// A list without its unresolved elements, or `None` if the version that was read is unknown.
+    /// Returns `list` without its unresolved elements, or `None` if the version that was read is
+    /// unknown.
     fn resolve_list(
         &self,
         reader: u32,
@@ -295,7 +301,7 @@ impl<'t> Repeats<'t> {
         choices: &[Option<Source>],
     ) -> Option<Vec<u32>> {
         let longest = self.longest[key as usize];
-        // Occurrences are those of the longest list. Any other order is an anomaly of its own.
+        // Slots refer to the longest list. A list that diverges from it is a separate anomaly.
         if !longest.starts_with(list) && longest.iter().chain(list).any(|&it| self.repeats(key, it))
         {
             return None;
@@ -311,7 +317,8 @@ impl<'t> Repeats<'t> {
         self.indices.contains_key(&(key, value))
     }
 
-    /// The distinct values of a prefix of a key's version order; `None` where no choice is made.
+    /// Maps a prefix of a key's version order to distinct values. Unresolved elements become
+    /// `None`.
     fn rename(&self, key: u32, order: &[u32], choices: &[Option<Source>]) -> Vec<Option<u32>> {
         let mut counts: FixedMap<u32, usize> = FixedMap::default();
         let rename = |&value: &u32| {
@@ -333,13 +340,13 @@ impl Group {
     }
 }
 
-/// When a transaction completed, or when it began if it never did.
+/// Returns a transaction's completion time, or its invocation time if it never completed.
 pub(super) fn ended(history: &Transactions, txn: u32) -> u64 {
     let txn = &history.txns[txn as usize];
     txn.completed.unwrap_or(txn.invoked)
 }
 
-/// The keys and values that are written more than once, in the order of their second writes.
+/// Returns the (key, value) pairs that are written more than once, ordered by their second write.
 fn repeated_values(history: &Transactions) -> Vec<(u32, u32)> {
     let nil = history.nil();
     let mut counts: FixedMap<(u32, u32), u32> = FixedMap::default();

@@ -1,7 +1,7 @@
-//! The whole judgement on a history of transactions.
+//! Analyses a transaction history and reports its anomalies and a verdict for each isolation level.
 //!
-//! The invariant: a level without an anomaly against it is `Ok` only if its order of versions is
-//! known, or an order of commits was found; else it is `Undecided`.
+//! Invariant: a level that no anomaly violates is `Ok` only if the version order is known or a
+//! commit order was found. Otherwise the level is `Undecided`.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::append::{self, Findings};
@@ -19,54 +19,54 @@ use super::{Assume, Transactions, register, serial, sources};
 use crate::verdict::Budget;
 use std::collections::BTreeMap;
 
-/// What is known about one level.
+/// The verdict for one isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LevelVerdict {
-    /// The history is consistent with it.
+    /// The history satisfies the level.
     Ok,
-    /// It is not.
+    /// The history violates the level.
     Violated,
-    /// It is not known.
+    /// The checker could not decide whether the level holds.
     Undecided,
 }
 
-/// Everything found in a history.
+/// The result of analysing a transaction history.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// What is wrong, the gravest first.
+    /// The anomalies found, most severe first.
     pub anomalies: Vec<Anomaly>,
-    /// Every level.
+    /// The verdict for each isolation level.
     pub levels: Vec<(Level, LevelVerdict)>,
-    /// For each of the strongest levels that hold, an order of the transactions that shows it.
+    /// A witness order for each of the strongest levels that hold.
     pub orders: Vec<TxnOrder>,
 }
 
-/// The judgement on one level.
+/// The result of checking one isolation level.
 #[derive(Clone, Debug)]
 pub struct Judgement {
-    /// Whether it holds.
+    /// Whether the history satisfies the level.
     pub verdict: LevelVerdict,
-    /// The anomalies that rule it out.
+    /// The anomalies that violate the level.
     pub against: Vec<Anomaly>,
-    /// An order that shows it, or a stronger level, if it holds.
+    /// A witness order for this level or a stronger one, if the level holds.
     pub order: Option<TxnOrder>,
 }
 
 impl Report {
-    /// What is known about `level`.
+    /// Returns the verdict for `level`.
     #[must_use]
     pub fn at(&self, level: Level) -> LevelVerdict {
         let found = self.levels.iter().find(|entry| entry.0 == level);
         found.map_or(LevelVerdict::Undecided, |entry| entry.1)
     }
 
-    /// An order that shows `level`, if it holds.
+    /// Returns a witness order for `level`, if the level holds.
     #[must_use]
     pub fn order(&self, level: Level) -> Option<&TxnOrder> {
         self.orders.iter().find(|order| order.level.covers(level))
     }
 
-    /// The strongest levels that hold: those that no other one that holds implies.
+    /// Returns the satisfied levels that no other satisfied level implies.
     #[must_use]
     pub fn strongest(&self) -> Vec<Level> {
         let held: Vec<Level> = self
@@ -80,7 +80,7 @@ impl Report {
         held.iter().copied().filter(|level| !implied(level)).collect()
     }
 
-    /// The weakest levels that do not hold, each with an anomaly that rules it out.
+    /// Returns the weakest violated levels, each with an anomaly that violates it.
     #[must_use]
     pub fn ruled_out(&self) -> Vec<(Level, &Anomaly)> {
         let lost: Vec<Level> = self
@@ -99,7 +99,7 @@ impl Report {
         .collect()
     }
 
-    /// The kinds of anomalies, each once, with how often it is written out.
+    /// Returns the number of reported anomalies of each kind.
     #[must_use]
     pub fn kinds(&self) -> BTreeMap<AnomalyKind, usize> {
         let mut kinds = BTreeMap::new();
@@ -110,15 +110,15 @@ impl Report {
     }
 }
 
-/// Finds the anomalies of `history` and judges every level by them. Registers whose order of
-/// versions is not known are searched for a serial order for as long as `budget` lasts.
+/// Finds the anomalies in `history` and returns a verdict for every isolation level. If the version
+/// order of the registers is unknown, searches for a serial order until `budget` is exhausted.
 #[must_use]
 pub fn analyze(history: &Transactions, assume: Assume, budget: Budget) -> Report {
     analyze_with_versions(history, &Versions::new(), assume, budget)
 }
 
-/// The same for registers of which the order of versions is known: for each key the values in the
-/// order in which they were installed, all that took effect. Keys and values are numbers into
+/// Like [`analyze`], but for registers with known version orders. For each key, `versions` lists
+/// every value that took effect, in installation order. Keys and values are indices into
 /// [`Transactions::keys`] and [`Transactions::values`].
 #[must_use]
 pub fn analyze_with_versions(
@@ -130,7 +130,7 @@ pub fn analyze_with_versions(
     report(history, versions, (None, assume), budget)
 }
 
-/// The same, where perhaps one level alone is `asked` for.
+/// Analyses `history`. If a single level is `requested`, other levels may be left undecided.
 fn report(
     history: &Transactions,
     versions: &Versions,
@@ -143,7 +143,7 @@ fn report(
     }
 }
 
-/// The same for a history in which no value is written to a key twice.
+/// Analyses a history in which no value is written to the same key twice.
 pub(super) fn report_distinct(
     history: &Transactions,
     versions: &Versions,
@@ -154,8 +154,9 @@ pub(super) fn report_distinct(
     let mut anomalies = std::mem::take(&mut findings.anomalies);
     anomalies.extend(cycles(&graph));
     let mut serial = serial::of_distinct(history, &findings, &anomalies, (asked, assume), budget);
-    // Saturation takes memory for every pair of a transaction and a session. A serial order that
-    // follows the sessions already shows every level that it would decide.
+    // Saturation needs memory for every (transaction, session) pair. Skip it if a serial order that
+    // respects sessions was found, since that order already proves every level that saturation
+    // decides.
     let reached = serial.as_ref().and_then(|serial| serial.order.as_ref()).map(|order| order.0);
     if !reached.is_some_and(Level::has_sessions) {
         weak_levels(history, &findings, &graph, &mut anomalies);
@@ -201,7 +202,7 @@ pub(super) fn report_distinct(
     report
 }
 
-/// Completes the sentence of each anomaly with the names of its transactions.
+/// Completes each anomaly's message with the names of its transactions.
 pub(super) fn describe(history: &Transactions, anomalies: &mut [Anomaly]) {
     for anomaly in anomalies {
         anomaly.sentence = if anomaly.cycle.is_empty() {
@@ -212,7 +213,7 @@ pub(super) fn describe(history: &Transactions, anomalies: &mut [Anomaly]) {
     }
 }
 
-/// Whether a level is decided by what transactions read, whatever order versions had.
+/// Returns true if `level` can be decided from the reads alone, without knowing the version order.
 fn is_polynomial(level: Level) -> bool {
     matches!(
         level,
@@ -227,8 +228,9 @@ fn is_polynomial(level: Level) -> bool {
     )
 }
 
-/// Whether guesses have a level of snapshots broken: another order of what nobody read might keep
-/// it. Of the other levels, which ask nothing of writes in conflict, none depends on that order.
+/// Returns true if the guessed version order violates a snapshot level. A different order of the
+/// unread appends might still satisfy it. The other levels do not constrain write conflicts, so
+/// they do not depend on the guess.
 fn conflicts(graph: &Graph, level: Level) -> bool {
     let kinds = match level {
         Level::ExternalSnapshot | Level::Snapshot | Level::ParallelSnapshot => WW | WR,
@@ -238,7 +240,7 @@ fn conflicts(graph: &Graph, level: Level) -> bool {
     cycle_with_gaps(graph, kinds, kinds).is_some()
 }
 
-/// Judges `history` by one level.
+/// Checks `history` against a single isolation level.
 #[must_use]
 pub fn judge(history: &Transactions, level: Level, assume: Assume, budget: Budget) -> Judgement {
     let report = report(history, &Versions::new(), (Some(level), assume), budget);
@@ -262,15 +264,15 @@ fn dependencies(history: &Transactions, versions: &Versions, assume: Assume) -> 
     (findings, graph)
 }
 
-/// Levels that cycles of known dependencies do not decide.
+/// Checks the weak levels, which cycles of known dependencies are not enough to decide.
 fn weak_levels(
     history: &Transactions,
     findings: &Findings,
     graph: &Graph,
     anomalies: &mut Vec<Anomaly>,
 ) {
-    // Where all orders of versions are known, what breaks these levels is a cycle without adjacent
-    // anti-dependencies, which has been found already.
+    // If all version orders are known, any violation of these levels is a cycle without adjacent
+    // anti-dependencies, and such cycles have already been reported.
     let apart = |kind: AnomalyKind| match kind {
         AnomalyKind::G0(reach)
         | AnomalyKind::G1c(reach)
@@ -311,19 +313,17 @@ fn weak_levels(
     }
 }
 
-/// The anomaly that a cycle is.
 fn of_cycle(kind: AnomalyKind, cycle: Vec<Edge>) -> Anomaly {
     let txns = cycle.iter().map(|edge| edge.from).collect();
     Anomaly { kind, txns, cycle, sentence: String::new() }
 }
 
-/// A cycle in words.
 fn sentence(history: &Transactions, cycle: &[Edge]) -> String {
     let words: Vec<String> = cycle.iter().map(|edge| reason(history, edge)).collect();
     words.join("; ")
 }
 
-/// Why one transaction is before another, in words.
+/// Explains why the edge's source transaction precedes its target.
 fn reason(history: &Transactions, edge: &Edge) -> String {
     let (from, to) = (super::names(history, &[edge.from]), super::short_name(history, edge.to));
     let key = edge.key.map_or("", |key| &history.keys[key as usize]);
@@ -338,7 +338,7 @@ fn reason(history: &Transactions, edge: &Edge) -> String {
         ),
         EdgeKind::WriteWrite => {
             format!(
-                "{from} wrote {key} before {to} wrote {}, or it would have been seen",
+                "{from} wrote {key} before {to} wrote {}, or its write would have been read",
                 value(edge.after)
             )
         }

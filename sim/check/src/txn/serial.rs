@@ -1,4 +1,4 @@
-//! The exact search for a serial order of transactions.
+//! Exhaustive search for a serial order of transactions.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::append::Findings;
@@ -17,33 +17,33 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
-/// How many transactions are searched without an order of real time to help.
+/// The maximum number of transactions to search without real-time constraints to prune the search.
 const CONCURRENT_MAX: usize = 64;
 
-/// How long the search for fewer transactions without an order may take.
+/// The step budget for minimising a set of transactions that has no serial order.
 const WINDOW_BUDGET: u64 = 200_000;
 
-/// What the exact search says, where the order of versions is not known.
+/// The result of the serial-order search, which runs when the version order is unknown.
 #[derive(Default)]
 pub(super) struct Serial {
-    /// An order, and the level that it keeps.
+    /// The serial order found, if any, and the level that it satisfies.
     pub(super) order: Option<(Level, Vec<u32>)>,
-    /// Transactions that no serial order has all of, whatever others it has, and those that none
-    /// has that agrees with real time.
+    /// A set of transactions that no serial order can contain, whichever others it includes.
+    /// `impossible_in_time` is the equivalent for orders that respect real time.
     impossible: Option<Vec<u32>>,
     impossible_in_time: Option<Vec<u32>>,
 }
 
 impl Serial {
     pub(super) fn anomalies(&self, history: &Transactions) -> Vec<Anomaly> {
-        // Appends are matched against the longest lists, whose readers need not be among those
-        // that are named. So of lists, the claim is about the whole history.
+        // Appends are matched against the longest lists, whose readers may not be among the
+        // reported transactions. For lists, the claim therefore applies to the whole history.
         let lists = history.has_lists();
         let anomaly = |kind, txns: &Vec<u32>, order: &str| {
             let sentence = match txns.len() {
-                _ if lists => format!("with these, the history has no {order}."),
-                1 => format!("no {order} has it, whatever others it has."),
-                _ => format!("no {order} has all of them, whatever others it has."),
+                _ if lists => format!("with these transactions, the history has no {order}."),
+                1 => format!("no {order} can include this transaction."),
+                _ => format!("no {order} can include all of these transactions."),
             };
             Anomaly { kind, txns: txns.clone(), cycle: Vec::new(), sentence }
         };
@@ -62,7 +62,8 @@ impl Serial {
     }
 }
 
-/// Searches a history of distinct values, unless its version orders are known.
+/// Searches a history of distinct values for a serial order. Returns `None` if all version orders
+/// are already known.
 pub(super) fn of_distinct(
     history: &Transactions,
     findings: &Findings,
@@ -80,8 +81,8 @@ pub(super) fn of_distinct(
     Some(search(history, findings, (asked, assume), budget))
 }
 
-/// Searches a history with repeated values. Every transaction of unknown outcome may have taken
-/// effect if a value that it wrote was read.
+/// Searches a history with repeated values for a serial order. A transaction with an unknown
+/// outcome may have taken effect if any value that it wrote was read.
 pub(super) fn by_value(
     history: &Transactions,
     (asked, assume): (Option<Level>, Assume),
@@ -142,7 +143,8 @@ fn search(
         }
         Verdict::Undecided => {}
     }
-    // Without real time everything is open at once, which few transactions bear.
+    // Without real-time constraints all transactions are concurrent, so the search is only feasible
+    // for small histories.
     if history.txns.len() <= CONCURRENT_MAX {
         match found(false) {
             Verdict::Ok(order) => {
@@ -158,7 +160,7 @@ fn search(
     serial
 }
 
-/// A serial order with the strongest level that it keeps.
+/// Pairs a serial order with the strongest level that it satisfies.
 fn reached(history: &Transactions, assume: Assume, commits: Vec<u32>) -> (Level, Vec<u32>) {
     let (level, snapshots) = (Level::Serializable, Vec::new());
     let order = TxnOrder { level, commits, snapshots };
@@ -167,7 +169,7 @@ fn reached(history: &Transactions, assume: Assume, commits: Vec<u32>) -> (Level,
     (kept.unwrap_or(level), order.commits)
 }
 
-/// The fewest transactions that no serial order has, as far as is soon seen.
+/// Returns a set of transactions that has no serial order, minimised within `WINDOW_BUDGET`.
 fn without_order(
     history: &Transactions,
     findings: &Findings,
@@ -182,18 +184,19 @@ fn without_order(
     }
 }
 
-/// Transactions that took effect: the operations of the search.
+/// Returns the transactions that took effect. Entry i corresponds to operation i of the search.
 fn live(history: &Transactions, findings: &Findings) -> Vec<u32> {
     (0..history.txns.len() as u32).filter(|&id| findings.live[id as usize]).collect()
 }
 
-/// Transactions as operations on one map.
+/// A model that treats each transaction as one atomic operation on a map.
 struct SerialTxns;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SerialTxn(Vec<Step>);
 
-/// A micro-operation. The state of a list is its length, as every read is a prefix of the longest.
+/// A micro-operation. A list's state is just its length, because every read is a prefix of the
+/// longest read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Step {
     Read { key: u32, state: Option<u32> },

@@ -1,8 +1,8 @@
-//! Judges a history with repeated values by searching for the writes that its reads observed.
+//! Checks a history with repeated values by searching for the write that each read observed.
 //!
-//! A level holds if some choice of sources keeps it, and is violated if every choice breaks it.
-//! The search tries the most likely choice and branches on a slot that the resulting anomaly
-//! involves. What it has not settled within the budget stays undecided.
+//! A level holds if some choice of sources satisfies it, and is violated if every choice violates
+//! it. The search tries the most likely choice first, then branches on a slot involved in the
+//! resulting anomaly. Levels that are not decided within the budget remain undecided.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::level::Level;
@@ -16,14 +16,15 @@ use super::{Assume, Transactions, TxnOutcome, certain, few, serial};
 use crate::verdict::Budget;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Up to this many transactions, the analysis of each choice also searches for orders of commits.
+/// The maximum number of transactions for which the analysis of each choice also searches for a
+/// commit order.
 const SMALL_MAX: usize = 8;
 
-/// The steps that such a search may take.
+/// The step budget for each commit-order search.
 const ORDER_STEPS: u64 = 4_000;
 
-/// Says which repeated value makes it uncertain whose write a read observed, if one does. This is
-/// a likely reason for a level to be [`LevelVerdict::Undecided`].
+/// Describes a repeated value that makes the writer of some read ambiguous, if there is one. Such a
+/// value is a likely reason for a level being [`LevelVerdict::Undecided`].
 #[must_use]
 pub fn ambiguity(history: &Transactions) -> Option<String> {
     let versions = Versions::new();
@@ -47,7 +48,7 @@ fn repeated(repeats: &Repeats<'_>, group: usize) -> String {
     }
 }
 
-/// Judges the level that is `asked` for, or all levels.
+/// Checks the `requested` level, or all levels if none is requested.
 pub(super) fn report(
     repeats: &Repeats<'_>,
     versions: &Versions,
@@ -78,27 +79,27 @@ struct Search<'r> {
     asked: Option<Level>,
     assume: Assume,
     report: Report,
-    /// The steps that remain of the budget.
     left: u64,
 }
 
-/// The choices made so far, each with its slot, and the levels that they have not broken.
+/// A node of the search tree: the sources chosen so far, by slot, and the levels that they do not
+/// yet violate.
 struct Branch {
     path: Vec<(usize, Source)>,
     levels: Vec<Level>,
 }
 
-/// What the branches that break a level have in common.
+/// The evidence accumulated from all branches that violate a level.
 #[derive(Default)]
 struct Refutation {
     kinds: BTreeSet<AnomalyKind>,
     txns: BTreeSet<u32>,
-    /// The first group that had to be branched on.
+    /// The first write group on which the search branched.
     group: Option<usize>,
 }
 
 impl Search<'_> {
-    /// The levels that are asked for and undecided.
+    /// Returns the requested levels that are still undecided.
     fn open(&self) -> Vec<Level> {
         let wanted = |level: &Level| self.asked.is_none_or(|asked| asked == *level);
         let undecided = |level: &Level| self.report.at(*level) == LevelVerdict::Undecided;
@@ -120,8 +121,8 @@ impl Search<'_> {
     }
 
     fn add_order(&mut self, mut order: TxnOrder) {
-        // A resolved history omits lists that contradict the longest, so it can keep a level that
-        // they break. They break every level but read uncommitted.
+        // A resolved history omits list reads that contradict the longest list, so it may satisfy a
+        // level that the original violates. Such reads violate every level except read uncommitted.
         if self.report.at(order.level) == LevelVerdict::Violated {
             (order.level, order.snapshots) = (Level::ReadUncommitted, Vec::new());
         }
@@ -131,7 +132,8 @@ impl Search<'_> {
         }
     }
 
-    /// Analyzes the history that `choices` make, at a charge that follows the work.
+    /// Analyses the history that results from `choices`, and charges the budget in proportion to
+    /// the work.
     fn analyze(&mut self, choices: &Choices) -> Report {
         let (history, versions) = self.repeats.resolve(choices);
         let pairs = history.txns.len().min(APART_MAX).pow(2);
@@ -142,14 +144,15 @@ impl Search<'_> {
         report_distinct(&history, &versions, (self.asked, self.assume), Budget(orders))
     }
 
-    /// Accepts the levels that a choice for every slot keeps.
+    /// Analyses a complete choice of sources and marks the levels that it satisfies as `Ok`.
     fn try_choices(&mut self, choices: &Choices) -> Report {
         let report = self.analyze(choices);
         report.orders.iter().for_each(|order| self.add_order(order.clone()));
         report
     }
 
-    /// A serial execution compares values, so it needs no choice of sources.
+    /// Searches for a serial order. Serial execution compares values directly, so no sources need
+    /// to be chosen.
     fn try_serial_orders(&mut self, budget: Budget) {
         let history = self.repeats.history;
         let is_ruled_out = self.report.at(Level::Serializable) == LevelVerdict::Violated;
@@ -169,7 +172,7 @@ impl Search<'_> {
         }
     }
 
-    /// Searches depth first until the open levels are decided or the budget is spent.
+    /// Searches depth first until all requested levels are decided or the budget is exhausted.
     fn branch(&mut self) {
         let mut refutations: BTreeMap<Level, Refutation> =
             self.open().into_iter().map(|level| (level, Refutation::default())).collect();
@@ -188,7 +191,7 @@ impl Search<'_> {
             path.iter().for_each(|&(slot, source)| choices[slot] = Some(source));
             let guessed = guess(self.repeats, &choices);
             let full = self.try_choices(&guessed);
-            // A level that one choice does not break cannot be refuted for all.
+            // A level cannot be refuted if at least one choice does not violate it.
             let is_broken = |level: &Level| full.at(*level) == LevelVerdict::Violated;
             refutations.retain(|level, _| !levels.contains(level) || is_broken(level));
             levels.retain(is_broken);
@@ -228,7 +231,8 @@ impl Search<'_> {
     fn refute(&mut self, level: Level, Refutation { kinds, mut txns, group }: Refutation) {
         let history = self.repeats.history;
         if level == Level::StrictSerializable && !history.has_lists() {
-            // For this level, the proof is a set of transactions that no serial order contains.
+            // For strict serializability, the proof is a set of transactions that no serial order
+            // contains.
             txns = (0..history.txns.len() as u32).collect();
             txns.retain(|&id| history.txns[id as usize].outcome == TxnOutcome::Committed);
         }
@@ -248,17 +252,17 @@ impl Search<'_> {
     }
 }
 
-/// Whether `known` rules out every level that `found` does.
+/// Returns true if `known` violates every level that `found` violates.
 fn subsumes(known: &Anomaly, found: &Anomaly) -> bool {
     Level::ALL.into_iter().all(|level| !level.forbids(found.kind) || level.forbids(known.kind))
 }
 
-/// Completes `choices` with the most likely source of every other slot.
+/// Completes `choices` with the most likely source for each unresolved slot.
 fn guess(repeats: &Repeats<'_>, choices: &Choices) -> Choices {
     let mut guessed = choices.clone();
     let outcome = |txn: u32| repeats.history.txns[txn as usize].outcome;
     for group in &repeats.groups {
-        // Occurrences take the writes in order, and as few uncommitted ones as possible.
+        // Assign writes to occurrences in order, using as few uncommitted writes as possible.
         let slots = &mut guessed[group.occurrences.clone()];
         let mut unused = vec![true; group.writes.len()];
         for source in slots.iter() {
@@ -285,7 +289,8 @@ fn guess(repeats: &Repeats<'_>, choices: &Choices) -> Choices {
     guessed
 }
 
-/// The last visible write that ended before the reader did, or else the earliest source.
+/// Returns the last visible write that ended before the reader ended, falling back to the earliest
+/// source.
 fn latest_source(repeats: &Repeats<'_>, slot: Slot, reader: u32) -> Source {
     let (history, group) = (repeats.history, &repeats.groups[slot.group]);
     let end = (ended(history, reader), reader);
@@ -295,7 +300,8 @@ fn latest_source(repeats: &Repeats<'_>, slot: Slot, reader: u32) -> Source {
     latest.or_else(|| repeats.visible_sources(slot).next()).unwrap_or(Source::Write(0))
 }
 
-/// The slot without a choice whose guess most likely caused an anomaly that `level` forbids.
+/// Returns the unresolved slot whose guessed source most likely caused an anomaly that `level`
+/// forbids.
 fn suspect(
     repeats: &Repeats<'_>,
     choices: &Choices,
@@ -314,11 +320,11 @@ fn suspect(
         (!reads, !wrote)
     };
     let unchosen = (0..choices.len()).filter(|&index| choices[index].is_none());
-    unchosen.min_by_key(distance).expect("with every slot chosen, both analyses are the same")
+    unchosen.min_by_key(distance).expect("some slot must be unresolved if the two analyses differ")
 }
 
-/// The sources that a slot can still have, the nearest to its guess first. Those that read
-/// committed forbids count only if `dirty`, or if there is no other.
+/// Returns the remaining sources for a slot, closest to the guessed source first. Sources that read
+/// committed forbids are included only if `dirty` is set or no other source remains.
 fn alternatives(
     repeats: &Repeats<'_>,
     index: usize,
@@ -336,7 +342,7 @@ fn alternatives(
         sources.extend((0..group.writes.len()).map(Source::Write).filter(is_free));
     }
     if slot.read.is_none() && !repeats.history.has_lists() {
-        // A version order that the user gave lists every committed write.
+        // A user-supplied version order lists every committed write.
         let is_committed = |source: &Source| {
             let Source::Write(index) = *source else { return false };
             let write = group.writes[index];

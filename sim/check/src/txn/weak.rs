@@ -1,50 +1,53 @@
-//! Levels below snapshot isolation, by saturation: what a transaction saw forces an order of
-//! commits, and the level holds if that order has no cycle.
+//! Checks the levels weaker than snapshot isolation by saturation. Each transaction's reads add
+//! constraints on the commit order, and the level holds if the constraints are acyclic.
 //!
-//! For distinct values this is exact, and polynomial (Biswas and Enea 2019).
+//! For distinct values, the algorithm is exact and runs in polynomial time (Biswas and Enea 2019).
 
 use super::append::Findings;
 use super::graph::{Edge, EdgeKind, Graph, PROCESS, WR, WW};
 use super::{Transactions, TxnOp, TxnOutcome};
 use crate::fixed::{FixedMap, places_by};
 
-/// What a transaction must not miss.
+/// The rule that determines which transactions must be visible to a read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Visible {
-    /// What an earlier read of its own came from.
+    /// The transactions from which earlier reads of the same transaction read.
     EarlierReads,
-    /// What any read of its own came from, and its session's past.
+    /// The transactions from which any read of the same transaction read, and earlier transactions
+    /// of the session.
     Reads,
-    /// Whatever happened before it.
+    /// All causal predecessors of the reading transaction.
     Past,
 }
 
-/// The most transactions of which every one can be a session of its own, as a table of all pairs.
+/// The maximum number of transactions for which each can have its own session, since that requires
+/// a quadratic table of vector clocks.
 pub(super) const APART_MAX: usize = 1 << 10;
 
-/// A read of something that another transaction wrote.
+/// A read of another transaction's write.
 struct Seen {
     key: u32,
     value: Option<u32>,
-    /// Who wrote it; `None` for the initial value.
+    /// The writing transaction, or `None` for the initial value.
     from: Option<u32>,
 }
 
 struct Saturation<'t> {
     history: &'t Transactions,
     reads: Vec<Vec<Seen>>,
-    /// Which keys each transaction wrote, sorted.
+    /// The sorted keys that each transaction wrote.
     writes: Vec<Vec<u32>>,
-    /// Transactions of each session, in order, and each one's session and place in it.
+    /// The transactions of each session, in order. `positions` maps each transaction to its session
+    /// and its index in that session.
     sessions: Vec<Vec<u32>>,
     places: Vec<(u32, u32)>,
-    /// For each session and key, the places of those that wrote it.
+    /// For each (session, key), the positions of the transactions that wrote the key.
     wrote: FixedMap<(u32, u32), Vec<u32>>,
     edges: Vec<Edge>,
 }
 
-/// A cycle among reads, sessions if they count, and the order that `visible` forces, if there is
-/// one.
+/// Returns a cycle in the saturated graph, if there is one. The graph contains the read
+/// dependencies, session order if `sessions` is set, and the ordering that `visible` forces.
 pub(super) fn cycle(
     history: &Transactions,
     findings: &Findings,
@@ -54,7 +57,7 @@ pub(super) fn cycle(
     saturated(history, findings, visible, sessions).err()
 }
 
-/// The same with the graph of that order, if there is no cycle.
+/// Returns the saturated graph if it is acyclic, or one of its cycles otherwise.
 pub(super) fn saturated(
     history: &Transactions,
     findings: &Findings,
@@ -82,7 +85,7 @@ pub(super) fn saturated(
     find(&graph).map_or(Ok(graph), Err)
 }
 
-/// A shortest cycle through the first edge that is on one.
+/// Returns a shortest cycle through the first edge that lies on any cycle.
 fn find(graph: &Graph) -> Option<Vec<Edge>> {
     let kinds = u8::MAX;
     let components = graph.components(kinds);
@@ -97,7 +100,7 @@ fn find(graph: &Graph) -> Option<Vec<Edge>> {
 }
 
 impl<'t> Saturation<'t> {
-    /// Without `sessions` every transaction is one of its own.
+    /// Indexes the history. If `sessions` is false, each transaction gets its own session.
     fn new(history: &'t Transactions, findings: &Findings, sessions: bool) -> Self {
         let mut saturation = Saturation {
             history,
@@ -117,7 +120,8 @@ impl<'t> Saturation<'t> {
                 continue;
             }
             let fresh = saturation.sessions.len() as u32;
-            // What never ended may take effect after whatever its process did next.
+            // A transaction that never completed may take effect after later transactions of its
+            // process.
             let follows = sessions && txn.outcome == TxnOutcome::Committed;
             let session =
                 if follows { *numbers.entry(txn.process).or_insert(fresh) } else { fresh };
@@ -138,7 +142,8 @@ impl<'t> Saturation<'t> {
         saturation
     }
 
-    /// `other` wrote what `seen` read, and is visible to `reader`: it comes before what was seen.
+    /// Adds the edge that orders `other` before the source of the given read. `other` must be
+    /// visible to `reader` and must have written the key that was read.
     fn force(&mut self, other: u32, reader: u32, place: usize) {
         let seen = &self.reads[reader as usize][place];
         let (key, value) = (Some(seen.key), seen.value);
@@ -158,7 +163,8 @@ impl<'t> Saturation<'t> {
         }
     }
 
-    /// What a transaction's own reads came from, and unless `earlier` the past of its session.
+    /// Adds the edges forced by each transaction's own reads. If `earlier_only` is set, only
+    /// preceding reads count; otherwise all reads and the session's earlier transactions count.
     fn own_reads(&mut self, earlier: bool) {
         for reader in 0..self.reads.len() as u32 {
             let reads = &self.reads[reader as usize];
@@ -182,7 +188,7 @@ impl<'t> Saturation<'t> {
         }
     }
 
-    /// The last transaction of a session before the place `until` that wrote `key`.
+    /// Returns the last transaction of `session` before position `until` that wrote `key`.
     fn last_writer(&self, session: u32, key: u32, until: u32) -> Option<u32> {
         let places = self.wrote.get(&(session, key))?;
         let count = places.partition_point(|&place| place < until);
@@ -190,10 +196,11 @@ impl<'t> Saturation<'t> {
         Some(self.sessions[session as usize][place as usize])
     }
 
-    /// Everything that happened before, by sessions and reads. `graph` has no cycle.
+    /// Adds the edges forced by each transaction's causal predecessors (session order and reads).
+    /// `graph` must be acyclic.
     fn past(&mut self, graph: &Graph) {
         let width = self.sessions.len();
-        // Components are numbered from the sinks up, so falling numbers are a topological order.
+        // Components are numbered starting from the sinks, so descending order is topological.
         let components = graph.components(WW | WR | PROCESS);
         let order = places_by(components.len(), &|id| u64::from(u32::MAX - components[id]));
         let mut clocks: Vec<u32> = vec![0; width * self.history.txns.len()];
@@ -230,7 +237,7 @@ impl<'t> Saturation<'t> {
     }
 }
 
-/// What a transaction read of others, and which keys it wrote.
+/// Returns a transaction's external reads and the sorted keys that it wrote.
 fn touch(history: &Transactions, findings: &Findings, id: u32) -> (Vec<Seen>, Vec<u32>) {
     let (mut reads, mut writes): (Vec<Seen>, Vec<u32>) = (Vec::new(), Vec::new());
     let source = |key: u32, value: Option<u32>| {
@@ -254,7 +261,7 @@ fn touch(history: &Transactions, findings: &Findings, id: u32) -> (Vec<Seen>, Ve
             TxnOp::List { values: None, .. } | TxnOp::Read { value: None, .. } => continue,
         };
         let from = source(key, value);
-        // What nobody wrote says nothing about the order of those who did write.
+        // A read of a value with no known writer does not constrain the order of the writers.
         if fresh && (from.is_some() || value.is_none()) {
             reads.push(Seen { key, value, from });
         }

@@ -1,7 +1,7 @@
-//! The small verifier: it believes no checker.
+//! Independently verifies the witness orders and counterexamples that the checkers produce.
 //!
-//! It shares no code with the searches; an order is replayed against the model, and a window is
-//! tried in every order by the plainest search there is.
+//! The verifier shares no code with the searches. It replays an order against the model, and checks
+//! a window by brute-force search over all of its orders.
 
 mod order;
 mod weak;
@@ -15,18 +15,18 @@ use crate::verdict::{Budget, OperationIndex, Order, PartOrder};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Why an order or a window proves nothing.
+/// The reason why the verifier rejected a witness order or a counterexample window.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// The order lacks an operation that completed.
+    /// A completed operation is missing from the order.
     Missing(OperationIndex),
-    /// The order has an operation twice, or one that failed, or of another part.
+    /// The operation appears twice in the order, failed, or belongs to another partition.
     Misplaced(OperationIndex),
-    /// The operation completed before an earlier one of the order began.
+    /// The operation is ordered after an operation that was invoked after it completed.
     Late(OperationIndex),
-    /// The model gives another answer there.
+    /// The model rejects the operation's result at its position in the order.
     Refused(OperationIndex),
-    /// The operations of the window can be ordered.
+    /// The operations in the window have a valid order.
     Orderable,
     /// The budget ran out before all orders were tried.
     Unknown,
@@ -37,8 +37,8 @@ impl fmt::Display for Flaw {
         match self {
             Flaw::Missing(index) => write!(f, "operation {} is missing", index.0),
             Flaw::Misplaced(index) => write!(f, "operation {} does not belong", index.0),
-            Flaw::Late(index) => write!(f, "operation {} stands too late", index.0),
-            Flaw::Refused(index) => write!(f, "operation {} has another answer there", index.0),
+            Flaw::Late(index) => write!(f, "operation {} is ordered too late", index.0),
+            Flaw::Refused(index) => write!(f, "operation {} has a different result at this position", index.0),
             Flaw::Orderable => f.write_str("the window can be ordered"),
             Flaw::Unknown => f.write_str("the budget ran out"),
         }
@@ -47,10 +47,10 @@ impl fmt::Display for Flaw {
 
 impl std::error::Error for Flaw {}
 
-/// Accepts an order that shows a history to be linearizable.
+/// Verifies that `order` is a valid linearization of `history`.
 ///
 /// # Errors
-/// If it does not show that.
+/// Returns an error if the order is not a valid linearization.
 pub fn verify_order<M: Model>(
     history: &History<M::Operation, M::Answer>,
     order: &Order,
@@ -99,15 +99,16 @@ fn replay<M: Model>(
     Ok(())
 }
 
-/// Accepts a window that shows a history not to be linearizable: whatever else happened, and
-/// however it was answered, the operations of the window have no order.
+/// Verifies that `window` proves that `history` is not linearizable: the operations in the window
+/// have no valid order, regardless of the other operations and their results.
 ///
-/// Operations outside the window may take effect at any time from their invocation on, or never,
-/// with any answer; only those that began before the window's end matter. Of a model with a
-/// [`Model::SHELF`] they keep their answer, and only those on values of the window matter.
+/// Operations outside the window may take effect at any time after their invocation, or never, and
+/// with any result. Only those invoked before the window ends are considered. If the model has a
+/// [`Model::SHELF`], outside operations keep their recorded results, and only those on the window's
+/// values are considered.
 ///
 /// # Errors
-/// If the window can be ordered, or the budget runs out before that is clear.
+/// Returns an error if the window has a valid order, or if the budget runs out first.
 pub fn verify_window<M: Model>(
     history: &History<M::Operation, M::Answer>,
     window: &[OperationIndex],
@@ -145,12 +146,12 @@ pub fn verify_window<M: Model>(
     has_no_order::<M>(history, (&members, &inside), &told, &waits, budget)
 }
 
-/// Accepts a window that shows a history not to be sequentially consistent: whatever else happened,
-/// and however it was answered, the operations of the window have no order in which each process
-/// goes on from where it was.
+/// Verifies that `window` proves that `history` is not sequentially consistent: the operations in
+/// the window have no valid order that respects process order, regardless of the other operations
+/// and their results.
 ///
 /// # Errors
-/// If the window can be ordered, or the budget runs out before that is clear.
+/// Returns an error if the window has a valid order, or if the budget runs out first.
 pub fn verify_sequential_window<M: Model>(
     history: &History<M::Operation, M::Answer>,
     window: &[OperationIndex],
@@ -171,8 +172,8 @@ pub fn verify_sequential_window<M: Model>(
     has_no_order::<M>(history, (&members, &inside), &told, &waits, budget)
 }
 
-/// Accepts operations that no order has all of, whichever of the other members it has: each comes
-/// after those that it `waits` for, and is answered what it was `told`.
+/// Verifies that no valid order of any subset of `members` contains all of `inside`. A valid order
+/// respects `must_follow` and gives each operation its `required_result`.
 fn has_no_order<'h, M: Model>(
     history: &'h History<M::Operation, M::Answer>,
     (members, inside): (&[usize], &BTreeSet<usize>),

@@ -1,7 +1,7 @@
-//! The small verifier of orders that are weaker than linearizability.
+//! Independently verifies witness orders for consistency models weaker than linearizability.
 //!
-//! An order is replayed, or held against what every read had to see; nothing is taken from those
-//! who found it.
+//! An order is either replayed against the model or compared with the writes that must be visible
+//! to each read. The verifier does not reuse any of the checker's results.
 
 use super::weak::Court;
 use super::{Flaw, Weaker};
@@ -12,10 +12,10 @@ use crate::verdict::{OperationIndex, Order, PartOrder};
 use crate::weaker::Guarantee;
 use std::collections::BTreeSet;
 
-/// Accepts an order that shows a history to be sequentially consistent.
+/// Verifies that `witness` proves that `history` is sequentially consistent.
 ///
 /// # Errors
-/// If it does not show that.
+/// Returns an error if the order is incomplete, violates process order or is rejected by the model.
 pub fn verify_sequential<M: Model>(
     history: &History<M::Operation, M::Answer>,
     shown: &Order,
@@ -30,7 +30,8 @@ pub fn verify_sequential<M: Model>(
             return Err(Flaw::Misplaced(index));
         }
         let last = last.entry(operation.process).or_insert(index);
-        // What nobody knows about may take effect after all that its process did later.
+        // An operation with an unknown outcome may take effect after later operations of its
+        // process.
         if index < *last && operation.answer().is_some() {
             return Err(Flaw::Late(index));
         }
@@ -41,7 +42,7 @@ pub fn verify_sequential<M: Model>(
     missing(history, |index| placed.contains(&index))
 }
 
-/// The first completed operation that `placed` does not have.
+/// Returns an error for the first completed operation that is missing from the order.
 fn missing<O, A>(
     history: &History<O, A>,
     placed: impl Fn(OperationIndex) -> bool,
@@ -51,11 +52,11 @@ fn missing<O, A>(
     lost.next().map_or(Ok(()), |(index, _)| Err(Flaw::Missing(index)))
 }
 
-/// Accepts what shows that all who read late enough saw the same: for each part who wrote it, if
-/// somebody did, and who saw it.
+/// Verifies a convergence witness: all reads invoked after the last write returned the same value.
+/// For each partition, the witness lists the write of that value, if any, followed by the reads.
 ///
 /// # Errors
-/// If it does not show that.
+/// Returns an error if the witness does not prove convergence.
 pub fn verify_converged<M: Model>(
     history: &History<M::Operation, M::Answer>,
     shown: &Order,
@@ -90,11 +91,11 @@ pub fn verify_converged<M: Model>(
     Ok(())
 }
 
-/// Accepts an order that shows a history to keep a promise weaker than sequential consistency: one
-/// order of all operations, for PRAM one for each process.
+/// Verifies that `witness` proves that `history` satisfies a model weaker than sequential
+/// consistency. The witness is a single order of all operations, or one order per process for PRAM.
 ///
 /// # Errors
-/// If it does not show that.
+/// Returns an error if the witness does not prove that the model is satisfied.
 pub fn verify_weaker<M: Model>(
     history: &History<M::Operation, M::Answer>,
     order: Weaker,
@@ -118,14 +119,15 @@ pub fn verify_weaker<M: Model>(
     }
 }
 
-/// What every operation read and wrote, found once.
+/// Verifies witness orders, using precomputed read and write information for each operation.
 struct Judge<'h, M: Model> {
     history: &'h History<M::Operation, M::Answer>,
     parts: Vec<u64>,
-    /// `None` if it read nothing, `Some(None)` if the initial value.
+    /// The write that each operation read from: `None` if the operation is not a read, `Some(None)`
+    /// if it read the initial value.
     sources: Vec<Option<Option<usize>>>,
     wrote: Vec<bool>,
-    /// The operation before it in its process that counts.
+    /// For each operation, the previous read or write of the same process.
     before: Vec<Option<usize>>,
 }
 
@@ -172,7 +174,7 @@ impl<'h, M: Model> Judge<'h, M> {
         (0..self.history.operations.len()).filter(|&at| self.counts(at))
     }
 
-    /// What a process did before.
+    /// Returns the earlier reads and writes of the same process, latest first.
     fn earlier(&self, at: usize) -> impl Iterator<Item = usize> {
         std::iter::successors(self.before[at], |&at| self.before[at])
     }
@@ -181,7 +183,8 @@ impl<'h, M: Model> Judge<'h, M> {
         self.sources[at].flatten()
     }
 
-    /// Where each operation stands that has to be in `part`, and no other.
+    /// Returns the position of each operation in `part`. Fails unless `part` contains exactly the
+    /// operations that `belongs` selects.
     fn places(
         &self,
         part: &PartOrder,
@@ -200,7 +203,8 @@ impl<'h, M: Model> Judge<'h, M> {
         }
     }
 
-    /// What one process saw: its own operations, and the writes of all.
+    /// Verifies one process's view under PRAM, which orders its own operations and the writes of
+    /// all processes.
     fn view(&self, process: crate::history::Process, part: &PartOrder) -> Result<(), Flaw> {
         let own = |at: usize| self.process(at) == process && self.counts(at);
         let places = self.places(part, |at| own(at) || self.wrote[at])?;
@@ -223,7 +227,8 @@ impl<'h, M: Model> Judge<'h, M> {
         Ok(())
     }
 
-    /// One order of all, in which no read missed what it had to see.
+    /// Verifies a total order of all operations, in which no read may miss a write that must be
+    /// visible to it.
     fn order(&self, order: Weaker, part: &PartOrder) -> Result<(), Flaw> {
         let places = self.places(part, |at| self.counts(at))?;
         let after = |one: usize, two: usize| places[one] > places[two];
@@ -247,7 +252,8 @@ impl<'h, M: Model> Judge<'h, M> {
         Ok(())
     }
 
-    /// What the order has to have before an operation, besides what it read.
+    /// Returns the operations that must precede operation `at`, other than the write that it read
+    /// from.
     fn needed(&self, order: Weaker, at: usize) -> Vec<usize> {
         let earlier = self.earlier(at);
         match order {
@@ -262,7 +268,7 @@ impl<'h, M: Model> Judge<'h, M> {
         }
     }
 
-    /// What a read had to see.
+    /// Returns the operations that must be visible to `reader`.
     fn seen(&self, order: Weaker, reader: usize) -> BTreeSet<usize> {
         let earlier = || self.earlier(reader);
         let shown = || earlier().chain([reader]).filter_map(|one| self.source(one));

@@ -1,7 +1,8 @@
-//! The small verifier of circles in orders weaker than linearizability.
+//! Independently verifies the cycles that prove violations of causal consistency, PRAM and the
+//! session guarantees.
 //!
-//! Every link is justified anew from what operations say of values and processes, and from links
-//! before it alone.
+//! Each link is re-derived using only the operations' values and processes, and the links listed
+//! before it.
 
 use super::Flaw;
 use crate::history::{Completion, History};
@@ -10,21 +11,22 @@ use crate::verdict::{Evidence, Link, OperationIndex, Why};
 use crate::weaker::Guarantee;
 use std::collections::BTreeSet;
 
-/// An order that may be weaker than linearizability.
+/// A consistency model that is weaker than linearizability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Weaker {
     /// Causal consistency.
     Causal,
-    /// PRAM.
+    /// Pipelined RAM (PRAM) consistency.
     Pram,
-    /// One session guarantee.
+    /// A single session guarantee.
     Session(Guarantee),
 }
 
-/// Accepts the links of evidence that show a history not to keep `order`.
+/// Verifies that the links in `evidence` prove that `history` violates the consistency model
+/// `order`.
 ///
 /// # Errors
-/// If they do not show that.
+/// Returns an error if a link is unjustified or the links do not form a cycle.
 pub fn verify_links<M: Model>(
     history: &History<M::Operation, M::Answer>,
     order: Weaker,
@@ -37,7 +39,7 @@ pub fn verify_links<M: Model>(
         return unwritten.then_some(()).ok_or(Flaw::Orderable);
     }
     let mut known: Vec<(usize, usize)> = Vec::new();
-    // PRAM is about what one process sees: that of whoever reads.
+    // A PRAM violation concerns the view of a single process: the one that issued the reads.
     let viewer = evidence.links.iter().find_map(|link| match link.why {
         Why::ReadsFrom => Some(link.to),
         Why::Visible(reader) => Some(reader),
@@ -54,7 +56,7 @@ pub fn verify_links<M: Model>(
     cyclic.then_some(()).ok_or(Flaw::Orderable)
 }
 
-/// Everything that can be reached from `start`, itself included.
+/// Returns all nodes reachable from `start`, including `start`.
 fn reach(start: usize, known: &[(usize, usize)]) -> BTreeSet<usize> {
     let mut met = BTreeSet::from([start]);
     let mut left = vec![start];
@@ -112,7 +114,8 @@ impl<'h, M: Model> Court<'h, M> {
         (0..self.history.operations.len() as u32).map(OperationIndex)
     }
 
-    /// Who wrote what was read: `Some(None)` if it is the initial value, `None` if nobody did.
+    /// Returns the write that `reader` read from: `Some(None)` for the initial value, or `None` if
+    /// no operation wrote the value.
     pub(super) fn source(&self, reader: OperationIndex) -> Option<Option<OperationIndex>> {
         let read = self.read(reader)?;
         let operation = &self.history.operations[reader.get()];
@@ -128,7 +131,7 @@ impl<'h, M: Model> Court<'h, M> {
         self.source(to) == Some(Some(from))
     }
 
-    /// Whether one process made both, in this order.
+    /// Returns true if the same process issued `from` and then `to`.
     fn session(&self, from: OperationIndex, to: OperationIndex) -> bool {
         let process = |index: OperationIndex| self.history.operations[index.get()].process;
         from < to && process(from) == process(to)
@@ -191,7 +194,7 @@ impl<'h, M: Model> Court<'h, M> {
         }
     }
 
-    /// Whether `reader` has to see `other`.
+    /// Returns true if `other` must be visible to `reader`.
     fn sees(
         &self,
         reader: OperationIndex,

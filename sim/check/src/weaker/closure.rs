@@ -1,6 +1,6 @@
-//! Which events come before which: a graph of reasons, closed.
+//! Computes the transitive closure of ordering constraints between events.
 //!
-//! The invariant: either there is a circle of reasons, or an order that agrees with all of them.
+//! Invariant: the result is either a cycle of constraints or an order that satisfies all of them.
 
 use crate::fixed::places_by;
 use crate::txn::{Edge, EdgeKind, Graph};
@@ -23,20 +23,20 @@ fn graph(count: usize, edges: &[Link]) -> Graph {
     Graph::new(count, &edges)
 }
 
-/// The places of the edges of a shortest path.
+/// Returns the edge indices of a shortest path from `from` to `to`.
 pub(super) fn path(count: usize, edges: &[Link], from: u32, to: u32) -> Vec<u32> {
     let found = graph(count, edges).path(from, to, u8::MAX, |_| true, &mut { u64::MAX });
     found.unwrap_or_default().iter().filter_map(|edge| edge.key).collect()
 }
 
-/// Which events come before which, closed.
+/// The transitive closure of the happens-before relation on events.
 pub(super) struct Closure {
     words: usize,
-    /// For each event, the set of events before it.
+    /// For each event, a bitset of the events that precede it.
     before: Vec<u64>,
-    /// All events, none before one that comes before it.
+    /// All events in topological order.
     pub(super) order: Vec<u32>,
-    /// The places of the edges of a circle, if there is one; then nothing else is known.
+    /// The edge indices of a cycle, if there is one. In that case `before` and `order` are empty.
     pub(super) cycle: Option<Vec<u32>>,
 }
 
@@ -69,7 +69,8 @@ impl Closure {
         closure
     }
 
-    /// The order, or the circle among the edges that this was made of.
+    /// Returns the topological order, or the links of a cycle. `edges` must be the edges from which
+    /// the closure was built.
     pub(super) fn settle(self, edges: &[Link]) -> Result<Vec<u32>, Vec<Link>> {
         match self.cycle {
             Some(cycle) => Err(cycle.iter().map(|&at| edges[at as usize]).collect()),

@@ -1,5 +1,5 @@
-//! Convergence: once nobody writes any more, all who read agree. Only reads that began after the
-//! last write to their part had ended are judged.
+//! Checks convergence: once writes stop, all reads agree. Only reads invoked after the last write
+//! to their partition completed are checked.
 
 use super::Events;
 use super::gathered::last_reads;
@@ -9,18 +9,19 @@ use crate::model::Model;
 use crate::said::{Of, Said};
 use crate::verdict::{Order, Verdict};
 
-/// Judges convergence: reads that began after every write had ended agree on each part, on a value
-/// that was written. A write whose answer never came never ends.
+/// Checks convergence: for each partition, all reads invoked after every write completed must
+/// return the same written value. A write with no response is treated as never completing.
 ///
-/// Of a set or a counter ([`Model::growth`]) the last read of each process is judged, if it began
-/// after all that was acknowledged: it has to show all of that, and may show what nobody knows of.
+/// For a set or counter ([`Model::growth`]), checks each process's last read if it was invoked
+/// after all acknowledged updates. The read must include every acknowledged update, and may include
+/// updates whose outcome is unknown.
 #[must_use]
 pub fn converged<M: Model>(history: &History<M::Operation, M::Answer>) -> Verdict {
     judge(&Of::<M>(history), None)
 }
 
-/// Judges convergence as [`converged`] does, by reads that began at or after the position
-/// `settled`; whatever was not answered by then is known to be over.
+/// Like [`check_convergence`], but checks only reads invoked at or after position `settled`.
+/// Operations with no response are assumed to have finished by then.
 #[must_use]
 pub fn converged_since<M: Model>(
     history: &History<M::Operation, M::Answer>,
@@ -37,7 +38,8 @@ fn judge(said: &dyn Said<'_>, settled: Option<u64>) -> Verdict {
     events.open &= settled.is_none();
     let place = |id: u32| events.events[id as usize].index as usize;
     let operation = |id: u32| said.call(place(id));
-    // When the last write to each part ended, and whether one of them was acknowledged.
+    // For each partition, the time at which its last write ended and whether any write was
+    // acknowledged.
     let mut quiet: FixedMap<u64, (u64, bool)> = FixedMap::default();
     for (id, event) in (0..).zip(&events.events).filter(|(_, event)| event.wrote) {
         let (end, acknowledged) = match (operation(id).completed, settled) {
@@ -48,7 +50,8 @@ fn judge(said: &dyn Said<'_>, settled: Option<u64>) -> Verdict {
         *quiet = (quiet.0.max(end), quiet.1 || acknowledged);
     }
     let mut places: FixedMap<u64, usize> = FixedMap::default();
-    // For each part, who wrote the common value, if somebody did, and who saw it.
+    // For each partition, the write of the agreed value, if any, followed by the reads that
+    // returned it.
     let mut agreed: Vec<Vec<u32>> = Vec::new();
     for (id, event) in (0..).zip(&events.events) {
         let began = operation(id).invoked;

@@ -1,5 +1,5 @@
-//! Convergence of what is only added to, a set or a counter: the last reads have to show all that
-//! was added for certain, and nothing that nobody added.
+//! Checks convergence of grow-only sets and counters. Final reads must include every acknowledged
+//! addition and nothing that was never added.
 
 use crate::history::Process;
 use crate::model::Growth;
@@ -8,25 +8,26 @@ use crate::sentence::Sentence;
 use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many sums that unknown outcomes allow are told apart; of more only the range is known.
+/// The maximum number of distinct sums to track for additions with unknown outcomes. Beyond this
+/// limit, only the range of possible sums is checked.
 const SUMS_MAX: usize = 1 << 16;
 
-/// What was added.
+/// The acknowledged and indeterminate additions to a set or counter.
 #[derive(Default)]
 struct Added {
-    /// Elements that are in for certain, and who added them.
+    /// Acknowledged elements, each with the operation that added it.
     elements: BTreeMap<u64, OperationIndex>,
-    /// Elements that may be in.
+    /// Elements whose addition has an unknown outcome.
     maybe: BTreeSet<u64>,
     sum: i64,
-    /// Amounts that may have been added.
+    /// Increments whose outcome is unknown.
     amounts: Vec<i64>,
-    /// When the last of what was answered had been added.
+    /// The completion time of the last acknowledged addition.
     quiet: u64,
 }
 
-/// Judges the last read of each process, if it began after all that was added had been added, or at
-/// or after `settled`. Nothing if the model holds neither a set nor a counter.
+/// Checks each process's last read if it was invoked after all acknowledged additions, or at or
+/// after `settled` if that is given. Returns `None` if the model is neither a set nor a counter.
 pub(super) fn last_reads(said: &dyn Said<'_>, settled: Option<u64>) -> Option<Verdict> {
     let mut added = Added::default();
     let mut told = false;
@@ -94,7 +95,7 @@ pub(super) fn last_reads(said: &dyn Said<'_>, settled: Option<u64>) -> Option<Ve
 }
 
 impl Added {
-    /// Why a last read cannot be: a code, who contradicts it, and words.
+    /// Returns the reason code, contradicting operation and message if a final read is invalid.
     fn refuse(
         &self,
         said: &dyn Said<'_>,
@@ -112,21 +113,22 @@ impl Added {
                     self.elements.contains_key(element) || self.maybe.contains(element)
                 };
                 let stranger = members.iter().find(|element| !known(element))?;
-                Some(("unwritten-value", None, format!("has {stranger}, which nobody added")))
+                Some(("unwritten-value", None, format!("has {stranger}, which was never added")))
             }
             Growth::Sum(sum) if !self.reaches(sum) => {
                 let unknown = match self.amounts.len() {
                     0 => String::new(),
-                    count => format!(", and {count} operations whose outcome nobody knows"),
+                    count => format!(", and {count} operations with unknown outcomes"),
                 };
-                let problem = format!("is not what was added: {}{unknown}", self.sum);
+                let problem = format!("does not match the sum of the additions: {}{unknown}", self.sum);
                 Some(("wrong-sum", None, problem))
             }
             _ => None,
         }
     }
 
-    /// Whether some of the amounts that may have been added make up for what is missing.
+    /// Returns true if the acknowledged total plus some subset of the uncertain increments equals
+    /// `sum`.
     fn reaches(&self, sum: i64) -> bool {
         let mut sums = BTreeSet::from([self.sum]);
         for &amount in &self.amounts {

@@ -1,8 +1,8 @@
-//! Orders weaker than linearizability, for models whose parts hold one value: causal consistency,
-//! PRAM, the four session guarantees, and convergence.
+//! Checks consistency models weaker than linearizability: causal consistency, PRAM, the four
+//! session guarantees and convergence. Each partition of the model must hold a single value.
 //!
-//! The invariant: values that are written twice, and writes that somebody saw but nobody answered,
-//! make a verdict `Undecided` unless it is a violation all the same; else every verdict is exact.
+//! Invariant: the verdict is `Undecided` if a value is written twice, or if a write was observed
+//! but never acknowledged. All other verdicts are exact.
 
 mod closure;
 mod convergence;
@@ -19,46 +19,49 @@ use crate::verdict::{Link, OperationIndex, Order, PartOrder, Verdict, Why};
 use closure::{Closure, link, path};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a session may rely on (Terry and others 1994).
+/// A session guarantee (Terry et al. 1994).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Guarantee {
-    /// A read sees what its process wrote before.
+    /// A read observes all earlier writes of its process.
     ReadYourWrites,
-    /// A read sees what earlier reads of its process saw.
+    /// A read observes all writes that earlier reads of its process observed.
     MonotonicReads,
-    /// Whoever sees a write sees what its process wrote before.
+    /// A process that observes a write also observes all earlier writes of the writing process.
     MonotonicWrites,
-    /// Whoever sees a write sees what its process had read before.
+    /// A process that observes a write also observes all writes that the writing process had read
+    /// before.
     WritesFollowReads,
 }
 
-/// An operation as these orders see it.
+/// An operation reduced to its read and write effects.
 #[derive(Clone, Debug)]
 struct Event {
     index: u32,
     part: u64,
     line: u32,
-    /// The writer of what it read; `Some(None)` for the initial value.
+    /// The event that this event read from: `None` if it is not a read, `Some(None)` for the
+    /// initial value.
     read: Option<Option<u32>>,
     wrote: bool,
 }
 
-/// The events of a history, in order of invocation.
+/// The events of a history, in invocation order.
 struct Events {
     events: Vec<Event>,
     lines: Vec<Vec<u32>>,
-    /// Something was said that these orders cannot judge.
+    /// Whether the history contains an opaque operation or an ambiguous value, which these checkers
+    /// cannot handle.
     vague: bool,
-    /// A write took effect, as somebody read it, and nobody knows when it ended.
+    /// Whether some write was observed by a read but has no known completion time.
     open: bool,
-    /// An event that read what nobody wrote.
+    /// The first event that read a value that was never written.
     unwritten: Option<u32>,
 }
 
 type Value<'h> = (u64, Option<Content<'h>>);
 
-/// Judges causal consistency: there is one order of writes, and every process sees all that
-/// happened before what it sees.
+/// Checks causal consistency: there is a single order of writes, and every read observes all writes
+/// that causally precede it.
 #[must_use]
 pub fn causal<M: Model>(history: &History<M::Operation, M::Answer>) -> Verdict {
     judge_causal(&Of::<M>(history))
@@ -80,7 +83,8 @@ fn judge_causal(said: &dyn Said<'_>) -> Verdict {
     events.verdict(said, found, "causal-violation")
 }
 
-/// Judges PRAM: every process sees the writes of every other in the order in which they were made.
+/// Checks PRAM consistency: every process observes the writes of each other process in the order in
+/// which they were issued.
 #[must_use]
 pub fn pram<M: Model>(history: &History<M::Operation, M::Answer>) -> Verdict {
     judge_pram(&Of::<M>(history))
@@ -98,7 +102,7 @@ fn judge_pram(said: &dyn Said<'_>) -> Verdict {
     events.verdict(said, found, "pram-violation")
 }
 
-/// Judges one session guarantee by itself.
+/// Checks a single session guarantee.
 #[must_use]
 pub fn keeps<M: Model>(
     history: &History<M::Operation, M::Answer>,
@@ -129,7 +133,7 @@ fn judge_session(said: &dyn Said<'_>, guarantee: Guarantee) -> Verdict {
     events.verdict(said, found, reason)
 }
 
-/// What somebody was told of each part.
+/// Returns the (partition, value) pairs that completed operations observed.
 fn values_told<'h>(said: &dyn Said<'h>) -> FixedMap<Value<'h>, ()> {
     let told = (0..said.len()).filter_map(|index| {
         said.call(index).completed?;
@@ -173,7 +177,8 @@ impl Events {
                 }
             };
             if let (Some(value), None) = (write, completed) {
-                // What nobody saw may never have taken effect, and then explains nothing.
+                // An incomplete write that was never observed may not have taken effect, so it can
+                // be ignored.
                 if !told.contains_key(&(part, value)) {
                     continue;
                 }
@@ -205,7 +210,7 @@ impl Events {
         events
     }
 
-    /// The order of processes, if wanted, and of reads after what they read.
+    /// Returns the reads-from links, plus the session-order links if `sessions` is set.
     fn base(&self, sessions: bool) -> Vec<Link> {
         let mut edges = Vec::new();
         for (id, event) in (0..).zip(&self.events) {
@@ -221,8 +226,9 @@ impl Events {
         edges
     }
 
-    /// Reads after what they read, and writes after earlier writes of their process, or after what
-    /// it had read.
+    /// Returns the reads-from links, plus links to each write from the earlier writes of its
+    /// process. If `after_reads` is set, the links come from the writes that the process had read
+    /// instead.
     fn base_of_writes(&self, after_reads: bool) -> Vec<Link> {
         let mut edges = self.base(false);
         for line in &self.lines {
@@ -246,7 +252,7 @@ impl Events {
         edges
     }
 
-    /// By event: whether `reader` has to see that write for a session guarantee.
+    /// Returns, for each event, whether `guarantee` requires that write to be visible to `reader`.
     fn seen(&self, reader: u32, guarantee: Guarantee) -> Vec<bool> {
         let event = &self.events[reader as usize];
         let before = |id: u32| {
@@ -272,7 +278,7 @@ impl Events {
         seen
     }
 
-    /// Of each process the last of these writes.
+    /// Returns the last of `writers` in each process.
     fn last_seen(&self, writers: impl Iterator<Item = u32>) -> Vec<u32> {
         let mut last: BTreeMap<u32, u32> = BTreeMap::new();
         for writer in writers {
@@ -282,7 +288,8 @@ impl Events {
         last.into_values().collect()
     }
 
-    /// Writes to the part of `reader` that it sees come before the one that it read.
+    /// Adds links that order every visible write to the reader's partition before the write that it
+    /// read.
     fn force(&self, reader: u32, sees: impl Fn(u32) -> bool, edges: &mut Vec<Link>) {
         let event = &self.events[reader as usize];
         let Some(read) = event.read else { return };
@@ -295,7 +302,7 @@ impl Events {
                 Some(writer) => {
                     edges.push(link(other, writer, Why::Visible(OperationIndex(reader))));
                 }
-                // The initial value comes before every write: seeing one is a circle.
+                // The initial value precedes every write, so a visible write creates a cycle.
                 None => {
                     let (seen, initial) = (Why::Seen, Why::Initial);
                     edges.extend([link(other, reader, seen), link(reader, other, initial)]);
@@ -304,7 +311,8 @@ impl Events {
         }
     }
 
-    /// An order that one process may have seen, or a circle after all that it rests on.
+    /// Returns a valid PRAM view for one process. On failure, returns the links of a cycle and the
+    /// links from which they are derived.
     fn pram_of(&self, line: u32) -> Result<Vec<u32>, Vec<Link>> {
         let own = |id: u32| self.events[id as usize].line == line;
         let count = self.events.len();
@@ -322,7 +330,7 @@ impl Events {
                 edges.push(link(writer, id, Why::ReadsFrom));
             }
         }
-        // How many edges were known when each round of reasoning began.
+        // The number of edges at the start of each inference round.
         let mut rounds = vec![0];
         loop {
             let seen = Closure::new(count, &edges);
@@ -340,8 +348,8 @@ impl Events {
         }
     }
 
-    /// What a process did, each after the writes that it has to come after and no others; the rest
-    /// of the writes at the end.
+    /// Builds a process's view. Each of its operations is preceded only by the writes that must
+    /// precede it, and the remaining writes go at the end.
     fn seen_by(&self, line: u32, seen: &Closure) -> Vec<u32> {
         let own = |id: u32| self.events[id as usize].line == line;
         let mut left: Vec<u32> = seen.order.clone();
@@ -355,7 +363,7 @@ impl Events {
         order
     }
 
-    /// The order of all, as places in the history.
+    /// Converts a total order of events into an order of history indices.
     fn whole(&self, order: &[u32]) -> Order {
         Order { parts: vec![self.part(None, order)] }
     }
@@ -365,7 +373,7 @@ impl Events {
         PartOrder { part, operations: order.iter().map(index).collect() }
     }
 
-    /// What follows for one read from what is known to come before what.
+    /// Adds the links that follow for one read from the ordering known so far.
     fn reason(&self, reader: u32, seen: &Closure, edges: &mut Vec<Link>) {
         let event = &self.events[reader as usize];
         let Some(read) = event.read else { return };
@@ -389,7 +397,7 @@ impl Events {
         }
     }
 
-    /// The edges of a circle, after all those that they rest on.
+    /// Returns the links of `cycle` and all links from which they are derived, in derivation order.
     fn grounds(&self, edges: &[Link], rounds: &[usize], cycle: &[u32]) -> Vec<Link> {
         let mut needed: BTreeSet<u32> = BTreeSet::new();
         let mut left = cycle.to_vec();
@@ -426,7 +434,8 @@ impl Events {
         }
     }
 
-    /// The violation that these events, and those of the links, show.
+    /// Builds a violation from the `involved` events and `links`. Returns `Undecided` if the
+    /// history is ambiguous or has a pending write.
     fn violated(
         &self,
         said: &dyn Said<'_>,

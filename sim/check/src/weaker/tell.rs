@@ -1,10 +1,11 @@
-//! Why operations come before one another in a circle, in words.
+//! Builds the evidence and message for a violation of a weak consistency model.
 
 use crate::said::Said;
 use crate::sentence::Sentence;
 use crate::verdict::{Evidence, Link, OperationIndex, Why};
 
-/// The evidence that these operations, and those of the links, are.
+/// Builds the evidence for a violation from the `involved` operations and the operations in
+/// `links`.
 pub(super) fn evidence(
     said: &dyn Said<'_>,
     shown: &[OperationIndex],
@@ -24,16 +25,16 @@ pub(super) fn evidence(
         let call = said.call(index.get());
         call.completed.unwrap_or(call.invoked)
     };
-    let last = window.iter().copied().max_by_key(ended).expect("something shows it");
+    let last = window.iter().copied().max_by_key(ended).expect("a violation involves at least one operation");
     let told: Vec<String> = match links.is_empty() {
         true => window.iter().map(|&index| said.spoken(index)).collect(),
         false => links.iter().map(|link| explain(said, link)).collect(),
     };
     let end = match reason {
         "diverged" => "differ, though all writes had ended",
-        "write-lost" => "saw nothing, though a write had been acknowledged",
-        _ if links.is_empty() => "cannot be",
-        _ => "that is a circle",
+        "write-lost" => "returned no value, though a write had been acknowledged",
+        _ if links.is_empty() => "is impossible",
+        _ => "these constraints form a cycle",
     };
     let part = said.partition_name(last.get());
     let sentence = match links.is_empty() {
@@ -62,14 +63,14 @@ fn explain(said: &dyn Said<'_>, link: &Link) -> String {
         Why::ReadsFrom => format!("{to} saw what {from} wrote"),
         Why::Follows(reader) => {
             let reader = said.spoken(reader);
-            format!("{reader}, before {to} in its process, saw what {from} wrote")
+            format!("{reader}, which precedes {to} in its process, saw what {from} wrote")
         }
         Why::Visible(reader) => {
             let reader = said.spoken(reader);
-            format!("{reader} had to see {from}, and saw {to} in its place")
+            format!("{reader} had to observe {from}, but read from {to} instead")
         }
-        Why::Seen => format!("{to} had to see {from}"),
+        Why::Seen => format!("{to} had to observe {from}"),
         Why::Initial => format!("{from} saw the initial value, which {to} replaced"),
-        Why::Later => format!("{from} saw what was written before {to}"),
+        Why::Later => format!("{from} read a value written before {to}"),
     }
 }

@@ -1,7 +1,8 @@
-//! The small verifier of anomalies: it believes no checker.
+//! Independently verifies the anomalies that the transaction checker reports.
 //!
-//! It shares no code with the analysis, except to rename repeated values; every edge of a cycle
-//! is justified again from what transactions read, wrote and knew of time, by a plain scan.
+//! The verifier shares no code with the analysis, except for renaming repeated values. It
+//! re-derives every edge of a cycle from the transactions' reads, writes and timestamps by linear
+//! scans.
 
 mod order;
 mod repeated;
@@ -18,18 +19,18 @@ use super::{
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// Why an anomaly proves nothing.
+/// The reason why the verifier rejected an anomaly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AnomalyFlaw {
-    /// Nothing justifies this edge.
+    /// The history does not justify this edge.
     Edge(Edge),
-    /// The edges are no cycle of that kind.
+    /// The edges do not form a cycle of the reported kind.
     Shape,
-    /// The transactions do not show it.
+    /// The listed transactions do not exhibit the anomaly.
     Unfounded,
-    /// It comes without transactions that show it.
+    /// The anomaly lists no transactions.
     Bare,
-    /// There are too many orders to try.
+    /// There are too many possible orders to check.
     Undecided,
 }
 
@@ -37,11 +38,11 @@ impl fmt::Display for AnomalyFlaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             AnomalyFlaw::Edge(edge) => {
-                write!(f, "nothing puts T{} before T{}", edge.from + 1, edge.to + 1)
+                write!(f, "no dependency orders T{} before T{}", edge.from + 1, edge.to + 1)
             }
-            AnomalyFlaw::Shape => f.write_str("the edges are no cycle of that kind"),
-            AnomalyFlaw::Unfounded => f.write_str("the transactions do not show it"),
-            AnomalyFlaw::Bare => f.write_str("it comes without transactions that show it"),
+            AnomalyFlaw::Shape => f.write_str("the edges do not form a cycle of the reported kind"),
+            AnomalyFlaw::Unfounded => f.write_str("the transactions do not exhibit the anomaly"),
+            AnomalyFlaw::Bare => f.write_str("the anomaly lists no transactions"),
             AnomalyFlaw::Undecided => f.write_str("there are too many orders to try"),
         }
     }
@@ -49,10 +50,10 @@ impl fmt::Display for AnomalyFlaw {
 
 impl std::error::Error for AnomalyFlaw {}
 
-/// Accepts an anomaly that `history` shows.
+/// Verifies that `history` exhibits the anomaly `found`.
 ///
 /// # Errors
-/// If it does not show it.
+/// Returns an error if the anomaly cannot be confirmed from the history.
 pub fn verify_anomaly(
     history: &Transactions,
     assume: Assume,
@@ -69,7 +70,7 @@ struct Court<'t> {
     assume: Assume,
 }
 
-/// A read of what another transaction wrote: its place, the key, and the value or the last element.
+/// A read of another transaction's write, as (operation index, key, value or last list element).
 type Read = (usize, u32, Option<u32>);
 
 fn writes(txn: &Txn) -> impl Iterator<Item = (usize, u32, u32)> {
@@ -83,7 +84,7 @@ fn wrote(txn: &Txn, key: u32, value: u32) -> bool {
     writes(txn).any(|(_, other, written)| (other, written) == (key, value))
 }
 
-/// Every list of `key` that a transaction read.
+/// Returns every list that `txn` read from `key`.
 fn lists(txn: &Txn, key: u32) -> impl Iterator<Item = &[u32]> {
     txn.ops.iter().filter_map(move |op| match op {
         TxnOp::List { key: other, values: Some(values) } if *other == key => Some(&values[..]),
@@ -91,7 +92,7 @@ fn lists(txn: &Txn, key: u32) -> impl Iterator<Item = &[u32]> {
     })
 }
 
-/// The versions of a register that a transaction read and wrote, in order.
+/// Returns the versions of register `key` that `txn` read or wrote, in order.
 fn touched(txn: &Txn, key: u32) -> Vec<Option<u32>> {
     let versions = txn.ops.iter().filter_map(|op| match *op {
         TxnOp::Write { key: other, value } if other == key => Some(Some(value)),
@@ -101,7 +102,7 @@ fn touched(txn: &Txn, key: u32) -> Vec<Option<u32>> {
     versions.collect()
 }
 
-/// What a transaction read before it wrote to the same key.
+/// Returns the external reads of `txn`, excluding values that it wrote itself.
 fn reads(txn: &Txn) -> Vec<Read> {
     let own = |key, value| wrote(txn, key, value);
     let fresh =
@@ -146,7 +147,8 @@ impl<'t> Court<'t> {
         all.filter(|(_, txn)| txn.outcome == TxnOutcome::Committed)
     }
 
-    /// Whether a transaction took effect: it committed, or somebody saw what it wrote.
+    /// Returns true if the transaction committed, or if its outcome is unknown and a committed
+    /// transaction read one of its writes.
     fn counts(&self, id: u32) -> bool {
         let txn = self.txn(id);
         let sees = |reader: &Txn| {
@@ -206,7 +208,7 @@ impl<'t> Court<'t> {
                             && (lists(from, key).any(missed)
                                 || (saw && self.precedes(key, edge.before, after)))
                     }
-                    // The initial value comes before whatever is written.
+                    // The initial value precedes every written value.
                     None => saw && writes(to).any(|(_, other, _)| other == key),
                 }
             }
@@ -214,13 +216,13 @@ impl<'t> Court<'t> {
         }
     }
 
-    /// Whether one had ended before the other began.
+    /// Returns true if `from` completed before `to` was invoked.
     fn earlier(&self, from: &Txn, to: &Txn) -> bool {
         let began = to.completed.is_none_or(|at| at > to.invoked);
         self.history.realtime && began && from.completed.is_some_and(|at| at < to.invoked)
     }
 
-    /// Whether one version of a key is known to come before another.
+    /// Returns true if version `before` of `key` is known to precede version `after`.
     fn precedes(&self, key: u32, before: Option<u32>, after: u32) -> bool {
         let grew = |list: &[u32]| {
             let place = |value| list.iter().position(|&other| other == value);
@@ -239,8 +241,9 @@ impl<'t> Court<'t> {
             || self.in_turn(key, before, Some(after))
     }
 
-    /// Whether a transaction that left `before` came before one that met `after` first, where keys
-    /// may be taken to follow such an order.
+    /// Returns true if a transaction whose last version of `key` is `before` precedes a transaction
+    /// whose first version is `after`, in an order that keys are assumed to respect (session order
+    /// or real time).
     fn in_turn(&self, key: u32, before: Option<u32>, after: Option<u32>) -> bool {
         self.committed().any(|(id, txn)| {
             touched(txn, key).last() == Some(&before)
@@ -253,7 +256,7 @@ impl<'t> Court<'t> {
         })
     }
 
-    /// Whether what these transactions read and wrote of some key has no order.
+    /// Returns true if `txns` imply a cyclic version order for some key.
     fn is_circular(&self, txns: &[u32]) -> bool {
         (0..self.history.keys.len() as u32).any(|key| {
             let versions = txns.iter().flat_map(|&id| touched(self.txn(id), key));
@@ -262,7 +265,7 @@ impl<'t> Court<'t> {
                 Some(after) => self.precedes(key, one, after),
                 None => self.in_turn(key, one, None),
             };
-            // What nothing comes before comes first.
+            // Topological sort: repeatedly remove a version that has no predecessor.
             loop {
                 let first = left
                     .iter()
@@ -276,8 +279,8 @@ impl<'t> Court<'t> {
         })
     }
 
-    /// Whether somebody read `after`, which `edge.to` wrote, and had to see that `edge.from` wrote
-    /// the key too: so that one came first.
+    /// Returns true if some transaction read `after` from `edge.to` while a write of `edge.from` to
+    /// the same key was visible to it. That forces `edge.from` to precede `edge.to`.
     fn forced(&self, kind: AnomalyKind, edge: &Edge, key: u32, after: u32) -> bool {
         let rivals = writes(self.txn(edge.from)).any(|(_, other, _)| other == key);
         rivals
@@ -305,7 +308,8 @@ impl<'t> Court<'t> {
         }
     }
 
-    /// Everything that happened before a transaction, by sessions and reads.
+    /// Returns all transactions that precede `reader` through session order and write-read
+    /// dependencies.
     fn past(&self, reader: u32) -> BTreeSet<u32> {
         let mut past = BTreeSet::new();
         let mut left = vec![reader];
@@ -325,7 +329,7 @@ impl<'t> Court<'t> {
         past
     }
 
-    /// Whether the transactions of an anomaly that is no cycle show it.
+    /// Returns true if the listed transactions exhibit the given non-cycle anomaly.
     fn shows(&self, found: &Anomaly) -> bool {
         let first = self.txn(found.txns[0]);
         let second = self.txn(found.txns.last().copied().unwrap_or(found.txns[0]));
@@ -396,7 +400,7 @@ impl<'t> Court<'t> {
     }
 }
 
-/// The reads of lists that a transaction appended to afterwards, and not before.
+/// Returns the list reads that precede the transaction's first append to the same key.
 fn updated_lists(txn: &Txn) -> Vec<&TxnOp> {
     let is_update = |&(index, op): &(usize, &TxnOp)| {
         let TxnOp::List { key, values: Some(_) } = op else { return false };
@@ -414,7 +418,8 @@ fn reads_duplicate(txn: &Txn) -> bool {
     })
 }
 
-/// Whether a list shows an append of `writer` without an earlier one before it.
+/// Returns true if `reader` read a list in which an append by `writer` is not preceded by all of
+/// that writer's earlier appends.
 fn reads_out_of_order(reader: &Txn, writer: &Txn) -> bool {
     writes(writer).any(|(op, key, value)| {
         lists(reader, key).any(|list| {
@@ -424,7 +429,7 @@ fn reads_out_of_order(reader: &Txn, writer: &Txn) -> bool {
     })
 }
 
-/// Whether edges of these kinds, in this order, make such a cycle.
+/// Returns true if the sequence of edge kinds in `cycle` matches the anomaly `kind`.
 fn fits(kind: AnomalyKind, cycle: &[Edge]) -> bool {
     let count = |kind: EdgeKind| cycle.iter().filter(|edge| edge.kind == kind).count();
     let (missed, read) = (count(EdgeKind::ReadWrite), count(EdgeKind::WriteRead));
@@ -462,7 +467,7 @@ fn fits(kind: AnomalyKind, cycle: &[Edge]) -> bool {
     }
 }
 
-/// Whether a read of a transaction disagrees with what it had read and written before.
+/// Returns true if a read contradicts an earlier read or write in the same transaction.
 fn contradicts_itself(txn: &Txn) -> bool {
     (0..txn.ops.len()).any(|place| {
         let (before, rest) = txn.ops.split_at(place);

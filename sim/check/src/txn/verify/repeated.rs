@@ -1,8 +1,8 @@
 //! Verifies anomalies and orders of histories with repeated values.
 //!
-//! An anomaly is accepted only if it does not depend on which write a read observed. An order is
-//! accepted if some choice of those writes makes it keep the level. The renaming of repeated
-//! values, [`Repeats`], is the one part that is shared with the analysis.
+//! An anomaly is accepted only if it does not depend on which write each read observed. An order is
+//! accepted if it satisfies the level for some choice of those writes. The renaming of repeated
+//! values, [`RepeatedValues`], is the only code shared with the analysis.
 
 use super::order::{OrderFlaw, verify_distinct};
 use super::{AnomalyFlaw, Court, lists, writes, wrote};
@@ -10,10 +10,11 @@ use crate::txn::repeats::{Choices, Repeats, Slot, Source};
 use crate::txn::{Anomaly, AnomalyKind, Assume, Edge, Level, Txn, TxnOp, TxnOrder, TxnOutcome};
 use std::collections::BTreeMap;
 
-/// How many operations the search for the sources that fit an order may examine.
+/// The maximum number of operations to examine when searching for sources that are consistent with
+/// an order.
 const STEPS_MAX: usize = 4_000_000;
 
-/// Accepts an anomaly that the history shows whichever write each read observed.
+/// Verifies that the history exhibits an anomaly regardless of which write each read observed.
 pub(super) fn anomaly(
     repeats: &Repeats<'_>,
     assume: Assume,
@@ -45,13 +46,15 @@ pub(super) fn anomaly(
         })
     };
     match shown_by(repeats.unchosen()) {
-        // Every level that forbids this kind also forbids the sources that are excluded here.
+        // Every level that forbids this anomaly also forbids the sources that the forced choices
+        // exclude.
         Err(_) if !Level::ReadUncommitted.forbids(found.kind) => shown_by(repeats.forced()),
         verdict => verdict,
     }
 }
 
-/// The edge with the distinct values that justify it, if there are such.
+/// Rewrites `edge` to use distinct values that justify it. Returns the edge unchanged if there are
+/// none.
 fn renamed(repeats: &Repeats<'_>, court: &Court<'_>, kind: AnomalyKind, edge: &Edge) -> Edge {
     let names = |txn: u32, value: Option<u32>| {
         let values = court.txn(txn).ops.iter().flat_map(|op| match op {
@@ -70,8 +73,8 @@ fn renamed(repeats: &Repeats<'_>, court: &Court<'_>, kind: AnomalyKind, edge: &E
     edges.find(|edge| court.justified(kind, edge)).unwrap_or(*edge)
 }
 
-/// Whether the first transaction observed a value more often than others can have supplied it,
-/// for the reason that the kind names.
+/// Returns true if the anomaly's first transaction observed a value more often than valid writes
+/// could have supplied it, for the reason given by the anomaly's kind.
 fn lacks_source(repeats: &Repeats<'_>, found: &Anomaly) -> bool {
     let history = repeats.history;
     let (Some(&reader), Some(&writer)) = (found.txns.first(), found.txns.last()) else {
@@ -112,8 +115,8 @@ fn lacks_source(repeats: &Repeats<'_>, found: &Anomaly) -> bool {
         })
 }
 
-/// Accepts an order that keeps `level` for some choice of sources. Tries them like an odometer,
-/// with the slots in the order of the commits.
+/// Verifies that `order` satisfies `level` for some choice of sources. Enumerates the choices as a
+/// mixed-radix counter with one digit per slot, in commit order.
 pub(super) fn order(
     repeats: &Repeats<'_>,
     assume: Assume,
@@ -132,7 +135,7 @@ pub(super) fn order(
             return Ok(());
         };
         let first_flaw = *first_flaw.get_or_insert(flaw);
-        // What later transactions read cannot mend a read of this one.
+        // Changing the sources of later transactions cannot fix a read of the failing transaction.
         let last = match flaw {
             OrderFlaw::Misread(id) | OrderFlaw::Conflict(id) => candidates.at[id as usize],
             OrderFlaw::Late(_) => Some(usize::MAX),
@@ -149,7 +152,8 @@ pub(super) fn order(
     Err(OrderFlaw::TooMany)
 }
 
-/// Rejects the lists that no choice of sources can rename, which the resolved history omits.
+/// Rejects list reads that no choice of sources can explain. The resolved history omits these
+/// reads, so they must be checked separately.
 fn check_lists(repeats: &Repeats<'_>, level: Level) -> Result<(), OrderFlaw> {
     let txns = (0..).zip(&repeats.history.txns);
     for (id, txn) in txns.filter(|(_, txn)| txn.outcome == TxnOutcome::Committed) {
@@ -170,16 +174,16 @@ fn check_lists(repeats: &Repeats<'_>, level: Level) -> Result<(), OrderFlaw> {
     Ok(())
 }
 
-/// The sources that an order of commits leaves to each slot.
+/// The possible sources of each slot under a given commit order.
 struct Candidates<'r> {
     repeats: &'r Repeats<'r>,
     /// Whether uncommitted and intermediate writes may be read.
     dirty: bool,
-    /// The position of each transaction in the order.
+    /// The position of each transaction in the commit order.
     at: Vec<Option<usize>>,
-    /// For each group, the visible writes of transactions in the order, by position.
+    /// For each group, the visible writes of ordered transactions, sorted by commit position.
     ordered: Vec<Vec<usize>>,
-    /// For each group, its other writes.
+    /// For each group, the writes that are not in `ordered`.
     others: Vec<Vec<usize>>,
 }
 
@@ -203,16 +207,18 @@ impl<'r> Candidates<'r> {
         Candidates { repeats, dirty: level == Level::ReadUncommitted, at, ordered, others }
     }
 
-    /// The position of a slot's reader; `None`, which sorts first, for an occurrence in a list.
+    /// Returns the commit position of a slot's reader. Returns `None`, which sorts first, for an
+    /// occurrence in a list.
     fn position(&self, slot: Slot) -> Option<usize> {
         self.at[slot.read?.0 as usize]
     }
 
-    /// The choices that the digits select, and for each digit whether it has a successor.
+    /// Returns the choices that `digits` select, and whether each digit can be incremented.
     fn choose(&self, slots: &[usize], digits: &[usize]) -> (Choices, Vec<bool>) {
         let mut choices = self.repeats.unchosen();
         let mut can_advance = Vec::new();
-        // How many of its ordered and of its other writes each group's occurrences have used.
+        // For each group, the number of `ordered` and `others` writes assigned to occurrences so
+        // far.
         let mut used = vec![(0, 0); self.repeats.groups.len()];
         for (&index, &digit) in slots.iter().zip(digits) {
             let slot = self.repeats.slots[index];
@@ -222,7 +228,7 @@ impl<'r> Candidates<'r> {
                 can_advance.push(sources.next().is_some());
                 continue;
             }
-            // A list shows its appends in the order of their commits.
+            // Appends appear in a list in commit order.
             let used = &mut used[slot.group];
             let ordered = self.ordered[slot.group].get(used.0);
             let other = self.others[slot.group].get(used.1);
@@ -238,7 +244,8 @@ impl<'r> Candidates<'r> {
         (choices, can_advance)
     }
 
-    /// The writes that committed before the reader, the latest first, then all other sources.
+    /// Returns the candidate sources of a read: the writes that committed before the reader, latest
+    /// first, then all other sources.
     fn of_read(&self, slot: Slot) -> impl Iterator<Item = Source> {
         let (group, ordered) = (&self.repeats.groups[slot.group], &self.ordered[slot.group]);
         let position = |index: usize| self.at[group.writes[index].txn as usize];

@@ -1,18 +1,18 @@
-//! The small verifier of transactions that cannot have run one after another.
+//! Independently verifies that a set of transactions has no serial order.
 //!
-//! Every order is tried, by running transactions on a map.
+//! The verifier tries every order by executing the transactions on a map.
 
 use super::{AnomalyFlaw, Court, OrderFlaw, verify_level, wrote};
 use crate::txn::{Level, TxnOp, TxnOrder, TxnOutcome, few};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many steps the search for an order may take.
+/// The step budget of the search for an order.
 const STEPS_MAX: u32 = 1_000_000;
 
 type Values = BTreeMap<u32, u32>;
 
 impl Court<'_> {
-    /// Accepts that no order of the commits of all transactions keeps a level.
+    /// Verifies that no commit order of the whole history satisfies `level`.
     pub(super) fn keeps_no_order(&self, level: Level) -> Result<(), AnomalyFlaw> {
         let present = few::present(self.history);
         if present.len() > few::FEW_MAX {
@@ -30,8 +30,8 @@ impl Court<'_> {
         few::order(self.history, level, &present, &mut keeps).map_or(Ok(()), |_| Err(flaw))
     }
 
-    /// Accepts transactions that no serial order has all of, whichever of the others it has; only
-    /// orders that agree with real time count if it is `strict`.
+    /// Verifies that no serial order contains all the `needed` transactions, whichever others it
+    /// includes. If `strict` is set, only orders that respect real time are considered.
     pub(super) fn has_no_order(&self, needed: &[u32], strict: bool) -> Result<(), AnomalyFlaw> {
         if needed.iter().any(|&id| self.txn(id).outcome != TxnOutcome::Committed) {
             return Err(AnomalyFlaw::Unfounded);
@@ -67,8 +67,8 @@ impl Court<'_> {
         Ok(())
     }
 
-    /// These transactions with all from which they can have read, and so on. Others are of no use
-    /// to them: they only replace values.
+    /// Returns `needed` plus every transaction that they may transitively have read from. Other
+    /// transactions only overwrite values, so they cannot help to explain a read.
     fn sources(&self, needed: &BTreeSet<u32>, nil: Option<u32>) -> BTreeSet<u32> {
         let mut sources = needed.clone();
         let mut left: Vec<u32> = needed.iter().copied().collect();
@@ -88,7 +88,8 @@ impl Court<'_> {
         sources
     }
 
-    /// The values of registers after a transaction, if it can have read what it did.
+    /// Executes a transaction and returns the new register values, or `None` if one of its reads
+    /// does not match.
     fn run(&self, id: u32, values: &Values, nil: Option<u32>) -> Option<Values> {
         let mut values = values.clone();
         for op in &self.txn(id).ops {

@@ -1,7 +1,8 @@
-//! The small verifier of orders that show a level of transactions to hold.
+//! Independently verifies that a witness order proves an isolation level.
 //!
-//! Levels from snapshots up are seen to hold by running the transactions on a database that keeps
-//! them; of the weaker ones every read is held against what it had to see.
+//! Snapshot-based and stronger levels are verified by executing the transactions on a reference
+//! database. Weaker levels are verified by comparing each read with the writes that must be visible
+//! to it.
 
 mod sees;
 
@@ -12,36 +13,37 @@ use crate::txn::repeats::Repeats;
 use crate::txn::{Assume, Level, Transactions, Txn, TxnOp, TxnOrder, TxnOutcome, Versions};
 use std::fmt;
 
-/// Why an order does not show a level to hold. Transactions are named by their places.
+/// The reason why an order does not prove an isolation level. Transactions are identified by their
+/// index in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OrderFlaw {
-    /// It stands twice, or was aborted, or there is none such.
+    /// The transaction appears twice in the order, was aborted or does not exist.
     Misplaced(u32),
-    /// It committed, and is not in the order.
+    /// The transaction committed but is missing from the order.
     Missing(u32),
-    /// It comes after one before which it had to come.
+    /// The transaction is ordered after a transaction that it must precede.
     Late(u32),
-    /// It cannot have read what it did.
+    /// The transaction's reads are impossible at its position in the order.
     Misread(u32),
-    /// Another wrote the same unseen.
+    /// The transaction has a write-write conflict with a transaction that it did not observe.
     Conflict(u32),
-    /// Nothing says what was before what in time. It is no flaw any more: what is not known of time
-    /// contradicts no order.
+    /// The history has no real-time information. This variant is never returned, because missing
+    /// timestamps cannot contradict an order.
     Timeless,
-    /// There are too many transactions to compare all with all, or too many writes that their
-    /// reads may have observed.
+    /// There are too many transactions to compare pairwise, or too many candidate writes for their
+    /// reads.
     TooMany,
 }
 
 impl fmt::Display for OrderFlaw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (id, problem) = match self {
-            OrderFlaw::Misplaced(id) => (id, "stands where it cannot"),
+            OrderFlaw::Misplaced(id) => (id, "is not valid at this position in the order"),
             OrderFlaw::Missing(id) => (id, "committed, but is not in the order"),
-            OrderFlaw::Late(id) => (id, "comes after one before which it had to come"),
-            OrderFlaw::Misread(id) => (id, "cannot have read there what it did"),
-            OrderFlaw::Conflict(id) => (id, "wrote what another wrote unseen"),
-            OrderFlaw::Timeless => return f.write_str("nothing says what was before what in time"),
+            OrderFlaw::Late(id) => (id, "is ordered after a transaction that it must precede"),
+            OrderFlaw::Misread(id) => (id, "has a read that is impossible at this position"),
+            OrderFlaw::Conflict(id) => (id, "conflicts with a write that it did not observe"),
+            OrderFlaw::Timeless => return f.write_str("the history has no real-time information"),
             OrderFlaw::TooMany => return f.write_str("there are too many transactions to verify"),
         };
         write!(f, "T{} {problem}", id + 1)
@@ -50,18 +52,19 @@ impl fmt::Display for OrderFlaw {
 
 impl std::error::Error for OrderFlaw {}
 
-/// Accepts an order that shows `history` to keep `level`, which may be another than the one it was
-/// made for.
+/// Verifies that `order` proves that `history` satisfies `level`. The order may have been built for
+/// a different level.
 ///
 /// # Errors
-/// If it does not show that.
+/// Returns an error if the order does not prove the level.
 pub fn verify_level(
     history: &Transactions,
     assume: Assume,
     level: Level,
     order: &TxnOrder,
 ) -> Result<(), OrderFlaw> {
-    // These levels execute the transactions and compare values, whoever wrote them.
+    // These levels are verified by executing the transactions and comparing values, so the writer
+    // of each value is irrelevant.
     let executes = [Level::Prefix, Level::ExternalSnapshot, Level::RepeatableRead];
     let by_value = executes.into_iter().any(|weakest| level.covers(weakest))
         && !assume.sequential_keys
@@ -72,7 +75,7 @@ pub fn verify_level(
     verify_distinct(history, assume, level, order)
 }
 
-/// The same, taking every value to identify its write.
+/// Like [`verify_level`], but assumes that each value identifies a unique write.
 pub(in crate::txn) fn verify_distinct(
     history: &Transactions,
     assume: Assume,
@@ -104,11 +107,11 @@ pub(in crate::txn) fn verify_distinct(
     }
 }
 
-/// No place in the order.
+/// The sentinel position of a transaction that is not in the order.
 const NOWHERE: u32 = u32::MAX;
 
-/// Who wrote a value: the transaction, the place among its operations, and whether it wrote the key
-/// again.
+/// The write that produced a value: its transaction, its operation index, and whether it is that
+/// transaction's last write to the key.
 #[derive(Clone, Copy)]
 struct Writer {
     txn: u32,
@@ -121,7 +124,7 @@ struct Run<'t> {
     assume: Assume,
     commits: &'t [u32],
     snapshots: &'t [u32],
-    /// Where each transaction stands in the order.
+    /// The position of each transaction in the order.
     at: Vec<u32>,
     writers: FixedMap<(u32, u32), Writer>,
     nil: Option<u32>,
@@ -168,24 +171,25 @@ impl<'t> Run<'t> {
         self.txn(id).outcome == TxnOutcome::Committed
     }
 
-    /// Committed transactions, in the order.
+    /// Returns the committed transactions in commit order.
     fn committed(&self) -> impl Iterator<Item = u32> {
         self.commits.iter().copied().filter(|&id| self.is_committed(id))
     }
 
-    /// Whether a read of a register says anything.
+    /// Returns true if a register read must be checked. Reads of values written outside the history
+    /// are skipped unless the history is assumed to be closed.
     fn counts(&self, key: u32, value: Option<u32>) -> bool {
         let wrote = |value| self.history.txns.iter().any(|txn| super::wrote(txn, key, value));
         self.assume.closed
             || value.is_none_or(|value| self.writers.contains_key(&(key, value)) || wrote(value))
     }
 
-    /// Whether a register that holds `held` returns `read`.
+    /// Returns true if a register that stores `stored` can return `read`.
     fn returns(&self, held: Option<u32>, read: Option<u32>) -> bool {
         held == read || (read.is_none() && held == self.nil)
     }
 
-    /// Every session goes on from where it was.
+    /// Checks that the order preserves the order of transactions within each session.
     fn follows_sessions(&self) -> Result<(), OrderFlaw> {
         let mut last: FixedMap<Process, u32> = FixedMap::default();
         for id in self.committed() {
@@ -196,7 +200,7 @@ impl<'t> Run<'t> {
         Ok(())
     }
 
-    /// What had ended before something began comes before it.
+    /// Checks that a transaction that completed before another was invoked is ordered first.
     fn follows_time(&self) -> Result<(), OrderFlaw> {
         if !self.history.realtime {
             return Ok(());
@@ -207,7 +211,7 @@ impl<'t> Run<'t> {
             if completed.is_some_and(|at| at < began) {
                 return Err(OrderFlaw::Late(id));
             }
-            // Without an invocation nobody knows when it began.
+            // If no invocation was recorded, the start time is unknown.
             if completed.is_none_or(|at| at > invoked) {
                 began = began.max(invoked);
             }
@@ -215,7 +219,7 @@ impl<'t> Run<'t> {
         Ok(())
     }
 
-    /// Runs the transactions one after another.
+    /// Executes the transactions serially and checks every read.
     fn one_by_one(&self, level: Level) -> Result<(), OrderFlaw> {
         if level.covers(Level::StrongSessionSerializable) {
             self.follows_sessions()?;
@@ -223,7 +227,7 @@ impl<'t> Run<'t> {
         if level == Level::StrictSerializable {
             self.follows_time()?;
         }
-        // Repeatable read does not say that a transaction sees what it wrote itself.
+        // Repeatable read does not require a transaction to observe its own writes.
         let external = level == Level::RepeatableRead;
         let mut lists = vec![Vec::new(); self.history.keys.len()];
         let mut registers = vec![None; self.history.keys.len()];
@@ -263,9 +267,9 @@ impl<'t> Run<'t> {
         Ok(())
     }
 
-    /// Runs the transactions on snapshots.
+    /// Executes each transaction on its snapshot and checks its reads and write conflicts.
     fn on_snapshots(&self, level: Level) -> Result<(), OrderFlaw> {
-        // For each key what was written, with the place of the commit.
+        // The versions of each key, as (commit position, value).
         let mut versions: Vec<Vec<(u32, u32)>> = vec![Vec::new(); self.history.keys.len()];
         let mut sessions: FixedMap<Process, u32> = FixedMap::default();
         let prefix = matches!(level, Level::Prefix | Level::StrongSessionPrefix);
@@ -294,8 +298,8 @@ impl<'t> Run<'t> {
         Ok(())
     }
 
-    /// Whether a transaction read what a snapshot holds and what it wrote itself, which it may miss
-    /// if only what is `external` counts.
+    /// Checks that a transaction's reads match its snapshot and its own writes. If `external` is
+    /// set, the reads may miss the transaction's own writes.
     fn reads_of(
         &self,
         id: u32,
@@ -336,7 +340,8 @@ impl<'t> Run<'t> {
         Ok(())
     }
 
-    /// If keys by themselves are taken to follow sessions or time, so does the order.
+    /// Checks that each key's version order respects session order or real time, if keys are
+    /// assumed to be sequential or linearizable.
     fn agrees_with_keys(&self) -> Result<(), OrderFlaw> {
         let Assume { sequential_keys, linearizable_keys, .. } = self.assume;
         if !sequential_keys && !linearizable_keys {

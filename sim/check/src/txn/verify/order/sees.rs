@@ -1,7 +1,8 @@
-//! The small verifier of levels below snapshots: every read is held against what it had to see.
+//! Verifies the levels weaker than snapshot isolation by comparing each read with the writes that
+//! must be visible to it.
 //!
-//! The order of commits is the order of versions, and what a read did not see must come before what
-//! it saw, or be out of its sight at that level.
+//! The commit order serves as the version order. Any write that a read did not return must either
+//! precede the write that it returned or be invisible to it at the given level.
 
 use super::{NOWHERE, OrderFlaw, Run, Writer};
 use crate::fixed::FixedMap;
@@ -9,7 +10,7 @@ use crate::history::Process;
 use crate::txn::verify::{contradicts_itself, touched, writes};
 use crate::txn::{Level, TxnOp};
 
-/// A read of what another transaction wrote; `None` is the initial version.
+/// A read of another transaction's write. A `version` of `None` is the initial version.
 struct Seen {
     op: usize,
     key: u32,
@@ -18,7 +19,7 @@ struct Seen {
 }
 
 impl Run<'_> {
-    /// Holds every read against what it had to see.
+    /// Checks every read against the writes that `level` requires it to observe.
     pub(super) fn sees(&self, level: Level) -> Result<(), OrderFlaw> {
         self.reads_versions_in_order(level)?;
         if level == Level::ReadUncommitted {
@@ -53,8 +54,8 @@ impl Run<'_> {
         }
     }
 
-    /// Every list shows the first of the appends in the order; what is read uncommitted may be
-    /// anything, so there only the longest list of each key says how it grew.
+    /// Checks that every list read is a prefix of the appends in commit order. Under read
+    /// uncommitted a read may return anything, so only the longest list of each key is checked.
     fn reads_versions_in_order(&self, level: Level) -> Result<(), OrderFlaw> {
         let mut appended: Vec<Vec<u32>> = vec![Vec::new(); self.history.keys.len()];
         for op in self.commits.iter().flat_map(|&id| &self.txn(id).ops) {
@@ -88,7 +89,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Who reads a register and then writes it comes after whose value it read.
+    /// Checks that a transaction that reads and then writes a register is ordered after the writer
+    /// of the value that it read.
     fn replaces_what_was_read(&self) -> Result<(), OrderFlaw> {
         for id in self.committed().filter(|_| self.assume.writes_follow_reads) {
             for (_, key, _) in writes(self.txn(id)) {
@@ -103,7 +105,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// What a transaction read of others: what they left, before it committed itself.
+    /// Returns a transaction's external reads. Fails unless each read returns the final write of a
+    /// transaction that committed earlier.
     fn seen(&self, id: u32) -> Result<Vec<Seen>, OrderFlaw> {
         let txn = self.txn(id);
         let wrong = Err(OrderFlaw::Misread(id));
@@ -139,7 +142,7 @@ impl Run<'_> {
         Ok(seen)
     }
 
-    /// Nobody replaces a version that another has replaced too, if both had read it.
+    /// Checks that no two transactions read and then overwrite the same version.
     fn loses_no_update(&self, seen: &[Vec<Seen>]) -> Result<(), OrderFlaw> {
         let mut updates: FixedMap<(u32, Option<u32>), u32> = FixedMap::default();
         for id in self.committed() {
@@ -155,14 +158,17 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// `other`, which is visible to who read `seen`, does not come between.
+    /// Returns true if `read` is consistent with `other` being visible: `other` wrote no version of
+    /// the key newer than the version that was read.
     fn comes_before(&self, other: u32, seen: &Seen) -> bool {
         let wrote = writes(self.txn(other)).any(|write| write.1 == seen.key);
         let (at, from) = (self.at[other as usize], seen.from);
         !wrote || from == Some(other) || from.is_some_and(|from| at < self.at[from as usize])
     }
 
-    /// What a transaction read from it sees whole, from then on or at once.
+    /// Checks atomic visibility: a transaction that reads one write of another transaction must
+    /// observe all of that transaction's writes, either in later reads (monotonic atomic view) or
+    /// in all reads (read atomic).
     fn sees_own_sources(&self, level: Level, seen: &[Vec<Seen>]) -> Result<(), OrderFlaw> {
         let sessions = Sessions::new(self, level.has_sessions());
         for id in self.committed() {
@@ -182,15 +188,15 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// A transaction sees all that happened before it; of parallel snapshots, whom it overwrites
-    /// too.
+    /// Checks that each transaction observes all of its causal predecessors. Under parallel
+    /// snapshot isolation, these include the transactions whose writes it overwrites.
     fn sees_its_past(&self, level: Level, seen: &[Vec<Seen>]) -> Result<(), OrderFlaw> {
         let sessions = Sessions::new(self, level.has_sessions());
         let width = sessions.members.len();
         if width.saturating_mul(self.history.txns.len()) > CLOCKS_MAX {
             return Err(OrderFlaw::TooMany);
         }
-        // How much of each session happened before each transaction.
+        // A vector clock per transaction, with one entry per session.
         let mut clocks: Vec<u32> = vec![0; width * self.history.txns.len()];
         let mut overwritten: FixedMap<u32, u32> = FixedMap::default();
         for &id in self.commits {
@@ -224,16 +230,16 @@ impl Run<'_> {
     }
 }
 
-/// How many words the table of who happened before whom may have.
+/// The maximum total number of vector clock entries.
 const CLOCKS_MAX: usize = 1 << 28;
 
-/// The committed transactions of each process, in order; whoever may have committed is alone, as
-/// are all if sessions do not count.
+/// The committed transactions of each process, in order. A transaction with an unknown outcome gets
+/// its own session, as does every transaction if the level ignores sessions.
 struct Sessions {
     members: Vec<Vec<u32>>,
-    /// The session of each transaction in the order, and the place in it.
+    /// For each transaction in the order, its session and its position within that session.
     places: Vec<(u32, u32)>,
-    /// For each session and key, the places of those that wrote it.
+    /// For each (session, key), the positions of the transactions that wrote the key.
     wrote: FixedMap<(u32, u32), Vec<u32>>,
 }
 
@@ -272,13 +278,13 @@ impl Sessions {
         Some(self.members[session as usize][place.checked_sub(1)? as usize])
     }
 
-    /// The last before `id` in its session that wrote `key`.
+    /// Returns the last transaction before `id` in its session that wrote `key`.
     fn last_before(&self, id: u32, key: u32) -> Option<u32> {
         let (session, place) = self.places[id as usize];
         self.last_writer(session, key, place)
     }
 
-    /// The last of the first `count` members of a session that wrote `key`.
+    /// Returns the last transaction among the first `count` of `session` that wrote `key`.
     fn last_writer(&self, session: u32, key: u32, count: u32) -> Option<u32> {
         let places = self.wrote.get(&(session, key))?;
         let earlier = places.partition_point(|&place| place < count);
