@@ -1,5 +1,6 @@
-//! Times the checker on recorded histories: `cargo bench --bench corpus -- FILE…`, parsing
-//! excluded, the least of several runs: the verdict alone, and with its evidence.
+//! Benchmarks the checker on recorded histories: `cargo bench --bench corpus -- FILE…`.
+//!
+//! Reports the fastest of several runs, with and without computing evidence. Parsing is not timed.
 
 use cpu_time::ThreadTime;
 use squall_check::format::{Format, pair, read};
@@ -49,14 +50,14 @@ fn measure<M: Model>(
     (said, [alone, shown])
 }
 
-/// The least time that `judge` takes, and what it says.
+/// Returns the duration and result of the fastest of `runs` calls to `check`.
 fn least<V>(runs: u32, judge: impl Fn() -> V) -> (Duration, V) {
     let run = |_| {
         let start = ThreadTime::now();
         let verdict = judge();
         (start.elapsed(), verdict)
     };
-    (0..runs.max(1)).map(run).min_by_key(|run| run.0).expect("there is a run")
+    (0..runs.max(1)).map(run).min_by_key(|run| run.0).expect("there is at least one run")
 }
 
 fn seconds([alone, shown]: [Duration; 2]) -> String {

@@ -1,6 +1,8 @@
-//! How the checkers grow: generated histories of growing length, `cargo bench --bench growth`.
-//! The time of the thread for the verdict alone, the least of three runs; an argument picks lines
-//! that contain it.
+//! Measures how the checkers scale with the length of generated histories: `cargo bench --bench
+//! growth`.
+//!
+//! Reports the thread CPU time of the fastest of three runs. Arguments select the cases whose
+//! output line contains them.
 
 use cpu_time::ThreadTime;
 use squall_check::{

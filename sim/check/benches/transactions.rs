@@ -1,4 +1,5 @@
-//! How the analysis of transactions grows: `cargo bench --bench transactions`.
+//! Measures how transaction analysis scales with history length: `cargo bench --bench
+//! transactions`.
 
 use cpu_time::ThreadTime;
 use squall_check::Budget;

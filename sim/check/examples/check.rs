@@ -1,5 +1,7 @@
-//! Judges histories without the simulator, as `squall check` does: `check FILE`, `check --verdicts
-//! TABLE` for the files that a table names, or - for standard input.
+//! Checks histories without the simulator, like `squall check`.
+//!
+//! Run `check FILE` for a single history (`-` reads standard input), or `check --verdicts TABLE`
+//! for the files listed in a table.
 
 use squall_check::FailMeans;
 use squall_check::command::{
@@ -80,7 +82,7 @@ fn compare(table: &str, root: Option<&str>, options: &CheckOptions) -> Result<u8
     let beside = Path::new(table).parent().unwrap_or(Path::new(""));
     let root = root.map_or(beside, Path::new);
     let mut open = |path: &str| Ok(Box::new(File::open(root.join(path))?) as Box<dyn Read>);
-    // What has no clock of its own to trust measures the thread.
+    // Use thread CPU time, because this crate may not read the wall clock.
     let start = cpu_time::ThreadTime::now();
     let mut batch = Batch { open: &mut open, clock: &mut || start.elapsed() };
     check_table(&text, options, &mut batch, &mut io::stdout())

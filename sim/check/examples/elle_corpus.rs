@@ -1,8 +1,9 @@
-//! Judges a corpus of histories with expected verdicts, one JSON object a line with `history`,
-//! `valid` and `opts` as Elle's tests have them: `elle_corpus FILE`.
+//! Checks a corpus of histories against expected verdicts: `elle_corpus FILE`. Each line is a JSON
+//! object with the `history`, `valid` and `opts` fields of Elle's tests.
 //!
-//! Elle leaves a history without dependencies `unknown`, lest a test that did nothing pass. Here it
-//! is in order, and a verifier has seen the order: such cases are counted apart.
+//! Elle reports a history without dependencies as `unknown`, so that a test that did nothing cannot
+//! pass. squall accepts such a history and verifies its commit order, so these cases are counted
+//! separately.
 
 use serde_json::Value;
 use squall_check::Budget;
@@ -13,7 +14,7 @@ use squall_check::txn::{
 };
 
 fn main() {
-    let path = std::env::args().nth(1).expect("a file");
+    let path = std::env::args().nth(1).expect("the first argument is the corpus file");
     let text = std::fs::read_to_string(path).expect("the corpus can be read");
     let (mut agreed, mut empty, mut all) = (0, 0, 0);
     for line in text.lines() {
@@ -39,13 +40,13 @@ fn main() {
             );
         }
     }
-    println!("{agreed} of {all} as expected; {empty} in order where Elle saw no dependencies");
+    println!("{agreed} of {all} as expected; {empty} valid where Elle found no dependencies");
 }
 
-/// What Elle calls a history without dependencies.
+/// Elle's anomaly type for a history without dependencies.
 const EMPTY: &str = "empty-transaction-graph";
 
-/// Has every anomaly and every order accepted by the small verifier.
+/// Asserts that the verifier accepts every anomaly and every commit order in the report.
 fn prove(history: &Transactions, assume: Assume, report: &Report) {
     for anomaly in &report.anomalies {
         verify_anomaly(history, assume, anomaly)
@@ -76,12 +77,12 @@ fn judge(case: &Value) -> (Value, String) {
     let recording = pair_leniently(entries).expect("entries");
     let mut assume = assume;
     let mut history = transactions(&recording, format).expect("transactions");
-    // The tests' own order of transactions is one of real time by which keys are linearizable.
+    // Treat the test's `transaction-order` as a real-time order in which each key is linearizable.
     if let Some(order) = options["transaction-order"].as_object() {
         assume.linearizable_keys = true;
         for (id, at) in order {
-            let txn = &mut history.txns[id.parse::<usize>().expect("a place")];
-            let at = 2 * at.as_u64().expect("a place in the order");
+            let txn = &mut history.txns[id.parse::<usize>().expect("a transaction index")];
+            let at = 2 * at.as_u64().expect("a position in the order");
             (txn.invoked, txn.completed) = (at, Some(at + 1));
         }
     }

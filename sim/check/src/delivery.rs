@@ -1,4 +1,4 @@
-//! Queues that promise no order, and may deliver twice: Jepsen's `total-queue`.
+//! Jepsen's `total-queue` checker, for queues that guarantee no order and may deliver duplicates.
 
 use crate::fixed::FixedMap;
 use crate::history::{Completion, History};
@@ -9,7 +9,7 @@ use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What became of everything that was put into a queue.
+/// The delivery status of every element of a queue history.
 ///
 /// ```
 /// use squall_check::{ContainerAnswer, ContainerOp, Delivery, History, Verdict};
@@ -23,25 +23,25 @@ use std::fmt;
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Delivery {
-    /// What was put in and came out.
+    /// Enqueues whose element was dequeued.
     pub delivered: Vec<OperationIndex>,
-    /// What came out once more.
+    /// Dequeues that returned a duplicate.
     pub repeated: Vec<OperationIndex>,
-    /// What came out though nobody had put it in.
+    /// Dequeues that returned an element that had not been enqueued.
     pub unexpected: Vec<OperationIndex>,
-    /// What was put in for certain, and neither came out nor was there when the queue was found
-    /// empty for the last time.
+    /// Acknowledged enqueues whose element was never dequeued, although a later dequeue found the
+    /// queue empty.
     pub lost: Vec<OperationIndex>,
-    /// What may still be in the queue, or was never put in for certain.
+    /// Enqueues whose element may still be in the queue, or that were never acknowledged.
     pub open: Vec<OperationIndex>,
-    /// Who found the queue empty for the last time.
+    /// The last dequeue that found the queue empty.
     emptied_by: Option<OperationIndex>,
-    /// How many takes nobody knows the outcome of: each may have taken something.
+    /// The number of dequeues with an unknown outcome. Each may have removed an element.
     unknown: usize,
 }
 
 impl Delivery {
-    /// Finds out what became of everything.
+    /// Classifies every enqueue and dequeue in `history`.
     #[must_use]
     pub fn new(history: &History<ContainerOp, ContainerAnswer>) -> Delivery {
         let mut delivery = Delivery::default();
@@ -89,14 +89,15 @@ impl Delivery {
         delivery
     }
 
-    /// The verdict: violated if something came from nowhere, or more is lost than takes of unknown
-    /// outcome can have taken; undecided if nothing came out.
+    /// Returns the verdict. It is a violation if a dequeued element was never enqueued, or if more
+    /// elements are lost than dequeues with an unknown outcome can account for. Otherwise, it is
+    /// undecided if nothing was delivered.
     #[must_use]
     pub fn verdict(&self, history: &History<ContainerOp, ContainerAnswer>) -> Verdict {
         let name = |index| spoken::<Queue>(history, index);
         let (reason, window, sentence) = match (self.unexpected.first(), self.lost.first()) {
             (Some(&take), _) => {
-                let sentence = format!("{} was not put in by anybody.", name(take));
+                let sentence = format!("{} returned a value that was never enqueued.", name(take));
                 ("unexpected-value", vec![take], sentence)
             }
             (None, Some(&put)) if self.lost.len() > self.unknown => {
@@ -106,7 +107,7 @@ impl Delivery {
                 };
                 let emptied_by = self.emptied_by.unwrap_or(put);
                 let sentence = format!(
-                    "{} is lost: nobody took it, and the queue was empty at {}.{others}",
+                    "{} is lost: it was never dequeued, and the queue was empty at {}.{others}",
                     name(put),
                     name(emptied_by)
                 );

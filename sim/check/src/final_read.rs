@@ -1,5 +1,5 @@
-//! Jepsen's `set` checker: the last read contains every acknowledged element, and nothing that
-//! nobody tried to add. Earlier reads are not checked.
+//! Jepsen's `set` checker. The last read must contain every acknowledged element, and no element
+//! that was never added. Earlier reads are not checked.
 
 use crate::history::History;
 use crate::models::{GrowingSet, GrowingSetAnswer, GrowingSetOp};
@@ -10,8 +10,9 @@ use std::collections::BTreeSet;
 
 /// Checks the read that completed last.
 ///
-/// Undecided if there is none, or if it misses only elements that were acknowledged after it began:
-/// Jepsen assumes that all additions are over by then, and would count those as lost.
+/// The verdict is undecided if no read completed, or if the only missing elements were acknowledged
+/// after the read began. Jepsen assumes that all additions have finished by then, and would count
+/// those elements as lost.
 pub(crate) fn check_final_read(history: &History<GrowingSetOp, GrowingSetAnswer>) -> Verdict {
     let operations = || (0..).map(OperationIndex).zip(&history.operations);
     let reads = operations().filter_map(|(index, read)| match read.answer()? {
@@ -47,7 +48,7 @@ pub(crate) fn check_final_read(history: &History<GrowingSetOp, GrowingSetAnswer>
     }
     if let Some(element) = members.difference(&attempted).next() {
         let read = describe(read_index);
-        let sentence = format!("the final read, {read}, contains {element}, which nobody added.");
+        let sentence = format!("the final read, {read}, contains {element}, which was never added.");
         return violation("unexpected-element", sentence, read_index, None);
     }
     if is_early {

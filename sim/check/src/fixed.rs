@@ -1,17 +1,17 @@
-//! A hasher without a seed, and the tables that use it.
+//! A deterministic hasher, the tables that use it, and shared sorting helpers.
 //!
-//! The invariant: the same content hashes alike in every process. No verdict depends on the order
-//! of these tables; they are looked up, never walked.
+//! Equal values have the same hash in every process. These tables are only used for lookups, so no
+//! verdict depends on their iteration order.
 
 use hashbrown::HashTable;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
-/// A map with the fixed hasher.
+/// A hash map that uses the deterministic [`FixedHasher`].
 pub(crate) type FixedMap<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<FixedHasher>>;
 
 const FACTOR: u64 = 0xf135_7aea_2e62_a9c5;
 
-/// Multiply and rotate, one word at a time.
+/// An unseeded multiply-and-rotate hasher that processes 64 bits at a time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FixedHasher(u64);
 
@@ -32,7 +32,7 @@ impl Hasher for FixedHasher {
         }
         let mut chunks = bytes.chunks_exact(8);
         for chunk in &mut chunks {
-            self.mix(u64::from_le_bytes(chunk.try_into().expect("chunks of eight")));
+            self.mix(u64::from_le_bytes(chunk.try_into().expect("each chunk has 8 bytes")));
         }
         let mut tail = [0; 8];
         tail[..chunks.remainder().len()].copy_from_slice(chunks.remainder());
@@ -71,23 +71,23 @@ impl Hasher for FixedHasher {
     }
 }
 
-/// The hash of a value.
 pub(crate) fn hash_of<T: Hash + ?Sized>(value: &T) -> u64 {
     let mut hasher = FixedHasher::default();
     value.hash(&mut hasher);
     hasher.finish()
 }
 
-/// The places of so many items by rising keys, those with equal keys as they were. Whoever sorts by
-/// a number shares this code: each kind of sort of its own takes as long to compile as a whole
-/// module.
+/// Returns the indices `0..count`, stably sorted by ascending key.
+///
+/// All sorts by an integer key share this non-generic function, because each instantiation of a
+/// sort takes as long to compile as a whole module.
 pub(crate) fn places_by(count: usize, key: &dyn Fn(usize) -> u64) -> Vec<u32> {
     let mut places: Vec<(u64, u32)> = (0..count as u32).map(|at| (key(at as usize), at)).collect();
     places.sort_unstable();
     places.into_iter().map(|place| place.1).collect()
 }
 
-/// Sorts items by a number.
+/// Stably sorts `items` by an integer key.
 pub(crate) fn sort_by_number<T: Copy>(items: &mut [T], key: &dyn Fn(&T) -> u64) {
     let before = items.to_vec();
     for (item, at) in items.iter_mut().zip(places_by(before.len(), &|at| key(&before[at]))) {
@@ -95,9 +95,9 @@ pub(crate) fn sort_by_number<T: Copy>(items: &mut [T], key: &dyn Fn(&T) -> u64) 
     }
 }
 
-/// Gives equal values the same small number, in order of first appearance.
+/// Maps each distinct value to a small integer id, assigned in order of first appearance.
 pub(crate) struct Interner<T> {
-    /// The values, each with its hash.
+    /// The interned values and their cached hashes, indexed by id.
     values: Vec<(T, u64)>,
     table: HashTable<u32>,
 }
@@ -109,14 +109,13 @@ impl<T> Default for Interner<T> {
 }
 
 impl<T: Hash + Eq> Interner<T> {
-    /// An interner that has room for `room` values.
     pub(crate) fn with_room(room: usize) -> Self {
         let mut table = HashTable::new();
         table.reserve(room, |_| 0);
         Interner { values: Vec::with_capacity(room), table }
     }
 
-    /// The number of `value`.
+    /// Returns the id of `value`, assigning a new id if the value has not been seen before.
     pub(crate) fn intern(&mut self, value: T) -> u32 {
         let hash = hash_of(&value);
         let values = &self.values;
@@ -124,19 +123,19 @@ impl<T: Hash + Eq> Interner<T> {
         if let Some(&id) = self.table.find(hash, same) {
             return id;
         }
-        let id = u32::try_from(values.len()).expect("fewer than 2^32 distinct values fit memory");
+        let id = u32::try_from(values.len()).expect("there are fewer than 2^32 distinct values");
         self.values.push((value, hash));
         let values = &self.values;
         self.table.insert_unique(hash, id, |&id| values[id as usize].1);
         id
     }
 
-    /// How many distinct values there are.
+    /// Returns the number of distinct values.
     pub(crate) fn len(&self) -> usize {
         self.values.len()
     }
 
-    /// The value that has number `id`.
+    /// Returns the value with the given id.
     pub(crate) fn get(&self, id: u32) -> &T {
         &self.values[id as usize].0
     }

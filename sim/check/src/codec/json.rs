@@ -1,5 +1,5 @@
-//! From a history whose model is known only by name, and whose operations are JSON as in a trace,
-//! to a file.
+//! Converts a history of JSON operations, as stored in a trace, to a history file. The model is
+//! identified only by its name.
 
 use super::{Codec, encode};
 use crate::format::{CheckSettings, Datum, Recording};
@@ -13,25 +13,25 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::Arc;
 
-/// A history in terms of a model of `squall check`.
+/// A history encoded for one of the built-in models of `squall check`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Encoded {
-    /// Its calls.
+    /// The encoded calls.
     pub recording: Recording,
     /// The model and its initial value.
     pub settings: CheckSettings,
-    /// Whether the model is known to be equivalent to the original. If not, it was chosen because
-    /// the operations look alike, and may allow more or less.
+    /// Whether the built-in model is known to be equivalent to the original model. If false, it was
+    /// chosen because its operations look similar, and it may be stricter or more permissive.
     pub is_equivalent: bool,
 }
 
 type JsonHistory = History<Value, Value>;
 
-/// A model of `squall check`.
+/// A built-in model of `squall check` that histories can be encoded for.
 struct Target {
     name: &'static str,
-    /// The equivalent Rust models, by [`crate::model_name`].
+    /// Names of the equivalent Rust models, as returned by [`crate::model_name`].
     equivalent: &'static [&'static str],
     initial: Option<u64>,
     encode: fn(&JsonHistory) -> Option<Recording>,
@@ -45,7 +45,8 @@ const fn target(
     Target { name, equivalent, initial: None, encode }
 }
 
-/// Any other model gets the first of these that can decode all its operations.
+/// The built-in models. A Rust model with no equivalent uses the first entry that can decode all
+/// its operations.
 const TARGETS: [Target; 18] = [
     target("kv", &["Kv", "TextKv"], encode_keys),
     Target {
@@ -70,8 +71,8 @@ const TARGETS: [Target; 18] = [
     target("unique-ids", &["UniqueIds"], encode_as::<UniqueIds>),
 ];
 
-/// Encodes the history of the Rust model called `model`. `None` if no model of `squall check` has
-/// its operations.
+/// Encodes a history of the Rust model named `model`. Returns `None` if no built-in model of
+/// `squall check` supports its operations.
 #[must_use]
 pub fn encode_json(model: &str, history: &History<Value, Value>) -> Option<Encoded> {
     let equivalent = TARGETS.iter().find(|target| target.equivalent.contains(&model));
@@ -86,8 +87,8 @@ pub fn encode_json(model: &str, history: &History<Value, Value>) -> Option<Encod
     })
 }
 
-/// Deserializes a value, or else the only one of its fields that can be deserialized: models often
-/// wrap the operations of another, as in `{"kv": {"read": {"key": 0}}}`.
+/// Deserializes `value`, falling back to its only field that deserializes as `T`. Models often wrap
+/// the operations of another model, as in `{"kv": {"read": {"key": 0}}}`.
 fn unwrap<T: DeserializeOwned>(value: &Value) -> Option<T> {
     T::deserialize(value).ok().or_else(|| {
         let mut inner = value.as_object()?.values().filter_map(unwrap);
@@ -123,7 +124,7 @@ where
     Some(encode::<M>(&convert(history, unwrap, unwrap)?))
 }
 
-/// The operations of key-value stores, by their usual names.
+/// Key-value store operations, with their common aliases.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum KeyOp {
@@ -187,7 +188,8 @@ fn encode_keys(history: &JsonHistory) -> Option<Recording> {
     Some(encode::<TextKv>(&convert(history, operation, answer)?))
 }
 
-/// The operations and answers of `Register` are a subset of those of `CasRegister`.
+/// Encodes a `CasRegister` or `Register` history. The operations and results of `Register` are a
+/// subset of those of `CasRegister`.
 fn encode_register(history: &JsonHistory) -> Option<Recording> {
     let text = |number: u64| Some(Arc::from(number.to_string()));
     let operation = |json: &Value| {

@@ -1,11 +1,10 @@
-//! Partitioned logs in files, as Jepsen's and Maelstrom's `kafka` workloads write them: `send`,
-//! `poll` and `txn` with lists of steps, `assign` and `subscribe` with lists of keys.
+//! Codec for the `kafka` workloads of Jepsen and Maelstrom. `send`, `poll` and `txn` take a list of
+//! steps; `assign` and `subscribe` take a list of keys.
 
 use super::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown, wrong};
 use crate::format::{Call, Datum};
 use crate::kafka::{Kafka, KafkaAnswer, KafkaOp, KafkaStep, KafkaTold};
 
-/// What one step was told, read from a file.
 type Told = Result<KafkaTold, CodecError>;
 
 impl Codec for Kafka {
@@ -28,7 +27,7 @@ impl Codec for Kafka {
             "subscribe" => {
                 (vec![KafkaStep::Subscribe(list(&call.value)?)], |_| Ok(KafkaTold::Assigned))
             }
-            // Those of the test itself say nothing about the logs.
+            // These calls control the test and carry no information about the logs.
             "crash" | "debug-topic-partitions" => (Vec::new(), |_| Ok(KafkaTold::Assigned)),
             _ => return unknown(call, "send, poll, txn, assign, subscribe"),
         };
@@ -74,7 +73,8 @@ fn step(datum: &Datum) -> Result<KafkaStep, CodecError> {
     }
 }
 
-/// The answer to a step: `[:send key [offset value]]`, or `[:poll {key [[offset value] …]}]`.
+/// Decodes the result of a step: `[:send key [offset value]]` or `[:poll {key [[offset value]
+/// …]}]`.
 fn answer(datum: &Datum) -> Result<KafkaTold, CodecError> {
     match datum.list() {
         Some([name, _, sent]) if name.text() == Some("send") => {
@@ -87,7 +87,7 @@ fn answer(datum: &Datum) -> Result<KafkaTold, CodecError> {
             logs.map(KafkaTold::Polled)
         }
         Some([name, ..]) if name.text() == Some("poll") => Ok(KafkaTold::Polled(Vec::new())),
-        _ => wrong("value", format!("{datum} answers neither a send nor a poll")),
+        _ => wrong("value", format!("expected the result of a send or a poll, found {datum}")),
     }
 }
 
@@ -101,7 +101,7 @@ fn entries(log: &Datum) -> Result<Vec<(u64, Datum)>, CodecError> {
     log.list().unwrap_or_default().iter().map(entry).collect()
 }
 
-/// A step as files have it, with its answer if one is known.
+/// Encodes a step, including its result if known.
 fn written(step: &KafkaStep, told: Option<&KafkaTold>) -> Datum {
     let word = |name: &str| Datum::Word(name.to_owned());
     Datum::List(match (step, told) {

@@ -1,4 +1,4 @@
-//! Registers and key-value stores in files: `read` or `get`, `write` or `put`, `append`, `cas`,
+//! Codec for registers and key-value stores: `read` or `get`, `write` or `put`, `append`, `cas` and
 //! `delete`.
 
 use super::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown, wrong};
@@ -71,7 +71,7 @@ pub(crate) fn is_delete(call: &Call) -> bool {
     matches!(call.function.as_str(), "delete" | "del" | "remove")
 }
 
-/// The empty text is what a key holds that was never written.
+/// Decodes a register value. Nil and the empty string both mean that the key was never written.
 fn held(datum: &Datum) -> Option<Arc<str>> {
     datum.held().filter(|text| !text.is_empty()).map(Arc::from)
 }
@@ -86,8 +86,8 @@ fn datum(value: &Option<Arc<str>>) -> Datum {
     }
 }
 
-/// Leaves out what was read as nil once something may have been written: to Knossos that says that
-/// nobody knows what was there. Returns how many calls that were.
+/// Removes reads that returned nil after a possible write, because Knossos treats such a nil as an
+/// unknown value. Returns the number of calls removed.
 pub(crate) fn forget_unknown_reads(transcript: &mut Transcript) -> usize {
     let is_unknown = unknown_reads(&transcript.recording);
     let forgotten = is_unknown.iter().filter(|unknown| **unknown).count();
@@ -98,7 +98,7 @@ pub(crate) fn forget_unknown_reads(transcript: &mut Transcript) -> usize {
     forgotten
 }
 
-/// For each call, whether it read nil after something may have been written to its key.
+/// Returns, for each call, whether it read nil after a possible write to its key.
 fn unknown_reads(recording: &Recording) -> Vec<bool> {
     let is_read = |call: &Call| matches!(call.function.as_str(), "read" | "get" | "r");
     let mut first_writes: FixedMap<Option<&Datum>, u64> = FixedMap::default();

@@ -1,10 +1,12 @@
-//! Keys that stand before the values: Jepsen's `independent` makes `[key value]` of every value, so
-//! that one history holds many objects.
+//! Supports Jepsen's `independent` workloads, which wrap every value as `[key value]` so that one
+//! history covers many objects.
 
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 
-/// Whether the values of a recording are such pairs. What a read is asked with tells it: nothing,
-/// or a key and nothing. Where nobody reads, all that is asked must look like a pair.
+/// Returns true if the values in `recording` are `[key value]` pairs.
+///
+/// The argument of a read decides: it is either nil or `[key nil]`. If there are no reads, every
+/// argument must look like a pair.
 pub(crate) fn are_before_values(recording: &Recording) -> bool {
     let mut is_read_by_key = false;
     for call in &recording.calls {
@@ -28,8 +30,8 @@ fn is_like_pair(call: &Call) -> bool {
     }
 }
 
-/// The call with its key apart from its value. A compare-and-set may be `[key [from to]]` or
-/// `[key from to]`.
+/// Returns a copy of `call` with the key split off its value. A compare-and-set may be `[key [from
+/// to]]` or `[key from to]`.
 pub(crate) fn apart(call: &Call) -> Result<Call, FormatError> {
     let Some((key, value)) = split(&call.value, &call.function) else {
         let problem = format!("expected [key value], as in other entries, found {}", call.value);
@@ -39,7 +41,7 @@ pub(crate) fn apart(call: &Call) -> Result<Call, FormatError> {
         Outcome::Ok { at, value: answer } => match split(answer, &call.function) {
             Some((of, value)) if of == key => Outcome::Ok { at: *at, value },
             _ => {
-                let problem = format!("the answer has to begin with the key {key}, found {answer}");
+                let problem = format!("expected a result that starts with the key {key}, found {answer}");
                 return Err(FormatError::field(call.line, "value", problem));
             }
         },

@@ -1,7 +1,7 @@
-//! From the calls of a file to the operations of a model, and back.
+//! Converts between the calls in a history file and the operations of a model.
 //!
-//! The invariant: a call that a model does not understand is an error with its line and field,
-//! never left out.
+//! A call that the model cannot decode is never skipped. It is reported as an error with its line
+//! and field.
 
 mod json;
 mod kafka;
@@ -17,67 +17,70 @@ use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 use crate::history::{Completion, History, Operation};
 use crate::model::Model;
 
-/// What `fail` says of an operation.
+/// How to interpret an operation that completed with `fail`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FailMeans {
-    /// It did not happen, and says nothing about the state: Jepsen's meaning.
+    /// The operation had no effect and reveals nothing about the state. This is Jepsen's
+    /// interpretation.
     #[default]
     DidNotHappen,
-    /// It happened, and the service refused it for the state that it was in: a compare-and-set
-    /// found another value, a lock was held, a queue empty. So Porcupine reads its logs of etcd.
+    /// The service rejected the operation because of its current state: for example, a
+    /// compare-and-set found a different value, a lock was held or a queue was empty. Porcupine
+    /// interprets its etcd logs this way.
     Mismatch,
 }
 
-/// What a call means to a model.
+/// A call decoded into a model's operation and completion.
 pub type Decoded<M> = (<M as Model>::Operation, Completion<<M as Model>::Answer>);
 
-/// Why a call means nothing to a model.
+/// An error from decoding a call into a model's operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CodecError {
-    /// The field that is wrong.
+    /// The name of the invalid field.
     pub field: &'static str,
-    /// What is wrong with it.
+    /// A description of the error.
     pub problem: String,
 }
 
-/// A model whose histories are read from files and written to them.
+/// A model whose histories can be read from and written to files.
 pub trait Codec: Model {
-    /// What the model is called on the command line.
+    /// The model's name on the command line.
     const NAME: &'static str;
 
-    /// What is asked by its operations, for help texts.
+    /// A summary of the model's operations, shown in help text.
     const ABOUT: &'static str;
 
-    /// Whether operations say which key they are about.
+    /// Whether operations carry a key.
     const HAS_KEYS: bool = false;
 
-    /// What `call` means; `None` if it says nothing, such as a read that was never answered.
+    /// Decodes `call`. Returns `None` if the call carries no information, such as a read that never
+    /// completed.
     ///
     /// # Errors
-    /// If it means nothing.
+    /// Returns an error if `call` is not a valid operation of this model.
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError>;
 
-    /// The function, key, argument and answer by which `operation` is written.
+    /// Encodes `operation` as a function name, key, argument and result.
     fn encode(operation: &Self::Operation, answer: Option<&Self::Answer>) -> Written;
 }
 
-/// An operation as a file has it.
+/// An operation in the form that is written to a history file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written {
     /// The name of the operation.
     pub function: &'static str,
-    /// The key, if it has one.
+    /// The key, if the operation has one.
     pub key: Option<Datum>,
-    /// The argument.
+    /// The operation's argument.
     pub value: Datum,
-    /// The answer, if one came.
+    /// The result, if the operation completed.
     pub answer: Datum,
 }
 
-/// The history that a recording is to a model.
+/// Decodes a recording into a history of model `M`.
 ///
 /// # Errors
-/// If some call means nothing to the model.
+/// Returns an error if any call is not a valid operation of the model.
 pub fn decode<M: Codec>(
     recording: &Recording,
     fail: FailMeans,
@@ -96,7 +99,7 @@ pub fn decode<M: Codec>(
     Ok(history)
 }
 
-/// The recording that a history is.
+/// Encodes a history of model `M` as a recording.
 #[must_use]
 pub fn encode<M: Codec>(history: &History<M::Operation, M::Answer>) -> Recording {
     let calls = (1..).zip(&history.operations).map(|(line, operation)| {
@@ -123,14 +126,15 @@ pub(crate) fn wrong<T>(field: &'static str, problem: impl Into<String>) -> Resul
     Err(CodecError { field, problem: problem.into() })
 }
 
-/// A function that the model does not have.
+/// Returns the error for an operation name that the model does not support.
 pub(crate) fn unknown<T>(call: &Call, known: &str) -> Result<T, CodecError> {
-    wrong("f", format!("no operation is called `{}`; there are {known}", call.function))
+    wrong("f", format!("unknown operation `{}`; expected one of {known}", call.function))
 }
 
-/// The completion of a call whose answer `read` understands. This is where `fail` gets its meaning,
-/// whatever the model: it did not happen, unless it is to be a mismatch and the model has an answer
-/// for that, `refused`.
+/// Decodes the completion of `call`, using `decode_result` for a successful result.
+///
+/// All models interpret `fail` through this function. A failed call had no effect, unless `fail` is
+/// `Mismatch` and the model supplies `mismatch_result`.
 pub(crate) fn complete<A>(
     call: &Call,
     fail: FailMeans,

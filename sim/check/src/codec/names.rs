@@ -1,29 +1,29 @@
-//! Texts where a model knows numbers alone: they become large numbers while it judges, and texts
-//! again in whatever is said of it.
+//! Interns non-numeric values as large integers for models that only support numbers, and restores
+//! the original values in output.
 
 use crate::fixed::Interner;
 use crate::format::{Call, Datum, Outcome};
 
-/// The first number that stands for something else.
+/// The first integer reserved for interned values.
 const FIRST: u64 = 1 << 62;
 
-/// What the numbers from [`FIRST`] on stand for.
+/// The interned values, numbered from [`FIRST_ID`].
 #[derive(Default)]
 pub(crate) struct Names(Interner<Datum>);
 
-/// What of a value is given a number.
+/// Which parts of a value are interned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Named {
-    /// Nothing: the model understands texts, or has none.
+    /// Intern nothing, because the model supports strings or never receives any.
     Nothing,
-    /// Everything in it that is no number.
+    /// Intern each non-numeric element of the value.
     Parts,
-    /// All of it, if it is no number.
+    /// Intern the value as a whole, unless it is a number.
     Whole,
 }
 
 impl Names {
-    /// Puts numbers in the place of what is none.
+    /// Replaces the non-numeric values in `call` with integer ids.
     pub(crate) fn replace(&mut self, call: &mut Call, named: Named) {
         if named == Named::Nothing {
             return;
@@ -48,12 +48,12 @@ impl Names {
         *datum = Datum::Number(FIRST as i64 + i64::from(self.0.intern(value)));
     }
 
-    /// Whether there was nothing but numbers.
+    /// Returns true if no value has been interned.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.len() == 0
     }
 
-    /// The text with names in the place of their numbers.
+    /// Replaces the integer ids in `text` with the original values.
     pub(crate) fn spell(&self, text: &str) -> String {
         let mut spelled = String::with_capacity(text.len());
         let mut rest = text;
@@ -94,6 +94,6 @@ mod tests {
     }
 
     fn known(datum: &Datum) -> u64 {
-        datum.number().expect("it has a number")
+        datum.number().expect("the datum is a number")
     }
 }

@@ -1,4 +1,4 @@
-//! The models of numbers in files. What is written is read back the same.
+//! Codecs for models whose values are numbers. Decoding an encoded operation yields the original.
 
 use super::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown, wrong};
 use crate::format::{Call, Datum};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 fn number(datum: &Datum) -> Result<u64, CodecError> {
     datum
         .number()
-        .map_or_else(|| wrong("value", format!("expected a whole number, found {datum}")), Ok)
+        .map_or_else(|| wrong("value", format!("expected an integer, found {datum}")), Ok)
 }
 
 fn numbers<T: FromIterator<u64>>(datum: &Datum) -> Result<T, CodecError> {
@@ -40,7 +40,7 @@ fn written(function: &'static str, value: Datum, answer: Option<Datum>) -> Writt
 impl<D: Discipline> Codec for Container<D> {
     const NAME: &'static str = "queue";
     const ABOUT: &'static str =
-        "put/enqueue/push, take/dequeue/pop (nil when empty), drain (answered by a list)";
+        "put/enqueue/push, take/dequeue/pop (nil when empty), drain (returns a list)";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
@@ -73,7 +73,7 @@ impl<D: Discipline> Codec for Container<D> {
 impl Codec for Set {
     const NAME: &'static str = "set";
     const ABOUT: &'static str =
-        "add, remove, contains (answered by true or false); with read: set-final";
+        "add, remove, contains (returns true or false); with read: set-final";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let element = number(&call.value)?;
@@ -86,7 +86,7 @@ impl Codec for Set {
         let completion = complete(call, fail, None, |value| match value {
             Datum::Bool(was) => Ok(SetAnswer::Was(*was)),
             _ if matches!(operation, SetOp::Contains(_)) => {
-                wrong("value", format!("{value} is neither true nor false"))
+                wrong("value", format!("expected true or false, found {value}"))
             }
             _ => Ok(SetAnswer::Done),
         })?;
@@ -109,7 +109,7 @@ impl Codec for Set {
 
 impl Codec for GrowingSet {
     const NAME: &'static str = "growing-set";
-    const ABOUT: &'static str = "add/broadcast, read (answered by all elements)";
+    const ABOUT: &'static str = "add/broadcast, read (returns all elements)";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
@@ -147,7 +147,7 @@ impl Codec for Counter {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let signed = |datum: &Datum| match datum {
             Datum::Number(number) => Ok(*number),
-            other => wrong("value", format!("expected a whole number, found {other}")),
+            other => wrong("value", format!("expected an integer, found {other}")),
         };
         Ok(Some(match call.function.as_str() {
             "add" | "inc" | "increment" => (
@@ -193,7 +193,7 @@ impl Codec for UniqueIds {
 
 impl Codec for Log {
     const NAME: &'static str = "log";
-    const ABOUT: &'static str = "append (answered by the offset), read from an offset";
+    const ABOUT: &'static str = "append (returns the offset), read from an offset";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
@@ -224,7 +224,7 @@ impl Codec for Log {
 
 impl Codec for GrowingList {
     const NAME: &'static str = "list";
-    const ABOUT: &'static str = "append, read (answered by all entries, in order)";
+    const ABOUT: &'static str = "append, read (returns all entries, in order)";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let read = |value: &Datum| match value {
@@ -297,7 +297,7 @@ fn encode_lock(operation: &LockOp, answer: Option<&LockAnswer>) -> Written {
 
 impl Codec for Lock {
     const NAME: &'static str = "lock";
-    const ABOUT: &'static str = "acquire (answered by [owner token], owner or false), release";
+    const ABOUT: &'static str = "acquire (returns [owner token], owner or false), release";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         decode_lock(call, fail).map(Some)
@@ -310,7 +310,7 @@ impl Codec for Lock {
 
 impl<const ROOM: u32> Codec for Semaphore<ROOM> {
     const NAME: &'static str = "semaphore";
-    const ABOUT: &'static str = "acquire, release; answered by the owner or false";
+    const ABOUT: &'static str = "acquire, release; both return the owner or false";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         decode_lock(call, fail).map(Some)
@@ -323,7 +323,7 @@ impl<const ROOM: u32> Codec for Semaphore<ROOM> {
 
 impl Codec for Lease {
     const NAME: &'static str = "lease";
-    const ABOUT: &'static str = "acquire (answered by the epoch), use of an epoch (valid, expired)";
+    const ABOUT: &'static str = "acquire (returns the epoch), use of an epoch (valid, expired)";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let argument = match &call.value {
@@ -343,7 +343,7 @@ impl Codec for Lease {
                     Some("valid") => Ok(LeaseAnswer::Valid),
                     Some("expired") => Ok(LeaseAnswer::Expired),
                     Some("refused") => Ok(LeaseAnswer::Refused),
-                    _ => wrong("value", format!("{value} is none of valid, expired, refused")),
+                    _ => wrong("value", format!("expected valid, expired or refused, found {value}")),
                 })?,
             ),
             _ => return unknown(call, "acquire, use"),
@@ -364,7 +364,7 @@ impl Codec for Lease {
     }
 }
 
-/// Who pays, who is paid, and how much: as a list, or by name.
+/// Extracts the source account, destination account and amount from a list or a map.
 fn transfer(value: &Datum) -> Option<[&Datum; 3]> {
     match value.list() {
         Some([from, to, amount]) => Some([from, to, amount]),
@@ -372,10 +372,10 @@ fn transfer(value: &Datum) -> Option<[&Datum; 3]> {
     }
 }
 
-/// What is in the accounts, in their order: as a list, or by account.
+/// Decodes account balances, in account order, from a list or a map keyed by account.
 fn balances(value: &Datum) -> Result<Vec<u64>, CodecError> {
     let balance = |datum: &Datum| match datum {
-        // What no account should hold is for the model to judge.
+        // Pass negative balances through so that the model reports them.
         Datum::Number(number) => Ok(number.cast_unsigned()),
         _ => number(datum),
     };
@@ -390,7 +390,7 @@ fn balances(value: &Datum) -> Result<Vec<u64>, CodecError> {
 
 impl<const ACCOUNTS: u32, const EACH: u64> Codec for Bank<ACCOUNTS, EACH> {
     const NAME: &'static str = "bank";
-    const ABOUT: &'static str = "transfer {:from :to :amount}, read (answered by all balances)";
+    const ABOUT: &'static str = "transfer {:from :to :amount}, read (returns all balances)";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
@@ -402,7 +402,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Codec for Bank<ACCOUNTS, EACH> {
                 };
                 let account = |datum: &Datum| {
                     u32::try_from(number(datum)?)
-                        .or_else(|_| wrong("value", format!("no account is called {datum}")))
+                        .or_else(|_| wrong("value", format!("{datum} is not a valid account")))
                 };
                 let (from, to) = (account(from)?, account(to)?);
                 let operation = BankOp::Transfer { from, to, amount: number(amount)? };
@@ -437,16 +437,16 @@ impl<const ACCOUNTS: u32, const EACH: u64> Codec for Bank<ACCOUNTS, EACH> {
 
 impl Codec for MultiRegister {
     const NAME: &'static str = "multi-register";
-    const ABOUT: &'static str = "read [key …] (answered by [value …]), write [[key value] …]";
+    const ABOUT: &'static str = "read [key …] (returns [value …]), write [[key value] …]";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let key = |datum: &Datum| {
             u32::try_from(number(datum)?)
                 .map(Key)
-                .or_else(|_| wrong("value", format!("no key is called {datum}")))
+                .or_else(|_| wrong("value", format!("{datum} is not a valid key")))
         };
         let Some(list) = call.value.list() else {
-            return wrong("value", format!("{} is no list", call.value));
+            return wrong("value", format!("expected a list, found {}", call.value));
         };
         Ok(Some(match call.function.as_str() {
             "read" => {
@@ -462,7 +462,7 @@ impl Codec for MultiRegister {
                     .iter()
                     .map(|pair| match pair.list() {
                         Some([name, value]) => Ok((key(name)?, number(value)?)),
-                        _ => wrong("value", format!("{pair} is not [key value]")),
+                        _ => wrong("value", format!("expected [key value], found {pair}")),
                     })
                     .collect();
                 let done = |_: &Datum| Ok(MultiRegisterAnswer::Written);

@@ -1,16 +1,16 @@
-//! Takes as Jepsen's tests write them: `drain`, which is as many takes as there was left and one
-//! that finds nothing, and words for an empty queue.
+//! Normalises the dequeues in Jepsen's queue tests. A `drain` expands to one dequeue per remaining
+//! element plus one that finds the queue empty, and the keywords for an empty queue become nil.
 
 use crate::format::{Call, Datum, FormatError, Outcome, Transcript};
 
-/// How far apart positions are moved, so that there is room for the takes of a drain.
+/// Positions are multiplied by this factor to leave gaps for the dequeues of a drain.
 const ROOM: u64 = 1 << 24;
 
 fn is_put(call: &Call) -> bool {
     matches!(call.function.as_str(), "enqueue" | "put" | "push" | "add")
 }
 
-/// Replaces the answers `:empty` and `:exhausted` by nil, unless such a word was put in.
+/// Replaces the results `:empty` and `:exhausted` with nil, unless either keyword was enqueued.
 pub(super) fn read_empty(calls: &mut [Call]) {
     let is_word = |value: &Datum| matches!(value.text(), Some("empty" | "exhausted"));
     if calls.iter().any(|call| is_put(call) && is_word(&call.value)) {
@@ -25,7 +25,7 @@ pub(super) fn read_empty(calls: &mut [Call]) {
     }
 }
 
-/// Replaces every `drain` by the takes that it was.
+/// Replaces every `drain` with the equivalent dequeues.
 pub(super) fn expand(transcript: &mut Transcript) -> Result<(), FormatError> {
     let is_drain = |call: &Call| call.function == "drain";
     if !transcript.recording.calls.iter().any(is_drain) {
@@ -49,8 +49,8 @@ pub(super) fn expand(transcript: &mut Transcript) -> Result<(), FormatError> {
     wrong.map_or(Ok(()), Err)
 }
 
-/// The takes that a drain was. Of one that was never answered nobody knows how many there were; no
-/// more than there are `puts`.
+/// Returns the dequeues equivalent to a drain. A drain with an unknown outcome becomes `puts`
+/// indeterminate dequeues, the most that it could have performed.
 fn takes(call: Call, puts: usize) -> Result<Vec<Call>, FormatError> {
     let take = |place: usize, outcome| Call {
         function: String::from("dequeue"),
@@ -64,10 +64,10 @@ fn takes(call: Call, puts: usize) -> Result<Vec<Call>, FormatError> {
         Outcome::Unknown => Ok((0..puts).map(|place| take(place, Outcome::Unknown)).collect()),
         Outcome::Ok { at, value } => {
             let Some(taken) = value.list() else {
-                let problem = format!("a drain is answered by a list of what it took, not {value}");
+                let problem = format!("expected drain to return a list of elements, found {value}");
                 return Err(FormatError::field(call.line, "value", problem));
             };
-            // Where nothing else happened in between, it took one after the other.
+            // If no other event falls within the drain, its dequeues are sequential.
             let is_alone = at - call.invoked == ROOM;
             let answers = taken.iter().cloned().chain([Datum::Nil]);
             let takes = answers.enumerate().map(|(place, value)| {

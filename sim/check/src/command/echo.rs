@@ -1,14 +1,14 @@
-//! Maelstrom's first workload, `echo`: whatever is said has to come back.
+//! Maelstrom's `echo` workload, in which every response must equal its request.
 
 use crate::codec::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown};
 use crate::format::{Call, Datum};
 use crate::model::Model;
 use std::fmt;
 
-/// A service that answers what it is told.
+/// Model of a service that returns each request unchanged.
 pub(super) struct Echo;
 
-/// What was said.
+/// The payload of an echo request or response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Words(Datum);
 
@@ -36,13 +36,13 @@ impl Model for Echo {
 
 impl Codec for Echo {
     const NAME: &'static str = "echo";
-    const ABOUT: &'static str = "echo (answered by the same)";
+    const ABOUT: &'static str = "echo (returns its argument)";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         if call.function != "echo" {
             return unknown(call, "echo");
         }
-        // Maelstrom writes down the whole message.
+        // Maelstrom records the whole message body, not just the payload.
         let answer = |value: &Datum| Ok(Words(value.get("echo").unwrap_or(value).clone()));
         Ok(Some((Words(call.value.clone()), complete(call, fail, None, answer)?)))
     }

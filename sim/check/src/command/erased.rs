@@ -1,5 +1,5 @@
-//! A model whose type is settled while it runs: what is in no hurry is compiled once for all
-//! models, not once for each.
+//! A type-erased model. Checkers that are not performance-critical use it so that they are compiled
+//! once instead of once per model.
 
 use crate::history::{Completion, History, Operation};
 use crate::model::{Access, Growth, Model};
@@ -9,26 +9,27 @@ use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-/// Whichever model the operations belong to.
+/// A model that dynamically dispatches to the concrete model of each operation.
 pub(super) struct Erased;
 
-/// An operation of some model.
+/// A type-erased operation.
 #[derive(Clone, Debug)]
 pub(super) struct Asked(Rc<dyn Question>);
 
-/// An answer of some model.
+/// A type-erased operation result.
 #[derive(Clone, Debug)]
 pub(super) struct Told(Rc<dyn Words>);
 
-/// A state of some model that is not its first.
+/// A type-erased model state other than the initial state.
 #[derive(Clone)]
 pub(super) struct Known(Rc<dyn Memory>);
 
-/// A state of some model: `None` is the first, and which that is only an operation can tell.
+/// A type-erased model state. `None` stands for the initial state, which cannot be constructed
+/// until an operation identifies the concrete model.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct State(Option<Known>);
 
-/// The history of a model without its type.
+/// Converts a history of model `M` to a type-erased history.
 pub(super) fn erased<M: Model>(history: &History<M::Operation, M::Answer>) -> History<Asked, Told>
 where
     M::State: 'static,
@@ -105,7 +106,7 @@ impl Model for Erased {
     }
 }
 
-/// What can be compared and hashed without its type.
+/// Object-safe equality and hashing.
 trait Value: Debug {
     fn any(&self) -> &dyn Any;
     fn is(&self, other: &dyn Any) -> bool;
@@ -126,17 +127,16 @@ impl<T: Debug + Eq + Hash + 'static> Value for T {
     }
 }
 
-/// What can be shown besides.
+/// A `DynValue` that also implements `Display`.
 trait Words: Value + Display {}
 
 impl<T: Value + Display> Words for T {}
 
-/// A state that knows its model.
+/// Object-safe interface to the state of a concrete model.
 trait Memory: Value {
     fn weight(&self) -> u64;
 }
 
-/// A state of `M`.
 struct In<M: Model>(M::State);
 
 impl<M: Model> Memory for In<M>
@@ -148,7 +148,7 @@ where
     }
 }
 
-/// An operation that knows its model.
+/// Object-safe interface to an operation of a concrete model.
 trait Question: Words {
     fn step(&self, state: Option<&Known>, answer: Option<&Told>) -> Option<Option<Known>>;
     fn allows(&self, state: Option<&Known>, answer: &Told) -> bool;
@@ -162,7 +162,6 @@ trait Question: Words {
     fn access<'o>(&'o self, answer: Option<&'o Told>) -> Access<'o>;
 }
 
-/// An operation of `M`.
 struct Of<M: Model> {
     operation: M::Operation,
     model: PhantomData<fn() -> M>,
@@ -216,17 +215,17 @@ where
     }
 }
 
-/// The state that is known, or the first.
+/// Downcasts `state` to the state type of `M`, or returns `initial` if it is `None`.
 fn known<'s, M: Model>(state: Option<&'s Known>, first: &'s M::State) -> &'s M::State
 where
     M::State: 'static,
 {
     let typed = |state: &'s Known| (*state.0).any().downcast_ref::<In<M>>();
-    state.map_or(first, |state| &typed(state).expect("a state of the operation's model").0)
+    state.map_or(first, |state| &typed(state).expect("the state belongs to the operation's model").0)
 }
 
 fn typed<M: Model>(answer: &Told) -> &M::Answer {
-    (*answer.0).any().downcast_ref().expect("an answer of the operation's model")
+    (*answer.0).any().downcast_ref().expect("the result belongs to the operation's model")
 }
 
 impl<M: Model> Debug for Of<M> {
@@ -284,7 +283,7 @@ impl<M: Model> Hash for In<M> {
     }
 }
 
-/// Gives a wrapper of a shared value what the value has.
+/// Implements `PartialEq`, `Eq` and `Hash` for a wrapper by delegating to its inner value.
 macro_rules! as_its_value {
     ($($name:ident)*) => {$(
         impl PartialEq for $name {

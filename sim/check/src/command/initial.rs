@@ -1,13 +1,12 @@
-//! What was there before the first operation, as `--initial` says it: operations that bring it
-//! about.
+//! Implements `--initial` by generating operations that establish the initial state.
 
 use super::CheckError;
 use crate::codec::is_delete;
 use crate::format::{Call, Datum, Outcome, Recording};
 use crate::history::Process;
 
-/// The writes by which registers come to hold `initial`: a value for each key as a map, or one for
-/// all.
+/// Returns the writes that set registers to `initial`, which is either a map from keys to values or
+/// a single value for all keys.
 pub(super) fn writes(initial: &Datum, recording: &Recording) -> Vec<Call> {
     let write = |key: Option<&Datum>, value: &Datum| Call {
         key: key.cloned(),
@@ -23,8 +22,8 @@ pub(super) fn writes(initial: &Datum, recording: &Recording) -> Vec<Call> {
     keys.into_iter().map(|key| write(key, initial)).collect()
 }
 
-/// Rewrites the values of registers so that nil stands for the initial value, the only one that the
-/// checkers of weaker levels know. A nil in the file becomes a value like any other.
+/// Rewrites register values so that nil stands for the initial value, because the checkers for
+/// weaker levels assume that registers start as nil. A nil in the file becomes an ordinary value.
 pub(super) fn rebase_on_nil(initial: &Datum, recording: &mut Recording) -> Result<(), CheckError> {
     for call in &mut recording.calls {
         let initial = match initial {
@@ -58,17 +57,18 @@ pub(super) fn only_linearizable() -> CheckError {
     CheckError::Option(String::from(problem))
 }
 
-/// One operation for each thing that is there at first, or for the only one.
+/// Returns one `function` call per element of `initial`, or a single call if `initial` is not a
+/// list.
 pub(super) fn additions(initial: &Datum, function: &str) -> Vec<Call> {
     let items = initial.list().unwrap_or(std::slice::from_ref(initial));
     items.iter().map(|item| call(function, item.clone())).collect()
 }
 
-/// The transaction by which lists and registers come to hold `initial`, `{key value}`.
+/// Returns a transaction that sets lists and registers to `initial`, a `{key value}` map.
 pub(super) fn transaction(initial: &Datum, has_lists: bool) -> Result<Call, CheckError> {
     let Datum::Map(pairs) = initial else {
         let problem =
-            format!("--initial: of transactions, write a map, such as {{x 1}}, not {initial}");
+            format!("--initial: expected a map such as {{x 1}} for transactions, found {initial}");
         return Err(CheckError::Option(problem));
     };
     let mut ops = Vec::new();

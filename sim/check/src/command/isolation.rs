@@ -1,29 +1,29 @@
-//! The isolation levels that `--level` can require: squall's own, and Elle's other consistency
-//! models, which are decided by the levels around them.
+//! The isolation levels that `--level` accepts. Elle's consistency models that squall does not
+//! check directly are decided from the verdicts for weaker and stronger levels.
 
 use crate::txn::AnomalyKind::{CausalViolation, G0, G1c, GNonadjacent, GSingle, LostUpdate};
 use crate::txn::Reach::{Data, Process, Realtime};
 use crate::txn::{AnomalyKind, Level, LevelVerdict, Report};
 
-/// One level that a history has to satisfy.
+/// An isolation level that a history must satisfy.
 #[derive(Clone, Copy)]
 pub(super) enum Required {
     Own(Level),
     Elle(&'static ElleModel),
 }
 
-/// A consistency model of Elle that is not a [`Level`].
+/// An Elle consistency model that has no corresponding [`Level`].
 pub(super) struct ElleModel {
-    /// Elle's readable name, then Adya's.
+    /// Elle's descriptive name, followed by Adya's name if there is one.
     names: &'static [&'static str],
-    /// A weaker level: if that is violated, so is this.
+    /// A weaker level. Violating that level also violates this model.
     implies: Level,
-    /// What this forbids in addition.
+    /// Anomalies that this model forbids in addition to those forbidden by `implies`.
     forbids: &'static [AnomalyKind],
-    /// Stronger levels: if one of them holds, so does this.
+    /// Stronger levels. Satisfying any of them also satisfies this model.
     implied_by: &'static [Level],
-    /// Whether `forbids` is its whole definition. Reads of lists of distinct elements reveal the
-    /// version order, so for them the absence of these cycles is enough.
+    /// Whether `forbids` fully defines this model. If so, the absence of these cycles is sufficient
+    /// for lists of distinct elements, whose reads reveal the version order.
     is_defined_by_cycles: bool,
 }
 
@@ -114,7 +114,7 @@ static ELLE_MODELS: [ElleModel; 12] = [
     },
 ];
 
-/// Parses names that are separated by commas, as elle-cli takes them. Case does not matter.
+/// Parses a comma-separated, case-insensitive list of level names, as accepted by elle-cli.
 pub(super) fn parse_levels(names: &str) -> Option<Vec<Required>> {
     names.split(',').map(|name| Required::named(name.trim().trim_start_matches(':'))).collect()
 }

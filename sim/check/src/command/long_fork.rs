@@ -10,7 +10,8 @@ use serde_json::json;
 
 pub(super) const NAME: &str = "long-fork";
 
-/// Two reads: the first sees key `x` but not `y`, the second `y` but not `x`.
+/// A long fork: the first read observes key `x` but not `y`, and the second observes `y` but not
+/// `x`.
 struct Fork<'r> {
     reads: [&'r Call; 2],
     x: &'r Datum,
@@ -30,7 +31,7 @@ pub(super) fn check(
     require_single_writes(recording)?;
     let answered = recording.calls.iter().filter(|call| reads(call).next().is_some()).count();
     if answered == 0 {
-        return super::nothing_judged(recording, telling, "an answered read");
+        return super::nothing_judged(recording, telling, "a completed read");
     }
     let sentence = find_fork(recording).map(|Fork { reads, x, y }| {
         let [first, second] = reads.map(|read| {
@@ -58,7 +59,7 @@ pub(super) fn check(
     Ok(Judged { said, read_as, operations, answered, text, data, page: None })
 }
 
-/// The keys and values of the micro-operations called `function`.
+/// Returns the key and value of each micro-operation named `function`.
 fn steps<'r>(
     value: &'r Datum,
     function: &'static str,

@@ -1,8 +1,8 @@
-//! The command `squall check` without its arguments and its files: typed options in, words out.
+//! Implements `squall check`, apart from argument parsing and opening files.
 //!
-//! Data goes to `out`, words to `words`; the exit code is 0 for a promise kept, 1 for one broken, 2
-//! for a file that cannot be read, 4 for undecided, and of many files the first of 1, 2, 4, 0 that
-//! occurred.
+//! Results are written to `out` and diagnostics to `diagnostics`. The exit code is 0 if the history
+//! is consistent, 1 for a violation, 2 for an unreadable file and 4 if undecided. With several
+//! files, the order of precedence is 1, 2, 4, 0.
 
 mod drain;
 mod echo;
@@ -34,51 +34,50 @@ use serde_json::json;
 use std::io::{self, Read, Write};
 use telling::{Listener, Telling};
 
-/// What to check, and how to say it.
+/// Options that control what is checked and how the result is reported.
 #[derive(Clone, Debug, Default)]
 pub struct CheckOptions {
-    /// The model's name; without it transactions are judged by levels, and for other histories it
-    /// is told from the operations.
+    /// The name of the model. If `None`, transactions are checked against isolation levels, and the
+    /// model of any other history is inferred from its operations.
     pub model: Option<String>,
-    /// What is promised: an order of operations ([`Promise`]) or a level of transactions
-    /// ([`Level`]). Without it operations have to be linearizable, and of transactions the
-    /// strongest level is found.
+    /// The consistency model ([`ConsistencyModel`]) or isolation level ([`Level`]) to check. If
+    /// `None`, operations must be linearizable, and for transactions the strongest level that holds
+    /// is reported.
     pub level: Option<String>,
-    /// The layout of the file, if it is not to be detected.
+    /// The file format, or `None` to detect it.
     pub format: Option<Format>,
-    /// What `fail` means, if not that the operation did not happen.
+    /// How to interpret `fail`. By default, a failed operation had no effect.
     pub fail: Option<FailMeans>,
-    /// What it means that a register is read as nil after something was written; without it, in
-    /// files of Jepsen, that nobody knows what was there, and in others that nothing was.
+    /// How to interpret a register read that returns nil after a write. The default is `Unknown`
+    /// for Jepsen files and `Absent` for other files.
     pub nil: Option<NilMeans>,
-    /// What was there before the first operation, if it was not nothing: a value, a list of
-    /// elements, or a map of values by key.
+    /// The initial state, if not empty: a value, a list of elements, or a map from keys to values.
     pub initial: Option<Datum>,
-    /// By how much each clock that gave instants may be off, in the unit that the file has.
+    /// The maximum error of each clock that produced timestamps, in the file's time unit.
     pub clock_error: f64,
-    /// What may be taken for granted about registers in transactions.
+    /// Assumptions about the version order of registers in transactions.
     pub assume: Assume,
-    /// The values of registers in transactions in the order in which they were installed, as a map
-    /// of lists by key, if that is known.
+    /// The version order of registers in transactions, if known, as a map from each key to its
+    /// values in installation order.
     pub versions: Option<Datum>,
-    /// How long to search.
+    /// The maximum number of search steps.
     pub budget: Budget,
-    /// One JSON object instead of words.
+    /// Whether to print one JSON object instead of text.
     pub json: bool,
-    /// Check the order or the evidence with the small verifier too.
+    /// Whether to also check the resulting order or evidence with the independent verifier.
     pub verify: bool,
-    /// Make a page that shows the history.
+    /// Whether to render the history as an HTML page.
     pub html: bool,
-    /// The verdict alone, without looking for the smallest window.
+    /// Whether to report only the verdict and skip the search for a minimal counterexample.
     pub brief: bool,
 }
 
-/// What it means that a register is read as nil after something was written.
+/// How to interpret a register read that returns nil after a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NilMeans {
-    /// Nobody knows what was there: the meaning in Knossos.
+    /// The value that was read is unknown, as in Knossos.
     Unknown,
-    /// Nothing was there.
+    /// The register held no value.
     Absent,
 }
 
@@ -88,19 +87,19 @@ impl CheckOptions {
     }
 }
 
-/// What came of a check.
+/// The verdict of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Said {
-    /// The promise is kept.
+    /// The history satisfies the consistency model.
     Ok,
-    /// It is broken.
+    /// The history violates the consistency model.
     Violated,
-    /// The budget ran out.
+    /// No verdict was reached, for example because the search budget ran out.
     Undecided,
 }
 
 impl Said {
-    /// The exit code of the process.
+    /// Returns the process exit code for this verdict.
     #[must_use]
     pub fn exit_code(self) -> u8 {
         match self {
@@ -119,25 +118,25 @@ impl Said {
     }
 }
 
-/// Why nothing was judged.
+/// An error that prevented a history from being checked.
 #[derive(Debug)]
 pub enum CheckError {
-    /// The file could not be understood.
+    /// The file could not be read or parsed.
     Format(FormatError),
-    /// There is no such model.
+    /// The model name is not recognised.
     UnknownModel(String),
-    /// There is no such level, of operations or, if the file holds those, of transactions.
+    /// The name is not a known consistency model or, for transactions, isolation level.
     UnknownLevel {
-        /// What was asked for.
+        /// The requested level name.
         name: String,
-        /// The file holds transactions.
+        /// Whether the file contains transactions.
         transactions: bool,
     },
     /// The file has no operations.
     Nothing,
-    /// An option does not fit what the file holds.
+    /// An option is not valid for the contents of the file.
     Option(String),
-    /// The output refused.
+    /// Writing the output failed.
     Output(io::Error),
 }
 
@@ -147,15 +146,15 @@ impl std::fmt::Display for CheckError {
             CheckError::Format(error) => write!(f, "{error}"),
             CheckError::UnknownModel(name) => {
                 let names: Vec<&str> = MODELS.iter().map(|model| model.0).collect();
-                write!(f, "no model is called `{name}`; there are {}", names.join(", "))
+                write!(f, "unknown model `{name}`; expected one of {}", names.join(", "))
             }
             CheckError::UnknownLevel { name, transactions } => {
                 let what = if *transactions { "transactions" } else { "operations" };
                 let names = if *transactions { LEVELS.as_slice() } else { ORDERS.as_slice() };
-                write!(f, "no level of {what} is called `{name}`; there are {}", names.join(", "))
+                write!(f, "unknown level `{name}` for {what}; expected one of {}", names.join(", "))
             }
             CheckError::Nothing => {
-                f.write_str("it has no operations, so there is nothing to judge")
+                f.write_str("the file has no operations, so there is nothing to check")
             }
             CheckError::Option(problem) => f.write_str(problem),
             CheckError::Output(error) => write!(f, "cannot write: {error}"),
@@ -164,15 +163,16 @@ impl std::fmt::Display for CheckError {
 }
 
 impl CheckError {
-    /// The error in one line that begins with the file, and the line if it is about one.
+    /// Formats the error as a single line that includes the file name and, if known, the line
+    /// number.
     #[must_use]
     pub fn in_file(&self, file: &str) -> String {
         match self {
             CheckError::Format(FormatError::Unreadable(error)) => {
                 let reason = match error.kind() {
                     io::ErrorKind::NotFound => String::from("there is no such file"),
-                    io::ErrorKind::IsADirectory => String::from("it is a folder"),
-                    io::ErrorKind::PermissionDenied => String::from("it may not be read"),
+                    io::ErrorKind::IsADirectory => String::from("it is a directory"),
+                    io::ErrorKind::PermissionDenied => String::from("permission denied"),
                     _ => error.to_string(),
                 };
                 format!("cannot read {file}: {reason}")
@@ -205,26 +205,26 @@ impl From<io::Error> for CheckError {
     }
 }
 
-/// A judgement, ready to be said.
+/// The result of checking one history file.
 #[derive(Clone, Debug)]
 pub struct Judged {
-    /// What came of it.
+    /// The verdict.
     pub said: Said,
-    /// What the file was read as.
+    /// A description of how the file was parsed.
     pub read_as: String,
-    /// How many operations or transactions it has.
+    /// The number of operations or transactions in the file.
     pub operations: usize,
-    /// How many of them were answered: if none was, nothing was judged.
+    /// The number of operations or transactions that completed. If zero, nothing was checked.
     pub answered: usize,
-    /// The judgement in words.
+    /// The report as text.
     pub text: String,
-    /// The same as data.
+    /// The report as JSON.
     pub data: serde_json::Value,
-    /// A page that shows the history, if one was asked for.
+    /// An HTML page that visualises the history, if requested.
     pub page: Option<String>,
 }
 
-/// The names of all orders of operations.
+/// The names of all consistency models for non-transactional histories.
 pub const ORDERS: [&str; Promise::ALL.len()] = {
     let mut names = [""; Promise::ALL.len()];
     let mut at = 0;
@@ -235,7 +235,7 @@ pub const ORDERS: [&str; Promise::ALL.len()] = {
     names
 };
 
-/// The names of all levels of transactions.
+/// The names of all transaction isolation levels.
 pub const LEVELS: [&str; Level::ALL.len()] = {
     let mut names = [""; Level::ALL.len()];
     let mut at = 0;
@@ -246,22 +246,22 @@ pub const LEVELS: [&str; Level::ALL.len()] = {
     names
 };
 
-/// Whether `--level` takes this name: one of [`ORDERS`] or [`LEVELS`], one of Elle's consistency
-/// models, or several levels of transactions with commas between them.
+/// Returns true if `--level` accepts `name`: an entry of [`ORDERS`] or [`LEVELS`], one of Elle's
+/// consistency models, or a comma-separated list of isolation levels.
 #[must_use]
 pub fn is_level(name: &str) -> bool {
     Promise::named(name).is_some() || isolation::parse_levels(name).is_some()
 }
 
-/// Judges one file.
+/// Checks one history file and returns the result without printing it.
 ///
 /// # Errors
-/// If the file cannot be read, or the model or the level does not exist.
+/// Returns an error if the file cannot be read, or if the model or level is unknown.
 pub fn judge_file(source: impl Read, options: &CheckOptions) -> Result<Judged, CheckError> {
     judge(source, options, &mut Telling::new(None))
 }
 
-/// Judges all of a history at once, or key by key if the model knows no keys.
+/// Checks the whole history, or each key separately if the model has no notion of keys.
 fn judge_by_model(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Judged, CheckError> {
     let parts = if case.model.has_keys() { Vec::new() } else { case.transcript.by_key() };
     if parts.len() < 2 {
@@ -289,10 +289,10 @@ fn judge_by_model(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Judged, 
     }
     let recording = &case.transcript.recording;
     if answered == 0 {
-        return nothing_judged(recording, telling, "answered");
+        return nothing_judged(recording, telling, "completed");
     }
     let (promise, model) = (case.model.promised(case.promise), case.model.name);
-    telling.say(&format!("{promise} as {model}, each of {} keys by itself\n", parts.len()))?;
+    telling.say(&format!("{promise} as {model}, each of {} keys checked separately\n", parts.len()))?;
     let operations = recording.calls.len();
     let data = json!({ "version": 1, "kind": "check", "verdict": "ok", "model": model,
         "promise": promise, "keys": parts.len(), "operations": operations });
@@ -305,7 +305,7 @@ fn judged(case: &Case<'_>, found: Found, telling: &mut Telling<'_>) -> Result<Ju
         Some(Verdict::Ok(_)) => Said::Ok,
         Some(Verdict::Violated(_)) => Said::Violated,
         Some(Verdict::Undecided) => Said::Undecided,
-        None => return nothing_judged(&case.transcript.recording, telling, "answered"),
+        None => return nothing_judged(&case.transcript.recording, telling, "completed"),
     };
     let data = case.data(&found);
     let (read_as, text) = (telling.read_as.clone(), telling.text.clone());
@@ -313,8 +313,8 @@ fn judged(case: &Case<'_>, found: Found, telling: &mut Telling<'_>) -> Result<Ju
     Ok(Judged { said, read_as, operations, answered: operations, text, data, page })
 }
 
-/// Says that no operation was answered, or no transaction `committed`: there is nothing that could
-/// be right or wrong.
+/// Reports that there is nothing to check, because no operation completed or no transaction
+/// committed. `required_state` names that condition in the message.
 fn nothing_judged(
     recording: &Recording,
     telling: &mut Telling<'_>,
@@ -324,9 +324,9 @@ fn nothing_judged(
     let failed = |outcome: &Outcome| matches!(outcome, Outcome::Fail { .. });
     let failed = recording.calls.iter().filter(|call| failed(&call.outcome)).count();
     let text = match operations {
-        0 => String::from("nothing was judged: it has no operations\n"),
+        0 => String::from("nothing was checked: the file has no operations\n"),
         _ => format!(
-            "nothing was judged: none of {operations} was {answered} ({failed} failed, {} unknown)\n",
+            "nothing was checked: none of {operations} was {answered} ({failed} failed, {} unknown)\n",
             operations - failed
         ),
     };
@@ -340,12 +340,12 @@ fn nothing_judged(
     Ok(Judged { said, read_as, operations, answered: 0, text, data, page: None })
 }
 
-/// So many of `what`: `1 operation`, `2,000 operations`.
+/// Formats a count with a pluralised noun, such as `1 operation` or `2,000 operations`.
 fn counted(number: usize, what: &str) -> String {
     format!("{} {what}{}", grouped(number), if number == 1 { "" } else { "s" })
 }
 
-/// A number as people write it: 1,234,567.
+/// Formats a number with thousands separators, such as `1,234,567`.
 fn grouped(number: usize) -> String {
     let digits = number.to_string();
     let mut text = String::new();
@@ -358,11 +358,12 @@ fn grouped(number: usize) -> String {
     text
 }
 
-/// Judges one file and says what came of it, the verdict before what shows it; the page, if one was
-/// asked for, goes to `page`.
+/// Checks one history file and prints the verdict, followed by the evidence. If `page` is given,
+/// also writes an HTML report to it.
 ///
 /// # Errors
-/// If the file cannot be read or has no operations, the model does not exist, or an output refuses.
+/// Returns an error if the file cannot be read or has no operations, if the model is unknown, or if
+/// writing the output fails.
 pub fn check(
     source: impl Read,
     options: &CheckOptions,

@@ -1,5 +1,5 @@
-//! The models that files can be judged by: what they are called, by which operations they are
-//! recognised, and how their calls are read.
+//! The built-in models of `squall check`: their names, how they are inferred from a file's
+//! operations, and how calls are normalised for them.
 
 use super::echo::Echo;
 use super::initial;
@@ -18,39 +18,40 @@ use crate::models::{
     MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole,
 };
 
-/// A model that files can be judged by.
+/// A built-in model that history files can be checked against.
 #[derive(Clone, Copy)]
 pub(super) struct FileModel {
     pub(super) name: &'static str,
     about: &'static str,
     kind: Kind,
-    /// The operations that no other model has together; none if the model has to be named.
+    /// The operation names used to infer this model. Empty if the model must be selected with
+    /// `--model`.
     functions: &'static [&'static str],
     pub(super) judge: fn(&Case<'_>, &mut Telling<'_>) -> Result<Found, CheckError>,
 }
 
-/// What the calls of a model have in common.
+/// The category of a model, which determines how its calls are normalised.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Values by key, each of which is any text.
+    /// Keyed registers that hold arbitrary strings.
     Registers,
-    /// Things that are put in by this function and taken out.
+    /// A queue or stack, with the name of its insert operation.
     Container(&'static str),
-    /// The same, without a promise of their order.
+    /// A queue with no ordering guarantee.
     Deliveries,
-    /// Elements, added by this function, that need not be numbers.
+    /// A collection of possibly non-numeric elements, with the name of its insert operation.
     Elements(&'static str),
-    /// Answers that need not be numbers.
+    /// A generator of possibly non-numeric ids.
     Ids,
-    /// Numbers alone, added by this function.
+    /// A model that only accepts numbers, with the name of its insert operation.
     Numbers(&'static str),
-    /// Elements that have to survive, whenever they are seen.
+    /// A set whose elements must not be lost, but may become visible late.
     Survivors,
-    /// Logs by key.
+    /// Logs partitioned by key.
     Logs,
-    /// Accounts whose first balances nobody knows.
+    /// Bank accounts with unknown initial balances.
     Accounts,
-    /// Whatever the model's own codec says.
+    /// A model whose calls go to its codec unchanged.
     Other,
 }
 
@@ -76,7 +77,8 @@ const SET_FINAL_ABOUT: &str = "add, read; only the last read is checked, as by J
 const KAFKA: &[&str] =
     &["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"];
 
-/// All of them. Of those that fit, the first is taken where it says no more than the others.
+/// All non-transactional models. If several match a file, inference picks the first, unless the
+/// results of reads identify another.
 const FILE_MODELS: [FileModel; 26] = [
     model("kv", TextKv::ABOUT, Kind::Registers, REGISTER, swift::<TextKv, TextKv>),
     model("register", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, TextKv>),
@@ -172,14 +174,14 @@ const FILE_MODELS: [FileModel; 26] = [
     model("bank-8x10", Bank::<8, 10>::ABOUT, Kind::Other, &[], plain::<Bank<8, 10>>),
 ];
 
-/// elle-cli's models of transactions.
+/// The transactional models, named as in elle-cli.
 const TRANSACTION_MODELS: [(&str, &str); 3] = [
     ("list-append", "txn of [:append key element] and [:r key elements]"),
     ("rw-register", "txn of [:w key value] and [:r key value]"),
-    ("long-fork", "the same with one write per key; only long forks are checked"),
+    ("long-fork", "rw-register with one write per key; only long forks are checked"),
 ];
 
-/// The models that can be named, and what their operations are called in files.
+/// The name of each model that `--model` accepts, with a summary of its operations.
 pub const MODELS: [(&str, &str); FILE_MODELS.len() + TRANSACTION_MODELS.len()] = {
     let mut models = [("", ""); FILE_MODELS.len() + TRANSACTION_MODELS.len()];
     let mut at = 0;
@@ -193,8 +195,8 @@ pub const MODELS: [(&str, &str); FILE_MODELS.len() + TRANSACTION_MODELS.len()] =
     models
 };
 
-/// The name in [`MODELS`] that `name` stands for. Early versions of elle-cli prefix a model with
-/// its origin, as in `elle-list-append`.
+/// Returns the entry of [`MODELS`] that `name` refers to. Early versions of elle-cli prefix a model
+/// name with its origin, as in `elle-list-append`.
 #[must_use]
 pub fn canonical_model(name: &str) -> Option<&'static str> {
     let prefixes = ["elle-", "jepsen-", "knossos-"];
@@ -210,13 +212,13 @@ fn named(name: &str) -> Option<&'static FileModel> {
     FILE_MODELS.iter().find(|model| model.name == name)
 }
 
-/// The model of single operations that the user means by `name`, or without a name.
+/// Returns the non-transactional model called `name`, or infers one if `name` is `None`.
 pub(super) fn select(
     name: Option<&str>,
     recording: &Recording,
 ) -> Result<&'static FileModel, CheckError> {
     let Some(name) = name else { return guess(recording) };
-    // Jepsen's `set` is read as a whole, squall's element by element.
+    // Jepsen's `set` reads all elements at once, whereas squall's `set` queries one element.
     let is_jepsens_set =
         name == "set" && recording.calls.iter().any(|call| call.function == "read");
     let name = if is_jepsens_set { "set-final" } else { name };
@@ -226,7 +228,7 @@ pub(super) fn select(
     })
 }
 
-/// The model that the operations belong to, if there is one alone.
+/// Infers the model from the names and results of the recorded operations.
 fn guess(recording: &Recording) -> Result<&'static FileModel, CheckError> {
     let mut functions: Vec<&str> =
         recording.calls.iter().map(|call| call.function.as_str()).collect();
@@ -234,13 +236,14 @@ fn guess(recording: &Recording) -> Result<&'static FileModel, CheckError> {
     functions.dedup();
     let has_all = |model: &&FileModel| functions.iter().all(|name| model.functions.contains(name));
     let fitting: Vec<&'static FileModel> = FILE_MODELS.iter().filter(has_all).collect();
-    // Keys that stand before the values say nothing of the model.
+    // Ignore the key of `[key value]` pairs, since it does not help to identify the model.
     let is_paired = fitting.len() > 1 && keys::are_before_values(recording);
     let value = |datum| match Datum::list(datum) {
         Some([_, value]) if is_paired => value,
         _ => datum,
     };
-    // Whether some read, from an offset if it has to have one, was answered with such a value.
+    // Returns true if some read returned a matching value. With `has_offset`, only reads from an
+    // offset count.
     let is_read = |has_offset: bool, is_told: fn(&Datum) -> bool| {
         recording.calls.iter().any(|call| {
             let Outcome::Ok { value: told, .. } = &call.outcome else { return false };
@@ -253,28 +256,27 @@ fn guess(recording: &Recording) -> Result<&'static FileModel, CheckError> {
     match fitting[..] {
         [] => {
             let problem = format!(
-                "no model is known by the operations {}; name one with --model",
+                "cannot infer a model from the operations {}; specify one with --model",
                 functions.join(", ")
             );
             Err(FormatError::field(first, "f", problem).into())
         }
-        // A bank in which nothing moved is read as all its accounts.
+        // A bank history without transfers is recognised by reads that return a map of accounts.
         [.., bank]
             if bank.name == "bank" && is_read(false, |told| matches!(told, Datum::Map(_))) =>
         {
             Ok(bank)
         }
-        // Texts, lists and logs are appended to, but only a log is read from an offset.
+        // Strings, lists and logs all support append, but only logs are read from an offset.
         [_, log, _] if log.name == "log" && is_read(true, is_list) => Ok(log),
         [kv, .., list] if list.name == "list" && functions.contains(&"append") => {
             Ok(if is_read(false, is_list) { list } else { kv })
         }
         [_] if functions.contains(&"append") && is_read(false, is_list) => {
-            let problem = "no model has lists that are both written and appended to; give the \
-                           first entries with --initial, or say --model kv if values are texts";
+            let problem = "no model has lists that are both written and appended to; give the initial entries with --initial, or use --model kv if the values are strings";
             Err(FormatError::field(first, "f", problem).into())
         }
-        // Who only adds and reads counts, or collects: what is read tells.
+        // Counters and sets both use `add` and `read`, so the type of the read result decides.
         [counter, set, ..] if counter.name == "counter" => {
             Ok(if is_read(false, |told| matches!(told, Datum::Number(_))) { counter } else { set })
         }
@@ -282,37 +284,41 @@ fn guess(recording: &Recording) -> Result<&'static FileModel, CheckError> {
     }
 }
 
-/// What has been made of a transcript so that a model understands it.
+/// A transcript that has been normalised for a model.
 pub(super) struct Prepared {
     pub(super) transcript: Transcript,
     pub(super) names: Names,
-    /// What there is to say about that.
+    /// Notes for the user about how the transcript was normalised.
     pub(super) notes: Vec<String>,
 }
 
 impl FileModel {
-    /// What its histories are said to be: most can keep any promise, some have one of their own.
+    /// Returns the name of the checked property: the name of `consistency`, or "consistent" if the
+    /// model has its own checker.
     pub(super) fn promised(&self, promise: Promise) -> &'static str {
         if self.has_own_promise() { "consistent" } else { promise.name() }
     }
 
-    /// Whether it says by itself what has to hold, so that no order is searched for.
+    /// Returns true if the model has a dedicated checker that does not search for an operation
+    /// order.
     pub(super) fn has_own_promise(&self) -> bool {
         use Kind::{Accounts, Deliveries, Logs, Survivors};
         matches!(self.kind, Deliveries | Survivors | Logs | Accounts)
     }
 
-    /// Another model with the same operations, of which one may be kept and the other broken.
+    /// Returns another model with the same operations but a possibly different verdict.
     pub(super) fn namesake(&self) -> Option<&'static FileModel> {
         if self.name == "queue" { named("priority-queue") } else { None }
     }
 
-    /// A more permissive model with the same operations, to suggest if it holds.
+    /// Returns a more permissive model with the same operations, which is suggested if the history
+    /// satisfies it.
     pub(super) fn relaxed(&self) -> Option<&'static FileModel> {
         if self.name == "lock" { named("mutex") } else { None }
     }
 
-    /// Why its verdict can be undecided, if that is not a matter of the budget.
+    /// Returns the reason for an undecided verdict, if this model has one other than an exhausted
+    /// budget.
     pub(super) fn undecided_because(&self) -> Option<&'static str> {
         match self.name {
             "set-final" => Some("no read began after the last acknowledged add"),
@@ -321,35 +327,36 @@ impl FileModel {
         }
     }
 
-    /// What services often promise instead, and how to ask for that.
+    /// Returns a hint about a weaker guarantee that services commonly offer, with the option that
+    /// checks it.
     pub(super) fn weaker_promise(&self) -> Option<&'static str> {
         match self.name {
-            "queue" => Some("nothing is lost, in whatever order it comes: --model total-queue"),
-            "lock" | "mutex" => Some("two may hold it at a time: --model semaphore-2"),
-            _ if self.may_converge() => Some("all agree in the end: --level converged"),
+            "queue" => Some("nothing is lost, in any order: --model total-queue"),
+            "lock" | "mutex" => Some("at most two clients hold the lock at a time: --model semaphore-2"),
+            _ if self.may_converge() => Some("replicas eventually agree: --level converged"),
             _ => None,
         }
     }
 
-    /// Whether services often promise no more of it than that all agree in the end.
+    /// Returns true if services of this kind often guarantee only eventual convergence.
     pub(super) fn may_converge(&self) -> bool {
         matches!(self.name, "counter" | "growing-set")
     }
 
-    /// Whether it can be told what was there before the first operation.
+    /// Returns true if the model supports `--initial`.
     pub(super) fn has_beginning(&self) -> bool {
         use Kind::{Container, Elements, Numbers, Registers};
         matches!(self.kind, Registers | Container(_) | Elements(_) | Numbers(_))
     }
 
-    /// Whether its operations say which key they are about; those of other models are judged key by
+    /// Returns true if the model handles keys itself. Other models are checked separately for each
     /// key.
     pub(super) fn has_keys(&self) -> bool {
         self.kind == Kind::Registers
     }
 
-    /// Makes of a transcript what the model understands. `nil_is_unknown` if a register that was
-    /// written to may still be read as nil.
+    /// Normalises a transcript for this model. If `nil_is_unknown` is set, register reads that
+    /// return nil after a write are dropped.
     pub(super) fn prepare(
         &self,
         mut transcript: Transcript,
@@ -370,8 +377,7 @@ impl FileModel {
                 if unknown > 0 {
                     let reads = if unknown == 1 { "1 read" } else { &format!("{unknown} reads") };
                     notes.push(format!(
-                        "{reads} of nil after a write taken for an unknown value, as Knossos does; \
-                         --nil absent says that nothing was there"
+                        "{reads} of nil after a write treated as an unknown value, as in Knossos; use --nil absent if nil means no value"
                     ));
                 }
                 Named::Nothing
@@ -396,7 +402,7 @@ impl FileModel {
         Ok(Prepared { transcript, names, notes })
     }
 
-    /// The operations that bring about what was there before the first one.
+    /// Returns the operations that establish the state given by `--initial`.
     pub(super) fn beginning(
         &self,
         initial: &Datum,

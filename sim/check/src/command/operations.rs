@@ -1,4 +1,5 @@
-//! Operations judged by a model and a promise, and what is said of them.
+//! Checks a non-transactional history against a model and a consistency model, and formats the
+//! report.
 
 use super::erased::{Asked, Erased, Told, erased};
 use super::models::FileModel;
@@ -28,7 +29,7 @@ use crate::verify::{
 use crate::weaker::{causal, converged, converged_since, keeps, pram};
 use serde_json::{Value, json};
 
-/// A history of operations, and how it is to be judged.
+/// A history of operations, with the model and options to check it against.
 pub(super) struct Case<'c> {
     pub(super) transcript: &'c Transcript,
     pub(super) names: &'c Names,
@@ -36,33 +37,34 @@ pub(super) struct Case<'c> {
     pub(super) model: &'static FileModel,
     pub(super) promise: Promise,
     pub(super) fail: FailMeans,
-    /// Operations that happened before all others.
+    /// Operations that establish the initial state before the history starts.
     pub(super) beginning: &'c [Call],
-    /// The key that all of it is about, if there are others.
+    /// The key of this subhistory, if the history was partitioned by key.
     pub(super) key: Option<&'c str>,
-    /// All of the history by another model that its operations may mean as well, if the user named
-    /// none.
+    /// The same history under another model that also matches its operations. Set only if the model
+    /// was inferred.
     pub(super) other: Option<&'c Case<'c>>,
-    /// All of the history by a more permissive model, which is suggested if it holds.
+    /// The same history under a more permissive model, which is suggested if the history satisfies
+    /// it.
     pub(super) relaxed: Option<&'c Case<'c>>,
-    /// The position from which reads have to agree, if the file states one.
+    /// The position from which reads must agree, if the file specifies one.
     pub(super) settled: Option<u64>,
     pub(super) options: &'c CheckOptions,
 }
 
-/// What was found.
+/// The verdict and evidence from checking one history.
 pub(super) struct Found {
-    /// Nothing if no operation was answered.
+    /// The verdict, or `None` if no operation completed.
     pub(super) verdict: Option<Verdict>,
     explanation: Option<Explanation>,
     proof: Option<String>,
-    /// The operations of the window in words.
+    /// The operations of the counterexample, formatted for display.
     window: Vec<Row>,
     pub(super) operations: usize,
     pub(super) page: Option<String>,
 }
 
-/// An operation of the window.
+/// One operation of a counterexample, formatted for display.
 struct Row {
     process: String,
     places: [Option<Place>; 2],
@@ -70,8 +72,8 @@ struct Row {
     answer: Option<String>,
 }
 
-/// Judges by `M` what was decoded by `C`, linearizability by code made for `M`: for models with
-/// which people have long histories.
+/// Decodes the history with `C` and checks it against `M`. The linearizability checker is
+/// monomorphised for `M`, so use this for models that tend to have long histories.
 pub(super) fn swift<C, M>(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError>
 where
     C: Codec,
@@ -90,7 +92,7 @@ where
     }
 }
 
-/// Judges by `M`, without code made for it.
+/// Checks the history against `M` using the type-erased checkers.
 pub(super) fn plain<M: Codec>(
     case: &Case<'_>,
     telling: &mut Telling<'_>,
@@ -109,7 +111,7 @@ where
     }
 }
 
-/// Judges partitioned logs as Jepsen and Maelstrom do.
+/// Checks partitioned logs like the `kafka` workloads of Jepsen and Maelstrom.
 pub(super) fn partitioned_logs(
     case: &Case<'_>,
     telling: &mut Telling<'_>,
@@ -120,18 +122,18 @@ pub(super) fn partitioned_logs(
     if report.unseen > 0 {
         let unseen = counted(report.unseen, "message");
         telling
-            .say(&format!("{unseen} sent for certain and never polled, nor anything after\n"))?;
+            .say(&format!("{unseen} acknowledged but never polled, nor any later offset\n"))?;
     }
     Ok(found)
 }
 
-/// Judges whether what is in all accounts together stays the same.
+/// Checks that the total balance of all accounts stays constant.
 pub(super) fn banked(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
     let history = decode::<Bank<0, 0>>(&case.transcript.recording, case.fail)?;
     case.tell(&erased::<Bank<0, 0>>(&history), same_total(&history), None, telling)
 }
 
-/// Judges whether everything that was put into a queue comes out, in whatever order.
+/// Checks that every enqueued element is dequeued, in any order.
 pub(super) fn delivering(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
     let history = decode::<Queue>(&case.transcript.recording, case.fail)?;
     let delivery = Delivery::new(&history);
@@ -142,7 +144,7 @@ pub(super) fn delivering(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<F
     Ok(found)
 }
 
-/// Judges whether the elements of a set survive, and says what became of them.
+/// Checks that no set element is lost, and reports how many are stable, stale, lost or never read.
 pub(super) fn surviving(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
     let history = decode::<GrowingSet>(&case.transcript.recording, case.fail)?;
     let survival = survival::<GrowingSet>(&history).unwrap_or_default();
@@ -164,17 +166,17 @@ pub(super) fn surviving(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Fo
     Ok(found)
 }
 
-/// Checks the last read of a set.
+/// Checks the last read of a set, like Jepsen's `set` checker.
 pub(super) fn final_read(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
     let history = decode::<GrowingSet>(&case.transcript.recording, case.fail)?;
     let proof = case.options.verify.then(|| NO_PROOF.to_owned());
     case.tell(&erased::<GrowingSet>(&history), check_final_read(&history), proof, telling)
 }
 
-/// Makes of a recording the history that it is to the model.
+/// A function that decodes a recording into a type-erased history.
 type Erase<'e> = dyn Fn(&Recording) -> Result<History<Asked, Told>, FormatError> + 'e;
 
-/// The state after these operations.
+/// Returns the state that results from applying `setup` to the model's initial state.
 fn advance<M: Model>(beginning: &History<M::Operation, M::Answer>) -> M::State {
     let operations = beginning.operations.iter();
     operations
@@ -182,12 +184,11 @@ fn advance<M: Model>(beginning: &History<M::Operation, M::Answer>) -> M::State {
 }
 
 impl Case<'_> {
-    /// What happened before the first operation.
     fn beginning(&self) -> Recording {
         Recording { calls: self.beginning.to_vec() }
     }
 
-    /// Judges linearizability, says so, and then looks for the fewest operations that show it.
+    /// Checks linearizability and reports the verdict, then searches for a minimal counterexample.
     fn linear<M: Model>(
         &self,
         history: &History<M::Operation, M::Answer>,
@@ -210,8 +211,8 @@ impl Case<'_> {
             _ => None,
         };
         let proof = options.verify.then(|| match (&verdict, &explanation) {
-            // The small verifier knows the model's own first state alone.
-            _ if !is_first => String::from("none: with --initial there is nothing to verify by"),
+            // The verifier always starts from the model's default initial state.
+            _ if !is_first => String::from("none: the verifier does not support --initial"),
             (Verdict::Ok(order), _) => accepted(verify_order::<M>(history, order)),
             (Verdict::Violated(_), Some(explanation)) => {
                 accepted(verify_window::<M>(history, &explanation.window, options.budget))
@@ -232,7 +233,7 @@ impl Case<'_> {
         Ok(found)
     }
 
-    /// Judges a promise weaker than linearizability.
+    /// Checks a consistency model that is weaker than linearizability.
     fn weaker(
         &self,
         history: &History<Asked, Told>,
@@ -262,7 +263,7 @@ impl Case<'_> {
         self.tell(history, verdict, proof, telling)
     }
 
-    /// Says a verdict and what shows it.
+    /// Reports a verdict and its evidence.
     fn tell(
         &self,
         history: &History<Asked, Told>,
@@ -283,7 +284,8 @@ impl Case<'_> {
         Ok(found)
     }
 
-    /// Says the verdict, unless it depends on which of two models the user means.
+    /// Reports the verdict line. Returns an error instead if the model was inferred and the history
+    /// satisfies only the alternative model.
     fn announce(&self, verdict: &Verdict, telling: &mut Telling<'_>) -> Result<(), CheckError> {
         if let (Verdict::Violated(_), Some(other)) = (verdict, self.other) {
             let judged = judge_by_model(other, &mut Telling::new(None));
@@ -292,8 +294,7 @@ impl Case<'_> {
                 let (promise, model) = (self.model.promised(self.promise), self.model.name);
                 let other = other.model.name;
                 let problem = format!(
-                    "these operations are not {promise} as {model}, but they are as {other}; say \
-                     what it is, with --model {model} or --model {other}"
+                    "these operations are not {promise} as {model}, but they are as {other}; choose one with --model {model} or --model {other}"
                 );
                 return Err(FormatError::field(first, "f", problem).into());
             }
@@ -301,7 +302,7 @@ impl Case<'_> {
         telling.say(&self.headline(verdict))
     }
 
-    /// The verdict in a line.
+    /// Formats the verdict as a single line.
     fn headline(&self, verdict: &Verdict) -> String {
         let (promise, model) = (self.model.promised(self.promise), self.model.name);
         let of = self.key.map_or_else(String::new, |key| format!(", key {key}"));
@@ -310,7 +311,7 @@ impl Case<'_> {
             Verdict::Ok(_) => format!("{promise} as {model}\n"),
             Verdict::Undecided => {
                 let steps = grouped(self.options.budget.0 as usize);
-                let budget = format!("{steps} steps were not enough; give it more with --budget");
+                let budget = format!("{steps} steps were not enough; raise the limit with --budget");
                 let because = self.model.undecided_because().unwrap_or(&budget);
                 format!("undecided whether {promise} as {model}{of}: {because}\n")
             }
@@ -321,7 +322,7 @@ impl Case<'_> {
         }
     }
 
-    /// What is wrong, with the lines of the file and the names that it has.
+    /// Describes a violation using the file's line numbers and names.
     fn sentence(&self, evidence: &Evidence) -> String {
         let name = |moment: Moment| {
             let place = self.places(moment.operation)[usize::from(moment.is_end)];
@@ -330,18 +331,19 @@ impl Case<'_> {
         self.spell(&joined_lines(&evidence.sentence_with(&name)))
     }
 
-    /// Words about the history with the names that the file has, on one line.
+    /// Restores the file's client names and values in `text`, and escapes control characters.
     pub(super) fn spell(&self, words: &str) -> String {
         printable(&self.clients.restore(&self.names.spell(words))).into_owned()
     }
 
-    /// Where an operation stands in the file.
+    /// Returns the file locations of an operation's invocation and completion.
     fn places(&self, operation: OperationIndex) -> [Option<Place>; 2] {
         let places = self.transcript.places(operation.get());
         places.map(|place| (place.line > 0).then_some(place))
     }
 
-    /// The operations that have no order, or at least those that the evidence names.
+    /// Returns the operations of the minimised counterexample, or those in the evidence if it was
+    /// not minimised.
     fn window<M: Model>(
         &self,
         history: &History<M::Operation, M::Answer>,
@@ -350,7 +352,7 @@ impl Case<'_> {
     ) -> Vec<Row> {
         let Verdict::Violated(evidence) = verdict else { return Vec::new() };
         let mut window = explanation.map_or(&evidence.window, |it| &it.window).clone();
-        // No single addition need be wrong for a sum to be.
+        // Include all additions, because a sum can be wrong even if no single addition is.
         let is_added = |index: &&OperationIndex| {
             let operation = &history.operations[index.get()];
             matches!(M::growth(&operation.operation, operation.answer()), Some(Growth::Amount(_)))
@@ -370,12 +372,12 @@ impl Case<'_> {
         window.iter().map(row).collect()
     }
 
-    /// What shows the verdict, below it.
+    /// Formats the evidence that is printed below the verdict line.
     fn details(&self, found: &Found) -> String {
         let mut text = String::new();
         if let Some(Verdict::Violated(_)) = &found.verdict {
             let states = found.explanation.iter().flat_map(|explanation| &explanation.states);
-            // Some services remember nothing.
+            // Omit the unit state of stateless models.
             let states = states.filter(|state| *state != "()").map(|state| self.state(state));
             let states: Vec<String> = states.collect();
             if !states.is_empty() {
@@ -386,11 +388,11 @@ impl Case<'_> {
                     "operations that show it:\n"
                 }
                 Some(explanation) if explanation.minimal => {
-                    "operations without an order, each of them needed:\n"
+                    "operations with no valid order (minimal set):\n"
                 }
-                Some(_) => "operations without an order; the search for fewer was cut short:\n",
+                Some(_) => "operations with no valid order (minimisation stopped early):\n",
                 None if self.options.explains() && self.wants_one_order() => {
-                    "operations that show it; the search for more was cut short:\n"
+                    "operations that show it (the search for more stopped early):\n"
                 }
                 None => "operations that show it:\n",
             };
@@ -403,12 +405,12 @@ impl Case<'_> {
         text
     }
 
-    /// Whether it is linearizability that is judged, of which more can be shown.
+    /// Returns true if the check is for linearizability, which supports more detailed explanations.
     fn wants_one_order(&self) -> bool {
         self.promise == Promise::Linearizable && !self.model.has_own_promise()
     }
 
-    /// What else the user may have meant.
+    /// Suggests another option or model that the user may have intended.
     fn hint(&self, found: &Found) -> String {
         if !self.wants_one_order() {
             return String::new();
@@ -422,13 +424,13 @@ impl Case<'_> {
                  {name}\n"
             );
         }
-        // What a single operation was told depends on nothing but the first state.
+        // The result of a lone operation depends only on the initial state.
         if found.window.len() == 1 && self.beginning.is_empty() && self.model.has_beginning() {
-            let hint = "if it was there before the first operation, name it with --initial\n";
+            let hint = "if the value existed before the first operation, specify it with --initial\n";
             return String::from(hint);
         }
         let weaker = self.model.weaker_promise();
-        weaker.map_or_else(String::new, |it| format!("if it is only promised that {it}\n"))
+        weaker.map_or_else(String::new, |it| format!("if the service only guarantees that {it}\n"))
     }
 
     fn page(
@@ -455,7 +457,7 @@ impl Case<'_> {
         page_from::<Erased>(history, verdict, explanation, first, &speech)
     }
 
-    /// A state as people write it.
+    /// Converts the `Debug` output of a state to a readable form.
     fn state(&self, printed: &str) -> String {
         let pairs = printed.replace("(\"", "[\"").replace("\")", "\"]");
         let pairs: Option<Vec<(String, String)>> = serde_json::from_str(&pairs).ok();
@@ -466,12 +468,12 @@ impl Case<'_> {
         match pairs {
             Some(pairs) if pairs.is_empty() => String::from("empty"),
             Some(pairs) => pairs.into_iter().map(pair).collect::<Vec<String>>().join(", "),
-            None if printed == "the first" => String::from("as at first"),
+            None if printed == "the first" => String::from("initial state"),
             None => self.spell(printed),
         }
     }
 
-    /// All of it as data.
+    /// Returns the report as JSON.
     pub(super) fn data(&self, found: &Found) -> Value {
         let verdict = found.verdict.as_ref();
         let evidence = verdict.and_then(Verdict::evidence);
@@ -533,8 +535,7 @@ impl Row {
     }
 }
 
-/// Where an operation stands, with the numbers that the file gives its entries: `lines 5–6, index
-/// 4–5`.
+/// Formats the lines and entry indices of an operation, such as `lines 5–6, index 4–5`.
 fn stretch([began, ended]: [Option<Place>; 2]) -> String {
     let Some(began) = began else { return String::from("before the first line") };
     let ended = ended.filter(|ended| *ended != began);
@@ -549,7 +550,7 @@ fn stretch([began, ended]: [Option<Place>; 2]) -> String {
     }
 }
 
-/// An operation is spoken of from its beginning to its end: `line 5–line 6` becomes `lines 5–6`.
+/// Merges line ranges in a message, so that `line 5–line 6` becomes `lines 5–6`.
 fn joined_lines(sentence: &str) -> String {
     let mut text = String::with_capacity(sentence.len());
     for (place, piece) in sentence.split("–line ").enumerate() {
@@ -564,7 +565,7 @@ fn joined_lines(sentence: &str) -> String {
     text
 }
 
-/// Operations under one another.
+/// Formats operations as an aligned table, one per line.
 fn rows(window: &[Row]) -> String {
     let places: Vec<String> = window.iter().map(|row| stretch(row.places)).collect();
     let width = |texts: &mut dyn Iterator<Item = &String>| {
@@ -581,19 +582,18 @@ fn rows(window: &[Row]) -> String {
     text
 }
 
-/// What the small verifier says where there is nothing for it to look at.
-pub(super) const NO_PROOF: &str = "there is none to verify";
+/// The proof status reported when the verifier has nothing to check.
+pub(super) const NO_PROOF: &str = "nothing to verify";
 
-/// What the small verifier says.
 fn accepted(result: Result<(), Flaw>) -> String {
     match result {
         Ok(()) => String::from("accepted"),
-        Err(Flaw::Unknown) => String::from("not decided: to verify it takes more than the budget"),
-        Err(flaw) => format!("refused: {flaw}"),
+        Err(Flaw::Unknown) => String::from("undecided: verification exceeded the budget"),
+        Err(flaw) => format!("rejected: {flaw}"),
     }
 }
 
-/// What the small verifier says of an order or of evidence.
+/// Runs the verifier on the order or evidence in `verdict`, and describes the result.
 fn prove(history: &History<Asked, Told>, verdict: &Verdict, promise: Promise) -> String {
     let links = |order| match verdict {
         Verdict::Ok(found) => Some(verify_weaker::<Erased>(history, order, found)),

@@ -1,27 +1,27 @@
-//! What order of operations is promised, by the names that the command line has for it.
+//! The consistency models that `--level` accepts for non-transactional histories.
 
 use crate::weaker::Guarantee;
 
-/// What order of operations is promised.
+/// A consistency model for non-transactional histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Promise {
-    /// One order that agrees with real time.
+    /// Operations have a total order that is consistent with real time.
     #[default]
     Linearizable,
-    /// One order that agrees with each process.
+    /// Operations have a total order that is consistent with the order of each process.
     Sequential,
-    /// Whatever happened before is seen.
+    /// Each operation observes all operations that causally precede it.
     Causal,
-    /// Every process's writes are seen in their order.
+    /// The writes of each process are observed in the order in which they were issued.
     Pram,
-    /// One session guarantee.
+    /// A single session guarantee, such as read-your-writes.
     Session(Guarantee),
-    /// In the end all agree.
+    /// All reads agree once writes have stopped.
     Converged,
 }
 
 impl Promise {
-    /// All that can be named.
+    /// All consistency models, with their command-line names.
     pub const ALL: [(&str, Promise); 9] = [
         ("linearizable", Promise::Linearizable),
         ("sequential", Promise::Sequential),
@@ -34,13 +34,13 @@ impl Promise {
         ("converged", Promise::Converged),
     ];
 
-    /// What it is called on the command line.
+    /// Returns the name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         Promise::ALL.iter().find(|entry| entry.1 == self).map_or("linearizable", |entry| entry.0)
     }
 
-    /// The promise called `name`, here or in a scenario.
+    /// Parses a consistency model name as written on the command line or in a scenario.
     #[must_use]
     pub fn named(name: &str) -> Option<Promise> {
         let name = name.trim_start_matches(':').to_lowercase();

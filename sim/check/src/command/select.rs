@@ -16,11 +16,11 @@ use crate::txn::Level;
 use crate::verdict::Budget;
 use std::io::Read;
 
-/// What is known about a file apart from its operations.
+/// Metadata about a history file.
 struct Source<'s> {
     format: Format,
     clients: &'s ClientNames,
-    /// The `:index` from which reads have to agree.
+    /// The `:index` from which reads must agree.
     settled: Option<u64>,
 }
 
@@ -54,7 +54,7 @@ pub(super) fn judge(
         error
     })?;
     if options.clock_error > 0.0 && transcript.clock.is_none() {
-        let problem = "--clock-error needs an instant in every entry, such as `at` or `time`";
+        let problem = "--clock-error needs a timestamp in every entry, such as `at` or `time`";
         return Err(CheckError::Option(String::from(problem)));
     }
     telling.read_as = read_as(source.format, &transcript, by_level);
@@ -66,15 +66,14 @@ pub(super) fn judge(
     }
     let required = match level {
         Some(name) => parse_levels(name).ok_or_else(|| unknown(name))?,
-        // Registers that are read and written together are linearizable if the transactions are
-        // strictly serializable.
+        // A multi-register history is linearizable if its transactions are strictly serializable.
         None if model == Some("multi-register") => vec![Required::Own(Level::StrictSerializable)],
         None => Vec::new(),
     };
     transactions::judge(transcript, source.format, source.clients, required, options, telling)
 }
 
-/// The options with the file's own settings as their defaults, and the model by its usual name.
+/// Fills in unset options from the file's settings and canonicalises the model name.
 fn resolve(
     options: &CheckOptions,
     settings: Option<&CheckSettings>,
@@ -99,13 +98,13 @@ fn resolve(
 fn is_transaction(entry: &Entry) -> bool {
     match entry.value.first_step() {
         Some("send" | "poll") => false,
-        // Jepsen's long-fork workload calls transactions by what they do.
+        // Jepsen's long-fork workload labels transactions `read` or `write` instead of `txn`.
         Some("r" | "w" | "append") => true,
         _ => entry.function == "txn",
     }
 }
 
-/// What the file was read as, and what put its entries in order.
+/// Describes the file's format, its number of operations and how its entries were ordered.
 fn read_as(format: Format, transcript: &Transcript, by_level: bool) -> String {
     let what = if by_level { "transaction" } else { "operation" };
     let (all, pending) = (transcript.recording.calls.len(), transcript.recording.pending());
@@ -126,7 +125,8 @@ fn judge_operations(
 ) -> Result<Judged, CheckError> {
     let calls = &transcript.recording.calls;
     let model = models::select(options.model.as_deref(), &transcript.recording)?;
-    // Knossos has neither keys nor deletions, so its meaning of nil does not apply to them.
+    // Knossos has no keys or deletions, so its interpretation of nil does not apply to histories
+    // that use them.
     let is_for_knossos = source.format.is_jepsens()
         && !calls.iter().any(|call| call.key.is_some() || is_delete(call));
     let nil_is_unknown = options.nil.map_or(is_for_knossos, |nil| nil == NilMeans::Unknown);
@@ -143,8 +143,7 @@ fn judge_operations(
     let has_final_reads = prepared.transcript.has_final_reads && options.initial.is_none();
     let promise = match promise {
         None if has_final_reads && model.may_converge() => {
-            telling.read_as += "\nfinal reads are marked, and they alone are judged; \
-                                --level linearizable judges all";
+            telling.read_as += "\nonly the reads marked as final are checked; use --level linearizable to check all reads";
             Promise::Converged
         }
         promise => promise.unwrap_or_default(),
@@ -176,7 +175,7 @@ fn judge_operations(
     judged
 }
 
-/// Accounts for `--initial`, and returns the operations that precede the history because of it.
+/// Applies `--initial`, and returns the setup operations that must precede the history.
 fn apply_initial(
     model: &FileModel,
     is_weaker: bool,

@@ -1,6 +1,6 @@
-//! Many files judged at once, by themselves or against a table of expected verdicts.
+//! Checks many files in one batch, optionally against a table of expected verdicts.
 //!
-//! The invariant: every file is judged or reported; none is skipped.
+//! No file is skipped: each is either checked or reported as unreadable.
 
 use super::{CheckError, CheckOptions, Judged, NilMeans, Said, judge_file};
 use crate::codec::FailMeans;
@@ -10,15 +10,15 @@ use serde_json::json;
 use std::io::{Read, Write};
 use std::time::Duration;
 
-/// What a batch needs from outside: files and a clock.
+/// The file access and clock that the caller provides for a batch check.
 pub struct Batch<'b> {
-    /// Opens a file that a table names.
+    /// Opens a history file by path.
     pub open: &'b mut dyn FnMut(&str) -> std::io::Result<Box<dyn Read>>,
-    /// The time since some instant.
+    /// Returns the time elapsed since an arbitrary fixed point.
     pub clock: &'b mut dyn FnMut() -> Duration,
 }
 
-/// What a table expects of a file.
+/// The expected verdict for one file, with the options to check it with.
 struct Row {
     file: String,
     model: Option<String>,
@@ -29,22 +29,22 @@ struct Row {
     written: String,
 }
 
-/// What came of many files.
+/// Running totals and output stream of a batch check.
 struct Totals<'o> {
     out: &'o mut dyn Write,
     json: bool,
     all: usize,
-    /// How many files came out as they should not.
+    /// The number of files with a violation or, when comparing with a table, an unexpected verdict.
     wrong: usize,
     undecided: usize,
     unreadable: usize,
     took: Duration,
 }
 
-/// The text of a table, however a spreadsheet has encoded it.
+/// Reads a verdict table, converting the encodings that spreadsheets use to UTF-8.
 ///
 /// # Errors
-/// If it cannot be read.
+/// Returns an error if the source cannot be read or is not valid text.
 pub fn read_table(source: impl Read) -> Result<String, CheckError> {
     let (_, mut source) = plain_text(Box::new(source))?;
     let mut bytes = Vec::new();
@@ -56,11 +56,13 @@ pub fn read_table(source: impl Read) -> Result<String, CheckError> {
     })
 }
 
-/// Judges every file that `table` names and compares: one line for each mismatch, then totals.
-/// Returns the exit code: 1 for any mismatch, else 2 for any file that cannot be read, else 0.
+/// Checks every file listed in `table` against its expected verdict. Prints one line per mismatch,
+/// followed by totals.
+///
+/// Returns exit code 1 if any verdict differs, otherwise 2 if any file is unreadable, otherwise 0.
 ///
 /// # Errors
-/// If the table cannot be understood or `out` refuses.
+/// Returns an error if the table is malformed or writing to `out` fails.
 pub fn check_table(
     table: &str,
     options: &CheckOptions,
@@ -78,7 +80,7 @@ pub fn check_table(
             ..options.clone()
         };
         let Some((judged, took)) = totals.judge(&file, &options, batch)? else { continue };
-        // Where nothing happened nothing was wrong.
+        // A history with no completed operations counts as valid.
         let is_idle = judged.answered == 0 && expected == Said::Ok;
         if judged.said == expected || is_idle {
             continue;
@@ -107,11 +109,13 @@ pub fn check_table(
     })
 }
 
-/// Judges files one after another: a line for each, then totals. Returns the exit code: 1 if any
-/// breaks its promise, else 2 if any cannot be read, else 4 if any is undecided, else 0.
+/// Checks each file in turn. Prints one line per file, followed by totals.
+///
+/// Returns exit code 1 if any file has a violation, otherwise 2 if any is unreadable, otherwise 4
+/// if any is undecided, otherwise 0.
 ///
 /// # Errors
-/// If `out` refuses.
+/// Returns an error if writing to `out` fails.
 pub fn check_files(
     files: &[String],
     options: &CheckOptions,
@@ -152,7 +156,8 @@ impl<'o> Totals<'o> {
         Totals { out, json, all: 0, wrong: 0, undecided: 0, unreadable: 0, took }
     }
 
-    /// The verdict on a file and the time it took; nothing if it cannot be read, which is told.
+    /// Checks one file and returns the result and elapsed time. If the file is unreadable, prints
+    /// the error and returns `None`.
     fn judge(
         &mut self,
         file: &str,
@@ -190,13 +195,13 @@ impl<'o> Totals<'o> {
     }
 }
 
-/// The columns that mean something, each by the names that people give it.
+/// Accepted header names for each recognised column.
 const FILE: &[&str] = &["file", "filename", "path", "history"];
 const VERDICT: &[&str] = &["verdict", "valid", "valid?", "expected", "result"];
 const MODEL: &[&str] = &["model"];
 const LEVEL: &[&str] = &["level", "consistency_model", "consistency-model"];
 
-/// The words that mean a verdict: those of checkers, and what spreadsheets make of true and false.
+/// Accepted spellings of each verdict, including the localised booleans that spreadsheets write.
 const WORDS: [(Said, &[&str]); 3] = [
     (
         Said::Ok,
@@ -242,17 +247,17 @@ const WORDS: [(Said, &[&str]); 3] = [
     (Said::Undecided, &["undecided", "unknown", ":unknown", "timeout"]),
 ];
 
-/// The rows of a table with a header that names at least the files and their verdicts, or without
-/// one as `file,level,Consistent.`.
+/// Parses a verdict table. The header must have at least a file and a verdict column. A table
+/// without a header is read in AWDIT's format, `file,level,Consistent.`.
 fn rows(table: &str) -> Result<Vec<Row>, CheckError> {
-    // What is divided rightly has the most columns that are known.
+    // Choose the delimiter that yields the most recognised columns.
     let (mut records, mut names) = (records_of(table, ',')?, None::<Vec<String>>);
     for divider in [',', ';', '\t'] {
         let mut divided = records_of(table, divider)?;
         let Some(header) = divided.iter().position(|record| known(&record.fields) > 1) else {
             continue;
         };
-        // What stands above the header is a title.
+        // Discard any title rows above the header.
         let header = divided.drain(..=header).next_back().map(|header| header.fields);
         if header.as_deref().map_or(0, known) > names.as_deref().map_or(0, known) {
             (records, names) = (divided, header);
@@ -262,34 +267,34 @@ fn rows(table: &str) -> Result<Vec<Row>, CheckError> {
     let names = names.unwrap_or_else(|| ["file", "level", "verdict"].map(str::to_owned).to_vec());
     if column(&names, VERDICT).is_none() {
         let names = names.join(", ");
-        let problem = format!("no column is called `verdict`, only {names}");
+        let problem = format!("expected a `verdict` column, found only {names}");
         return Err(FormatError::line(1, problem).into());
     }
     if records.is_empty() {
-        return Err(FormatError::line(1, "the table names no file").into());
+        return Err(FormatError::line(1, "the table lists no files").into());
     }
     records.iter().map(|record| row(record, &names, is_awdits)).collect()
 }
 
-/// How many columns of a header are known, if it names the files; else none.
+/// Returns the number of recognised columns in a header, or 0 if it has no file column.
 fn known(names: &[String]) -> usize {
     let known = [FILE, VERDICT, MODEL, LEVEL].iter().filter(|name| column(names, name).is_some());
     if column(names, FILE).is_some() { known.count() } else { 0 }
 }
 
-/// A row of a table as text.
+/// The unparsed fields of one table row.
 struct Record {
     line: u64,
     fields: Vec<String>,
 }
 
-/// The column that has one of these names.
+/// Returns the index of the first column whose name is in `wanted`.
 fn column(names: &[String], wanted: &[&str]) -> Option<usize> {
     let is_wanted = |name: &String| wanted.contains(&name.to_lowercase().as_str());
     names.iter().position(is_wanted)
 }
 
-/// The rows that are not empty, as `divider` divides them.
+/// Splits a table into records at `delimiter`, skipping empty rows.
 fn records_of(table: &str, divider: char) -> Result<Vec<Record>, CheckError> {
     let table = table.trim_start_matches('\u{feff}');
     let (mut records, mut fields, mut field) = (Vec::new(), Vec::new(), String::new());
@@ -336,7 +341,7 @@ fn row(record: &Record, names: &[String], is_awdits: bool) -> Result<Row, CheckE
     let Some(written) = field(VERDICT) else { return Err(error("verdict", "is missing")) };
     let word = written.trim_end_matches('.').to_lowercase();
     let Some((expected, _)) = WORDS.iter().find(|(_, words)| words.contains(&word.as_str())) else {
-        let problem = format!("`{written}` is no verdict; write ok, violated or undecided");
+        let problem = format!("`{written}` is not a valid verdict; expected ok, violated or undecided");
         return Err(error("verdict", &problem));
     };
     let mut row = Row {
@@ -349,8 +354,8 @@ fn row(record: &Record, names: &[String], is_awdits: bool) -> Result<Row, CheckE
         written: written.to_owned(),
     };
     match field(MODEL).map(str::to_lowercase).as_deref() {
-        // Porcupine's model of etcd: a compare-and-set that fails has found another value, and nil
-        // is no value.
+        // In Porcupine's etcd model, a failed compare-and-set found a different value, and nil
+        // means that the key is absent.
         Some("etcd-cas-register") => {
             row.model = Some(String::from("cas-register"));
             (row.fail, row.nil) = (Some(FailMeans::Mismatch), Some(NilMeans::Absent));
@@ -361,14 +366,14 @@ fn row(record: &Record, names: &[String], is_awdits: bool) -> Result<Row, CheckE
     }
     row.level = match field(LEVEL).map(str::to_lowercase).as_deref() {
         None => None,
-        // AWDIT's levels are those of Biswas and Enea: sessions count, and read committed means
-        // that what is seen once is seen from then on.
+        // AWDIT uses the levels of Biswas and Enea, which include session order. Their read
+        // committed also requires that a write, once observed, stays visible.
         Some("read-committed") if is_awdits => {
             Some(Level::StrongSessionMonotonicAtomicView.name().to_owned())
         }
         Some("read-atomic") if is_awdits => Some(Level::StrongSessionReadAtomic.name().to_owned()),
         Some(name) if super::is_level(name) => Some(name.to_owned()),
-        Some(name) => return Err(error("level", &format!("no level is called `{name}`"))),
+        Some(name) => return Err(error("level", &format!("unknown level `{name}`"))),
     };
     Ok(row)
 }
@@ -401,10 +406,10 @@ mod tests {
     #[test]
     fn a_table_that_expects_nothing_is_refused() {
         for (table, want) in [
-            ("file,model\na,kv\n", "no column is called `verdict`, only file, model"),
-            ("file,verdict\n", "line 1: the table names no file"),
-            ("file;verdict;model", "line 1: the table names no file"),
-            ("", "line 1: the table names no file"),
+            ("file,model\na,kv\n", "expected a `verdict` column, found only file, model"),
+            ("file,verdict\n", "line 1: the table lists no files"),
+            ("file;verdict;model", "line 1: the table lists no files"),
+            ("", "line 1: the table lists no files"),
             ("file,verdict\n\na,\n", "line 3: field `verdict`: is missing"),
             ("file,verdict\n\"a,ok\n", "line 2: a quote is opened and never closed"),
         ] {

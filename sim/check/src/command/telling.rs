@@ -1,22 +1,23 @@
-//! What is said of a file while it is judged: the verdict first, what shows it afterwards.
+//! Emits the report while a file is being checked, so that the verdict appears before the evidence
+//! is computed.
 
 use super::CheckError;
 use std::io::Write;
 
-/// Collects what is said and, if somebody listens, says it at once.
+/// Accumulates the report text and, if output streams are attached, prints it immediately.
 pub(super) struct Telling<'o> {
-    /// What has been said.
+    /// The report text emitted so far.
     pub(super) text: String,
-    /// What the file was read as, and how: a line or more.
+    /// One or more lines that describe how the file was parsed.
     pub(super) read_as: String,
     listener: Option<Listener<'o>>,
 }
 
-/// Who listens: data goes to `out`, words about it to `words`.
+/// The streams that a report is printed to: `out` for results and `diagnostics` for notes.
 pub(super) struct Listener<'o> {
     pub(super) out: &'o mut dyn Write,
     pub(super) words: &'o mut dyn Write,
-    /// Data is all that `out` wants.
+    /// Whether `out` is reserved for JSON, which suppresses the text report.
     pub(super) is_json: bool,
 }
 

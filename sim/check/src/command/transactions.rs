@@ -1,4 +1,4 @@
-//! Transactions judged by isolation levels, and what is said of them.
+//! Checks a transactional history against isolation levels, and formats the report.
 
 use super::isolation::Required;
 use super::telling::Telling;
@@ -11,23 +11,24 @@ use crate::txn::{
 };
 use serde_json::{Map, Value, json};
 
-/// How many transactions of an anomaly are written out.
+/// The maximum number of transactions printed per anomaly.
 const SHOWN_MAX: usize = 8;
 
-/// A history of transactions with where they stand in the file.
+/// A transactional history, with file locations and the options to check it with.
 struct Case<'c> {
     history: Transactions,
     versions: Versions,
     places: Vec<[Place; 2]>,
     clients: &'c ClientNames,
-    /// The levels that have to hold; if there is none, all have to.
+    /// The levels that must hold. If empty, all levels must hold.
     required: Vec<Required>,
-    /// Whether all dependencies follow from the reads, as for lists of distinct elements.
+    /// Whether all dependencies can be inferred from reads, as with lists of distinct elements.
     is_traceable: bool,
     options: &'c CheckOptions,
 }
 
-/// Judges the transactions of a file by the `required` levels, or finds the strongest that holds.
+/// Checks a file's transactions against the `required` levels, or finds the strongest level that
+/// holds.
 pub(super) fn judge(
     mut transcript: Transcript,
     format: Format,
@@ -40,7 +41,7 @@ pub(super) fn judge(
     let model = options.model.as_deref();
     check_steps_fit(model, &transcript.recording.calls)?;
     if model == Some(long_fork::NAME) && required.is_empty() {
-        // Reports malformed transactions, which the search for forks would skip.
+        // Parse the transactions to report malformed ones, which the long-fork search would skip.
         transactions(&transcript.recording, format)?;
         return long_fork::check(&transcript.recording, clients, options, telling);
     }
@@ -69,8 +70,8 @@ pub(super) fn judge(
     case.judge(operations, answered, telling)
 }
 
-/// Calls a transaction and its steps as Elle does: Knossos' multi-register says `read` and `write`
-/// for `r` and `w`, Jepsen's long-fork workload `read` or `write` for `txn`.
+/// Renames a transaction and its micro-operations to Elle's conventions. Knossos' multi-register
+/// uses `read` and `write` for `r` and `w`; Jepsen's long-fork workload uses them for `txn`.
 fn rename(call: &mut Call) {
     if call.value.first_step().is_some() {
         call.function = String::from("txn");
@@ -91,7 +92,7 @@ fn rename(call: &mut Call) {
     }
 }
 
-/// Refuses a model of registers for a history of lists, and the reverse.
+/// Rejects a register model for a list history, and vice versa.
 fn check_steps_fit(model: Option<&str>, calls: &[Call]) -> Result<(), FormatError> {
     let (model, foreign, instead) = match model {
         Some(model @ "list-append") => (model, "w", "rw-register"),
@@ -112,7 +113,8 @@ fn has_step(call: &Call, function: &str) -> bool {
     call.value.list().is_some_and(|ops| ops.iter().any(is_it))
 }
 
-/// Gives transactions the names that sentences have for them, if their lines do not say all.
+/// Assigns the transaction names used in messages, unless line numbers alone are enough to identify
+/// transactions.
 fn name(history: &mut Transactions, places: &[[Place; 2]], clients: &ClientNames) {
     if clients.is_empty() && places.iter().all(|[began, _]| began.line > 0 && began.index.is_none())
     {
@@ -147,8 +149,8 @@ impl Case<'_> {
         telling.say(&self.details(&report))?;
         let proof = options.verify.then(|| match self.versions.is_empty() {
             true => prove(history, assume, &report),
-            // The small verifier infers the order of versions by itself.
-            false => String::from("none: with --versions there is nothing to verify by"),
+            // The verifier infers its own version order and cannot use the given one.
+            false => String::from("none: the verifier does not support --versions"),
         });
         if let Some(proof) = &proof {
             telling.say(&format!("proof: {proof}\n"))?;
@@ -165,7 +167,7 @@ impl Case<'_> {
         Ok(Judged { said, read_as, operations, answered, text, data, page })
     }
 
-    /// Whether the required levels hold.
+    /// Returns the combined verdict for all required levels.
     fn verdict(&self, report: &Report) -> LevelVerdict {
         let verdicts: Vec<LevelVerdict> = if self.required.is_empty() {
             report.levels.iter().map(|(_, verdict)| *verdict).collect()
@@ -180,7 +182,7 @@ impl Case<'_> {
         }
     }
 
-    /// The verdict in a line.
+    /// Formats the verdict for each required level, followed by the strongest level that holds.
     fn headline(&self, report: &Report) -> String {
         let mut text = String::new();
         for level in &self.required {
@@ -190,12 +192,13 @@ impl Case<'_> {
         format!("{text}strongest level that holds: {}\n", names(report.strongest()))
     }
 
-    /// What rules out the levels that do not hold.
+    /// Formats the anomaly that rules out each violated level.
     fn details(&self, report: &Report) -> String {
         let mut text = String::new();
         for (level, anomaly) in report.ruled_out() {
             text += &format!("not {level}: {}: {}\n", anomaly.kind, anomaly.sentence);
-            // The sentence of a cycle says what its transactions did; others are shown.
+            // The message for a cycle already describes its transactions, so list them only for
+            // other anomalies.
             if anomaly.cycle.is_empty() {
                 text += &self.rows(anomaly);
             }
@@ -215,12 +218,12 @@ impl Case<'_> {
             text += &format!("anomalies: {}\n", counts.join(", "));
         }
         if kinds.contains_key(&AnomalyKind::UnwrittenRead) && self.options.initial.is_none() {
-            text += "if the value was there before the first transaction, name it with --initial\n";
+            text += "if the value existed before the first transaction, specify it with --initial\n";
         }
         text
     }
 
-    /// The transactions of an anomaly, each with what it did.
+    /// Formats the transactions of an anomaly with their micro-operations.
     fn rows(&self, anomaly: &Anomaly) -> String {
         let mut txns = anomaly.txns.clone();
         txns.sort_unstable();
@@ -238,7 +241,7 @@ impl Case<'_> {
         text
     }
 
-    /// All of it as data.
+    /// Returns the report as JSON.
     fn data(&self, report: &Report, said: Said, proof: Option<&str>) -> Value {
         let levels = report.levels.iter().map(|(level, verdict)| {
             let word = match verdict {
@@ -291,14 +294,15 @@ fn names(levels: Vec<Level>) -> String {
     if names.is_empty() { String::from("none") } else { names.join(", ") }
 }
 
-/// What the small verifier says of all anomalies, and of the orders of levels that hold.
+/// Runs the verifier on every anomaly and on the commit order of each satisfied level, and
+/// describes the result.
 fn prove(history: &Transactions, assume: Assume, report: &Report) -> String {
     let (mut accepted, mut hard) = (0, 0);
     for anomaly in &report.anomalies {
         match verify_anomaly(history, assume, anomaly) {
             Ok(()) => accepted += 1,
             Err(AnomalyFlaw::Undecided) => hard += 1,
-            Err(flaw) => return format!("refused: {}: {flaw}", anomaly.kind),
+            Err(flaw) => return format!("rejected: {}: {flaw}", anomaly.kind),
         }
     }
     let mut shown = Vec::new();
@@ -306,19 +310,19 @@ fn prove(history: &Transactions, assume: Assume, report: &Report) -> String {
         match verify_level(history, assume, order.level, order) {
             Ok(()) => shown.push(order.level.name()),
             Err(OrderFlaw::TooMany) => hard += 1,
-            Err(flaw) => return format!("refused: the order for {}: {flaw}", order.level),
+            Err(flaw) => return format!("rejected: the order for {}: {flaw}", order.level),
         }
     }
     let anomalies = match accepted {
         0 => None,
-        1 => Some(String::from("of an anomaly")),
-        _ => Some(format!("of {} anomalies", grouped(accepted))),
+        1 => Some(String::from("evidence of an anomaly")),
+        _ => Some(format!("evidence of {} anomalies", grouped(accepted))),
     };
     let orders = (!shown.is_empty()).then(|| format!("an order for {}", shown.join(", ")));
     let hard = if hard > 0 { format!("; {hard} too hard to verify") } else { String::new() };
     let proofs: Vec<String> = [anomalies, orders].into_iter().flatten().collect();
     match proofs.is_empty() {
-        true => format!("there is none to verify{hard}"),
+        true => format!("nothing to verify{hard}"),
         false => format!("accepted, {}{hard}", proofs.join(" and ")),
     }
 }

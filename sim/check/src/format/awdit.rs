@@ -1,24 +1,24 @@
-//! AWDIT's texts. Its tests have `r key value` and `w key value`, one a line, `-----` at the end of
-//! a transaction and `=====` at that of a session; by default it reads what Plume writes,
-//! `w(key,value,session,transaction)`.
+//! Parses AWDIT's two text formats. Its test format has one `r key value` or `w key value` per
+//! line, with `-----` ending a transaction and `=====` ending a session. Its default format is
+//! Plume's `w(key,value,session,transaction)`.
 //!
-//! Sessions become processes. Nothing is known about real time.
+//! Each session becomes a process. Neither format records real time.
 
 use super::event::Event;
 use super::{Datum, Entry, EntryKind, FormatError};
 use crate::fixed::FixedMap;
 use crate::history::Process;
 
-/// What Plume writes in place of a transaction for a write that was aborted.
+/// The transaction id that Plume uses for an aborted write.
 const ABORTED: i64 = -1;
 
-/// Transactions that are being read.
+/// Parser state for the transactions that have not been emitted yet.
 #[derive(Default)]
 pub(super) struct Sessions {
     session: u32,
-    /// The transaction between two lines of dashes.
+    /// The current transaction in the test format, which ends at the next separator line.
     open: Option<Txn>,
-    /// Plume's transactions, whose lines may be anywhere.
+    /// Transactions in Plume's format, whose lines may be interleaved.
     scattered: Vec<Txn>,
     places: FixedMap<(u32, i64), usize>,
 }
@@ -31,7 +31,7 @@ struct Txn {
 }
 
 impl Sessions {
-    /// Takes a line in, and gives an invocation and a completion for a transaction that it ends.
+    /// Parses one line. If the line ends a transaction, emits its invocation and completion.
     pub(super) fn take(
         &mut self,
         text: &str,
@@ -89,7 +89,7 @@ impl Sessions {
         Ok(())
     }
 
-    /// Ends whatever is being read.
+    /// Emits all remaining transactions at the end of the input.
     pub(super) fn close(&mut self, events: &mut impl Extend<Event>) {
         let scattered = std::mem::take(&mut self.scattered);
         events.extend(self.open.take().into_iter().chain(scattered).flat_map(Txn::events));
@@ -98,7 +98,7 @@ impl Sessions {
 
 fn operation(what: &str, key: &str, value: &str, line: u64) -> Result<Datum, FormatError> {
     if what != "r" && what != "w" {
-        return Err(FormatError::line(line, format!("`{what}` is neither r nor w")));
+        return Err(FormatError::line(line, format!("expected r or w, found `{what}`")));
     }
     Ok(Datum::List([what, key, value].map(Datum::of_word).to_vec()))
 }

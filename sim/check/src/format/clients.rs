@@ -1,14 +1,15 @@
-//! The clients of a file, which may be numbered or named.
+//! Maps the clients in a history file, which may be numbered or named, to processes.
 //!
-//! Checkers identify a client by its number, so each name gets one from a reserved range, and
-//! [`ClientNames::restore`] puts the names back into their messages.
+//! Checkers identify clients by number, so each name is assigned a number from a reserved range.
+//! [`ClientNames::restore`] substitutes the names back into checker messages.
 
 use super::{Datum, FormatError, NEMESIS};
 use crate::fixed::Interner;
 use crate::history::Process;
 use crate::text::printable;
 
-/// The number of the first named client. It is not round, so that data rarely looks like it.
+/// The id of the first named client. It is deliberately not a round number, so that data values
+/// rarely collide with it.
 const FIRST: u32 = 4_123_456_000;
 
 /// The names of a file's clients, in order of first appearance.
@@ -16,8 +17,8 @@ const FIRST: u32 = 4_123_456_000;
 pub(crate) struct ClientNames(Interner<String>);
 
 impl ClientNames {
-    /// The client that a field names: a number, `c1`, `c1.2` for its second thread, or any other
-    /// name. `None` for the nemesis and for nil.
+    /// Resolves a client field to a process. The field may be a number, `c1`, `c1.2` (the second
+    /// thread of client 1) or any other name. Returns `None` for the nemesis and for nil.
     pub(super) fn resolve(
         &mut self,
         datum: &Datum,
@@ -53,7 +54,8 @@ impl ClientNames {
         self.0.len() == 0
     }
 
-    /// Replaces the numbers of named clients in a message, with or without their `c`, by the names.
+    /// Replaces the ids of named clients in `message`, with or without the `c` prefix, with their
+    /// names.
     pub(crate) fn restore(&self, message: &str) -> String {
         let mut restored = String::with_capacity(message.len());
         let mut rest = message;
@@ -77,7 +79,7 @@ impl ClientNames {
     }
 }
 
-/// Parses squall's own `c1` or `c1.2`.
+/// Parses squall's client notation, `c1` or `c1.2`.
 fn parse_lane(name: &str) -> Option<Process> {
     let numbers = name.strip_prefix('c')?;
     let (client, lane) = numbers.split_once('.').unwrap_or((numbers, "1"));

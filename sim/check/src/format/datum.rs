@@ -1,4 +1,4 @@
-//! A value as a file has it.
+//! The untyped values that appear in history files.
 
 use super::FormatError;
 use super::forms::first_form;
@@ -6,34 +6,34 @@ use crate::text::quoted;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A value of a file, before a model gives it a meaning. Where it is serialised as a value of
-/// another format, words become texts and pairs lists.
+/// An untyped value from a history file, before a model decodes it. When serialised with serde, a
+/// `Word` becomes a string and a `Map` becomes a list of pairs.
 ///
-/// What means the same is read as the same, so that values can be compared whoever wrote them:
-/// keywords, symbols and strings are texts, and a whole number is a number whether it is written
-/// `1`, `1.0`, `1N` or `"1"`.
+/// Parsing normalises equivalent notations so that values from different tools compare equal.
+/// Keywords, symbols and strings all become `Text`, and `1`, `1.0`, `1N` and `"1"` all become the
+/// same `Number`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Datum {
-    /// Nothing.
+    /// EDN's `nil` or JSON's `null`.
     Nil,
-    /// A truth value.
+    /// A boolean.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Number(i64),
-    /// Text.
+    /// A string, keyword or symbol.
     Text(String),
-    /// What is written without quotes: the name of an operation, or a number that is not whole or
-    /// too large.
+    /// A token that is written without quotes: an operation name, a fractional number, or an
+    /// integer too large for `i64`.
     Word(String),
     /// A list, vector or set.
     List(Vec<Datum>),
-    /// Pairs.
+    /// A map, stored as key-value pairs.
     Map(Vec<(Datum, Datum)>),
 }
 
 impl Datum {
-    /// The value that is written in EDN or JSON.
+    /// Parses a value from EDN or JSON.
     ///
     /// ```
     /// use squall_check::format::Datum;
@@ -43,12 +43,12 @@ impl Datum {
     /// ```
     ///
     /// # Errors
-    /// If it is neither.
+    /// Returns an error if `text` is neither valid EDN nor valid JSON.
     pub fn parse(text: &str) -> Result<Datum, FormatError> {
         first_form(text, 1)
     }
 
-    /// What a file means by a word without quotes.
+    /// Parses an unquoted token as nil, a boolean, a number or a symbol.
     pub(super) fn of_word(word: &str) -> Datum {
         match word {
             "nil" | "null" => Datum::Nil,
@@ -58,7 +58,8 @@ impl Datum {
         }
     }
 
-    /// What a file means by a string or a keyword: a number if that is written in the same way.
+    /// Converts a string or keyword to a datum. The result is a number if `text` is exactly that
+    /// number's canonical form.
     pub(super) fn of_text(text: &str) -> Datum {
         match number(text) {
             Some(number) if number.to_string() == text => number,
@@ -66,7 +67,7 @@ impl Datum {
         }
     }
 
-    /// The list, if it is one.
+    /// Returns the elements if this is a list.
     #[must_use]
     pub fn list(&self) -> Option<&[Datum]> {
         match self {
@@ -75,13 +76,13 @@ impl Datum {
         }
     }
 
-    /// What the first step is called, if this is a transaction: `r`, `w`, `append`, or for Kafka
-    /// `send` or `poll`.
+    /// Returns the name of the first micro-operation if this is a transaction: `r`, `w` or
+    /// `append`, or `send` or `poll` for Kafka.
     pub(crate) fn first_step(&self) -> Option<&str> {
         self.list()?.first()?.list()?.first()?.text()
     }
 
-    /// The number, if it is one and not negative.
+    /// Returns the value if this is a non-negative integer.
     #[must_use]
     pub fn number(&self) -> Option<u64> {
         match self {
@@ -90,7 +91,7 @@ impl Datum {
         }
     }
 
-    /// The text or word, if it is one.
+    /// Returns the string if this is a `Text` or a `Word`.
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match self {
@@ -99,7 +100,7 @@ impl Datum {
         }
     }
 
-    /// What stands under `key`, if it is a map that has it.
+    /// Returns the value for `key` if this is a map that contains it.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&Datum> {
         match self {
@@ -110,7 +111,7 @@ impl Datum {
         }
     }
 
-    /// The value as a register holds it: `None` for nil, else as text.
+    /// Converts the datum to the string that a register would store, or `None` for nil.
     #[must_use]
     pub fn held(&self) -> Option<String> {
         match self {
@@ -122,7 +123,6 @@ impl Datum {
     }
 }
 
-/// The number that `word` is, if it is one.
 fn number(word: &str) -> Option<Datum> {
     if !is_like_number(word) {
         return None;
@@ -131,7 +131,7 @@ fn number(word: &str) -> Option<Datum> {
     if let Ok(number) = digits.parse() {
         return Some(Datum::Number(number));
     }
-    // Whole numbers beyond those of a file keep all their digits.
+    // Keep integers that overflow `i64` as digit strings, so that no precision is lost.
     if digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-') {
         return Some(Datum::Word(digits.to_owned()));
     }
@@ -141,20 +141,21 @@ fn number(word: &str) -> Option<Datum> {
     Some(if is_whole { Datum::Number(number as i64) } else { Datum::Word(number.to_string()) })
 }
 
-/// Whether a word begins as numbers do, so that EDN has it without a colon.
+/// Returns true if `token` starts like a number, in which case EDN prints it without a leading
+/// colon.
 fn is_like_number(word: &str) -> bool {
     let digits = word.strip_prefix(['-', '+']).unwrap_or(word);
     digits.starts_with(|first: char| first.is_ascii_digit())
 }
 
 impl From<u64> for Datum {
-    /// The number; as text if it is beyond what a file's numbers are.
+    /// Converts to a `Number`, or to `Text` if the value exceeds `i64::MAX`.
     fn from(number: u64) -> Datum {
         i64::try_from(number).map_or_else(|_| Datum::Text(number.to_string()), Datum::Number)
     }
 }
 
-/// As EDN.
+/// Formats the datum as EDN.
 impl fmt::Display for Datum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,33 +1,33 @@
-//! Which layout a file has, by its beginning alone, so that it can be said before the file is read.
+//! Detects the format of a history file from its first bytes, before the rest is read.
 
 use super::log;
 use std::fmt;
 
-/// A layout of histories.
+/// A history file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Format {
-    /// Our JSON.
+    /// squall's own JSON format.
     Squall,
-    /// Jepsen's EDN.
+    /// Jepsen's EDN history format.
     Edn,
-    /// The lines of Jepsen's console output, `jepsen.log` and `history.txt`.
+    /// Jepsen's log lines, as written to the console, `jepsen.log` and `history.txt`.
     JepsenLog,
-    /// Porcupine's operations or events as JSON, and the key-value layout of its tests.
+    /// Porcupine's operations or events as JSON, or the key-value format of its tests.
     PorcupineKv,
     /// Elle's transactions as JSON.
     Elle,
-    /// AWDIT's texts.
+    /// AWDIT's text formats.
     Awdit,
 }
 
-/// How many lines are looked at for one of Jepsen's log.
+/// The maximum number of lines searched for a Jepsen log line.
 const LINES_MAX: usize = 1000;
 
-/// How much of the first entry is looked at.
+/// The maximum number of characters of the first entry that are inspected.
 const ENTRY_MAX: usize = 1000;
 
 impl Format {
-    /// All of them.
+    /// All supported formats.
     pub const ALL: [Format; 6] = [
         Format::Squall,
         Format::Edn,
@@ -37,7 +37,7 @@ impl Format {
         Format::Awdit,
     ];
 
-    /// What it is called on the command line.
+    /// Returns the name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -50,24 +50,24 @@ impl Format {
         }
     }
 
-    /// The format called `name`.
+    /// Returns the format with the given command-line name.
     #[must_use]
     pub fn named(name: &str) -> Option<Format> {
         Format::ALL.into_iter().find(|format| format.name() == name)
     }
 
-    /// Whether the file says what was before what in real time.
+    /// Returns true if the format records the real-time order of events.
     #[must_use]
     pub fn has_realtime(self) -> bool {
         self != Format::Awdit
     }
 
-    /// Whether Jepsen writes it, so that it means what Knossos takes it to mean.
+    /// Returns true if this is one of Jepsen's formats, to which Knossos' conventions apply.
     pub(crate) fn is_jepsens(self) -> bool {
         matches!(self, Format::Edn | Format::JepsenLog)
     }
 
-    /// The layout of a file that begins with `text`.
+    /// Detects the format of a file that starts with `text`.
     pub(super) fn detect(text: &str) -> Option<Format> {
         let is_said = |line: &&str| !line.is_empty() && !line.starts_with(';');
         let first = text.lines().map(str::trim).find(is_said)?;
@@ -94,7 +94,7 @@ impl Format {
     }
 }
 
-/// Whether a text that begins so is JSON: then its first object has a key in quotes.
+/// Returns true if `text` starts like JSON, that is, its first object has a quoted key.
 pub(super) fn is_json(text: &str) -> bool {
     let inside = text.trim_start().trim_start_matches(['[', ' ', '\t', '\r', '\n']);
     inside.strip_prefix('{').is_some_and(|inside| inside.trim_start().starts_with('"'))

@@ -1,4 +1,4 @@
-//! The entries of a file, one after another. No more of it is held than the entry at hand.
+//! Streams the entries of a history file without loading the whole file into memory.
 
 use super::event::{Askers, Event, Field, Fields};
 use super::{CheckSettings, ClientNames, Entry, Format, FormatError, awdit, detect, forms, log};
@@ -6,40 +6,40 @@ use flate2::bufread::MultiGzDecoder;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Cursor, Read};
 
-/// How much of a file is looked at to find out its layout.
+/// The number of bytes inspected to detect the file format.
 const HEAD: u64 = 1 << 16;
 
-/// What editors on Windows put before UTF-8 text, and before UTF-16 of either order of bytes.
+/// The byte order marks that Windows editors prepend to UTF-8 and UTF-16 text.
 const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
 const UTF_16_MARKS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
-/// The entries of a file, read as they are asked for.
+/// An iterator that lazily parses the entries of a history file.
 pub struct Entries<'s> {
     format: Format,
     layout: Layout<'s>,
-    /// Entries that were read and not yet handed out.
+    /// Entries that have been parsed but not yet returned.
     ready: VecDeque<Event>,
-    /// Whose the entries were that did not say all of it.
+    /// Assigns processes to entries that do not fully identify their own.
     askers: Askers,
     settings: Option<CheckSettings>,
     ended: bool,
 }
 
-/// What reads the entries of a layout.
+/// The parser for each family of file formats.
 enum Layout<'s> {
-    /// One entry a line at most.
+    /// Jepsen's log format, with at most one entry per line.
     Log(Lines<'s>),
-    /// Several lines a transaction.
+    /// AWDIT's formats, with several lines per transaction.
     Awdit(Lines<'s>, awdit::Sessions),
-    /// Forms that may span lines.
+    /// EDN or JSON, where an entry may span several lines.
     Forms(forms::Forms<Source<'s>>),
 }
 
-/// Opens a file, unpacking it if it is gzip. Without `format` it is detected; the format of a file
-/// that is empty is [`Format::Squall`].
+/// Opens a history, decompressing it if it is gzipped. If `format` is `None`, the format is
+/// detected; an empty file is treated as [`Format::Squall`].
 ///
 /// # Errors
-/// If the file cannot be read, or is of no format that we know.
+/// Returns an error if the file cannot be read or its format is not recognised.
 pub fn read<'s>(
     source: impl Read + 's,
     format: Option<Format>,
@@ -65,8 +65,8 @@ pub fn read<'s>(
 
 type Source<'s> = Box<dyn BufRead + 's>;
 
-/// The beginning of a text and the whole of it, as UTF-8: unpacked if it is gzip, without the mark
-/// of Windows, and out of UTF-16 if that is what the mark says.
+/// Decodes `source` to UTF-8: decompresses gzip, strips a byte order mark and transcodes UTF-16.
+/// Returns the first bytes and a reader for the whole text.
 pub(crate) fn plain_text<'s>(
     source: Box<dyn Read + 's>,
 ) -> Result<(Vec<u8>, Source<'s>), FormatError> {
@@ -84,14 +84,14 @@ pub(crate) fn plain_text<'s>(
         let units = bytes[2..].chunks_exact(2).map(unit);
         let text: Result<String, _> = char::decode_utf16(units).collect();
         let text =
-            text.map_err(|_| FormatError::line(1, "broken UTF-16 text; save it as UTF-8"))?;
+            text.map_err(|_| FormatError::line(1, "invalid UTF-16 text; save it as UTF-8"))?;
         return look_ahead(Box::new(Cursor::new(text)));
     }
     if head.starts_with(UTF_8_MARK) {
         source.consume(UTF_8_MARK.len());
         head.drain(..UTF_8_MARK.len());
     }
-    // Some spreadsheets end lines as old Macintoshes did.
+    // Some spreadsheets end lines with a bare carriage return, as on classic Mac OS.
     if head.contains(&b'\r') && !head.contains(&b'\n') {
         let mut bytes = Vec::new();
         source.read_to_end(&mut bytes).map_err(FormatError::Unreadable)?;
@@ -101,7 +101,7 @@ pub(crate) fn plain_text<'s>(
     Ok((head, source))
 }
 
-/// The beginning of a source, and the whole of it.
+/// Returns the first bytes of `source` and a reader that still yields all of it.
 fn look_ahead<'s>(source: Box<dyn Read + 's>) -> Result<(Vec<u8>, Source<'s>), FormatError> {
     let (mut head, mut source) = (Vec::new(), source);
     source.by_ref().take(HEAD).read_to_end(&mut head).map_err(FormatError::Unreadable)?;
@@ -110,32 +110,32 @@ fn look_ahead<'s>(source: Box<dyn Read + 's>) -> Result<(Vec<u8>, Source<'s>), F
 }
 
 impl Entries<'_> {
-    /// The layout that the file has.
+    /// Returns the file's format.
     #[must_use]
     pub fn format(&self) -> Format {
         self.format
     }
 
-    /// The first entry, which stays where it is; `None` at the end of the file.
+    /// Returns the next entry without consuming it, or `None` at the end of the file.
     ///
     /// # Errors
-    /// If the file goes wrong before it.
+    /// Returns an error if reading or parsing fails before the next entry.
     pub fn peek(&mut self) -> Result<Option<&Entry>, FormatError> {
         self.fill()?;
         Ok(self.ready.front().map(|event| &event.entry))
     }
 
-    /// The settings that the entries read so far have stated.
+    /// Returns the check settings found in the entries read so far.
     pub(crate) fn settings(&self) -> Option<&CheckSettings> {
         self.settings.as_ref()
     }
 
-    /// The names of the clients in the entries read so far.
+    /// Returns the client names found in the entries read so far.
     pub(crate) fn client_names(&self) -> &ClientNames {
         &self.askers.names
     }
 
-    /// The next entry with its number and instant.
+    /// Returns the next entry along with its index and timestamp.
     pub(crate) fn next_event(&mut self) -> Option<Result<Event, FormatError>> {
         if let Err(error) = self.fill() {
             self.ended = true;
@@ -144,7 +144,7 @@ impl Entries<'_> {
         self.ready.pop_front().map(Ok)
     }
 
-    /// Reads on until there is an entry, or the end.
+    /// Parses input until an entry is buffered or the file ends.
     fn fill(&mut self) -> Result<(), FormatError> {
         while self.ready.is_empty() && !self.ended {
             self.advance()?;
@@ -152,7 +152,7 @@ impl Entries<'_> {
         Ok(())
     }
 
-    /// Reads on by a line or a form.
+    /// Parses the next line or top-level form.
     fn advance(&mut self) -> Result<(), FormatError> {
         let ready = &mut self.ready;
         match &mut self.layout {
@@ -175,7 +175,7 @@ impl Entries<'_> {
                 };
                 if let Some(settings) = fields.take(Field::Settings) {
                     if self.settings.is_some() {
-                        let problem = "a second exported run begins here; check each by itself";
+                        let problem = "a second exported run begins here; check each run separately";
                         return Err(FormatError::line(line, problem));
                     }
                     self.settings = Some(CheckSettings::parse(&settings, line)?);
@@ -195,7 +195,7 @@ impl Iterator for Entries<'_> {
     }
 }
 
-/// The lines of a source, each with its number.
+/// A line reader that tracks line numbers.
 struct Lines<'s> {
     source: Source<'s>,
     line: u64,

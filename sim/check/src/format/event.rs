@@ -1,17 +1,17 @@
-//! From the fields of an entry, whatever their names and spelling, to what the entry says.
+//! Converts the raw fields of an entry to events, accepting the field names of all supported tools.
 
 use super::instant::Instant;
 use super::{ClientNames, Datum, Entry, EntryKind, FormatError};
 use crate::history::Process;
 use std::collections::VecDeque;
 
-/// An entry with its number and its instant, if the file gives it such.
+/// An entry with its index and timestamp, if the file provides them.
 #[derive(Clone, Debug)]
 pub(crate) struct Event {
     pub(crate) entry: Entry,
     pub(crate) index: Option<i64>,
     pub(crate) instant: Option<Instant>,
-    /// It is marked as one of the last reads, from which everything can be seen.
+    /// Whether the entry is marked as a final read, which must observe all writes.
     pub(crate) is_final: bool,
 }
 
@@ -21,7 +21,7 @@ impl From<Entry> for Event {
     }
 }
 
-/// A field that means something here.
+/// An entry field that the parser recognises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Field {
     Process,
@@ -33,18 +33,19 @@ pub(super) enum Field {
     Time,
     At,
     Final,
-    // Those of an exported run: how to check it, the client behind a process number, and the answer
-    // behind a `fail`.
+    // Fields of an exported run: the check settings, the client behind a process number, and the
+    // original result of a `fail` entry.
     Settings,
     Session,
     Answer,
-    // Those of Porcupine's `Operation`, which is an invocation and its completion in one.
+    // Fields of Porcupine's `Operation`, which combines an invocation and its completion.
     Client,
     Input,
     Output,
     Call,
     Return,
-    // Those of its `Event`, which has one of the two and the number of the operation.
+    // Fields of Porcupine's `Event`, which is either a call or a return and carries an operation
+    // id.
     Kind,
     Id,
 }
@@ -76,28 +77,28 @@ impl Field {
     }
 }
 
-/// Whose entries are that do not say all of it themselves.
+/// Assigns processes to entries that do not fully identify their own.
 #[derive(Default)]
 pub(super) struct Askers {
-    /// How many entries came from nobody in particular.
+    /// The number of processes allocated for entries without a `process` field.
     strangers: u32,
-    /// Who invoked the transaction without a `process` that has not completed yet.
+    /// The process allocated to the pending transaction that has no `process` field.
     anonymous: Option<Process>,
     pub(super) names: ClientNames,
-    /// Operations of Porcupine's events that have not returned: their numbers, who asked, and for
-    /// what. A client that is busy asks on another lane.
+    /// The id, process and function name of each Porcupine call that has not returned. Concurrent
+    /// calls from one client use separate lanes.
     open: Vec<(i64, Process, String)>,
 }
 
 impl Askers {
-    /// Somebody who did not ask before.
     fn stranger(&mut self) -> Process {
         self.strangers += 1;
         Process::of_client(self.strangers - 1)
     }
 
-    /// The process of a transaction that names none. A completion belongs to the invocation before
-    /// it; `None` if two invocations overlap, since their completions cannot be told apart.
+    /// Returns the process for a transaction entry without a `process` field. A completion is
+    /// matched with the preceding invocation. Returns `None` if two invocations overlap, because
+    /// their completions would be ambiguous.
     fn anonymous(&mut self, kind: EntryKind) -> Option<Process> {
         match (kind, self.anonymous.take()) {
             (EntryKind::Invoke, Some(_)) => None,
@@ -109,7 +110,7 @@ impl Askers {
         }
     }
 
-    /// The first lane of a client on which nothing is open.
+    /// Returns the client's first lane that has no pending call.
     fn free_lane(&self, mut process: Process) -> Process {
         while self.open.iter().any(|(_, busy, _)| *busy == process) {
             process.lane += 1;
@@ -118,7 +119,7 @@ impl Askers {
     }
 }
 
-/// What the fields of an entry hold.
+/// The values of an entry's recognised fields.
 #[derive(Default)]
 pub(super) struct Fields([Option<Datum>; Field::Id as usize + 1]);
 
@@ -131,8 +132,8 @@ impl Fields {
         self.0[field as usize].take()
     }
 
-    /// Adds what the entry says to `ready`: nothing if it is about a process that is no client, an
-    /// invocation and a completion if it is a whole operation.
+    /// Appends the entry's events to `ready`. An entry from a non-client process yields no event,
+    /// and a complete Porcupine operation yields both an invocation and a completion.
     pub(super) fn events(
         &mut self,
         line: u64,
@@ -161,22 +162,22 @@ impl Fields {
         };
         let function = match self.take(Field::Function) {
             Some(Datum::Text(function)) => function,
-            // Elle leaves it out where all is transactions.
+            // Elle omits `f` in histories that contain only transactions.
             None | Some(Datum::Nil) if value.list().is_some() => String::from("txn"),
             None | Some(Datum::Nil) => {
                 let problem = "is missing; write the name of the operation, such as `read`";
                 return Err(FormatError::field(line, "f", problem));
             }
             Some(other) => {
-                let problem = format!("{other} is no name of an operation");
+                let problem = format!("{other} is not a valid operation name");
                 return Err(FormatError::field(line, "f", problem));
             }
         };
         let missing = || {
-            FormatError::field(line, "process", "is missing; write who asks, as a number or a name")
+            FormatError::field(line, "process", "is missing; write the client's number or name")
         };
         let process = match self.take(Field::Session).or(self.take(Field::Process)) {
-            // So it does with processes.
+            // Elle may also omit the process of a transaction.
             None if is_transaction(&function, &value) => {
                 Some(askers.anonymous(kind).ok_or_else(missing)?)
             }
@@ -203,7 +204,8 @@ impl Fields {
         Ok(())
     }
 
-    /// An operation as Porcupine has it: with its input and output, its call and its return.
+    /// Parses a Porcupine `Operation`, which has an input, an output, a call time and a return
+    /// time.
     fn operation(
         &mut self,
         line: u64,
@@ -234,12 +236,12 @@ impl Fields {
         Ok([asked, event(EntryKind::Ok, told(output), returned)])
     }
 
-    /// One of Porcupine's events: `Kind` is false for a call and true for its return, which have
-    /// the same `Id`.
+    /// Parses a Porcupine `Event`. `Kind` is false for a call and true for a return, and a call and
+    /// its return share an `Id`.
     fn half(&mut self, line: u64, askers: &mut Askers) -> Result<Option<Event>, FormatError> {
         let mut field = |field| self.take(field).unwrap_or(Datum::Nil);
         let Datum::Number(id) = field(Field::Id) else {
-            return Err(FormatError::field(line, "Id", "expected the operation's number"));
+            return Err(FormatError::field(line, "Id", "expected a numeric operation id"));
         };
         let (value, open) = (field(Field::Value), askers.open.iter().position(|one| one.0 == id));
         let entry = match (field(Field::Kind), open) {
@@ -267,7 +269,7 @@ impl Fields {
                 return Err(FormatError::field(line, "Id", format!("operation {id} {did}")));
             }
             (kind, _) => {
-                let problem = format!("{kind} is neither false, a call, nor true, a return");
+                let problem = format!("expected false (a call) or true (a return), found {kind}");
                 return Err(FormatError::field(line, "Kind", problem));
             }
         };
@@ -275,21 +277,22 @@ impl Fields {
     }
 }
 
-/// Whether an entry is a transaction; Jepsen's long-fork workload calls them `read` and `write`.
+/// Returns true if an entry is a transaction. Jepsen's long-fork workload labels transactions
+/// `read` and `write`.
 fn is_transaction(function: &str, value: &Datum) -> bool {
     function == "txn" || matches!(value.first_step(), Some("r" | "w" | "append"))
 }
 
-/// The name of the operation that an input of Porcupine's asks for.
+/// Returns the operation name in a Porcupine input.
 fn asked_for(input: &Datum, field: &'static str, line: u64) -> Result<String, FormatError> {
     member(input, "op").and_then(operation_name).ok_or_else(|| {
         let example = r#"{"Op": "put", "Key": "x", "Value": "a"}"#;
-        let problem = format!("expected what is asked, such as {example}, found {input}");
+        let problem = format!("expected an operation such as {example}, found {input}");
         FormatError::field(line, field, problem)
     })
 }
 
-/// The answer in an output of Porcupine's.
+/// Returns the result value in a Porcupine output.
 fn told(output: Datum) -> Datum {
     match output {
         Datum::Map(_) => member(&output, "value").cloned().unwrap_or(Datum::Nil),
@@ -297,14 +300,14 @@ fn told(output: Datum) -> Datum {
     }
 }
 
-/// What stands under `name` in a map, however Go has spelled it.
+/// Looks up `name` in a map, ignoring case because Go capitalises exported fields.
 fn member<'d>(map: &'d Datum, name: &str) -> Option<&'d Datum> {
     let Datum::Map(pairs) = map else { return None };
     let is_named = |key: &Datum| key.text().is_some_and(|key| key.eq_ignore_ascii_case(name));
     pairs.iter().find(|pair| is_named(&pair.0)).map(|pair| &pair.1)
 }
 
-/// The name of an operation, or what its number means in Porcupine's key-value store.
+/// Returns the name of an operation, translating the numeric codes of Porcupine's key-value model.
 fn operation_name(op: &Datum) -> Option<String> {
     match op {
         Datum::Text(name) => Some(name.to_ascii_lowercase()),
@@ -315,7 +318,6 @@ fn operation_name(op: &Datum) -> Option<String> {
     }
 }
 
-/// The kind called `word`.
 pub(super) fn kind(word: &str, line: u64) -> Result<EntryKind, FormatError> {
     match word {
         "invoke" => Ok(EntryKind::Invoke),
@@ -323,7 +325,7 @@ pub(super) fn kind(word: &str, line: u64) -> Result<EntryKind, FormatError> {
         "fail" => Ok(EntryKind::Fail),
         "info" => Ok(EntryKind::Info),
         _ => {
-            let problem = format!("`{word}` is none of invoke, ok, fail, info");
+            let problem = format!("expected invoke, ok, fail or info, found `{word}`");
             Err(FormatError::field(line, "type", problem))
         }
     }

@@ -1,30 +1,30 @@
-//! The forms of a text: EDN, or JSON, which is the same with a colon after each key.
+//! A streaming parser for EDN and JSON. JSON is parsed as EDN with a colon after each key.
 //!
-//! All of EDN is accepted; tags are read as the value they stand before.
+//! All EDN syntax is accepted. Tags are ignored, so a tagged element parses as its inner value.
 
 use super::detect::is_json;
 use super::event::{Field, Fields};
 use super::{Datum, FormatError};
 use std::io::{BufRead, BufReader, Read};
 
-/// How deep lists may nest.
+/// The maximum nesting depth of collections.
 const DEPTH_MAX: u32 = 64;
 
-/// The entries of a history, one after another or in a list.
+/// Parses history entries, given either as consecutive top-level maps or inside a list.
 pub(super) struct Forms<R> {
-    /// Buffered here, whatever it is, so that looking at a byte is a comparison and no call.
+    /// Always wrapped in a `BufReader`, so that peeking at a byte needs no dynamic call.
     source: BufReader<R>,
     is_json: bool,
     line: u64,
-    /// The line on which the entry began that is being read.
+    /// The line on which the current entry starts.
     began: u64,
-    /// The word or text that was read last.
+    /// The most recently read token or string.
     word: Vec<u8>,
-    /// What closes the list of entries that is being read.
+    /// The closing delimiter of the enclosing list of entries, if any.
     list: Option<u8>,
 }
 
-/// The form that `text` begins with; nil if there is none.
+/// Parses the first form in `text`. Returns nil if there is none.
 pub(super) fn first_form(text: &str, line: u64) -> Result<Datum, FormatError> {
     let mut forms = Forms::new(text.as_bytes(), is_json(text));
     (forms.line, forms.began) = (line, line);
@@ -32,14 +32,14 @@ pub(super) fn first_form(text: &str, line: u64) -> Result<Datum, FormatError> {
 }
 
 impl<R: Read> Forms<R> {
-    /// The entries of `source` from its first line on.
+    /// Creates a parser that starts at line 1 of `source`.
     pub(super) fn new(source: R, is_json: bool) -> Self {
         let source = BufReader::new(source);
         Forms { source, is_json, line: 1, began: 1, word: Vec::new(), list: None }
     }
 
-    /// Reads the next entry into `fields`. Returns the line on which it begins, or `None` at the
-    /// end.
+    /// Reads the next entry into `fields`. Returns its starting line, or `None` at the end of the
+    /// input.
     pub(super) fn next(&mut self, fields: &mut Fields) -> Result<Option<u64>, FormatError> {
         loop {
             if self.skip()? {
@@ -47,7 +47,7 @@ impl<R: Read> Forms<R> {
                     None => Ok(None),
                     Some(end) => {
                         let end = char::from(end);
-                        self.error(format!("the file ends before its list does: no `{end}`"))
+                        self.error(format!("unexpected end of file: the list has no closing `{end}`"))
                     }
                 };
             }
@@ -75,8 +75,8 @@ impl<R: Read> Forms<R> {
         }
     }
 
-    /// Skips the mark that begins files of Windows, which stands in the middle where several were
-    /// joined; everything else that is no entry is an error.
+    /// Skips a byte order mark between entries, which occurs when Windows files are concatenated.
+    /// Any other value that is not an entry is an error.
     fn skip_mark(&mut self) -> Result<(), FormatError> {
         let found = self.value(1)?;
         if found.text() == Some("\u{feff}") {
@@ -94,7 +94,7 @@ impl<R: Read> Forms<R> {
     }
 
     fn unfinished<T>(&self) -> Result<T, FormatError> {
-        self.error(format!("the file ends in the middle of what begins on line {}", self.began))
+        self.error(format!("unexpected end of file in the entry that begins on line {}", self.began))
     }
 
     #[inline(always)]
@@ -110,7 +110,7 @@ impl<R: Read> Forms<R> {
         Ok(self.source.fill_buf().map_err(FormatError::Unreadable)?.first().copied())
     }
 
-    /// Goes past the byte that was looked at.
+    /// Consumes the byte that was just peeked.
     fn bump(&mut self) {
         self.source.consume(1);
     }
@@ -122,7 +122,7 @@ impl<R: Read> Forms<R> {
         Ok(byte)
     }
 
-    /// Skips white space, commas and comments. True at the end.
+    /// Skips whitespace, commas and comments. Returns true at the end of the input.
     #[inline(always)]
     fn skip(&mut self) -> Result<bool, FormatError> {
         let begins = |byte: &u8| {
@@ -154,7 +154,7 @@ impl<R: Read> Forms<R> {
         Ok(true)
     }
 
-    /// The fields of an entry whose brace has been read.
+    /// Parses the fields of an entry after its opening brace.
     fn fields(&mut self, fields: &mut Fields) -> Result<(), FormatError> {
         loop {
             if self.skip()? {
@@ -192,7 +192,7 @@ impl<R: Read> Forms<R> {
         }
     }
 
-    /// The next form that is not discarded.
+    /// Parses the next form, skipping forms discarded with `#_`.
     #[inline(always)]
     fn value(&mut self, depth: u32) -> Result<Datum, FormatError> {
         loop {
@@ -202,10 +202,10 @@ impl<R: Read> Forms<R> {
         }
     }
 
-    /// A form, or nothing if it is discarded.
+    /// Parses one form. Returns `None` if the form is discarded with `#_`.
     fn form(&mut self, depth: u32) -> Result<Option<Datum>, FormatError> {
         if depth > DEPTH_MAX {
-            return self.error("lists nest too deep");
+            return self.error("lists are nested too deeply");
         }
         if self.skip()? {
             return self.unfinished();
@@ -241,7 +241,7 @@ impl<R: Read> Forms<R> {
         }))
     }
 
-    /// What follows `#`: a set, a form to discard, or a tag before a value.
+    /// Parses the syntax after a `#`: a set, a discarded form or a tagged value.
     fn tagged(&mut self, depth: u32) -> Result<Option<Datum>, FormatError> {
         match self.peek()? {
             Some(b'{') => {
@@ -261,7 +261,7 @@ impl<R: Read> Forms<R> {
         }
     }
 
-    /// Skips what follows `#` before a value, or with the value if that is discarded: then true.
+    /// Skips the tag after a `#`. For `#_`, also skips the discarded value and returns true.
     fn skip_tag(&mut self, depth: u32) -> Result<bool, FormatError> {
         if self.peek()? == Some(b'_') {
             self.bump();
@@ -294,17 +294,17 @@ impl<R: Read> Forms<R> {
         while let (Some(key), Some(value)) = (items.next(), items.next()) {
             pairs.push((key, value));
         }
-        // Two maps with the same pairs are the same value.
+        // Sort by key so that maps with the same pairs compare equal.
         pairs.sort_by(|one, other| one.0.cmp(&other.0));
         Ok(Datum::Map(pairs))
     }
 
-    /// The word or text that was read last.
+    /// Returns the most recently read token or string.
     fn spelled(&self) -> Result<&str, FormatError> {
         std::str::from_utf8(&self.word).or_else(|_| self.error("not UTF-8: save the file as UTF-8"))
     }
 
-    /// Reads a word to its end.
+    /// Reads an unquoted token into `self.token`.
     fn read_word(&mut self) -> Result<(), FormatError> {
         self.word.clear();
         loop {
@@ -319,7 +319,7 @@ impl<R: Read> Forms<R> {
         }
     }
 
-    /// Reads a text, whose first quote has been read, to its end.
+    /// Reads a string into `self.token`, starting after the opening quote.
     fn read_text(&mut self) -> Result<(), FormatError> {
         self.word.clear();
         loop {
@@ -341,7 +341,7 @@ impl<R: Read> Forms<R> {
         }
     }
 
-    /// Reads what follows a backslash in a text.
+    /// Reads the escape sequence after a backslash in a string.
     fn read_escape(&mut self) -> Result<(), FormatError> {
         let byte = match self.take()?.unwrap_or(b'\\') {
             b'n' => b'\n',
@@ -360,7 +360,7 @@ impl<R: Read> Forms<R> {
         Ok(())
     }
 
-    /// The character that `\u` and its digits stand for; one in two halves has another `\u`.
+    /// Reads the character of a `\u` escape, including the second `\u` of a surrogate pair.
     fn code_point(&mut self) -> Result<char, FormatError> {
         let first = self.code_unit()?;
         let mut units = vec![first];
@@ -371,7 +371,7 @@ impl<R: Read> Forms<R> {
         }
         match char::decode_utf16(units).next() {
             Some(Ok(letter)) => Ok(letter),
-            _ => self.error(format!("`\\u{first:04x}` is half a character")),
+            _ => self.error(format!("`\\u{first:04x}` is an unpaired surrogate")),
         }
     }
 
@@ -380,7 +380,7 @@ impl<R: Read> Forms<R> {
         for _ in 0..4 {
             let digit = self.take()?.and_then(|byte| char::from(byte).to_digit(16));
             let Some(digit) = digit else {
-                return self.error("four hexadecimal digits have to follow `\\u`");
+                return self.error("expected four hexadecimal digits after `\\u`");
             };
             unit = unit << 4 | digit as u16;
         }

@@ -1,19 +1,19 @@
-//! The time of an entry: a number in the file's own unit, or a timestamp.
+//! Parses the time of an entry, which is either a number in the file's own unit or a timestamp.
 
 use super::{Datum, FormatError, timestamp};
 use std::fmt;
 
-/// When something happened by the clock that a file has.
+/// A point in time on the clock that a history file uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Instant {
-    /// In billionths of the file's unit, which for timestamps is the second.
+    /// The time in billionths of the file's unit. For timestamps, the unit is seconds.
     billionths: i128,
-    /// The field that it was read from.
+    /// The name of the field that the time was read from.
     pub(crate) field: &'static str,
     pub(super) notation: Notation,
 }
 
-/// How an instant was written. Instants in different notations are not comparable.
+/// The notation of a time value. Instants in different notations are not comparable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Notation {
     Number,
@@ -24,13 +24,13 @@ pub(super) enum Notation {
 const BILLION: i128 = 1_000_000_000;
 
 impl Instant {
-    /// The instant so many of the file's units later.
+    /// Returns the instant that is `units` later, measured in the file's time unit.
     pub(crate) fn after(self, units: f64) -> Instant {
         let billionths = self.billionths.saturating_add((units * BILLION as f64) as i128);
         Instant { billionths, ..self }
     }
 
-    /// Parses the value of a field.
+    /// Parses the value of a time field.
     pub(super) fn parse(
         datum: &Datum,
         field: &'static str,
@@ -51,7 +51,8 @@ impl Instant {
         Ok(Instant { billionths, field, notation })
     }
 
-    /// Says that this instant precedes `later`: `5 is before 7,` or `it is 2 s before`.
+    /// Formats a message fragment stating that this instant precedes `later`, such as `5 is before
+    /// 7,` or `it is 2 s before`.
     pub(super) fn describe_before(self, later: Instant) -> String {
         if self.notation == Notation::Number {
             return format!("{} is before {},", units(self.billionths), units(later.billionths));

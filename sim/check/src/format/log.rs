@@ -1,15 +1,15 @@
-//! Jepsen's own lines, as it writes them to the console, `jepsen.log` and `history.txt`: process,
-//! type, function and value, with blanks or tabs between them.
+//! Parses the log lines that Jepsen writes to the console, `jepsen.log` and `history.txt`. Each
+//! entry has a process, type, function and value, separated by spaces or tabs.
 
 use super::event::{Event, kind};
 use super::forms::first_form;
 use super::{Entry, FormatError};
 use crate::history::Process;
 
-/// The loggers of operations, in older and newer versions of Jepsen.
+/// The names of the loggers that print operations in older and newer versions of Jepsen.
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
-/// The entry of a line; none for a line of somebody else, or about a process that is no client.
+/// Parses a log line. Returns `None` if the line is not an entry or its process is not a client.
 pub(super) fn event(text: &str, line: u64) -> Result<Option<Event>, FormatError> {
     let Some((process, rest)) = split_entry(text) else { return Ok(None) };
     let Ok(client) = process.parse() else { return Ok(None) };
@@ -25,20 +25,23 @@ pub(super) fn event(text: &str, line: u64) -> Result<Option<Event>, FormatError>
     Ok(Some(Entry { line, process, kind, function, key: None, value }.into()))
 }
 
-/// Whether a line is an entry, or one about the nemesis.
+/// Returns true if a line is a client or nemesis entry.
 pub(super) fn is_entry(text: &str) -> bool {
     split_entry(text).is_some()
 }
 
-/// Whether Jepsen logged a line. Setting up a cluster can take thousands before the first entry.
+/// Returns true if Jepsen logged the line. Cluster setup can log thousands of lines before the
+/// first entry.
 pub(super) fn is_logged_by_jepsen(text: &str) -> bool {
     text.contains("INFO") && text.contains("jepsen.")
 }
 
-/// The process of an entry, a number or a keyword, and what follows it, another keyword.
+/// Splits an entry into its process (a number or keyword) and the remainder, which must start with
+/// a keyword.
 fn split_entry(text: &str) -> Option<(&str, &str)> {
     let after_logger = LOGGERS.iter().find_map(|logger| Some(text.split_once(logger)?.1));
-    // A colon follows the logger in `jepsen.log`, a dash in logs of 2014, nothing on the console.
+    // The logger name is followed by a colon in `jepsen.log`, a dash in logs from 2014, and nothing
+    // on the console.
     let entry = after_logger.map(|rest| rest.strip_prefix(':').unwrap_or(rest).trim_start());
     let entry = entry.map(|rest| rest.strip_prefix('-').unwrap_or(rest));
     let (process, rest) = next_word(entry.unwrap_or(text));
