@@ -1,39 +1,40 @@
-//! What came before an event and what came of it: its causal past and future.
+//! Computes the causal past and future (the causal cones) of an event.
 //!
-//! The invariant: on a lane the past is a beginning and the future an end, so both are told by one
-//! event for each lane; events of the storm have causes, but no order among themselves.
+//! Invariant: on each lane, the causal past is a prefix and the causal future is a suffix, so one
+//! boundary event per lane describes each cone. Fault events without a lane have causes, but no
+//! order among themselves.
 
 use crate::recording::Recording;
 use squall_engine::event::EventKind;
 use squall_engine::ids::EventId;
 use std::collections::BTreeSet;
 
-/// How an event stands to another.
+/// The happens-before relation of an event to a reference event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cone {
-    /// It could have brought the other about.
+    /// The event happens before the reference event.
     Before,
-    /// It is the other.
+    /// The event is the reference event itself.
     Here,
-    /// The other could have brought it about.
+    /// The event happens after the reference event.
     After,
-    /// Neither knows of the other.
+    /// The two events are concurrent: neither happens before the other.
     Concurrent,
 }
 
-/// The causal past and future of one event, over a stretch of the run.
+/// The causal past and future of one event, limited to a range of the run's events.
 #[derive(Clone, Debug)]
 pub struct Cones {
     center: EventId,
     first: EventId,
-    /// For each event from `first` to the center.
+    /// Whether each event in `first..=center` is in the causal past.
     before: Vec<bool>,
-    /// For each event from the center on.
+    /// Whether each event from `center` onwards is in the causal future.
     after: Vec<bool>,
 }
 
 impl Cones {
-    /// The cones of `center`, told for the events from `first` to `last`.
+    /// Computes the causal past and future of `center` among the events in `first..=last`.
     #[must_use]
     pub fn of(recording: &Recording, center: EventId, first: EventId, last: EventId) -> Cones {
         let first = first.min(center);
@@ -42,7 +43,7 @@ impl Cones {
         Cones { center, first, before, after }
     }
 
-    /// How an event stands to the center.
+    /// Returns the happens-before relation of `event` to the reference event.
     #[must_use]
     pub fn stands(&self, event: EventId) -> Cone {
         let inside = |list: &[bool], from: EventId| {
@@ -105,7 +106,8 @@ fn future(recording: &Recording, center: EventId, last: EventId) -> Vec<bool> {
         }
         found[index] = true;
         match own {
-            // A message that was lost is no news to anybody.
+            // A lost message never reaches its receiver, so it cannot affect later events on the
+            // lane.
             Some(own) if !matches!(event.kind, EventKind::Lost { .. }) => {
                 earliest[own] = earliest[own].min(event.id);
             }

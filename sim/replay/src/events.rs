@@ -1,13 +1,12 @@
-//! The events of a recording, in half the memory that they take elsewhere: their number is their
-//! place, and their texts stand apart.
+//! Compact storage for the events of a recording. Ids are implicit and event text is stored
+//! separately, which halves the memory use.
 //!
-//! The invariant: event `#n` is the n-th, and comes out as it went in.
+//! Invariant: event `#n` is the n-th entry, and is read back exactly as it was stored.
 
 use crate::texts::Text;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 
-/// An event as it is held.
 #[derive(Clone, Copy, Debug)]
 struct Held {
     at: Time,
@@ -16,10 +15,10 @@ struct Held {
     cause: u32,
 }
 
-/// The place of what concerns no single participant: nobody has the last number.
+/// Sentinel for events that belong to no single participant. No real client has this id.
 const NOWHERE: NodeId = NodeId::client(u32::MAX);
 
-/// All events of a run.
+/// All events of a run, in packed form.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     all: Vec<Held>,
@@ -29,7 +28,7 @@ pub(crate) struct Events {
 impl Events {
     pub(crate) fn push(&mut self, event: &Event, text: Option<Text>) {
         let Event { at, place, kind, cause, .. } = *event;
-        let cause = u32::try_from(cause.0).expect("so many events are in no memory");
+        let cause = u32::try_from(cause.0).expect("event ids fit in a u32");
         self.all.push(Held { at, kind, place: place.unwrap_or(NOWHERE), cause });
         self.texts.push(text);
     }
@@ -38,7 +37,7 @@ impl Events {
         self.all.len()
     }
 
-    /// An event without its text.
+    /// Returns the event with the given id, without its text.
     pub(crate) fn get(&self, id: EventId) -> Option<Event> {
         let held = self.all.get(index(id)?)?;
         Some(held.event(id))
@@ -48,7 +47,7 @@ impl Events {
         self.texts.get(index(id)?).copied().flatten()
     }
 
-    /// The events from one to another, without their texts.
+    /// Returns the events in `first..=last`, without their text.
     pub(crate) fn between(
         &self,
         first: EventId,
@@ -60,12 +59,12 @@ impl Events {
         events.map(move |(place, held)| held.event(EventId((from + place + 1) as u64)))
     }
 
-    /// The cause of each, in order.
+    /// Returns the id of each event's cause, in event order.
     pub(crate) fn causes(&self) -> impl DoubleEndedIterator<Item = u32> + ExactSizeIterator {
         self.all.iter().map(|held| held.cause)
     }
 
-    /// How many events there are before an instant.
+    /// Returns the number of events before time `at`.
     pub(crate) fn before(&self, at: Time) -> usize {
         self.all.partition_point(|held| held.at < at)
     }

@@ -1,105 +1,105 @@
-//! What was found out about a violation by running its plan with something left out or drawn anew:
-//! data, handed over by whoever could run it.
+//! Results of analysing a violation by rerunning its plan with parts removed or reseeded. This
+//! crate cannot run plans, so the caller supplies the results.
 
 use squall_engine::ids::EventId;
 
-/// What was found out about a violation.
+/// The results of analysing why a violation occurred.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// The steps that led to it, in order.
+    /// The steps that led to the violation, in event order.
     pub steps: Vec<Told>,
-    /// How many steps that matter less were left out.
+    /// Number of less important steps that were omitted.
     pub cut: u64,
-    /// What was left out of the run in turn, and what came of that.
+    /// The parts of the run that were removed one at a time, each with the resulting outcome.
     pub parts: Vec<Part>,
-    /// For some events how many runs still fail if all after them is drawn anew.
+    /// For a sample of events, the fraction of runs that still fail when reseeded after the event.
     pub curve: Vec<Share>,
-    /// The events with which that share jumps.
+    /// The events at which the failure rate rises sharply.
     pub jumps: Vec<Jump>,
 }
 
-/// A step of a story.
+/// One step in the story of a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// Its event.
+    /// The event that this step describes.
     pub event: EventId,
-    /// It, as a sentence.
+    /// A one-sentence description of the event.
     pub sentence: String,
-    /// Whether the violation needed it.
+    /// Whether the step is necessary for the violation.
     pub need: Need,
 }
 
-/// Whether a violation needed something.
+/// Whether a step or part of a run is necessary for the violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// Without it there is no such violation.
+    /// The violation disappears when the step is removed.
     Needed,
-    /// The same violation comes without it.
+    /// The same violation still occurs when the step is removed.
     Spare,
-    /// It was not left out, or cannot be.
+    /// Removing the step was not attempted, or is not possible.
     Untried,
 }
 
-/// Something that was left out of a run.
+/// The result of rerunning a plan with one fault, operation or delivery removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// What it is: a fault, an operation, a delivery.
+    /// The kind of item removed, such as a fault, an operation or a delivery.
     pub kind: &'static str,
-    /// It, in words.
+    /// A description of the removed item.
     pub what: String,
-    /// With which event it begins, if it does.
+    /// The first event of the removed item, if it has any events.
     pub event: Option<EventId>,
-    /// What comes of the run without it, in words.
+    /// A description of the run's outcome without the item.
     pub without: String,
-    /// Whether the violation needed it.
+    /// Whether the removed item is necessary for the violation.
     pub need: Need,
 }
 
-/// An event, and how many runs fail that are drawn anew after it.
+/// The fraction of runs that still fail when reseeded after a given event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
-    /// The event; 0 for the beginning.
+    /// The event after which the runs were reseeded, or 0 for the start of the run.
     pub event: EventId,
-    /// How many fail in the same way.
+    /// Number of reseeded runs that fail with the same violation.
     pub failing: u32,
-    /// Of how many.
+    /// Total number of reseeded runs.
     pub runs: u32,
 }
 
 impl Share {
-    /// In percent.
+    /// Returns the failure rate as a percentage.
     #[must_use]
     pub fn percent(&self) -> u32 {
         (self.failing * 100).checked_div(self.runs).unwrap_or(0)
     }
 }
 
-/// An event with which the share of runs that fail jumps.
+/// An event at which the failure rate of reseeded runs rises sharply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Jump {
-    /// Before it.
+    /// The failure rate before the event.
     pub before: Share,
-    /// After it.
+    /// The failure rate after the event.
     pub after: Share,
-    /// The event in words.
+    /// A description of the event.
     pub what: String,
 }
 
 impl Findings {
-    /// The events of the story: what was needed, and what cannot be left out.
+    /// Returns the events of all steps except those shown to be unnecessary for the violation.
     #[must_use]
     pub fn story(&self) -> Vec<EventId> {
         let told = self.steps.iter().filter(|step| step.need != Need::Spare);
         told.map(|step| step.event).collect()
     }
 
-    /// How many steps were not needed.
+    /// Returns the number of steps that are unnecessary for the violation.
     #[must_use]
     pub fn spare(&self) -> usize {
         self.steps.iter().filter(|step| step.need == Need::Spare).count()
     }
 
-    /// An event as a sentence of the story.
+    /// Returns the story step that describes `event`, if any.
     #[must_use]
     pub fn told(&self, event: EventId) -> Option<&Told> {
         let index = self.steps.binary_search_by_key(&event, |step| step.event).ok()?;

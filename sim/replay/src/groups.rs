@@ -1,15 +1,15 @@
-//! Which participants share a lane: none, those of a kind, or those of a zone.
+//! Groups participants into diagram lanes: one lane per participant, per node kind or per zone.
 
 use crate::recording::Recording;
 use crate::view::Group;
 
-/// The lanes of the picture.
+/// The assignment of participants to diagram lanes.
 pub(crate) struct Groups {
-    /// What each is called.
+    /// The label of each lane.
     pub(crate) names: Vec<String>,
-    /// The participants of each.
+    /// The indices of the participants in each lane.
     pub(crate) members: Vec<Vec<usize>>,
-    /// For each participant its lane.
+    /// The lane index of each participant.
     of: Vec<usize>,
 }
 
@@ -41,7 +41,6 @@ impl Groups {
         groups
     }
 
-    /// The lane of a participant.
     pub(crate) fn lane(&self, participant: usize) -> usize {
         self.of.get(participant).copied().unwrap_or(0)
     }
@@ -51,7 +50,7 @@ impl Groups {
     }
 }
 
-/// `backend` of `backend3`.
+/// Strips the trailing number from a participant's name, so `backend3` becomes `backend`.
 fn kind(name: &str) -> &str {
     name.trim_end_matches(|letter: char| letter.is_ascii_digit())
 }

@@ -1,75 +1,75 @@
-//! The keys: one table that dispatches them and makes the hints and the help.
+//! Key bindings of the replay viewer.
 //!
-//! A key does what its line in [`KEYMAP`] says, and nothing else does.
+//! The [`KEYMAP`] table is the single source for key dispatch, the hint line and the help screen.
 
 use crate::moves;
 use crate::recording::Recording;
 use crate::view::{Asks, Export, Keep, Panel, View};
 use crate::what_if::Change;
 
-/// A key, whatever the terminal calls it.
+/// A key press, independent of the terminal library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
-    /// A character.
+    /// A character key.
     Char(char),
-    /// A character with the control key.
+    /// A character key pressed together with Ctrl.
     Ctrl(char),
-    /// An arrow.
+    /// The up arrow key.
     Up,
-    /// An arrow.
+    /// The down arrow key.
     Down,
-    /// An arrow.
+    /// The left arrow key.
     Left,
-    /// An arrow.
+    /// The right arrow key.
     Right,
-    /// A page back.
+    /// The Page Up key.
     PageUp,
-    /// A page on.
+    /// The Page Down key.
     PageDown,
-    /// The beginning.
+    /// The Home key.
     Home,
-    /// The end.
+    /// The End key.
     End,
-    /// The tabulator.
+    /// The Tab key.
     Tab,
-    /// The tabulator, backwards.
+    /// The Tab key pressed together with Shift.
     BackTab,
-    /// The enter key.
+    /// The Enter key.
     Enter,
-    /// The escape key.
+    /// The Escape key.
     Escape,
-    /// The backspace key.
+    /// The Backspace key.
     Backspace,
 }
 
-/// What the terminal has to do after a key.
+/// The action that the caller must perform after a key press.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// Show the view.
+    /// Draw the updated view.
     Show,
-    /// End.
+    /// Exit the viewer.
     Quit,
-    /// Hand the terminal back for a while.
+    /// Suspend the process and return to the shell.
     Suspend,
-    /// Draw everything anew.
+    /// Clear and redraw the whole screen.
     Redraw,
-    /// Copy the command that opens this moment.
+    /// Copy the command that opens the run at the current event.
     Copy,
-    /// Put this on the clipboard.
+    /// Copy the given text to the clipboard.
     Clip(String),
-    /// Write what is on the screen to a file.
+    /// Save the screen or the causal past to a file.
     Export(Export),
-    /// Run the plan with something otherwise.
+    /// Rerun the plan with the given what-if change.
     Run(Change),
-    /// Show the other run.
+    /// Switch between a what-if run and its original run.
     Other,
-    /// Keep the plan of this run in a file.
+    /// Save the plan of the current run as a repro file.
     Keep,
-    /// Show the story, or everything again.
+    /// Toggle between showing only the story and showing all events.
     Story,
 }
 
-/// What a key does.
+/// A viewer command that can be bound to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     Step(i64),
@@ -112,14 +112,14 @@ enum Action {
     Redraw,
 }
 
-/// A line of the table.
+/// An entry in the key binding table.
 struct Binding {
     keys: &'static [Key],
     shown: &'static str,
     action: Action,
     about: &'static str,
     group: &'static str,
-    /// Its place among the hints, if it has one.
+    /// Sort position and text in the hint line, if the binding appears there.
     hint: Option<(u8, &'static str)>,
 }
 
@@ -142,9 +142,8 @@ impl Binding {
 use Action as A;
 use Key::{Char, Ctrl};
 
-/// Every key with what it does.
 static KEYMAP: &[Binding] = &[
-    key(&[Char('j'), Key::Down], "j ↓", A::Step(1), "next event; 5j goes on by five", "time")
+    key(&[Char('j'), Key::Down], "j ↓", A::Step(1), "next event; 5j moves five events", "time")
         .hint(0, "j/k step"),
     key(&[Char('k'), Key::Up], "k ↑", A::Step(-1), "previous event", "time"),
     key(&[Char('h'), Key::Left], "h ←", A::Cause, "go to the cause of this event", "causality")
@@ -273,12 +272,12 @@ static KEYMAP: &[Binding] = &[
     key(&[Ctrl('l')], "Ctrl-l", A::Redraw, "redraw", "app"),
 ];
 
-/// The hints that fit a width.
+/// Returns the key hint line, shortened to fit in `width` columns.
 #[must_use]
 pub(crate) fn hints(width: usize) -> String {
     let mut all: Vec<(u8, &str)> = KEYMAP.iter().filter_map(|binding| binding.hint).collect();
     all.sort_by_key(|(place, _)| *place);
-    // What fits least is left out of the middle: how to get help and out is always said.
+    // Drop the lowest-priority hints first, but always keep the last two (help and quit).
     let wide = |all: &[(u8, &str)]| all.iter().map(|(_, words)| words.len() + 2).sum::<usize>();
     while all.len() > 2 && wide(&all) > width + 2 {
         all.remove(all.len() - 3);
@@ -287,7 +286,8 @@ pub(crate) fn hints(width: usize) -> String {
     words.join("  ")
 }
 
-/// The help: the panel in hand, then a line a key, by group.
+/// Returns the lines of the help screen: a description of the selected panel, followed by the key
+/// bindings by group.
 #[must_use]
 pub fn help(panel: Panel) -> Vec<String> {
     let mut groups: Vec<&str> = Vec::new();
@@ -307,9 +307,9 @@ pub fn help(panel: Panel) -> Vec<String> {
     head.chain(about).chain(groups.into_iter().flat_map(of)).collect()
 }
 
-/// Takes a key.
+/// Applies a key press to the view. `page` is the number of rows that Page Up and Page Down move.
 pub fn press(recording: &Recording, view: &mut View, key: Key, page: u16) -> Reply {
-    // These two work whatever is asked or shown.
+    // Ctrl-c and Ctrl-l work even while a prompt or the help screen is open.
     match key {
         Ctrl('c') => return Reply::Quit,
         Ctrl('l') => return Reply::Redraw,
@@ -340,10 +340,10 @@ pub fn press(recording: &Recording, view: &mut View, key: Key, page: u16) -> Rep
     reply.unwrap_or(Reply::Show)
 }
 
-/// A digit begins a count, and names a panel: which of the two it was shows with the next key, or
-/// when none comes.
+/// Handles a digit, which either starts a repeat count or selects a panel. The next key, or a
+/// timeout, resolves the ambiguity.
 fn digit(view: &mut View, letter: char) {
-    // Those before it have been a panel.
+    // The previous digit already selected a panel, so start a new count.
     if view.panel_before.take().is_some() {
         view.count = 0;
     }
@@ -353,8 +353,8 @@ fn digit(view: &mut View, letter: char) {
     view.count = view.count.saturating_mul(10).saturating_add(digit);
 }
 
-/// No key has come for a while: a digit was the number of a panel. Says whether anything changed;
-/// a key that takes a count may follow all the same, and gives the panel back.
+/// Treats a pending digit as a panel number, and returns true if the view changed. If a key that
+/// takes a repeat count follows, the previous panel is restored.
 pub(crate) fn settle(view: &mut View) -> bool {
     let Some(panel) = view.pending.take() else { return false };
     view.panel_before = Some(view.panel);
@@ -363,7 +363,7 @@ pub(crate) fn settle(view: &mut View) -> bool {
     true
 }
 
-/// What a count that is being typed means, for the last line.
+/// Returns the status line hint for a partially typed repeat count.
 pub(crate) fn counting(view: &View) -> Option<String> {
     let panel = view.pending.map(|panel| format!(", or wait for panel {}", panel.name()));
     let panel = panel.unwrap_or_default();
@@ -408,7 +408,8 @@ fn act(recording: &Recording, view: &mut View, action: Action, page: u16) -> Rep
         A::Strike(later) => moves::among(view, recording.strikes(), later, "fault"),
         A::Violation(later) => moves::violation(recording, view, later),
         A::Ask(asks) => {
-            // What is searched is often what is to be kept.
+            // Prefill the filter prompt with the current filter or search, since users often filter
+            // by their last search.
             let known = view.filter.as_ref().or(view.search.as_ref());
             let known = known.filter(|_| asks == Asks::Filter);
             view.input = Some((asks, known.map_or_else(String::new, |one| one.text().to_string())));
@@ -427,7 +428,7 @@ fn act(recording: &Recording, view: &mut View, action: Action, page: u16) -> Rep
             view.choose(recording);
         }
         A::Tab(by) => moves::tab(view, by),
-        // Its digit has been taken already.
+        // `handle_digit` has already handled the panel number.
         A::Panel => {}
         A::Open => (view.panel, view.popup) = (Panel::Event, true),
         A::Alone => view.alone = !view.alone,
@@ -453,7 +454,7 @@ fn act(recording: &Recording, view: &mut View, action: Action, page: u16) -> Rep
     Reply::Show
 }
 
-/// What changes how things are shown, not where.
+/// Performs an action that changes display settings without moving the cursor.
 fn look(recording: &Recording, view: &mut View, action: Action) {
     use crate::view::Base;
     match action {

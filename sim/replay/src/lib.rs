@@ -1,7 +1,8 @@
-//! Walking through a recorded run: the terminal, one page for a browser, and exports.
+//! Views of a recorded run: an interactive terminal viewer, an HTML report, and exports for other
+//! tools.
 //!
-//! Everything here is read from a [`Recording`]; nothing knows a protocol, and nothing but the
-//! terminal knows a host.
+//! All views are computed from a [`Recording`]. No code in this crate depends on a specific
+//! protocol, and only the terminal module interacts with the host.
 
 mod causality;
 mod events;

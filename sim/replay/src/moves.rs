@@ -1,6 +1,6 @@
-//! Where the cursor goes, and what is typed.
+//! Cursor navigation and prompt input for the replay viewer.
 //!
-//! The cursor is always an event of the run; a move that leads nowhere says so.
+//! The cursor always points to an event of the run. A move without a target shows a status message.
 
 use crate::keys::{Key, Reply, help};
 use crate::query::Query;
@@ -11,14 +11,15 @@ use squall_engine::ids::{EventId, Time};
 use squall_engine::units::Span;
 use std::cmp::Reverse;
 
-/// How many jumps are remembered.
+/// Maximum length of the jump history.
 const BACK: usize = 100;
 
-/// Goes up or down rows.
+/// Moves the cursor down by `by` rows, or up if `by` is negative.
 pub(crate) fn step(view: &mut View, by: i64) {
     let row = view.row();
     let on_row = view.rows.get(row) == Some(&view.cursor);
-    // From between two rows the first step down leads to the next of them.
+    // If the cursor's event is hidden, `row` is already the next visible row, which counts as the
+    // first step down.
     let by = if by > 0 && !on_row { by - 1 } else { by };
     let last = view.rows.len().saturating_sub(1) as i64;
     let to = (row as i64).saturating_add(by).clamp(0, last.max(0));
@@ -27,7 +28,7 @@ pub(crate) fn step(view: &mut View, by: i64) {
     }
 }
 
-/// Goes somewhere else, from where one can go back.
+/// Moves the cursor to `to` and records the previous position in the jump history.
 pub(crate) fn jump(view: &mut View, to: Option<EventId>) {
     let Some(to) = to else { return };
     if to != view.cursor {
@@ -61,7 +62,8 @@ pub(crate) fn cause(recording: &Recording, view: &mut View) {
     jump_or_say(view, cause, "this event has no cause");
 }
 
-/// To the first effect; from an event without one, to the next effect of its cause.
+/// Jumps to the first effect of the current event. If the event has no effects, jumps to the next
+/// event with the same cause.
 pub(crate) fn effect(recording: &Recording, view: &mut View) {
     let first = recording.effects(view.cursor).next();
     let sibling = || {
@@ -103,7 +105,8 @@ pub(crate) fn change(recording: &Recording, view: &mut View, later: bool) {
     jump_or_say(view, to, &format!("no {side} change of `{name}`"));
 }
 
-/// Takes the next field in hand, beginning with what changed last; after the last one, the role.
+/// Selects the next field, starting with the most recently changed. After the last field, selects
+/// the role.
 pub(crate) fn next_field(recording: &Recording, view: &mut View) {
     let Some(node) = view.node(recording) else {
         view.remark = Some("no node is selected".to_string());
@@ -121,7 +124,7 @@ pub(crate) fn next_field(recording: &Recording, view: &mut View) {
     view.remark = Some(format!("{{ and }} now go to changes of `{name}`"));
 }
 
-/// To the nearest of some events.
+/// Jumps to the next or previous event in the sorted list `events`.
 pub(crate) fn among(view: &mut View, events: &[EventId], later: bool, what: &str) {
     let to = match later {
         true => events.get(events.partition_point(|id| *id <= view.cursor)),
@@ -162,7 +165,7 @@ pub(crate) fn violation(recording: &Recording, view: &mut View, later: bool) {
     }
 }
 
-/// To the next or previous hit of the search; past the end it goes on from the start, and says so.
+/// Jumps to the next or previous search match. Wraps around at either end, with a status message.
 pub(crate) fn hit(recording: &Recording, view: &mut View, later: bool) {
     let Some(search) = view.search.clone() else {
         view.remark = Some("no search; / starts one".to_string());
@@ -209,7 +212,7 @@ pub(crate) fn tab(view: &mut View, by: i64) {
     (view.panel, view.popup) = (all[next as usize], true);
 }
 
-/// One lane for each participant, for each kind, for each zone.
+/// Switches to the next lane grouping: ungrouped, by node kind or by zone.
 pub(crate) fn group(recording: &Recording, view: &mut View) {
     let next = match view.group {
         Group::Each => Group::Kind,
@@ -225,7 +228,8 @@ pub(crate) fn group(recording: &Recording, view: &mut View) {
     view.remark = Some(told.to_string());
 }
 
-/// Closes the panel, then clears the search, then the cone; never quits.
+/// Handles Escape: closes the panel if one is open, else clears the search, else clears the causal
+/// and story filters. Never quits.
 pub(crate) fn close(recording: &Recording, view: &mut View) {
     if view.alone {
         view.alone = false;
@@ -240,7 +244,6 @@ pub(crate) fn close(recording: &Recording, view: &mut View) {
     }
 }
 
-/// Takes a key while something is typed.
 pub(crate) fn type_key(recording: &Recording, view: &mut View, key: Key) -> Reply {
     let Some((asks, mut text)) = view.input.take() else { return Reply::Show };
     match key {
@@ -270,7 +273,7 @@ pub(crate) fn type_key(recording: &Recording, view: &mut View, key: Key) -> Repl
     Reply::Show
 }
 
-/// What is to be otherwise.
+/// Handles a key press in the what-if menu.
 fn chosen(recording: &Recording, view: &mut View, letter: char) -> Reply {
     let choices = what_if::choices(recording, view.cursor);
     let known = choices.iter().any(|(other, _)| *other == letter);
@@ -346,7 +349,7 @@ fn entered(recording: &Recording, view: &mut View, asks: Asks, text: &str) -> Re
     Reply::Show
 }
 
-/// Scrolls the help to the next line that has a text; from the last on to the first.
+/// Scrolls the help screen to the next line that contains `text`, wrapping around at the end.
 fn find_help(view: &mut View, text: &str) {
     let lines = help(view.panel);
     let from = usize::from(view.help.unwrap_or(0)) + 1;
@@ -357,7 +360,8 @@ fn find_help(view: &mut View, text: &str) {
     }
 }
 
-/// Goes to an event, an instant, a share of the run, a bookmark or a lane.
+/// Moves the cursor to the target named by `text`: an event id, a time, a percentage of the run, a
+/// bookmark or a lane.
 fn goto(recording: &Recording, view: &mut View, text: &str) {
     let letter = text.chars().next().filter(|_| text.chars().count() == 1);
     let marked = letter.and_then(|letter| view.marks.get(&letter).copied());

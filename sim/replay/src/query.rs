@@ -1,17 +1,18 @@
-//! What a search or a filter asks for: words, and terms such as `node:n4` or `-kind:drop`.
+//! The query language for searches and filters: free text, and terms such as `node:n4` or
+//! `-kind:drop`.
 
 use crate::recording::Recording;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use std::fmt;
 
-/// The kinds of event that `kind:` knows.
+/// The valid values of a `kind:` term.
 const KINDS: [&str; 15] = [
     "deliver", "drop", "timer", "sync", "effect", "idle", "start", "crash", "pause", "resume",
     "client", "session", "fault", "calm", "operate",
 ];
 
-/// A search or a filter.
+/// A parsed search or filter query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
     text: String,
@@ -27,7 +28,7 @@ enum Term {
     Text(String),
 }
 
-/// A term that cannot be understood.
+/// An error returned when a query contains an invalid term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueryError(String);
 
@@ -40,10 +41,11 @@ impl fmt::Display for QueryError {
 impl std::error::Error for QueryError {}
 
 impl Query {
-    /// Reads terms, which blanks part.
+    /// Parses a query of whitespace-separated terms.
     ///
     /// # Errors
-    /// A key that is not `node:`, `kind:`, `msg:` or `field:`, or a kind that is not known.
+    /// Returns an error if a key is not `node:`, `kind:`, `msg:` or `field:`, or if an event kind
+    /// is unknown.
     pub fn parse(text: &str) -> Result<Query, QueryError> {
         let mut terms = Vec::new();
         let mut turned = false;
@@ -62,13 +64,13 @@ impl Query {
         Ok(Query { text: text.trim().to_string(), terms })
     }
 
-    /// The words as they were typed.
+    /// Returns the query as the user typed it.
     #[must_use]
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// Whether an event is wanted.
+    /// Returns true if `event` satisfies every term of the query.
     #[must_use]
     pub fn wants(&self, recording: &Recording, event: &Event) -> bool {
         self.terms.iter().all(|(turned, term)| term.holds(recording, event) != *turned)
@@ -127,7 +129,7 @@ fn holds(text: &str, wanted: &str) -> bool {
     text.windows(wanted.len()).any(|window| window.eq_ignore_ascii_case(wanted))
 }
 
-/// The word for a kind of event.
+/// Returns the name of an event kind, as used in `kind:` terms.
 pub(crate) fn kind_of(kind: EventKind) -> &'static str {
     match kind {
         EventKind::Deliver { .. } => "deliver",

@@ -1,7 +1,7 @@
-//! Reading a trace file: JSON Lines, packed or not.
+//! Reads a trace file in JSON Lines format, optionally gzip-compressed.
 //!
-//! The invariant: a file that is cut off, foreign or of another version is an error with its line,
-//! never a shorter run; and no line takes more memory than a line may have.
+//! A file that is truncated, is not a trace, or has an unsupported version always produces an error
+//! with the line number, never a shorter run. Memory use per line is bounded.
 
 use crate::recording::{Gathering, Recording};
 use crate::validate::Validator;
@@ -12,26 +12,27 @@ use squall_explore::files::BYTE_ORDER_MARK;
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read};
 
-/// How long a line may be: a small file can unpack to any length.
+/// Maximum line length in bytes. The limit is needed because a small gzip file can decompress to
+/// any size.
 const LINE_MAX: u64 = 1 << 26;
 
 const NO_HEADER: &str = "expected a header with a version on line 1";
 
-/// Why a trace could not be read.
+/// An error returned when a trace cannot be read.
 #[derive(Debug)]
 pub enum ReadError {
-    /// The file could not be read, or its packing is broken.
+    /// An I/O error occurred, or the gzip data is corrupt.
     Unreadable(io::Error),
-    /// It is no trace.
+    /// The file is not a trace, or has an unsupported version.
     Foreign(String),
-    /// A line says what a trace cannot say.
+    /// A line of the trace is invalid.
     Line {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What is wrong.
+        /// A description of the problem.
         problem: String,
     },
-    /// It ends too early.
+    /// The trace is truncated.
     Cut(String),
 }
 
@@ -51,10 +52,10 @@ impl fmt::Display for ReadError {
 
 impl std::error::Error for ReadError {}
 
-/// Reads a trace.
+/// Reads and validates a trace.
 ///
 /// # Errors
-/// The first thing that is wrong with it.
+/// Returns the first I/O, syntax or validation error in the trace.
 pub fn read(source: impl Read) -> Result<Recording, ReadError> {
     let mut source = BufReader::with_capacity(1 << 16, source);
     let packed = source.fill_buf().map_err(ReadError::Unreadable)?.starts_with(&[0x1f, 0x8b]);
@@ -100,12 +101,12 @@ fn parse_line(text: &str) -> Result<Line, String> {
         if error.is_eof() {
             return "it is cut off".to_string();
         }
-        // The parser saw this line alone, so the line number in its message is always 1.
+        // Each line is parsed separately, so the line number in serde's message is always 1.
         error.to_string().replace(" at line 1 column ", " at column ")
     })
 }
 
-/// Reads a line, if it is not too long.
+/// Reads one line, and fails if it reaches `LINE_MAX` bytes.
 fn read_line(source: &mut impl BufRead, text: &mut String) -> io::Result<usize> {
     let length = source.by_ref().take(LINE_MAX).read_line(text)?;
     match length as u64 == LINE_MAX {
@@ -121,7 +122,7 @@ fn not_text(error: io::Error) -> ReadError {
     }
 }
 
-/// The first line, which says the version before anything else is believed.
+/// Parses the first line of a trace. Checks the version before interpreting any other field.
 fn parse(text: &str) -> Result<Line, ReadError> {
     if text.is_empty() {
         return Err(ReadError::Foreign("the file is empty".to_string()));
@@ -143,6 +144,6 @@ fn parse(text: &str) -> Result<Line, ReadError> {
 
 #[test]
 fn a_line_without_end_is_refused() {
-    let error = read(io::repeat(b' ')).expect_err("it never ends").to_string();
+    let error = read(io::repeat(b' ')).expect_err("the line exceeds the length limit").to_string();
     assert_eq!(error, "cannot read: a line has more than 67108864 bytes");
 }

@@ -1,4 +1,4 @@
-//! A recorded run in memory, ready to be looked at from any of its events.
+//! The in-memory form of a recorded run, indexed for looking up the state at any event.
 
 use crate::events::Events;
 use crate::status::Status;
@@ -14,71 +14,71 @@ use squall_engine::subject::Report;
 use squall_engine::trace::{Header, Line, Reader, Recorded, Recorder, Scene, Sides};
 use squall_engine::view::View;
 
-/// A participant as a column of the picture.
+/// A participant of the run, displayed as one column of the space-time diagram.
 #[derive(Clone, Debug)]
 pub struct Lane {
-    /// Who.
+    /// The participant's id.
     pub id: NodeId,
-    /// What it is called.
+    /// The participant's name.
     pub name: String,
-    /// The zone that it is in, where there are zones.
+    /// The participant's zone, if the cluster has zones.
     pub zone: Option<String>,
-    /// The numbers of its events, in order.
+    /// The ids of the participant's events, in ascending order.
     events: Vec<u32>,
 }
 
-/// A recorded run.
+/// A recorded run with its events, node state, client history and outcome.
 #[derive(Debug)]
 pub struct Recording {
-    /// What was run.
+    /// The trace header, which contains the plan and the participant names.
     pub header: Header,
-    /// The clients, then the nodes.
+    /// One lane per participant, with clients before nodes.
     pub lanes: Vec<Lane>,
-    /// What the clients asked and were told.
+    /// The client operations and their results.
     pub operations: Vec<Recorded>,
-    /// How it ended.
+    /// The outcome of the run.
     pub outcome: Outcome,
     events: Events,
     nodes: Vec<Node>,
     texts: Texts,
     sides: Vec<Sides>,
     strikes: Vec<EventId>,
-    /// For each event the place in `effects` where its own begin; one more for the end.
+    /// For each event, the index in `effects` of its first effect. An extra entry marks the end.
     effect_starts: Vec<u32>,
     effects: Vec<u32>,
 }
 
 impl Recording {
-    /// What happened, on one line.
+    /// Returns a one-line description of `event`.
     #[must_use]
     pub fn words(&self, event: &Event) -> String {
         self.whole(event).words()
     }
 
-    /// An event with its text.
+    /// Returns a copy of `event` with its text filled in.
     #[must_use]
     pub fn whole(&self, event: &Event) -> Event {
         Event { text: self.text(event.id).map(Into::into), ..event.clone() }
     }
 
-    /// The text of an event, if it has one.
+    /// Returns the text of an event, if it has any.
     #[must_use]
     pub fn text(&self, id: EventId) -> Option<&str> {
         self.events.text(id).map(|text| self.texts.get(text))
     }
 
-    /// An event without its text, if the run has one of that number.
+    /// Returns the event with the given id, without its text.
     #[must_use]
     pub fn event(&self, id: EventId) -> Option<Event> {
         self.events.get(id)
     }
 
-    /// All events, without their texts.
+    /// Returns all events in order, without their text.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = Event> + ExactSizeIterator {
         self.between(EventId(1), self.last())
     }
 
-    /// The events from one to another, without their texts.
+    /// Returns the events in `first..=last`, without their text.
     pub fn between(
         &self,
         first: EventId,
@@ -87,13 +87,13 @@ impl Recording {
         self.events.between(first, last)
     }
 
-    /// The last event.
+    /// Returns the id of the last event.
     #[must_use]
     pub fn last(&self) -> EventId {
         EventId(self.events.len() as u64)
     }
 
-    /// The violation, if a promise was broken.
+    /// Returns the violation, if the run violated a property.
     #[must_use]
     pub fn violation(&self) -> Option<&Violation> {
         match &self.outcome.ending {
@@ -102,7 +102,7 @@ impl Recording {
         }
     }
 
-    /// How it ended, in words.
+    /// Describes how the run ended, as a phrase that completes "the run ended ...".
     #[must_use]
     pub fn ending(&self) -> String {
         match &self.outcome.ending {
@@ -113,13 +113,13 @@ impl Recording {
         }
     }
 
-    /// Whether anybody is in a zone.
+    /// Returns true if any participant is assigned to a zone.
     #[must_use]
     pub fn has_zones(&self) -> bool {
         self.lanes.iter().any(|lane| lane.zone.is_some())
     }
 
-    /// The lane of a participant; an operator has none.
+    /// Returns the lane index of a participant. The operator has no lane.
     #[must_use]
     pub fn lane_of(&self, id: NodeId) -> Option<usize> {
         let clients = self.header.clients.len();
@@ -130,19 +130,20 @@ impl Recording {
         (lane < count).then_some(lane)
     }
 
-    /// The lane on which an event happened.
+    /// Returns the index of the lane on which `event` occurred.
     #[must_use]
     pub fn lane(&self, event: &Event) -> Option<usize> {
         event.place.and_then(|place| self.lane_of(place))
     }
 
-    /// What a participant is called.
+    /// Returns the name of a participant.
     #[must_use]
     pub fn name(&self, id: NodeId) -> &str {
         self.lane_of(id).map_or("operator", |lane| &self.lanes[lane].name)
     }
 
-    /// Where an event happened, in words: `n1 -> c1` for a message.
+    /// Returns the name of the event's participant, or the sender and receiver of a message, such
+    /// as `n1 -> c1`.
     #[must_use]
     pub fn place(&self, event: &Event) -> String {
         match (event.kind, event.place) {
@@ -154,7 +155,7 @@ impl Recording {
         }
     }
 
-    /// The event before this one on its lane.
+    /// Returns the last event on `lane` before `event`.
     #[must_use]
     pub fn lane_before(&self, lane: usize, event: EventId) -> Option<EventId> {
         let events = &self.lanes[lane].events;
@@ -162,7 +163,7 @@ impl Recording {
         before.checked_sub(1).map(|index| EventId(u64::from(events[index])))
     }
 
-    /// The event after this one on a lane.
+    /// Returns the first event on `lane` after `event`.
     #[must_use]
     pub fn lane_after(&self, lane: usize, event: EventId) -> Option<EventId> {
         let events = &self.lanes[lane].events;
@@ -170,7 +171,7 @@ impl Recording {
         events.get(after).map(|other| EventId(u64::from(*other)))
     }
 
-    /// What an event brought about, in order.
+    /// Returns the events directly caused by `event`, in order.
     pub fn effects(&self, event: EventId) -> impl Iterator<Item = EventId> + use<'_> {
         let index = event.0 as usize;
         let range = match self.effect_starts.get(index..index + 2) {
@@ -180,56 +181,58 @@ impl Recording {
         self.effects[range].iter().map(|effect| EventId(u64::from(*effect)))
     }
 
-    /// Events of faults: they began, turned, ended, crashed or paused somebody.
+    /// Returns the fault-related events, such as the start and end of a fault, crashes, restarts
+    /// and pauses.
     #[must_use]
     pub fn strikes(&self) -> &[EventId] {
         &self.strikes
     }
 
-    /// The last event at or before an instant.
+    /// Returns the last event at or before time `at`.
     #[must_use]
     pub fn at_time(&self, at: Time) -> EventId {
         let next = Time::from_nanos(at.as_nanos().saturating_add(1));
         EventId((self.before(next) as u64).max(1))
     }
 
-    /// How many events there are before an instant.
+    /// Returns the number of events before time `at`.
     #[must_use]
     pub fn before(&self, at: Time) -> usize {
         self.events.before(at)
     }
 
-    /// When the last event happened.
+    /// Returns the time of the last event.
     #[must_use]
     pub fn end(&self) -> Time {
         self.event(self.last()).map_or(Time::ZERO, |event| event.at)
     }
 
-    /// Whether a node runs after an event.
+    /// Returns whether a node is up, paused or down after event `at`.
     #[must_use]
     pub fn status(&self, node: usize, at: EventId) -> Status {
         self.nodes[node].status.at(at).copied().unwrap_or(Status::Down)
     }
 
-    /// The role that a node showed last.
+    /// Returns a node's role after event `at`, or an empty string if the node has reported none.
     #[must_use]
     pub fn role(&self, node: usize, at: EventId) -> &str {
         self.nodes[node].role.at(at).map_or("", |role| role)
     }
 
-    /// The names of the fields that a node ever shows.
+    /// Returns the names of all fields that appear in a node's view during the run.
     pub fn field_names(&self, node: usize) -> impl Iterator<Item = &str> {
         self.nodes[node].fields.iter().map(|(name, _)| name.as_ref())
     }
 
-    /// A field that a node showed last.
+    /// Returns the value of a node's field after event `at`.
     #[must_use]
     pub fn field(&self, node: usize, name: &str, at: EventId) -> Option<&str> {
         let (_, track) = self.nodes[node].fields.iter().find(|(known, _)| **known == *name)?;
         track.at(at).copied().flatten().map(|text| self.texts.get(text))
     }
 
-    /// The nearest change of a field, or of the role if `field` is none, of one node.
+    /// Returns the next or previous event at which a node's field changed. If `field` is `None`,
+    /// looks for a role change.
     #[must_use]
     pub fn change(
         &self,
@@ -246,19 +249,19 @@ impl Recording {
         if later { track.next(from) } else { track.previous(from) }
     }
 
-    /// What a node showed otherwise with an event of its own: `role`, and the names of fields.
+    /// Returns the names of the fields that `event` changed on its node, including `role`.
     pub fn changed(&self, event: &Event) -> impl Iterator<Item = &str> {
         let (id, place) = (event.id, event.place.filter(|place| !place.is_client()));
         let node = place.and_then(|place| self.nodes.get(place.index()));
         node.into_iter().flat_map(move |node| node.changed(id))
     }
 
-    /// All roles that a node took, each with the event that brought it.
+    /// Returns every role change of a node, as pairs of event and new role.
     pub fn roles(&self, node: usize) -> impl Iterator<Item = (EventId, &str)> {
         self.nodes[node].role.changes().map(|(event, role)| (event, role.as_ref()))
     }
 
-    /// All values that a field took.
+    /// Returns every change of a node's field, as pairs of event and new value.
     pub fn values(
         &self,
         node: usize,
@@ -269,7 +272,7 @@ impl Recording {
         changes.map(move |(event, value)| (event, value.map(|text| self.texts.get(text))))
     }
 
-    /// The letters of the sides on which a participant is after an event.
+    /// Returns the labels of the partition sides that a participant is on after event `at`.
     #[must_use]
     pub fn side(&self, id: NodeId, at: EventId) -> &str {
         let after = self.sides.partition_point(|sides| sides.event <= at);
@@ -278,14 +281,14 @@ impl Recording {
         found.map_or("", |(_, letters)| letters)
     }
 
-    /// Whether anybody is on a side after an event.
+    /// Returns true if the network is partitioned after event `at`.
     #[must_use]
     pub fn is_cut(&self, at: EventId) -> bool {
         let after = self.sides.partition_point(|sides| sides.event <= at);
         after.checked_sub(1).is_some_and(|index| !self.sides[index].sides.is_empty())
     }
 
-    /// The operation that began or ended with an event.
+    /// Returns the operation that was invoked or completed at `event`.
     #[must_use]
     pub fn operation(&self, event: EventId) -> Option<&Recorded> {
         let of = |other: &&Recorded| other.invoked == event || other.completed == Some(event);
@@ -293,7 +296,7 @@ impl Recording {
     }
 }
 
-/// Gathers the lines of a trace.
+/// Assembles a [`Recording`] from the lines of a trace.
 #[derive(Debug)]
 pub(crate) struct Gathering {
     header: Header,
@@ -330,7 +333,7 @@ impl Gathering {
         }
     }
 
-    /// Takes the next line; an error says what is wrong with it.
+    /// Adds the next line of the trace. Returns an error message if the line is invalid.
     pub(crate) fn line(&mut self, line: Line) -> Result<(), String> {
         if self.outcome.is_some() {
             return Err("nothing may follow the outcome".to_string());
@@ -400,7 +403,7 @@ impl Gathering {
     }
 }
 
-/// Who is in which zone, if there are any.
+/// Returns the roster that maps participants to zones, or `None` if the cluster has no zones.
 fn zones(header: &Header) -> Option<Roster> {
     let letters =
         |name: &String| name.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_string();
@@ -411,7 +414,8 @@ fn zones(header: &Header) -> Option<Roster> {
     (!roster.zones().is_empty()).then_some(roster)
 }
 
-/// The effects of all events in one list, and where those of each begin.
+/// Builds the index from causes to effects. Returns each event's start offset and the flat list of
+/// all effects.
 fn effects(events: &Events) -> (Vec<u32>, Vec<u32>) {
     let mut starts = vec![0_u32; events.len() + 2];
     for cause in events.causes() {
@@ -420,7 +424,7 @@ fn effects(events: &Events) -> (Vec<u32>, Vec<u32>) {
     for index in 1..starts.len() {
         starts[index] += starts[index - 1];
     }
-    // From the last to the first, so that each place is where its own begin in the end.
+    // Fill the list in reverse, so that each offset ends up pointing at its event's first effect.
     let mut effects = vec![0_u32; events.len()];
     for (index, cause) in events.causes().enumerate().rev() {
         let place = &mut starts[cause as usize];
@@ -444,28 +448,28 @@ fn is_strike(kind: EventKind) -> bool {
     )
 }
 
-/// Takes a run down while it goes on.
+/// Builds a [`Recording`] from a run while it executes.
 #[derive(Debug)]
 pub struct Taker {
-    /// Of the sides; events and views are taken as they come.
+    /// Used only to track partition sides. Events and views go directly to the assembler.
     recorder: Recorder,
     gathering: Gathering,
-    /// What the node of the last event showed.
+    /// Reusable buffer for the view of the current event's node.
     shown: View,
 }
 
 impl Taker {
-    /// Takes down a run of `plan`, whose protocol has these kinds of node.
+    /// Creates a builder for a run of `plan`. `kinds` lists the protocol's node kinds.
     #[must_use]
     pub fn new(plan: &Plan, kinds: &[&str]) -> Taker {
         let gathering = Gathering::new(Header::new(plan, kinds));
         Taker { recorder: Recorder::new(usize::MAX), gathering, shown: View::default() }
     }
 
-    /// The run as it was.
+    /// Returns the finished recording, with the history and outcome from `report`.
     ///
     /// # Errors
-    /// Nothing happened in it.
+    /// Returns an error if the run had no events.
     pub fn finish(mut self, report: Report) -> Result<Recording, String> {
         self.gathering.operations = report.history;
         self.gathering.outcome = Some(report.outcome);
@@ -475,7 +479,7 @@ impl Taker {
 
 impl Reader for Taker {
     fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        let readable = "what happens in a run can be read";
+        let readable = "a live run produces a valid trace";
         self.gathering.event(event).expect(readable);
         self.recorder.sides(event, scene);
         for line in self.recorder.lines.drain(..) {

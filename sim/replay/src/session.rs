@@ -1,4 +1,5 @@
-//! Several runs side by side: the one that was opened, and those with something otherwise.
+//! An interactive replay session, which holds the original run and the what-if runs derived from
+//! it.
 
 use crate::keys::{Key, Reply, press, settle};
 use crate::recording::Recording;
@@ -9,20 +10,20 @@ use squall_engine::ids::EventId;
 use std::mem::discriminant;
 use std::rc::Rc;
 
-/// The runs that are looked at.
+/// An interactive replay of a run and its what-if runs.
 pub struct Session<'a> {
     runs: Vec<Opened>,
     here: usize,
     runner: Option<&'a mut dyn Runner>,
-    /// Opens the first run with a runner.
+    /// The command that reopens the original run with a runner available.
     command: Option<String>,
 }
 
-/// A run, and where somebody stands in it.
+/// An open run and its view state.
 struct Opened {
     recording: Rc<Recording>,
     view: View,
-    /// The run of which it is a what-if.
+    /// Index of the run that this what-if run was derived from.
     parent: usize,
     saved: Option<Saved>,
 }
@@ -34,7 +35,8 @@ impl std::fmt::Debug for Session<'_> {
 }
 
 impl<'a> Session<'a> {
-    /// One run; without a runner it is but a trace.
+    /// Creates a session for one run. Without a runner, actions that rerun the plan are
+    /// unavailable.
     #[must_use]
     pub fn new(
         recording: Recording,
@@ -50,19 +52,19 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Sets the command that is suggested when a key needs the protocol's code, and there is no
+    /// Sets the command to suggest when an action needs the protocol's code but the session has no
     /// runner.
     pub fn suggest_command(&mut self, command: String) {
         self.command = Some(command);
     }
 
-    /// The run that is looked at.
+    /// Returns the recording of the current run.
     #[must_use]
     pub fn recording(&self) -> &Recording {
         &self.runs[self.here].recording
     }
 
-    /// How it is looked at.
+    /// Returns the view state of the current run.
     #[must_use]
     pub fn view(&self) -> &View {
         &self.runs[self.here].view
@@ -73,18 +75,21 @@ impl<'a> Session<'a> {
         (recording, view)
     }
 
-    /// Takes a key; what it asks for and has not been done is the reply.
+    /// Applies a key press to the current view, and returns the action that the caller must still
+    /// perform.
     pub fn press(&mut self, key: Key, page: u16) -> Reply {
         let (recording, view) = self.parts();
         press(recording, view, key, page)
     }
 
-    /// No key has come for a while: what waits for a second one is done.
+    /// Treats a pending digit as a panel number, after no further key has arrived in time. Returns
+    /// true if the view changed.
     pub fn settle(&mut self) -> bool {
         settle(self.parts().1)
     }
 
-    /// Does what takes running something, or another run; other replies are handed back.
+    /// Performs the actions that need the runner or switch runs. Returns all other actions to the
+    /// caller.
     pub fn perform(&mut self, reply: Reply) -> Reply {
         match reply {
             Reply::Run(change) => self.try_it(&change),
@@ -119,7 +124,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Opens a run beside the one it comes from, where the two part.
+    /// Opens a what-if run, with the cursor at the first event that differs from the parent run.
     fn open(&mut self, tried: Tried) {
         let (old, view) = (&self.runs[self.here].recording, &self.runs[self.here].view);
         let new = tried.recording;
@@ -136,7 +141,8 @@ impl<'a> Session<'a> {
         self.here = self.runs.len() - 1;
     }
 
-    /// From a what-if to where it came from; from there to the last one.
+    /// Switches from a what-if run to its parent, or from the original run to the latest what-if
+    /// run.
     fn other(&mut self) {
         let last = self.runs.len() - 1;
         if last == 0 {
@@ -156,7 +162,8 @@ impl<'a> Session<'a> {
         self.remark(told);
     }
 
-    /// The file of the present run, which is written if it was not; or why it cannot be.
+    /// Saves the plan of the current run unless it is already saved, and returns the saved file's
+    /// details.
     fn kept(&mut self) -> Result<Saved, String> {
         if let Some(saved) = &self.runs[self.here].saved {
             return Ok(saved.clone());
@@ -171,7 +178,8 @@ impl<'a> Session<'a> {
         Ok(saved)
     }
 
-    /// The command that opens this moment; the plan of a what-if is kept for it.
+    /// Copies the command that opens the run at the cursor. A what-if run is saved first, so that
+    /// the command can refer to its file.
     fn copy(&mut self) -> Reply {
         if self.view().what_if.is_some()
             && let Err(why) = self.kept()
@@ -190,13 +198,14 @@ impl<'a> Session<'a> {
             return self.remark("no violation, so there is no story".to_string());
         }
         if !view.story && view.findings.is_none() {
-            // A bare trace, and what takes too long, tell what led to it.
+            // If there is no runner or the analysis takes too long, fall back to the events that
+            // led to the violation.
             let found = self.runner.as_mut().map(|runner| runner.findings(recording));
             match found {
                 Some(Ok(findings)) => view.findings = Some(Rc::new(findings)),
                 Some(Err(why)) => view.remark = Some(why),
                 None => {
-                    view.remark = Some("a trace shows what led to it, not what was needed".into())
+                    view.remark = Some("a trace shows the violation's causes, but not which of them were needed".into())
                 }
             }
         }
@@ -205,9 +214,10 @@ impl<'a> Session<'a> {
     }
 }
 
-/// The first event that is not the same in two runs.
+/// Returns the first event at which two runs differ.
 fn parting(old: &Recording, new: &Recording) -> Option<EventId> {
-    // The place of a fault in the plan is no part of what happened.
+    // Compare only the variant of the event kind, because a fault's index may differ between the
+    // two plans.
     let same = |(one, other): &(Event, Event)| {
         (one.at, one.place, one.cause) == (other.at, other.place, other.cause)
             && discriminant(&one.kind) == discriminant(&other.kind)
@@ -218,7 +228,7 @@ fn parting(old: &Recording, new: &Recording) -> Option<EventId> {
     (common < new.last().0).then_some(EventId(common + 1))
 }
 
-/// Whether the violation remains.
+/// Formats a message that says whether the violation still occurs in the what-if run.
 fn verdict(old: &Recording, new: &Recording, share: &Option<(u32, u32)>) -> String {
     let share = share
         .map(|(failing, runs)| format!("{failing} of {runs} random continuations still fail; "));

@@ -1,20 +1,21 @@
-//! Whether a node runs, as the events of its lane say.
+//! The status of a node (up, paused or down), derived from its events.
 
 use squall_engine::event::EventKind;
 
-/// Whether a participant runs.
+/// Whether a node is up, paused or down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It runs.
+    /// The node is running.
     Up,
-    /// It was paused.
+    /// The node is paused.
     Paused,
-    /// It has crashed, or has not booted yet.
+    /// The node has crashed or has not booted yet.
     Down,
 }
 
 impl Status {
-    /// The status that an event at a node leaves it in, if it changes that.
+    /// Returns a node's status after an event of the given kind, or `None` if the event does not
+    /// affect the status.
     #[must_use]
     pub fn after(kind: EventKind) -> Option<Status> {
         match kind {

@@ -1,8 +1,8 @@
-//! The events that tell how a run went wrong: the violation and its witnesses, what led to each of
-//! them, the faults and the changes of role before.
+//! Selects the events that explain a violation: the violation and its witnesses, their causes, and
+//! the preceding faults and role changes.
 //!
-//! The invariant: every event of the story stands in the recording, and none is later than the
-//! violation and its witnesses. The violation and its witnesses are always among them.
+//! Invariant: the story always includes the violation and its witnesses, and no later event. Every
+//! story event exists in the recording.
 
 use crate::recording::Recording;
 use squall_engine::event::{Event, EventKind};
@@ -10,12 +10,13 @@ use squall_engine::ids::EventId;
 use std::collections::BTreeSet;
 use std::iter::successors;
 
-/// How many causes of the violation, and of each witness, are told.
+/// Maximum number of causes to include for the violation and for each witness.
 const CAUSES: usize = 6;
-/// How many changes of role, and how many faults, are told.
+/// Maximum number of events to include from each category, such as role changes or faults.
 const TURNS: usize = 6;
 
-/// The story of a run, in order; empty if nothing went wrong.
+/// Returns the events that explain the run's violation, in order. The list is empty if there is no
+/// violation.
 #[must_use]
 pub fn story(recording: &Recording) -> Vec<EventId> {
     let Some(violation) = recording.violation() else { return Vec::new() };
@@ -28,7 +29,7 @@ pub fn story(recording: &Recording) -> Vec<EventId> {
     let roles = nodes.clone().flat_map(|node| recording.roles(node).skip(1));
     told.extend(latest(roles.map(|(event, _)| event), last));
     if violation.witnesses.is_empty() {
-        // Nobody says where it went wrong: how the nodes came to show what they show.
+        // Without witnesses, fall back to the events that last changed the nodes' fields.
         let fields =
             nodes.flat_map(|node| recording.field_names(node).map(move |name| (node, name)));
         let after = EventId(last.0 + 1);
@@ -38,7 +39,8 @@ pub fn story(recording: &Recording) -> Vec<EventId> {
     let struck = |id: &EventId| recording.event(*id).filter(|event| tells(recording, event));
     let struck: Vec<Event> = recording.strikes().iter().filter_map(struck).collect();
     told.extend(latest(struck.iter().map(|event| event.id), last));
-    // A node may have lost what it knew between two of these events, however long ago.
+    // A node may have lost state between two key events, so also include the faults on those nodes,
+    // however old.
     let places: Vec<_> = ends.iter().filter_map(|end| recording.event(*end)?.place).collect();
     let own = struck.iter().filter(|event| event.place.is_some_and(|at| places.contains(&at)));
     let own = own.map(|event| event.id).filter(|event| ends.first() < Some(event));
@@ -46,7 +48,7 @@ pub fn story(recording: &Recording) -> Vec<EventId> {
     told.into_iter().collect()
 }
 
-/// What led to an event, the latest first, back to what a client asked.
+/// Returns the chain of causes of an event, latest first, stopping at a client invocation.
 fn led_to(recording: &Recording, end: EventId) -> impl Iterator<Item = EventId> {
     let cause = |event: &Event| match event.kind {
         EventKind::Invoke => None,
@@ -56,8 +58,8 @@ fn led_to(recording: &Recording, end: EventId) -> impl Iterator<Item = EventId> 
     causes.filter(|event| tells(recording, event)).map(|event| event.id)
 }
 
-/// Whether an event says anything: a timer that only goes round does not, nor does a fault that
-/// the next event tells, of the node that crashes.
+/// Returns true if `event` is worth including in the story. Excludes timers that change no state,
+/// and fault starts that are already represented by a crash or pause event.
 fn tells(recording: &Recording, event: &Event) -> bool {
     let brings = |id| recording.event(id).is_some_and(|effect| is_down(effect.kind));
     match event.kind {
@@ -74,7 +76,7 @@ fn is_down(kind: EventKind) -> bool {
     matches!(kind, EventKind::Crash | EventKind::Pause)
 }
 
-/// The latest few of some events until the last.
+/// Returns the latest `MAX_PER_CATEGORY` events at or before `last`.
 fn latest(events: impl Iterator<Item = EventId>, last: EventId) -> impl Iterator<Item = EventId> {
     let events: BTreeSet<EventId> = events.filter(|event| *event <= last).collect();
     events.into_iter().rev().take(TURNS)

@@ -1,7 +1,6 @@
-//! The terminal: keys and sizes in, pictures out.
+//! The terminal front end, which reads key, mouse and resize events and draws frames.
 //!
-//! The invariant: however it ends, by a key, an error, a panic or a signal, the terminal is as it
-//! was found.
+//! Invariant: the terminal is restored on every exit path, including errors, panics and signals.
 
 use crate::export::{Format, export};
 use crate::keys::{Key, Reply};
@@ -29,36 +28,37 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How the terminal is used.
+/// Options for the terminal viewer.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Colours and glyphs.
+    /// The colour and glyph settings.
     pub look: Look,
-    /// Whether the mouse is listened to.
+    /// Whether to capture mouse input.
     pub mouse: bool,
 }
 
-/// How long a key is waited for before the screen lives on: played events, the first hint.
+/// Input poll timeout. Each timeout advances playback and the viewer's timers by one tick.
 const TICK: Duration = Duration::from_millis(50);
-/// Ticks for which the first line stays.
+/// Number of ticks for which the initial status message stays visible.
 const GREETING: u32 = 60;
 
-/// Ticks after which a digit was the number of a panel.
+/// Number of idle ticks after which a typed digit is treated as a panel number.
 const SETTLED: u32 = 5;
 
-/// Whether the terminal is in our hands: one process has one.
+/// Whether the viewer currently controls the terminal. The flag is global because a process has
+/// only one terminal.
 static OURS: AtomicBool = AtomicBool::new(false);
 
-/// How many columns the terminal has, if there is one.
+/// Returns the width of the terminal in columns, or `None` if there is no terminal.
 #[must_use]
 pub fn columns() -> Option<u16> {
     crossterm::terminal::size().ok().map(|(columns, _)| columns).filter(|columns| *columns > 0)
 }
 
-/// Walks through runs until the reader has enough.
+/// Runs the interactive viewer until the user quits.
 ///
 /// # Errors
-/// The terminal refuses.
+/// Returns an error if terminal I/O fails.
 pub fn show(session: &mut Session<'_>, options: Options) -> io::Result<()> {
     let (ended, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
     let heeding = heed(&ended, &done)?;
@@ -67,7 +67,8 @@ pub fn show(session: &mut Session<'_>, options: Options) -> io::Result<()> {
     let runs = Arc::new(AtomicBool::new(false));
     let running = Arc::clone(&runs);
     set_hook(Box::new(move |panic| {
-        // What panics in a run is part of that run, and the screen goes on.
+        // A panic inside a simulation is part of that run's outcome, so the viewer keeps the
+        // terminal.
         if !running.load(Ordering::Relaxed) {
             leave();
         }
@@ -85,12 +86,13 @@ pub fn show(session: &mut Session<'_>, options: Options) -> io::Result<()> {
     worked
 }
 
-/// How long after a signal the screen has to come to its end.
+/// Time that the viewer has to exit cleanly after a signal.
 const GRACE: Duration = Duration::from_millis(500);
 
-/// Lets a signal end the screen. Whoever reads from a terminal that is gone reads for ever: if the
-/// screen has not come to its end in time, the process does.
-#[expect(clippy::disallowed_methods, reason = "it listens for signals and is no part of a run")]
+/// Spawns a thread that stops the viewer on SIGTERM, SIGHUP or SIGINT. A read from a closed
+/// terminal can block forever, so the thread terminates the process if the viewer does not exit in
+/// time.
+#[expect(clippy::disallowed_methods, reason = "the signal thread is not part of a run")]
 fn heed(ended: &Arc<AtomicBool>, done: &Arc<AtomicBool>) -> io::Result<Handle> {
     let mut signals = Signals::new([SIGTERM, SIGHUP, SIGINT])?;
     let handle = signals.handle();
@@ -102,7 +104,7 @@ fn heed(ended: &Arc<AtomicBool>, done: &Arc<AtomicBool>) -> io::Result<Handle> {
             if !done.load(Ordering::Relaxed) {
                 restore();
                 cleanup::run();
-                // What cannot be ended as the signal would is ended otherwise.
+                // If the signal's default action does not terminate the process, exit explicitly.
                 let _ = emulate_default_handler(signal);
                 std::process::exit(1);
             }
@@ -111,7 +113,7 @@ fn heed(ended: &Arc<AtomicBool>, done: &Arc<AtomicBool>) -> io::Result<Handle> {
     Ok(handle)
 }
 
-/// The terminal in our hands, which is given back when this is dropped.
+/// A guard that restores the terminal when dropped.
 struct Left;
 
 impl Drop for Left {
@@ -133,8 +135,10 @@ fn enter(options: Options) -> io::Result<Left> {
     Ok(left)
 }
 
-/// Gives the terminal back, if it is in our hands, from any thread: standard output may be locked
-/// by the one that shows the screen. What cannot be done any more, nobody is left to be told.
+/// Restores the terminal if the viewer controls it.
+///
+/// Any thread may call this function. It writes to `/dev/tty`, because the viewer's thread may hold
+/// the stdout lock. Errors are ignored, since there is nowhere to report them.
 pub fn restore() {
     if OURS.load(Ordering::Relaxed) {
         match File::options().write(true).open("/dev/tty") {
@@ -158,10 +162,10 @@ struct Desk<'a, 'b> {
     session: &'a mut Session<'b>,
     options: Options,
     page: u16,
-    /// How long it has been open, and without a key.
+    /// Number of ticks since the viewer was opened.
     ticks: u32,
     quiet: u32,
-    /// Whether the protocol's code runs.
+    /// Whether protocol code is currently executing.
     runs: Arc<AtomicBool>,
 }
 
@@ -198,7 +202,7 @@ impl Desk<'_, '_> {
         Ok(())
     }
 
-    /// Time goes by: whether anything is to be shown.
+    /// Advances playback and timers by one tick. Returns true if the screen needs a redraw.
     fn tick(&mut self) -> bool {
         self.ticks = self.ticks.saturating_add(1);
         self.quiet = self.quiet.saturating_add(1);
@@ -213,7 +217,8 @@ impl Desk<'_, '_> {
         settled || greeted || playing > 0
     }
 
-    /// Takes what the terminal says; none at the end.
+    /// Handles a terminal event. Returns whether the screen needs a redraw, or `None` if the user
+    /// quit.
     fn take(&mut self, event: Event, screen: &mut Screen) -> io::Result<Option<bool>> {
         let key = match event {
             Event::Key(key) if key.kind != KeyEventKind::Release => key_of(key.code, key.modifiers),
@@ -242,7 +247,8 @@ impl Desk<'_, '_> {
             Reply::Suspend => {
                 leave();
                 emulate_default_handler(SIGTSTP)?;
-                // It is given back when all ends.
+                // The guard held by `run_viewer` restores the terminal on exit, so leak this second
+                // guard.
                 std::mem::forget(enter(self.options)?);
                 screen.clear()?;
             }
@@ -252,7 +258,7 @@ impl Desk<'_, '_> {
         Ok(Some(true))
     }
 
-    /// Writes what is on the screen to a file that was not there.
+    /// Exports the screen or the causal past to a new file. Never overwrites an existing file.
     fn save(&mut self, form: Export, size: (u16, u16)) {
         let (recording, view) = (self.session.recording(), self.session.view());
         let drawn = || picture(recording, view, size, self.options.look);
@@ -262,7 +268,7 @@ impl Desk<'_, '_> {
             Export::Svg => ("svg", as_svg(&drawn()).into_bytes()),
             Export::Mermaid => {
                 let mut bytes = Vec::new();
-                export(recording, Format::Mermaid, at, &mut bytes).expect("memory takes all");
+                export(recording, Format::Mermaid, at, &mut bytes).expect("writing to memory cannot fail");
                 ("mmd", bytes)
             }
         };
@@ -290,7 +296,7 @@ impl Desk<'_, '_> {
     }
 }
 
-/// Puts a text on the clipboard, as terminals offer it (OSC 52).
+/// Copies `text` to the clipboard with the OSC 52 escape sequence.
 fn copy(text: &str) -> io::Result<()> {
     let mut out = stdout();
     write!(out, "\x1b]52;c;{}\x07", base64(text.as_bytes()))?;

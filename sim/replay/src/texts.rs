@@ -1,28 +1,26 @@
-//! Texts of a recording, one after another in one piece of memory: millions of small pieces would
-//! take longer to come by than the run.
+//! A pool that stores the strings of a recording in one contiguous buffer. Millions of small
+//! allocations would take longer than the run itself.
 //!
-//! The invariant: a text stays where it was put, and is known by its number. What was said a short
-//! while ago is not put there again: a message goes to several, and most of what nodes show is
-//! shown by others too.
+//! Strings are identified by id, and their offsets never change. Recently added strings are
+//! deduplicated, because messages are often broadcast and nodes often have the same field values.
 
 use squall_engine::digest::FixedHasher;
 use std::hash::Hasher;
 use std::num::NonZeroU32;
 
-/// How many texts are known again.
+/// Number of slots in the deduplication cache.
 const RECENT: usize = 1 << 10;
 
-/// The number of a text, from 1.
+/// The id of a pooled string, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Text(NonZeroU32);
 
-/// The texts.
 #[derive(Debug)]
 pub(crate) struct Texts {
     all: String,
-    /// Where each begins, and where the next one will.
+    /// The start offset of each string, followed by the end of the buffer.
     starts: Vec<usize>,
-    /// Texts of late, each at the place that its hash names.
+    /// Direct-mapped cache of recently added strings, indexed by hash.
     recent: Vec<Option<Text>>,
 }
 
@@ -41,7 +39,7 @@ impl Texts {
             return known;
         }
         let number = u32::try_from(self.starts.len()).ok().and_then(NonZeroU32::new);
-        let new = Text(number.expect("so many texts are in no memory"));
+        let new = Text(number.expect("string ids fit in a u32"));
         self.all.push_str(text);
         self.starts.push(self.all.len());
         self.recent[place] = Some(new);

@@ -1,14 +1,14 @@
-//! What nodes showed, field by field: each field is a track of the values that it took.
+//! Stores the history of each node's view, as one track of value changes per field.
 //!
-//! The invariant: a track holds changes alone, in the order of their events, so memory grows with
-//! what changed; the value at an event is the last one at or before it.
+//! Invariant: a track stores only changes, in event order, so memory use is proportional to the
+//! number of changes. The value at an event is the last value recorded at or before that event.
 
 use crate::status::Status;
 use crate::texts::{Text, Texts};
 use squall_engine::ids::EventId;
 use squall_engine::view::View;
 
-/// The values that something took, each with the event that brought it.
+/// The successive values of one field, each paired with the id of the event that set it.
 #[derive(Clone, Debug)]
 pub(crate) struct Track<T>(Vec<(u32, T)>);
 
@@ -19,50 +19,50 @@ impl<T> Default for Track<T> {
 }
 
 impl<T: PartialEq> Track<T> {
-    /// Notes a value, if it is another than before.
+    /// Records `value` if it differs from the previous value.
     pub(crate) fn note(&mut self, event: EventId, value: T) {
         if self.0.last().is_none_or(|(_, last)| *last != value) {
             self.0.push((event.0 as u32, value));
         }
     }
 
-    /// The value that it took last.
+    /// Returns the most recently recorded value.
     pub(crate) fn last(&self) -> Option<&T> {
         self.0.last().map(|(_, value)| value)
     }
 
-    /// The value after an event.
+    /// Returns the value immediately after `event`.
     pub(crate) fn at(&self, event: EventId) -> Option<&T> {
         let after = self.after(event);
         after.checked_sub(1).map(|index| &self.0[index].1)
     }
 
-    /// The first change after an event.
+    /// Returns the first change after `event`.
     pub(crate) fn next(&self, event: EventId) -> Option<EventId> {
         self.0.get(self.after(event)).map(|(at, _)| EventId(u64::from(*at)))
     }
 
-    /// The last change before an event.
+    /// Returns the last change before `event`.
     pub(crate) fn previous(&self, event: EventId) -> Option<EventId> {
         let before = self.0.partition_point(|(at, _)| u64::from(*at) < event.0);
         before.checked_sub(1).map(|index| EventId(u64::from(self.0[index].0)))
     }
 
-    /// All changes.
     pub(crate) fn changes(&self) -> impl Iterator<Item = (EventId, &T)> {
         self.0.iter().map(|(at, value)| (EventId(u64::from(*at)), value))
     }
 
-    /// How many changes there are until an event, and at it.
+    /// Returns the number of changes at or before `event`.
     fn after(&self, event: EventId) -> usize {
         self.0.partition_point(|(at, _)| u64::from(*at) <= event.0)
     }
 }
 
-/// A field that a node showed: its name, and its text as long as it was there.
+/// The name and value history of a view field. The value is `None` while the field is absent from
+/// the view.
 pub(crate) type Field = (Box<str>, Track<Option<Text>>);
 
-/// Everything that one node showed.
+/// The status, role and field history of one node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Node {
     pub(crate) status: Track<Status>,
@@ -71,15 +71,15 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Notes what the node showed after an event. Most of it is what it showed before: nothing is
-    /// made of that.
+    /// Records the node's view after `event`. Most values are unchanged, so each is compared before
+    /// anything is allocated.
     pub(crate) fn note(&mut self, event: EventId, view: &View, texts: &mut Texts) {
         if self.role.last().is_none_or(|role| **role != *view.shown_role()) {
             self.role.note(event, view.shown_role().into());
         }
         let mut shown = 0;
         for (name, value) in view.fields() {
-            // Fields come in the same order every time.
+            // Fast path: fields usually appear in the same order in every view.
             let expected = self.fields.get(shown).is_some_and(|(known, _)| **known == *name);
             let at = if expected { shown } else { self.place(name) };
             let track = &mut self.fields[at].1;
@@ -99,7 +99,7 @@ impl Node {
         }
     }
 
-    /// What changed with an event: `role`, and the names of fields.
+    /// Returns the names of the fields that changed at `event`, including `role`.
     pub(crate) fn changed(&self, event: EventId) -> impl Iterator<Item = &str> {
         let before = EventId(event.0.saturating_sub(1));
         let role = (self.role.next(before) == Some(event)).then_some("role");
@@ -108,7 +108,7 @@ impl Node {
         role.into_iter().chain(fields.map(|(name, _)| name.as_ref()))
     }
 
-    /// The place of a field, which is new if it was never shown.
+    /// Returns the index of the named field, adding the field if it is new.
     fn place(&mut self, name: &str) -> usize {
         let known = self.fields.iter().position(|(known, _)| **known == *name);
         known.unwrap_or_else(|| {

@@ -1,8 +1,9 @@
-//! Keys as text: `hh<Enter>` for two characters and a key with a name.
+//! Parses key sequences in Vim-style notation. For example, `hh<Enter>` is `h` twice followed by
+//! Enter.
 
 use crate::keys::Key;
 
-/// The keys with names.
+/// The keys that are written by name in angle brackets.
 const NAMED: [(&str, Key); 15] = [
     ("Esc", Key::Escape),
     ("Enter", Key::Enter),
@@ -21,10 +22,10 @@ const NAMED: [(&str, Key); 15] = [
     ("lt", Key::Char('<')),
 ];
 
-/// Reads keys; `<C-d>` is one with the control key.
+/// Parses a key sequence such as `5j<Enter>`. `<C-d>` stands for Ctrl-d.
 ///
 /// # Errors
-/// A name between `<` and `>` that no key has.
+/// Returns an error if a name between `<` and `>` is not a known key.
 pub fn keys(text: &str) -> Result<Vec<Key>, String> {
     let mut keys = Vec::new();
     let mut rest = text;

@@ -1,7 +1,7 @@
-//! Checks each line of a trace file against the header and the lines before it.
+//! Validates each line of a trace file against the header and the preceding lines.
 //!
-//! The rest of this crate indexes by participant, fault and event, and subtracts times, without
-//! checking again.
+//! The rest of this crate relies on this validation: it indexes by participant, fault and event,
+//! and subtracts times, without further checks.
 
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
@@ -13,14 +13,15 @@ use squall_engine::sim::{Progress, Stats};
 use squall_engine::trace::{Header, Line, Recorded};
 use std::fmt::Display;
 
-/// The longest duration that a scenario can state.
+/// The longest duration that a scenario can specify, in nanoseconds.
 const TIME_MAX: u64 = i64::MAX as u64;
-/// The largest count in a window of time: far beyond any run, and small enough to add up.
+/// The largest valid count in a time window. The limit exceeds any real run, but is low enough that
+/// sums cannot overflow.
 const COUNT_MAX: u64 = 1 << 40;
-/// The longest name of a participant, in bytes. Names are used as column widths.
+/// Maximum length of a participant's name, in bytes. Name lengths determine column widths.
 const NAME_MAX: usize = 1_000;
 
-/// What is known of a trace so far.
+/// Validates a trace line by line, tracking the state needed to check the next line.
 #[derive(Debug)]
 pub(crate) struct Validator {
     nodes: usize,
@@ -28,7 +29,7 @@ pub(crate) struct Validator {
     faults: usize,
     last_event: EventId,
     now: Time,
-    /// The event with which the last operation began; `None` before the first operation.
+    /// The invocation event of the previous operation, or `None` before the first operation.
     last_invoked: Option<EventId>,
 }
 
@@ -63,10 +64,10 @@ impl Validator {
         })
     }
 
-    /// Checks the next line. The error says what was expected.
+    /// Validates the next line. The error message states the expected and the actual value.
     pub(crate) fn check(&mut self, line: &Line) -> Result<(), String> {
         match line {
-            // A second header is refused when the lines are gathered.
+            // `Gathering` rejects a second header, so no check is needed here.
             Line::Header(_) => Ok(()),
             Line::Event(event) => self.event(event),
             Line::View(shown) => {
@@ -142,7 +143,7 @@ impl Validator {
     }
 
     fn outcome(&self, outcome: &Outcome) -> Result<(), String> {
-        // A run that broke off, by a panic outside its handlers, has lost its count.
+        // A run that was aborted by a panic outside a handler reports an event count of 0.
         let is_counted = outcome.events == self.last_event.0 || outcome.events == 0;
         let expected = format_args!("{}, the number of events above", self.last_event.0);
         ensure(is_counted, "outcome.events", expected, outcome.events)?;
@@ -177,7 +178,7 @@ impl Validator {
         if !id.is_client() {
             return self.node(key, id);
         }
-        // The operator comes after the last client.
+        // The operator's id directly follows the last client's id.
         let (first, last) = (NodeId::client(0).raw(), NodeId::client(self.clients as u32).raw());
         ensure(id.raw() <= last, key, format_args!("a client from {first} to {last}"), id.raw())
     }

@@ -1,4 +1,4 @@
-//! Where somebody stands in a run and what is shown of it: the state of the screen.
+//! The state of the replay viewer: cursor position, selected panel, filters and display settings.
 
 use crate::causality::{Cone, Cones};
 use crate::findings::Findings;
@@ -10,29 +10,29 @@ use squall_engine::ids::EventId;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// The panels, by their numbers.
+/// A panel of the viewer. Variants are ordered by the number key that selects them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Panel {
-    /// What nodes show, and what of it changed.
+    /// The state of each node and its recent changes.
     State,
-    /// The promises.
+    /// The status of each property.
     Invariants,
-    /// The clients' operations.
+    /// The history of client operations.
     History,
-    /// What the storm does.
+    /// The injected and skipped faults.
     Faults,
-    /// Messages in flight.
+    /// The messages in flight at the cursor.
     Net,
-    /// The event under the cursor.
+    /// Details of the event under the cursor.
     Event,
 }
 
 impl Panel {
-    /// All of them, in order.
+    /// All panels, in tab order.
     pub const ALL: [Panel; 6] =
         [Panel::State, Panel::Invariants, Panel::History, Panel::Faults, Panel::Net, Panel::Event];
 
-    /// What it is called.
+    /// Returns the panel's display name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -45,7 +45,7 @@ impl Panel {
         }
     }
 
-    /// What it is called where there is little room.
+    /// Returns the panel's abbreviated name, for small screens.
     #[must_use]
     pub fn short(self) -> &'static str {
         match self {
@@ -55,7 +55,7 @@ impl Panel {
         }
     }
 
-    /// What it shows, and which keys are about it.
+    /// Returns the help text that describes the panel and its keys.
     #[must_use]
     pub fn about(self) -> &'static [&'static str] {
         match self {
@@ -85,21 +85,21 @@ impl Panel {
     }
 }
 
-/// Which events are kept, by how they stand to one of them.
+/// A filter that selects events by their causal relation to a reference event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
-    /// Its causal past.
+    /// Shows the causal past of the reference event.
     Past,
-    /// Its causal future.
+    /// Shows the causal future of the reference event.
     Future,
-    /// Both.
+    /// Shows both the causal past and the causal future.
     Both,
-    /// What knows nothing of it, nor it of them.
+    /// Shows the events that are concurrent with the reference event.
     Concurrent,
 }
 
 impl Keep {
-    /// The word for it on the screen.
+    /// Returns the filter's display name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -111,130 +111,131 @@ impl Keep {
     }
 }
 
-/// What the state is compared with.
+/// The earlier event against which the state panel computes its diff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Base {
-    /// The event before this one.
+    /// The event immediately before the cursor.
     Previous,
-    /// The event before this one on its lane.
+    /// The previous event on the same lane.
     Lane,
-    /// The bookmark that was set last.
+    /// The most recently set bookmark.
     Mark,
-    /// The beginning.
+    /// The first event of the run.
     Start,
 }
 
-/// What is being typed.
+/// The kind of input that the viewer is prompting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Asks {
-    /// Where to go.
+    /// Prompts for an event, time, bookmark or lane to jump to.
     Goto,
-    /// What to search.
+    /// Prompts for a search query.
     Search,
-    /// What to keep.
+    /// Prompts for a filter query.
     Filter,
-    /// The letter of a bookmark to set.
+    /// Prompts for the one-character name of a new bookmark.
     SetMark,
-    /// The letter of a bookmark to go to.
+    /// Prompts for the name of a bookmark to jump to.
     GoMark,
-    /// What is to be otherwise.
+    /// Prompts for the change to try in a what-if run.
     WhatIf,
-    /// How much later a message is to arrive.
+    /// Prompts for the delay to add to a message.
     Delay,
-    /// In which form the screen is written.
+    /// Prompts for an export format.
     Export,
-    /// What to find in the help.
+    /// Prompts for text to find in the help screen.
     Help,
 }
 
-/// In which form what is on the screen is written.
+/// A file format that the viewer can export to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Export {
-    /// The screen as text.
+    /// The screen as plain text.
     Text,
-    /// The screen as a drawing.
+    /// The screen as an SVG image.
     Svg,
-    /// The causal past of the event as a sequence diagram.
+    /// The causal past of the current event as a Mermaid sequence diagram.
     Mermaid,
 }
 
-/// What has a lane of its own.
+/// How participants are grouped into lanes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Group {
-    /// Every participant.
+    /// One lane per participant.
     #[default]
     Each,
-    /// The participants of a kind.
+    /// One lane per kind of participant.
     Kind,
-    /// The participants of a zone.
+    /// One lane per zone.
     Zone,
 }
 
-/// The state of the screen.
+/// The navigation and display state of the viewer for one run.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// The event that is looked at.
+    /// The currently selected event.
     pub cursor: EventId,
-    /// The panel in hand.
+    /// The currently selected panel.
     pub panel: Panel,
-    /// Whether the panel has the screen for itself.
+    /// Whether the selected panel fills the whole screen.
     pub alone: bool,
-    /// What is kept.
+    /// The active filter. Only matching events are shown.
     pub filter: Option<Query>,
-    /// What is searched.
+    /// The active search query.
     pub search: Option<Query>,
-    /// Which events are kept by how they stand to one.
+    /// The active causal filter and its reference event.
     pub keep: Option<(Keep, EventId)>,
-    /// Whether only the story is shown.
+    /// Whether only the story events are shown.
     pub story: bool,
-    /// What was found out about the violation, if somebody could run the plan.
+    /// The analysis of the violation, if a runner has computed it.
     pub findings: Option<Rc<Findings>>,
-    /// What is otherwise than in the run beside which this one stands, in words.
+    /// For a what-if run, a description of how it differs from its parent run.
     pub what_if: Option<String>,
-    /// What has a lane of its own.
+    /// How participants are grouped into lanes.
     pub group: Group,
-    /// What the state is compared with.
+    /// The base event for the state panel's diff.
     pub base: Base,
-    /// Whether fields that did not change are shown.
+    /// Whether the state panel shows unchanged fields.
     pub unchanged: bool,
-    /// The field in hand; none for the role.
+    /// The selected field, or `None` if the role is selected.
     pub field: Option<String>,
-    /// Bookmarks.
+    /// Bookmarked events, keyed by bookmark name.
     pub marks: BTreeMap<char, EventId>,
-    /// The bookmark that was set last.
+    /// The event of the most recently set bookmark.
     pub mark: Option<EventId>,
-    /// Where the cursor jumped from, the latest last.
+    /// The jump history, with the most recent position last.
     pub back: Vec<EventId>,
-    /// What is being typed.
+    /// The open prompt and the text typed so far.
     pub input: Option<(Asks, String)>,
-    /// A count before a key.
+    /// The repeat count typed before a key, or 0 if there is none.
     pub count: u64,
-    /// The panel whose number was typed, if that was not the beginning of a count.
+    /// The panel to select if the digit just typed does not start a repeat count.
     pub pending: Option<Panel>,
-    /// The panel that was in hand before the digits of a count.
+    /// The panel to restore if the digit that switched panels turns out to be a repeat count.
     pub panel_before: Option<Panel>,
-    /// Whether the panel lies over the diagram where there is no room beside it.
+    /// Whether the panel overlays the diagram on a small screen.
     pub popup: bool,
-    /// Whether the screen is so small.
+    /// Whether the screen is too small to show the diagram and a panel together.
     pub small: bool,
-    /// How far the help is scrolled, if it is open.
+    /// The scroll offset of the help screen, or `None` if the help is closed.
     pub help: Option<u16>,
-    /// Whether rows are apart as their instants are.
+    /// Whether rows are spaced according to the time between events.
     pub spaced: bool,
-    /// Events per tick while it plays; the run goes on by itself if it is not 0.
+    /// Number of events that playback advances per tick, or 0 if playback is paused.
     pub playing: u64,
-    /// The speed at which it plays.
+    /// The configured playback speed, in events per tick.
     pub speed: u64,
-    /// A line for the reader.
+    /// The message shown in the status line.
     pub remark: Option<String>,
-    /// The command that opens the run.
+    /// The shell command that opens this run.
     pub command: String,
-    /// The events that have rows, in order.
+    /// The events that pass the active filters, in order.
     pub rows: Rc<Vec<EventId>>,
 }
 
 impl View {
-    /// The screen as it opens: at the violation, or at the beginning.
+    /// Creates the initial view, with the cursor on the violation or, if there is none, on the
+    /// first event.
     #[must_use]
     pub fn open(recording: &Recording, command: &str) -> View {
         let at = recording.violation().map(|violation| violation.event);
@@ -243,7 +244,7 @@ impl View {
         let words = format!("this is the violation · {named}h its cause · s story · ? help");
         let mut view = View {
             cursor: at.unwrap_or(EventId(1)).max(EventId(1)).min(recording.last()),
-            // Why the run failed comes first.
+            // For a failed run, start with the panel that explains the violation.
             panel: if at.is_some() { Panel::Invariants } else { Panel::State },
             alone: false,
             filter: None,
@@ -277,13 +278,13 @@ impl View {
         view
     }
 
-    /// Whether rows are hidden that somebody might miss.
+    /// Returns true if a query filter, a causal filter or story mode is hiding events.
     #[must_use]
     pub fn hides(&self) -> bool {
         self.filter.is_some() || self.keep.is_some() || self.story
     }
 
-    /// Chooses the events that have rows.
+    /// Recomputes the visible rows from the active filters.
     pub fn choose(&mut self, recording: &Recording) {
         let told = match &self.findings {
             Some(findings) => with_cause(recording, findings.story()),
@@ -313,13 +314,15 @@ impl View {
         self.rows = Rc::new(rows);
     }
 
-    /// The row of the cursor, or the next one.
+    /// Returns the row index of the cursor, or of the next visible event if the cursor's event is
+    /// hidden.
     #[must_use]
     pub fn row(&self) -> usize {
         self.rows.partition_point(|row| *row < self.cursor)
     }
 
-    /// The node whose fields are shown: that of the event, or the sender of what a client got.
+    /// Returns the node whose fields are displayed: the current event's node, or the sender if a
+    /// client received the message.
     #[must_use]
     pub fn node(&self, recording: &Recording) -> Option<usize> {
         let event = recording.event(self.cursor)?;
@@ -333,7 +336,7 @@ impl View {
         event.place.filter(is_node).or(from.filter(is_node)).map(|id| id.index())
     }
 
-    /// The event whose state the present one is compared with.
+    /// Returns the event against which the current state is compared.
     #[must_use]
     pub fn base_event(&self, recording: &Recording) -> EventId {
         let before = EventId(self.cursor.0.saturating_sub(1));
@@ -353,7 +356,7 @@ impl View {
     }
 }
 
-/// A story with what the violation came from, even if nothing changed with that.
+/// Adds the violation's direct cause to the story, even if that event changed no state.
 fn with_cause(recording: &Recording, mut told: Vec<EventId>) -> Vec<EventId> {
     let event = recording.violation().and_then(|violation| recording.event(violation.event));
     told.extend(event.map(|event| event.cause).filter(|cause| *cause != EventId::BEGINNING));

@@ -1,8 +1,8 @@
-//! What needs the protocol's code: runs with something otherwise, the story that explain finds, and
-//! plans that are kept in a file.
+//! The interface for actions that need the protocol's code: what-if runs, violation analysis and
+//! saving plans.
 //!
-//! Replay knows no way to run anything; whoever opens a run hands one over, and who opens a bare
-//! trace has none.
+//! This crate cannot execute a plan. The caller provides a [`Runner`], except when only a trace
+//! file was opened.
 
 use crate::findings::Findings;
 use crate::recording::Recording;
@@ -10,36 +10,38 @@ use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::units::Span;
 
-/// What is to be otherwise at an event.
+/// A change to apply at one event in a what-if run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Its message is lost.
+    /// Drops the event's message.
     Drop,
-    /// Its message arrives so much later; one that was lost arrives after this time.
+    /// Delays the event's message by the given duration. A lost message is delivered after that
+    /// duration instead.
     Delay(Span),
-    /// This node crashes right after it.
+    /// Crashes the given node immediately after the event.
     Crash(NodeId),
-    /// Everything after it is drawn anew.
+    /// Reseeds all random choices after the event.
     Anew,
 }
 
-/// A run with something otherwise.
+/// The result of rerunning a plan with a what-if change.
 #[derive(Debug)]
 pub struct Tried {
-    /// The run.
+    /// The recording of the modified run.
     pub recording: Recording,
-    /// What is otherwise, in words.
+    /// A description of the change.
     pub what: String,
-    /// Of how many draws how many broke the same promise in the same way, if several were drawn.
+    /// If several seeds were tried, the number of runs with the same violation and the total number
+    /// of runs.
     pub share: Option<(u32, u32)>,
 }
 
-/// Runs the protocol's code for whoever looks at a run.
+/// Executes protocol code on behalf of the replay viewer.
 pub trait Runner {
-    /// The run of a plan with something otherwise at an event.
+    /// Reruns the recorded plan with `change` applied at event `at`.
     ///
     /// # Errors
-    /// It cannot be otherwise: why not.
+    /// Returns an error message if the change cannot be applied.
     fn what_if(
         &mut self,
         recording: &Recording,
@@ -47,30 +49,30 @@ pub trait Runner {
         change: &Change,
     ) -> Result<Tried, String>;
 
-    /// What was needed for the violation of a run.
+    /// Determines which parts of the run are necessary for its violation.
     ///
     /// # Errors
-    /// It cannot be found out: why not.
+    /// Returns an error message if the analysis cannot be completed.
     fn findings(&mut self, recording: &Recording) -> Result<Findings, String>;
 
-    /// Writes the plan of a run to a file that was not there, and returns the words of a command
-    /// that open it again.
+    /// Writes the run's plan to a new file, and returns the file's path and the command that
+    /// replays it.
     ///
     /// # Errors
-    /// It cannot be written: why not.
+    /// Returns an error message if the file cannot be written.
     fn save(&mut self, recording: &Recording, at: EventId) -> Result<Saved, String>;
 }
 
-/// A plan that was kept.
+/// A plan that has been saved to a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Saved {
-    /// The file.
+    /// The path of the saved file.
     pub path: String,
-    /// The command that opens it.
+    /// The shell command that replays the saved plan.
     pub command: String,
 }
 
-/// What can be otherwise at an event: the key, and what it does.
+/// Returns the what-if changes available at an event, as pairs of key and label.
 pub(crate) fn choices(recording: &Recording, at: EventId) -> Vec<(char, String)> {
     let Some(event) = recording.event(at) else { return Vec::new() };
     let mut choices = Vec::new();
@@ -89,7 +91,8 @@ pub(crate) fn choices(recording: &Recording, at: EventId) -> Vec<(char, String)>
     choices
 }
 
-/// The node that would crash: that of the event, or the sender of what a client got.
+/// Returns the node that a what-if crash would target: the event's node, or the sender if the
+/// message was addressed to a client.
 pub(crate) fn node(recording: &Recording, at: EventId) -> Option<NodeId> {
     let event = recording.event(at)?;
     let from = match event.kind {
@@ -100,7 +103,8 @@ pub(crate) fn node(recording: &Recording, at: EventId) -> Option<NodeId> {
     event.place.filter(is_node).or(from.filter(is_node))
 }
 
-/// What to say of a bare trace. `command` opens the same run with its code.
+/// Formats the message shown when an action needs protocol code but only a trace is open. `command`
+/// opens the same run with the protocol available.
 pub(crate) fn needs_binary(recording: &Recording, command: Option<&str>, at: EventId) -> String {
     let header = &recording.header;
     let what = match command {

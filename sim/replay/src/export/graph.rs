@@ -1,4 +1,4 @@
-//! The causal past of an event as a diagram: Mermaid's sequence, Graphviz's graph.
+//! Exports the causal past of an event as a Mermaid sequence diagram or a Graphviz graph.
 
 use crate::causality::{Cone, Cones};
 use crate::recording::Recording;
@@ -7,10 +7,11 @@ use squall_engine::ids::EventId;
 use squall_explore::text::one_line;
 use std::io::{self, Write};
 
-/// How many events are drawn: a diagram is to be looked at.
+/// Maximum number of events in a diagram. Larger diagrams are unreadable.
 const MOST: usize = 40;
 
-/// The end of the past of an event, and how many events were before it.
+/// Returns the most recent events in the causal past of `at`, and the number of earlier events
+/// omitted.
 fn past(recording: &Recording, at: EventId) -> (Vec<Event>, usize) {
     let cones = Cones::of(recording, at, EventId(1), at);
     let inside = |event: &Event| matches!(cones.stands(event.id), Cone::Before | Cone::Here);
@@ -53,7 +54,6 @@ pub(super) fn mermaid(recording: &Recording, at: EventId, out: &mut dyn Write) -
     Ok(())
 }
 
-/// How much came before what is drawn.
 fn before(left_out: usize) -> String {
     match left_out {
         1 => "1 event before these is left out".to_string(),
@@ -61,7 +61,8 @@ fn before(left_out: usize) -> String {
     }
 }
 
-/// Mermaid takes `;` and `#` for its own, shows HTML, and ends a text with its line.
+/// Escapes text for Mermaid, which treats `;` and `#` as syntax, renders HTML, and ends a label at
+/// a newline.
 fn escaped(text: &str) -> String {
     let escape = |letter: char| match letter {
         '#' => "#35;".to_string(),

@@ -1,4 +1,4 @@
-//! A recording in the formats of other tools.
+//! Exports a recording in the file formats of other tools.
 
 mod edn;
 mod graph;
@@ -10,28 +10,28 @@ use serde_json::json;
 use squall_engine::ids::EventId;
 use std::io::{self, Write};
 
-/// A format of another tool.
+/// A file format that a recording can be exported to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// One JSON object a line: every event in words.
+    /// JSON Lines, with one object that describes each event.
     JsonLines,
-    /// ShiViz: a log with vector clocks.
+    /// A ShiViz log with vector clocks.
     Shiviz,
-    /// Perfetto: slices and flows.
+    /// A Perfetto trace, with a slice per event and a flow per message.
     Perfetto,
-    /// Jepsen: the clients' history.
+    /// The client history in Jepsen's EDN format.
     JepsenEdn,
-    /// Mermaid: a sequence diagram of the causal past.
+    /// A Mermaid sequence diagram of an event's causal past.
     Mermaid,
-    /// Graphviz: the causal past as a graph.
+    /// A Graphviz graph of an event's causal past.
     Dot,
 }
 
-/// Writes a recording; `at` is the event whose causal past the diagrams show, and that a log which
-/// cannot hold the whole run ends with.
+/// Writes a recording in the given format. Diagrams show the causal past of event `at`. If the run
+/// is too long for a ShiViz log, the log ends at that event.
 ///
 /// # Errors
-/// The output refuses, or the recording holds what the format cannot say.
+/// Returns an error if writing fails, or if the format cannot represent the recording.
 pub fn export(
     recording: &Recording,
     format: Format,

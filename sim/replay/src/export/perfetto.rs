@@ -1,8 +1,8 @@
-//! Perfetto's trace JSON: a track for each participant, a slice for each event, and a flow from
-//! each cause to its effect.
+//! Exports a recording as Perfetto trace JSON, with a track per participant, a slice per event and
+//! a flow per message.
 //!
-//! The invariant: no two slices of a track overlap. Perfetto nests slices that do, and binds a flow
-//! to the slice that it begins or ends in.
+//! Invariant: slices on the same track never overlap. Perfetto nests overlapping slices, and binds
+//! each end of a flow to the enclosing slice.
 
 use crate::recording::Recording;
 use serde_json::{Value, json};
@@ -10,9 +10,9 @@ use squall_engine::event::{Event, EventKind};
 use squall_explore::text::one_line;
 use std::io::{self, Write};
 
-/// How long a slice is, in nanoseconds; of events at one instant, the next begins where one ends.
+/// Duration of a slice, in nanoseconds. Simultaneous events on a track are laid out back to back.
 const SLICE: u64 = 100;
-/// The number of the first track: Perfetto takes thread 0 for an idle processor and hides it.
+/// Id of the first track. Perfetto treats thread 0 as the idle thread and hides it.
 const FIRST: usize = 1;
 
 pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
@@ -36,7 +36,8 @@ pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()
         });
         write!(out, ",\n{named},\n{placed}")?;
     }
-    // Where each event is drawn, by its number, and from when on each track is free.
+    // Record the track and start time of each event's slice, indexed by event id, and the time at
+    // which each track becomes free.
     let mut places: Vec<(usize, u64)> = vec![(storm + FIRST, 0)];
     let mut free = vec![0; storm + 1];
     for event in recording.events() {
@@ -60,7 +61,7 @@ fn micros(nanos: u64) -> f64 {
     nanos as f64 / 1_000.0
 }
 
-/// One end of an arrow, in the middle of its slice.
+/// Returns the JSON for one end of a flow arrow, placed in the middle of its slice.
 fn flow(phase: &str, id: u64, (track, begins): (usize, u64)) -> Value {
     json!({
         "ph": phase, "pid": 1, "tid": track, "ts": micros(begins + SLICE / 2), "id": id,

@@ -1,6 +1,6 @@
-//! ShiViz's log: each event with the vector clock of its host.
+//! Exports a recording as a ShiViz log, in which each event carries its host's vector clock.
 //!
-//! The invariant: every host's clock begins at 1, however long the run was before.
+//! Invariant: every host's clock starts at 1, even if the log starts in the middle of the run.
 
 use crate::recording::Recording;
 use serde_json::{Map, Value};
@@ -9,13 +9,13 @@ use squall_engine::ids::EventId;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-/// A vector clock: a count for each host that was heard of.
+/// A vector clock that maps each known host to its event count.
 type Clock = BTreeMap<usize, u64>;
 
-/// How many events there are at most: a browser draws them all at once.
+/// Maximum number of events in the log. ShiViz renders the whole log in the browser.
 const MOST: u64 = 2_000;
 
-/// Writes the run, or of a long one the part that ends with an event.
+/// Writes the whole run or, if the run is too long, the last `MAX_EVENTS` events up to `at`.
 pub(super) fn write(recording: &Recording, at: EventId, out: &mut dyn Write) -> io::Result<()> {
     let all = recording.last().0 <= MOST;
     let until = if all { recording.last() } else { at };
@@ -24,7 +24,7 @@ pub(super) fn write(recording: &Recording, at: EventId, out: &mut dyn Write) -> 
     writeln!(out)?;
     let storm = recording.lanes.len();
     let mut hosts: Vec<Clock> = vec![Clock::new(); storm + 1];
-    // The clocks of events that are still to bring something about.
+    // Vector clocks of the events whose effects have not all been written yet.
     let mut sent: BTreeMap<EventId, Clock> = BTreeMap::new();
     for event in recording.between(EventId(from), until) {
         let host = recording.lane(&event).unwrap_or(storm);

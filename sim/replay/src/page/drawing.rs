@@ -1,4 +1,4 @@
-//! The drawings of the page, in SVG: the diagram and the bars of the history.
+//! SVG figures for the HTML report: the space-time diagram and the operation history.
 
 use crate::recording::Recording;
 use squall_check::markup::escaped;
@@ -10,12 +10,12 @@ use std::fmt::Write;
 const ROW: usize = 18;
 const LANE: usize = 46;
 const LANES: usize = 150;
-/// How wide a letter is.
+/// Width of a character, in pixels.
 const LETTER: usize = 8;
-/// How many operations have bars.
+/// Maximum number of operations in the history figure.
 const BARS: usize = 40;
 
-/// Where the lanes stand: far enough apart for their names.
+/// Horizontal distance between lanes, in pixels, wide enough for the longest lane name.
 #[derive(Clone, Copy)]
 struct Columns(usize);
 
@@ -30,8 +30,8 @@ impl Columns {
     }
 }
 
-/// The space-time diagram of some events: the names of the lanes, which stay when it is scrolled,
-/// and the rows.
+/// Renders the space-time diagram as two SVGs: a sticky header with the lane names, and the event
+/// rows.
 pub(super) fn diagram(recording: &Recording, events: &[EventId], cursor: EventId) -> String {
     let height = (events.len() + 1) * ROW;
     let columns = Columns::of(recording);
@@ -87,7 +87,7 @@ fn row(
     row
 }
 
-/// What happens on the lanes.
+/// Renders an event's marker on its lane, or an arrow between two lanes for a message.
 fn marks(recording: &Recording, event: &Event, y: usize) -> String {
     let columns = Columns::of(recording);
     let lane = |id| recording.lane_of(id).map(|lane| columns.at(lane));
@@ -110,7 +110,8 @@ fn marks(recording: &Recording, event: &Event, y: usize) -> String {
     )
 }
 
-/// The operations that were under way around an event, as bars over the order of their ends.
+/// Renders the most recent operations invoked up to event `at` as bars. The x axis is event order,
+/// not time.
 pub(super) fn history(recording: &Recording, at: EventId) -> String {
     let near = |operation: &&Recorded| operation.invoked <= at;
     let before: Vec<&Recorded> = recording.operations.iter().filter(near).collect();

@@ -1,5 +1,5 @@
-//! What was found out about the violation, on the page: how inevitable it was when, and what it
-//! needed.
+//! Report sections that explain a violation: the failure rate of reseeded runs, and the parts of
+//! the run that the violation depends on.
 
 use crate::findings::{Findings, Jump, Need, Share};
 use squall_check::markup::escaped;
@@ -10,7 +10,7 @@ const HEIGHT: u64 = 160;
 const LEFT: u64 = 44;
 const TOP: u64 = 12;
 
-/// The share of runs that still fail if all after an event is drawn anew, along the run.
+/// Renders a chart of the fraction of runs that still fail when reseeded after each event.
 pub(super) fn curve(findings: &Findings) -> String {
     let last = findings.curve.last().map_or(1, |share| share.event.0.max(1));
     let place = |share: &Share| {
@@ -20,7 +20,7 @@ pub(super) fn curve(findings: &Findings) -> String {
     let runs = findings.curve.first().map_or(0, |share| share.runs);
     let (width, height) = (LEFT + WIDTH + 20, TOP + HEIGHT + 24);
     let mut svg = format!(
-        "<p class=\"quiet\">of {runs} runs that are randomized after an event, the share that \
+        "<p class=\"quiet\">out of {runs} runs randomized after each event, the fraction that \
          still fails</p>\n<div class=\"wide\"><svg class=\"curve\" role=\"img\" \
          viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\">\n"
     );
@@ -57,7 +57,7 @@ pub(super) fn curve(findings: &Findings) -> String {
     svg + &jumps(&findings.jumps)
 }
 
-/// The events with which the share jumps.
+/// Renders a table of the events at which the failure rate rises sharply.
 fn jumps(jumps: &[Jump]) -> String {
     if jumps.is_empty() {
         return "<p>no single event makes it much more likely</p>\n".to_string();
@@ -79,7 +79,7 @@ fn jumps(jumps: &[Jump]) -> String {
     table + "</table></div>\n"
 }
 
-/// What was left out of the run in turn.
+/// Renders a table of the parts that were removed from the run, with the outcome of each removal.
 pub(super) fn parts(findings: &Findings) -> String {
     if findings.parts.is_empty() {
         return "<p>nothing could be left out</p>\n".to_string();

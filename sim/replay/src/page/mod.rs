@@ -1,7 +1,8 @@
-//! A run as one page for a browser: verdict, story, diagram, state, history, plan and commands.
+//! Renders a run as a single-page HTML report with the verdict, story, diagram, node state,
+//! history, plan and commands.
 //!
-//! The page asks for nothing from anywhere; without scripts everything but the inspector is there
-//! to be read.
+//! The report loads no external resources. Everything except the state inspector works without
+//! JavaScript.
 
 mod drawing;
 mod found;
@@ -21,13 +22,14 @@ use squall_engine::sim::Progress;
 use squall_explore::repro::Origin;
 use std::fmt::Write;
 
-/// How many events are drawn, beside those of the story.
+/// Maximum number of events in the diagram, in addition to the story events.
 const DRAWN: usize = 300;
 const STYLE: &str = include_str!("page.css");
 const SCRIPT: &str = include_str!("page.js");
 
-/// The page of a run; `origin` is the run that it was shrunk from, if it was, `commands` are lines
-/// that repeat it, `findings` what was found out about its violation.
+/// Renders the HTML report for a run. `origin` is the original run if this run was shrunk,
+/// `commands` are shell commands that reproduce the run, and `findings` is the analysis of the
+/// violation.
 #[must_use]
 pub fn page(
     recording: &Recording,
@@ -91,7 +93,7 @@ pub fn page(
     page
 }
 
-/// The seed that the user knows, and that of the shrunk run if it is another.
+/// Formats the report title with the original seed, and the seed of the shrunk run if it differs.
 fn title(plan: &Plan, origin: Option<&Origin>) -> String {
     let (name, seed) = (&plan.name, plan.seed.to_string());
     match origin {
@@ -108,7 +110,7 @@ fn shrunk_from(origin: &Origin) -> String {
     format!("shrunk from {scenario}, seed {seed}{with}{}", sets.join(", "))
 }
 
-/// The diagram, with the state of the nodes at the cursor beside it.
+/// Renders the space-time diagram next to the state of the nodes at the cursor.
 fn space_time(recording: &Recording, events: &[EventId], cursor: EventId) -> String {
     let left_out = recording.events().len() - events.len();
     let mut diagram = format!(
@@ -127,7 +129,7 @@ fn space_time(recording: &Recording, events: &[EventId], cursor: EventId) -> Str
     diagram
 }
 
-/// The events around the cursor and those of the story, in order.
+/// Returns the events around the cursor together with the story events, in event order.
 fn drawn(view: &View, told: &[EventId]) -> Vec<EventId> {
     let here = view.row();
     let from = here.saturating_sub(DRAWN * 3 / 4);
@@ -207,7 +209,7 @@ fn story_table(recording: &Recording, told: &[EventId], findings: Option<&Findin
     table
 }
 
-/// What every node shows after an event.
+/// Renders the view of every node after event `at`.
 fn state_table(recording: &Recording, at: EventId) -> String {
     let mut text = format!("<h3>after {at}</h3>\n");
     for (node, name) in recording.header.nodes.iter().enumerate() {
@@ -227,7 +229,7 @@ fn properties(recording: &Recording) -> String {
     let mut table = String::from("<div class=\"wide\"><table>\n");
     for standing in &recording.outcome.standings {
         let told = match standing.progress {
-            Progress::Held(looks) => format!("✓ held at {looks} looks"),
+            Progress::Held(looks) => format!("✓ held in {looks} checks"),
             Progress::Reached(event) => format!("✓ reached at {event}"),
             Progress::NotReached => "not reached".to_string(),
             Progress::NotDue => "not due".to_string(),
@@ -256,7 +258,8 @@ fn faults(recording: &Recording) -> String {
     table + "</table></div>\n"
 }
 
-/// What the inspector needs: each event with what the nodes show after it, as changes.
+/// Builds the JSON for the state inspector. Each event includes the state of only those nodes that
+/// changed.
 fn data(recording: &Recording, events: &[EventId], cursor: EventId) -> Value {
     let nodes = 0..recording.header.nodes.len();
     let state = |node: usize, at: EventId| {

@@ -1,4 +1,4 @@
-//! The charts of the page: what a run counted and sampled, over time.
+//! Time series charts of a run's counters and samples, for the HTML report.
 
 use crate::recording::Recording;
 use squall_check::markup::escaped;
@@ -10,10 +10,10 @@ use std::fmt::Write;
 const WIDTH: usize = 560;
 const HEIGHT: usize = 110;
 const TOP: usize = 22;
-/// How wide the words on the left are.
+/// Width of the y-axis labels, in pixels.
 const LEFT: usize = 70;
 
-/// How the charts look.
+/// CSS rules for the charts.
 pub(super) const STYLE: &str = "\
 svg.chart { display: inline-block; margin-right: 1rem; max-width: 100%; height: auto; }
 svg.chart .fault { fill: #c6460030; }
@@ -25,19 +25,19 @@ svg.chart text.second { fill: #d55e00; } svg.chart polyline.second { stroke: #d5
 svg.chart text.third { fill: #009e73; } svg.chart polyline.third { stroke: #009e73; }
 ";
 
-/// The classes that lines of one chart have, in order.
+/// CSS classes for the first, second and third line of a chart.
 const CLASSES: [&str; 3] = ["line", "line second", "line third"];
 
-/// A chart of several lines with one scale.
+/// A chart whose lines share one y axis.
 struct Chart<'a> {
     title: &'a str,
-    /// Of each line what it is called, and its value in every window; a gap where there is none.
+    /// The name of each line and its value in every time window. `None` leaves a gap in the line.
     lines: Vec<(&'a str, Vec<Option<u64>>)>,
-    /// How a value is written.
+    /// Formats a value for the axis label.
     shown: fn(u64) -> String,
 }
 
-/// All charts of a run; words if it counted nothing.
+/// Renders all charts of a run, or a short notice if the run has no statistics.
 pub(super) fn charts(recording: &Recording) -> String {
     let stats = &recording.outcome.stats;
     let charts = all(stats);
@@ -111,7 +111,7 @@ fn plain(value: u64) -> String {
     value.to_string()
 }
 
-/// A span with three digits or so.
+/// Formats a duration, truncated to three significant digits.
 fn shortened(nanos: u64) -> String {
     let digits = nanos.checked_ilog10().unwrap_or(0);
     let unit = 10u64.pow(digits.saturating_sub(2));
@@ -166,7 +166,7 @@ fn drawn(chart: &Chart<'_>, stats: &Stats, strikes: &[Strike], simulated: u64) -
             let mut points: Vec<String> =
                 run.iter().map(|(at, value)| point(at + 1, *value)).collect();
             if let [(at, value)] = run[..] {
-                // A point by itself is not seen: a dash as long as its window.
+                // A single point would be invisible, so draw a dash across its time window.
                 points.insert(0, point(at, value));
             }
             let _ = write!(svg, "<polyline class=\"{class}\" points=\"{}\"/>", points.join(" "));
@@ -175,7 +175,7 @@ fn drawn(chart: &Chart<'_>, stats: &Stats, strikes: &[Strike], simulated: u64) -
     svg + "</svg>\n"
 }
 
-/// The faults as areas.
+/// Renders each injected fault as a shaded area.
 fn faults(strikes: &[Strike], x: &dyn Fn(u64) -> u64) -> String {
     let mut svg = String::new();
     for strike in strikes.iter().filter(|strike| strike.skipped.is_none()) {
@@ -192,7 +192,7 @@ fn faults(strikes: &[Strike], x: &dyn Fn(u64) -> u64) -> String {
     svg
 }
 
-/// The phases as areas, the line at zero, and the numbers at the ends.
+/// Renders the shaded phases, the x axis and the axis labels.
 fn axes(stats: &Stats, x: &dyn Fn(u64) -> u64, most: &str, simulated: u64) -> String {
     let (bottom, right) = (TOP + HEIGHT, LEFT + WIDTH);
     let mut svg = String::new();
@@ -219,12 +219,12 @@ fn axes(stats: &Stats, x: &dyn Fn(u64) -> u64, most: &str, simulated: u64) -> St
     svg
 }
 
-/// The parts of a line between its gaps, each point with its window.
+/// Splits a line at its gaps into segments of `(window index, value)` points.
 fn runs(line: &[Option<u64>]) -> Vec<Vec<(usize, u64)>> {
     let mut runs: Vec<Vec<(usize, u64)>> = vec![Vec::new()];
     for (at, value) in line.iter().enumerate() {
         match value {
-            Some(value) => runs.last_mut().expect("there is one").push((at, *value)),
+            Some(value) => runs.last_mut().expect("the list starts with one segment").push((at, *value)),
             None => runs.push(Vec::new()),
         }
     }

@@ -1,4 +1,4 @@
-//! The bars at the top: how many events there were when, and what the storm did.
+//! The timeline at the top of the screen, which shows event density and injected faults over time.
 
 use super::Scene;
 use super::canvas::{Canvas, Tone};
@@ -8,15 +8,15 @@ use squall_explore::text::cut;
 
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const LABEL: u16 = 8;
-/// Faults that strike nodes; the others strike links.
+/// Fault kinds that target nodes. All other kinds target links.
 const OF_NODES: [&str; 7] = ["crash", "restart", "wipe", "pause", "slow", "disk", "clock"];
 
-/// Three bars with a rule above.
+/// Draws the timeline with a heading and three rows: event density, link faults and node faults.
 pub(crate) fn wide(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
     let width = canvas.width();
     canvas.rule(y, 0, width, "Timeline");
     if scene.view.playing > 0 {
-        let told = format!(" plays, {} a tick ", scene.view.playing);
+        let told = format!(" playing, {} per tick ", scene.view.playing);
         canvas.put(width.saturating_sub(told.len() as u16 + 3), y, &told, Tone::Plain);
     }
     density(canvas, scene, y + 1);
@@ -29,7 +29,7 @@ pub(crate) fn wide(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
     markers(canvas, scene, y);
 }
 
-/// Two bars.
+/// Draws the timeline with two rows: event density and faults.
 pub(crate) fn middle(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
     density(canvas, scene, y);
     canvas.put(1, y + 1, "faults", Tone::Plain);
@@ -37,7 +37,7 @@ pub(crate) fn middle(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
     markers(canvas, scene, y + 1);
 }
 
-/// The instant that a column stands for.
+/// Returns the simulated time that corresponds to screen column `x`.
 pub(crate) fn at(scene: &Scene<'_>, width: u16, x: u16) -> Option<Time> {
     let room = u128::from(width - LABEL - 1).max(2);
     let column = u128::from(x.checked_sub(LABEL)?).min(room - 1);
@@ -53,7 +53,6 @@ fn room(canvas: &Canvas<'_>) -> u16 {
     canvas.width() - LABEL - 1
 }
 
-/// The column of an instant.
 fn column(canvas: &Canvas<'_>, scene: &Scene<'_>, at: Time) -> u16 {
     let end = u128::from(scene.recording.end().as_nanos().max(1));
     let room = u128::from(room(canvas));
@@ -76,7 +75,7 @@ fn density(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
     }
 }
 
-/// Faults as stretches of one row, with what they are where there is room before the next.
+/// Draws faults as intervals on one row, with a label where there is enough space.
 fn stretches(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16, strikes: &[&Strike]) {
     let ends = strikes.iter().map(|strike| {
         let from = column(canvas, scene, strike.at);
@@ -109,7 +108,7 @@ fn stretches(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16, strikes: &[&Str
     }
 }
 
-/// The cursor, the violation and the bookmarks.
+/// Draws the markers for the cursor, the violation and the bookmarks.
 fn markers(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
     let at = |id| scene.recording.event(id).map(|event| event.at);
     for (letter, id) in &scene.view.marks {

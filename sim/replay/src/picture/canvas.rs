@@ -1,19 +1,17 @@
-//! Drawing on cells: texts with a tone, rules and rows of spans.
+//! Primitives for drawing styled text, horizontal rules and panel rows into a cell buffer.
 
 use super::look::Look;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use squall_explore::text::cut;
 
-/// What a text means, which decides how it looks.
+/// The semantic role of a piece of text, which the theme maps to a colour and font style.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tone {
     Plain,
     Bold,
     Dim,
-    /// The cursor.
     Here,
-    /// A violation.
     Bad,
     Fault,
     Lead,
@@ -22,18 +20,17 @@ pub(crate) enum Tone {
     Changed,
 }
 
-/// A text with its tone.
+/// A string and its text style.
 pub(crate) type Span = (String, Tone);
 
-/// A row of a panel.
+/// One line of a panel, as a list of styled strings.
 pub(crate) type Row = Vec<Span>;
 
-/// A plain span.
 pub(crate) fn span(text: impl Into<String>) -> Span {
     (text.into(), Tone::Plain)
 }
 
-/// Cells to draw on.
+/// A cell buffer together with the theme used to draw into it.
 pub(crate) struct Canvas<'a> {
     pub(crate) buffer: &'a mut Buffer,
     pub(crate) look: Look,
@@ -48,14 +45,13 @@ impl Canvas<'_> {
         self.buffer.area.height
     }
 
-    /// Writes a text; what does not fit is left out.
+    /// Draws `text` at the given position, clipped to the canvas.
     pub(crate) fn put(&mut self, x: u16, y: u16, text: &str, tone: Tone) {
         let Some(room) = self.width().checked_sub(x).filter(|_| y < self.height()) else { return };
         let style = self.look.style(tone);
         self.buffer.set_stringn(x, y, text, usize::from(room), style);
     }
 
-    /// Writes one glyph and leaves its style to `tone`.
     pub(crate) fn glyph(&mut self, x: u16, y: u16, glyph: char, tone: Tone) {
         let style = self.look.style(tone);
         if let Some(cell) = self.buffer.cell_mut((x, y)) {
@@ -63,7 +59,7 @@ impl Canvas<'_> {
         }
     }
 
-    /// A line across, with a heading.
+    /// Draws a horizontal rule with an optional heading.
     pub(crate) fn rule(&mut self, y: u16, x: u16, width: u16, heading: &str) {
         self.put(x, y, &"─".repeat(usize::from(width)), Tone::Dim);
         if !heading.is_empty() {
@@ -73,7 +69,7 @@ impl Canvas<'_> {
         }
     }
 
-    /// The rows of a panel, cut where the room ends.
+    /// Draws the rows of a panel, clipped to `area`.
     pub(crate) fn rows(&mut self, room: Rect, rows: &[Row]) {
         for (y, row) in (room.y..room.bottom()).zip(rows) {
             let mut x = room.x;

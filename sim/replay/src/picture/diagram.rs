@@ -1,6 +1,7 @@
-//! The space-time diagram: one event a row, the lanes are that row's gutter.
+//! Draws the space-time diagram, with one event per row and the lanes to the left of the event
+//! text.
 //!
-//! A message is a level arrow on the row of its receipt or loss, so no two arrows cross.
+//! A message is a horizontal arrow on the row of its delivery or loss, so arrows never cross.
 
 use super::Scene;
 use super::canvas::{Canvas, Tone};
@@ -13,16 +14,14 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
 use squall_explore::text::shortened;
 
-/// A row of the diagram.
 enum Line {
     Event(EventId),
-    /// Rows that are not shown: how many before this event.
+    /// A placeholder for the given number of hidden events before the given event.
     Hidden(u64, EventId),
-    /// Time goes by before this event.
+    /// A spacer row that represents time passing before the given event.
     Apart(EventId),
 }
 
-/// Draws the diagram.
 pub(crate) fn diagram(canvas: &mut Canvas<'_>, scene: &Scene<'_>, area: Rect) {
     let Scene { recording, view } = scene;
     let columns = Columns::new(scene, area);
@@ -59,12 +58,12 @@ pub(crate) fn diagram(canvas: &mut Canvas<'_>, scene: &Scene<'_>, area: Rect) {
     }
 }
 
-/// The first line below the headings.
+/// Returns the screen row of the first line below the diagram's header.
 fn top(scene: &Scene<'_>, area: Rect) -> u16 {
     area.y + 1 + u16::from(scene.recording.is_cut(scene.view.cursor))
 }
 
-/// The event on a line of the screen.
+/// Returns the event displayed on screen row `y`, if any.
 pub(crate) fn at(scene: &Scene<'_>, area: Rect, y: u16) -> Option<EventId> {
     let top = top(scene, area);
     let height = usize::from(area.bottom().saturating_sub(top));
@@ -75,7 +74,7 @@ pub(crate) fn at(scene: &Scene<'_>, area: Rect, y: u16) -> Option<EventId> {
     }
 }
 
-/// The rows around the cursor, which stands at two thirds of the height if it can.
+/// Returns the visible lines, with the cursor two thirds of the way down where possible.
 fn lines(recording: &Recording, view: &View, height: usize) -> Vec<Line> {
     let rows = &view.rows;
     let here = view.row();
@@ -120,7 +119,8 @@ fn lines(recording: &Recording, view: &View, height: usize) -> Vec<Line> {
     before.into_iter().rev().chain(later).collect()
 }
 
-/// What stands above an event: time that went by, and events that are hidden.
+/// Pushes the lines that precede an event: spacers for elapsed time and a placeholder for hidden
+/// events.
 fn push_gap(
     recording: &Recording,
     view: &View,
@@ -136,7 +136,7 @@ fn push_gap(
         lines.extend(rows.map(|_| Line::Apart(event)));
     }
     let hidden = event.0.saturating_sub(before.0 + 1);
-    // Between the steps of a story nearly everything is hidden: that would fill the screen.
+    // Story mode hides nearly all events, so placeholders would fill the screen.
     if hidden > 0 && view.hides() && !view.story {
         lines.push(Line::Hidden(hidden, event));
     }
@@ -183,7 +183,7 @@ fn row(
     }
 }
 
-/// An event in words that fit. What came of it matters more than its details: these go first.
+/// Shortens an event description to `max_width`, truncating the details before the outcome.
 fn fitted(words: &str, room: usize) -> String {
     let both = words.split_once(" · ").filter(|_| words.chars().count() > room);
     let Some((said, came)) = both else { return shortened(words, room) };
@@ -205,7 +205,8 @@ fn is_fault(kind: EventKind) -> bool {
     )
 }
 
-/// An event in words: in the story as its sentence, elsewhere with the role that was taken with it.
+/// Returns the story step's description in story mode. Otherwise returns the event's description
+/// and the node's new role, if the role changed.
 fn words<'a>(scene: &Scene<'a>, event: &Event) -> (String, Option<&'a str>) {
     let found = scene.view.findings.as_ref().filter(|_| scene.view.story);
     if let Some(told) = found.and_then(|found| found.told(event.id)) {
@@ -214,7 +215,7 @@ fn words<'a>(scene: &Scene<'a>, event: &Event) -> (String, Option<&'a str>) {
     (scene.recording.words(event), turn(scene.recording, event))
 }
 
-/// The role that a node took with an event.
+/// Returns the node's new role if `event` changed it.
 fn turn<'a>(recording: &'a Recording, event: &Event) -> Option<&'a str> {
     let node = event.place.filter(|place| !place.is_client())?.index();
     let before = EventId(event.id.0 - 1);
@@ -224,7 +225,6 @@ fn turn<'a>(recording: &'a Recording, event: &Event) -> Option<&'a str> {
     news.then_some(role)
 }
 
-/// The glyphs of an event on its lanes.
 fn draw(canvas: &mut Canvas<'_>, recording: &Recording, columns: &Columns, y: u16, event: &Event) {
     let [from, to] = ends(recording, event);
     let lane = |end: usize| columns.groups.lane(end);
@@ -249,7 +249,8 @@ fn draw(canvas: &mut Canvas<'_>, recording: &Recording, columns: &Columns, y: u1
     }
 }
 
-/// A level arrow; an end that is out of view is at the edge.
+/// Draws a horizontal arrow between two lanes. An endpoint that is scrolled out of view is clamped
+/// to the edge.
 fn arrow(canvas: &mut Canvas<'_>, columns: &Columns, y: u16, (from, to): (usize, usize)) {
     let edge = |lane: usize| match columns.of(lane) {
         Some(x) => x,
@@ -271,7 +272,7 @@ fn arrow(canvas: &mut Canvas<'_>, columns: &Columns, y: u16, (from, to): (usize,
     }
 }
 
-/// What concerns everybody crosses all lanes.
+/// Draws a dashed line across all lanes, for an event that belongs to no single participant.
 fn storm(canvas: &mut Canvas<'_>, columns: &Columns, y: u16) {
     for x in columns.lanes..columns.text.saturating_sub(1) {
         if !columns.crosses(x) {

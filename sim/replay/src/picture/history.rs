@@ -1,6 +1,7 @@
-//! The clients' operations as bars, time warped: only the order of their ends shows.
+//! The history panel, which draws client operations as bars. The x axis shows only the order of
+//! invocations and completions, not elapsed time.
 //!
-//! Two bars overlap on the screen exactly when the operations overlap.
+//! Two bars overlap on the screen if and only if the operations are concurrent.
 
 use super::Scene;
 use super::canvas::{Row, Tone, span};
@@ -9,7 +10,8 @@ use squall_engine::ids::EventId;
 use squall_engine::trace::Recorded;
 use squall_explore::text::{cut, wrapped};
 
-/// The operations around the cursor that touch what the violation, or the cursor, is about.
+/// Renders the operations near the cursor that access the same key as the current or violating
+/// operation.
 pub(crate) fn history(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     let Scene { recording, view } = scene;
     let told = recording.violation().map(|violation| wrapped(&violation.sentence, width));
@@ -69,13 +71,14 @@ fn bar(operation: &Recorded, (from, until, room): (usize, usize, usize), bad: bo
     }
 }
 
-/// What an operation is about: the word after its name, up to a value.
+/// Returns the key that an operation accesses: the second token of its description, up to any `=`.
 fn subject(operation: &Recorded) -> &str {
     let word = operation.operation.split_whitespace().nth(1).unwrap_or_default();
     word.split('=').next().unwrap_or(word)
 }
 
-/// The operations nearest to the cursor that have ends in common with it or its subject.
+/// Selects up to `limit` operations: first those involved in a nearby violation, then the most
+/// recent ones on the current operation's key.
 fn chosen(recording: &Recording, cursor: EventId, most: usize) -> Vec<&Recorded> {
     let operations = &recording.operations;
     let violation = recording.violation();

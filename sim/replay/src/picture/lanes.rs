@@ -1,4 +1,4 @@
-//! Where the lanes of the diagram stand, and how they run past a row.
+//! Lays out and draws the vertical lanes of the space-time diagram.
 
 use super::Scene;
 use super::canvas::{Canvas, Tone};
@@ -11,15 +11,15 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
 use squall_explore::text::cut;
 
-/// Where things stand in a row.
+/// The horizontal layout of a diagram row.
 pub(crate) struct Columns {
     pub(crate) groups: Groups,
     pub(crate) numbers: usize,
     pub(crate) times: usize,
-    /// The column of the first lane.
+    /// The screen column at which the lanes start.
     pub(crate) lanes: u16,
     pitch: u16,
-    /// The first lane that is shown, and how many.
+    /// Index of the first visible lane.
     pub(crate) first: usize,
     count: usize,
     pub(crate) text: u16,
@@ -33,14 +33,15 @@ impl Columns {
         let numbers = recording.last().to_string().len().max(4);
         let times = recording.end().to_string().len().max(5);
         let lanes = area.x + (numbers + times + 4) as u16;
-        // A story is told in sentences, which need room.
+        // Story steps are full sentences, so reserve more width for the text.
         let words = match (view.story && view.findings.is_some(), area.width >= 79) {
             (true, true) => 42,
             (false, true) => 33,
             (_, false) => 22,
         };
         let (all, room) = (groups.len(), area.right().saturating_sub(lanes));
-        // Rather all lanes and fewer words; of many lanes some.
+        // Prefer showing all lanes over showing more text. If there are too many lanes, show a
+        // subset.
         let words = words.min(room.saturating_sub(all as u16 * 3).max(26));
         let room = room.saturating_sub(words);
         let widest = match view.group {
@@ -51,13 +52,14 @@ impl Columns {
         let fits = |pitch: &u16| all as u16 * pitch <= room;
         let pitch = (3..=widest).rev().find(fits).unwrap_or(3);
         let count = usize::from(room / pitch).clamp(1, all.max(1)).min(all);
-        // The lanes of the event in hand stay in view.
+        // Scroll so that the lanes of the current event stay visible.
         let event = recording.event(view.cursor);
         let own = event.map(|event| ends(recording, &event)).unwrap_or_default();
         let own = own.iter().flatten().map(|lane| groups.lane(*lane));
         let (least, most) = (own.clone().min().unwrap_or(0), own.max().unwrap_or(0));
         let first = match most - least < count {
-            // With as many lanes on either side, so that not every step scrolls.
+            // Centre the event's lanes, rounding to a multiple of four so that not every step
+            // scrolls.
             true => ((least + most).saturating_sub(count) / 2 / 4 * 4)
                 .clamp((most + 1).saturating_sub(count), least),
             false => (most + 1).saturating_sub(count),
@@ -67,7 +69,7 @@ impl Columns {
         Columns { groups, numbers, times, lanes, pitch, first, count, text, right: area.right() }
     }
 
-    /// The column of a lane, if it is in view.
+    /// Returns the screen column of a lane, or `None` if the lane is scrolled out of view.
     pub(crate) fn of(&self, lane: usize) -> Option<u16> {
         let index = lane.checked_sub(self.first).filter(|index| *index < self.count)?;
         Some(self.lanes + 1 + index as u16 * self.pitch)
@@ -77,14 +79,14 @@ impl Columns {
         self.first..self.first + self.count
     }
 
-    /// Whether a lane crosses a column.
+    /// Returns true if a lane is drawn in screen column `x`.
     pub(crate) fn crosses(&self, x: u16) -> bool {
         let offset = x.checked_sub(self.lanes + 1);
         offset.is_some_and(|offset| offset % self.pitch == 0 && x < self.text)
     }
 }
 
-/// The participants of an event: where a message came from, and where it went.
+/// Returns the sender's and receiver's lanes for a message. Other events have no sender.
 pub(crate) fn ends(recording: &Recording, event: &Event) -> [Option<usize>; 2] {
     let lane = |id: NodeId| recording.lane_of(id);
     match event.kind {
@@ -94,11 +96,12 @@ pub(crate) fn ends(recording: &Recording, event: &Event) -> [Option<usize>; 2] {
     }
 }
 
-/// The names of the lanes; those that do not fit are counted on their side.
+/// Draws the lane names, and the number of lanes scrolled out of view on each side.
 pub(crate) fn heading(canvas: &mut Canvas<'_>, columns: &Columns, area: Rect) {
     let (left, right) = (columns.first, columns.groups.len() - columns.shown().end);
     let mark = if left > 0 { format!(" {left}+ ") } else { String::new() };
-    // There are two cells before the first lane; for a mark that is longer `ms` makes way.
+    // Only two cells are free before the first lane, so a longer overflow marker shifts the `ms`
+    // label left.
     let times = (columns.times + 2).saturating_sub(mark.len()).min(columns.times);
     let numbers = columns.numbers;
     let front = format!(" {:>numbers$} {:>times$}", "seq", "ms");
@@ -113,7 +116,8 @@ pub(crate) fn heading(canvas: &mut Canvas<'_>, columns: &Columns, area: Rect) {
     canvas.put(columns.text, area.y, &words, Tone::Dim);
 }
 
-/// A name in so many letters: `balancer1` as `ba1`, or as `1` where there is no room.
+/// Abbreviates a name to `width` characters, keeping its number: `balancer1` becomes `ba1`, or just
+/// `1`.
 #[must_use]
 pub fn short_name(name: &str, width: usize) -> String {
     if name.len() <= width {
@@ -142,7 +146,7 @@ pub(crate) fn sides(canvas: &mut Canvas<'_>, scene: &Scene<'_>, columns: &Column
     }
 }
 
-/// The lanes as they run past a row.
+/// Draws each lane's vertical line on one row.
 pub(crate) fn gutter(
     canvas: &mut Canvas<'_>,
     recording: &Recording,
@@ -154,14 +158,15 @@ pub(crate) fn gutter(
     for lane in columns.shown() {
         let Some(x) = columns.of(lane) else { continue };
         let lines = columns.groups.members[lane].iter().map(|one| line(recording, *one, at));
-        // Of several the one that is most: who leads before who follows before who is down.
+        // For a grouped lane, show the highest-ranked member: leader, then follower, then down.
         let (_, glyph, tone) =
             lines.max_by_key(|(rank, ..)| *rank).unwrap_or((0, ' ', Tone::Plain));
         canvas.glyph(x, y, instead.filter(|_| glyph != ' ').unwrap_or(glyph), tone);
     }
 }
 
-/// The line of a participant: heavy for who leads, broken for who wants to, none for who is down.
+/// Returns the rank, glyph and style of a participant's line: heavy for a leader, dashed for a
+/// candidate, and blank for a node that is down.
 fn line(recording: &Recording, lane: usize, at: EventId) -> (u8, char, Tone) {
     let Some(node) = lane.checked_sub(recording.header.clients.len()) else {
         return (2, '│', Tone::Dim);

@@ -1,36 +1,36 @@
-//! Colours and glyphs: what a terminal can show.
+//! Adapts colours and glyphs to the capabilities of the terminal.
 //!
-//! Colour carries nothing alone, so the same picture is read without it; and it can be read on a
-//! dark background as on a light one.
+//! No information is conveyed by colour alone, so the screen is readable in monochrome. All colours
+//! are readable on both dark and light backgrounds.
 
 use ratatui::buffer::Buffer;
 use ratatui::style::{Color, Modifier, Style};
 
 use super::canvas::Tone;
 
-/// How many colours there are.
+/// The number of colours that the terminal supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// None: bold, dim and reverse alone.
+    /// No colours. Only bold, dim and reverse video are used.
     None,
-    /// The sixteen of every terminal.
+    /// The 16 standard ANSI colours.
     Sixteen,
-    /// The 256 of the palette.
+    /// The 256-colour palette.
     Palette,
-    /// All.
+    /// 24-bit true colour.
     True,
 }
 
-/// How the picture looks.
+/// The colour and glyph settings used to render a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Look {
-    /// How many colours.
+    /// The colour depth of the terminal.
     pub depth: Depth,
-    /// Whether only ASCII is drawn.
+    /// Whether to draw only ASCII characters.
     pub ascii: bool,
 }
 
-/// What stands for a glyph where there is only ASCII.
+/// The ASCII replacement for each Unicode glyph.
 const ASCII: [(char, char); 39] = [
     ('●', '*'),
     ('○', 'o'),
@@ -74,7 +74,7 @@ const ASCII: [(char, char); 39] = [
 ];
 
 impl Look {
-    /// The style of a tone.
+    /// Returns the terminal colour and attributes for a text style.
     pub(crate) fn style(self, tone: Tone) -> Style {
         let plain = Style::new();
         let (true_color, palette, sixteen) = match tone {
@@ -98,7 +98,7 @@ impl Look {
         }
     }
 
-    /// Swaps in ASCII, if that is all there is.
+    /// Replaces all non-ASCII glyphs in `buffer` if the theme is ASCII-only.
     pub(crate) fn finish(self, buffer: &mut Buffer) {
         if !self.ascii {
             return;
@@ -117,7 +117,7 @@ impl Look {
 mod tests {
     use super::*;
 
-    /// How bright a colour is, as WCAG 2 reckons it.
+    /// Returns the relative luminance of a colour, as defined by WCAG 2.
     fn luminance([red, green, blue]: [u8; 3]) -> f64 {
         let linear = |part: u8| match f64::from(part) / 255.0 {
             dark @ ..=0.039_28 => dark / 12.92,

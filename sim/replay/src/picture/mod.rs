@@ -1,4 +1,5 @@
-//! The picture of a moment of a run: a pure function of recording, view, size and look.
+//! Renders one frame of the replay viewer, as a pure function of the recording, view, screen size
+//! and theme.
 
 mod bars;
 mod canvas;
@@ -24,16 +25,16 @@ use ratatui::layout::Rect;
 use squall_engine::run::Ending;
 use squall_explore::text::cut;
 
-/// The smallest screen that shows anything.
+/// The minimum screen size, as `(width, height)`.
 pub const SMALLEST: (u16, u16) = (60, 16);
 
-/// What is drawn on.
+/// The recording and view state from which a frame is rendered.
 pub(crate) struct Scene<'a> {
     pub(crate) recording: &'a Recording,
     pub(crate) view: &'a View,
 }
 
-/// Draws a moment of a run.
+/// Renders the viewer's screen into a cell buffer of the given size.
 #[must_use]
 pub fn picture(
     recording: &Recording,
@@ -67,7 +68,7 @@ pub fn picture(
     buffer
 }
 
-/// The picture as text, a line for each row.
+/// Converts a rendered frame to plain text, with one line per row.
 #[must_use]
 pub fn as_text(buffer: &Buffer) -> String {
     let width = usize::from(buffer.area.width).max(1);
@@ -79,7 +80,7 @@ pub fn as_text(buffer: &Buffer) -> String {
     rows.map(line).collect()
 }
 
-/// Whether panels lie over the diagram: there is no room beside it.
+/// Returns true if the screen is so small that panels must overlay the diagram.
 #[must_use]
 pub fn is_small((width, height): (u16, u16)) -> bool {
     width < 80 || height < 24
@@ -89,8 +90,8 @@ fn is_wide((width, height): (u16, u16)) -> bool {
     width >= 120 && height >= 30
 }
 
-/// Takes a click: on a row of the diagram, on a bar, on the heading of a panel. Says whether
-/// anything changed.
+/// Handles a mouse click on a diagram row, the timeline or a panel tab. Returns true if the view
+/// changed.
 pub(crate) fn click(
     recording: &Recording,
     view: &mut View,
@@ -118,7 +119,7 @@ pub(crate) fn click(
     to.is_some()
 }
 
-/// The panel whose heading is at a place.
+/// Returns the panel whose tab is at the given screen position.
 fn clicked(scene: &Scene<'_>, size: (u16, u16), (x, y): (u16, u16)) -> Option<Panel> {
     let (width, height) = size;
     let view = scene.view;
@@ -183,7 +184,7 @@ fn title(canvas: &mut Canvas<'_>, scene: &Scene<'_>) {
     canvas.put(at as u16, 0, &right, tone);
 }
 
-/// The last line: what is being typed, a remark, or the keys.
+/// Draws the bottom line, which shows the open prompt, a status message or the key hints.
 fn bottom(canvas: &mut Canvas<'_>, scene: &Scene<'_>) {
     let view = scene.view;
     let (width, y) = (usize::from(canvas.width()), canvas.height() - 1);
@@ -196,7 +197,7 @@ fn bottom(canvas: &mut Canvas<'_>, scene: &Scene<'_>) {
     canvas.put(1, y, &cut(&text, width.saturating_sub(2)), tone);
 }
 
-/// A question, and what has been typed.
+/// Formats a prompt followed by the text typed so far.
 fn asked(scene: &Scene<'_>, asks: Asks, text: &str) -> String {
     let front = match asks {
         Asks::Goto => ":",
@@ -217,7 +218,7 @@ fn asked(scene: &Scene<'_>, asks: Asks, text: &str) -> String {
     format!("{front}{text}▌")
 }
 
-/// The panels that take turns beside the diagram of a wide screen.
+/// The panels that share the sidebar in the wide layout.
 const BESIDE: [Panel; 3] = [Panel::State, Panel::Faults, Panel::Net];
 
 fn beside(view: &View) -> Panel {
@@ -306,7 +307,7 @@ fn helped(canvas: &mut Canvas<'_>, scene: &Scene<'_>) {
     bottom(canvas, scene);
 }
 
-/// The heading of the diagram: what the marks mean and what is kept.
+/// Formats the diagram's heading, with the legend and the active filters.
 fn heading(scene: &Scene<'_>) -> String {
     let view = scene.view;
     let mut text = "Space-time  < before  > after".to_string();
@@ -338,7 +339,7 @@ fn titled(scene: &Scene<'_>, panel: Panel) -> String {
     }
 }
 
-/// Where the headings of panels stand, and what they say; the shown one is in brackets.
+/// Returns the column and label of each panel tab. The selected tab's label is in brackets.
 fn spans(scene: &Scene<'_>, mut x: u16, all: &[Panel], shown: Panel) -> Vec<(Panel, u16, String)> {
     let mut spans = Vec::new();
     for panel in all {

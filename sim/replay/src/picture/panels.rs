@@ -1,4 +1,4 @@
-//! The panels: promises, faults, messages in flight, and the event in hand.
+//! Renders the panels for properties, faults, in-flight messages and the current event.
 
 use super::Scene;
 use super::canvas::{Row, Tone, span};
@@ -12,10 +12,9 @@ use squall_engine::monitor::Form;
 use squall_engine::sim::{Progress, Standing};
 use squall_explore::text::{cut, wrapped};
 
-/// How far messages in flight are looked for.
+/// Maximum number of events after the cursor to scan for in-flight messages.
 const AHEAD: u64 = 20_000;
 
-/// The rows of a panel.
 pub(crate) fn panel(scene: &Scene<'_>, panel: Panel, width: u16, height: u16) -> Vec<Row> {
     let (width, height) = (usize::from(width), usize::from(height));
     match panel {
@@ -28,7 +27,7 @@ pub(crate) fn panel(scene: &Scene<'_>, panel: Panel, width: u16, height: u16) ->
     }
 }
 
-/// The promises, the broken ones first.
+/// Renders the status of every property, with violated properties first.
 fn invariants(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     let outcome = &scene.recording.outcome;
     let mut rows: Vec<(u8, Row)> = Vec::new();
@@ -46,7 +45,7 @@ fn invariants(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     }
     rows.sort_by_key(|(rank, _)| *rank);
     let mut rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
-    // Where there is little room it stands beside the history.
+    // A narrow panel omits the violation message, because the adjacent history panel shows it.
     if let Some(violation) = violation.filter(|_| width >= 60) {
         let told = wrapped(&violation.sentence, width);
         let told =
@@ -76,7 +75,7 @@ fn promise(standing: &Standing) -> (u8, Row) {
     (rank, vec![span(format!("{mark} {form:<7} {:<20} {told}", standing.name))])
 }
 
-/// The faults around the cursor; those in force are marked.
+/// Renders the faults around the cursor, highlighting the active ones.
 fn faults(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     let now = scene.recording.event(scene.view.cursor).map(|event| event.at);
     let now = now.unwrap_or_default();
@@ -105,7 +104,7 @@ fn faults(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     strikes.iter().skip(first).take(height).map(row).collect()
 }
 
-/// Messages that were sent and have not arrived.
+/// Renders the messages that are in flight at the cursor.
 fn net(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     let recording = scene.recording;
     let here = scene.view.cursor;
@@ -135,7 +134,7 @@ fn net(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     if rows.is_empty() { vec![vec![span("no messages in flight")]] } else { rows }
 }
 
-/// The event under the cursor: all of its text, then what it came from and what came of it.
+/// Renders the full description of the current event, followed by its cause and effects.
 fn event(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     let recording = scene.recording;
     let Some(event) = recording.event(scene.view.cursor) else { return Vec::new() };
@@ -173,7 +172,7 @@ fn event(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
         );
         rows.extend(wrapped(&told, width).into_iter().map(|line| vec![span(line)]));
     }
-    // In words where there is room.
+    // Use the remaining rows to describe each effect.
     let effects = recording.effects(event.id).filter_map(|id| recording.event(id));
     rows.extend(effects.take(height).map(|effect| {
         let (place, words) = (recording.place(&effect), recording.words(&effect));
@@ -182,7 +181,6 @@ fn event(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     rows
 }
 
-/// The cause of an event and its effects, on one line.
 fn around(recording: &Recording, event: &Event, room: usize) -> String {
     let effects: Vec<String> = recording.effects(event.id).map(|id| id.to_string()).collect();
     let cause = match recording.event(event.cause) {

@@ -1,4 +1,5 @@
-//! The state panel: a table of all nodes, and what one of them shows against the base.
+//! The state panel: a table of all nodes, and a diff of the selected node's view against an earlier
+//! event.
 
 use super::Scene;
 use super::canvas::{Row, Tone, span};
@@ -7,12 +8,13 @@ use crate::status::Status;
 use squall_engine::ids::{EventId, NodeId};
 use squall_explore::text::cut;
 
-/// How wide a heading, a role and a value are at most in the table.
+/// Maximum widths of a column heading, a role and a value in the node table.
 const HEAD: usize = 6;
 const ROLE: usize = 9;
 const VALUE: usize = 10;
 
-/// The table above the changes, or beside them where there is room and little height.
+/// Renders the node table and the diff, side by side if the panel is wide enough and stacked
+/// otherwise.
 pub(crate) fn state(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
     let beside = width >= 70;
     let left = if beside { width / 2 } else { width };
@@ -36,7 +38,7 @@ pub(crate) fn state(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> 
     table
 }
 
-/// One row a node: role and the fields for which there is room.
+/// Renders one row per node, with its role and as many fields as fit.
 fn table(scene: &Scene<'_>, width: usize, most: usize) -> Vec<Row> {
     let Scene { recording, view } = scene;
     let nodes = recording.header.nodes.len();
@@ -54,7 +56,7 @@ fn table(scene: &Scene<'_>, width: usize, most: usize) -> Vec<Row> {
         columns.push(column(name, &shown, value));
     }
     taken = columns.iter().map(|(_, width)| width + 1).sum();
-    // The diagram says it too.
+    // The partition side has the lowest priority, because the diagram also shows it.
     if recording.is_cut(at) && taken + 4 <= width {
         let side = |node: usize| recording.side(NodeId::node(node as u32), at).to_string();
         columns.push(column("side", &shown, side));
@@ -72,15 +74,18 @@ fn table(scene: &Scene<'_>, width: usize, most: usize) -> Vec<Row> {
     (0..=shown.len()).map(|index| vec![(line(index), tone(index))]).collect()
 }
 
-/// How wide the roles are at any time of the run, so that the columns after them stay.
+/// Returns the width of the longest role during the run, so that later columns do not shift when a
+/// role changes.
 fn widest_role(recording: &Recording, nodes: &[usize]) -> usize {
     let roles = nodes.iter().flat_map(|node| recording.roles(*node).take(100));
     roles.map(|(_, role)| role.chars().count().min(ROLE)).max().unwrap_or(0)
 }
 
-/// The fields that fit a width, in their order: by what they are when the run ends, so that they
-/// are the same wherever one stands. Those in which nodes differ come first, then those that ever
-/// changed; last those that say what another one says.
+/// Selects the fields that fit in the available width, and returns them in their original order.
+///
+/// The selection is based on the values at the end of the run, so it does not depend on the cursor.
+/// Fields that differ between nodes have the highest priority, followed by fields that ever
+/// changed. Fields that duplicate another field have the lowest priority.
 fn chosen<'a>(recording: &'a Recording, nodes: &[usize], mut room: usize) -> Vec<&'a str> {
     let at = recording.violation().map_or(recording.last(), |violation| violation.event);
     let mut names: Vec<&str> = Vec::new();
@@ -116,7 +121,7 @@ fn chosen<'a>(recording: &'a Recording, nodes: &[usize], mut room: usize) -> Vec
     order.into_iter().map(|place| names[place]).collect()
 }
 
-/// A column with its heading, and its width.
+/// Returns the cells of a table column, starting with the heading, and the column's width.
 fn column(name: &str, nodes: &[usize], value: impl Fn(usize) -> String) -> (Vec<String>, usize) {
     let values = nodes.iter().map(|node| value(*node));
     let rows: Vec<String> = std::iter::once(cut(name, HEAD)).chain(values).collect();
@@ -135,7 +140,7 @@ fn role(recording: &Recording, node: usize, at: EventId) -> String {
     }
 }
 
-/// What the node in hand shows, set against the base, and who else changed.
+/// Renders the selected node's diff against the base event, followed by the changes on other nodes.
 fn changes(scene: &Scene<'_>, width: usize) -> Vec<Row> {
     let Scene { recording, view } = scene;
     let (at, base) = (view.cursor, view.base_event(recording));

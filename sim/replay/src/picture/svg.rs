@@ -1,4 +1,4 @@
-//! A picture of cells as a drawing.
+//! Converts a rendered frame to an SVG image.
 
 use ratatui::buffer::{Buffer, Cell};
 use ratatui::style::{Color, Modifier};
@@ -10,7 +10,7 @@ const HEIGHT: f32 = 17.0;
 const INK: &str = "#d8dee9";
 const PAPER: &str = "#15191f";
 
-/// The picture as an SVG, as it looks on a dark terminal.
+/// Converts a rendered frame to an SVG image in the colours of a dark terminal.
 #[must_use]
 pub fn as_svg(buffer: &Buffer) -> String {
     let (columns, rows) = (buffer.area.width, buffer.area.height);
@@ -30,7 +30,7 @@ pub fn as_svg(buffer: &Buffer) -> String {
     svg + "</svg>\n"
 }
 
-/// Cells of one style.
+/// Writes a sequence of adjacent cells that share one style.
 fn cells(svg: &mut String, run: &[Cell], column: usize, row: usize) {
     let text: String = run.iter().map(Cell::symbol).collect();
     let style = run.first().map(Cell::style).unwrap_or_default();

@@ -1,7 +1,8 @@
-//! The clients' history in Jepsen's EDN, for Knossos, Elle and `squall check`.
+//! Exports the client history in Jepsen's EDN format, for Knossos, Elle and `squall check`.
 //!
-//! A compare-and-set that found another value is a `:fail`, and if there are several keys, each
-//! value is `[key value]`. The first entry states the model and the level that the run checked.
+//! A compare-and-set that found a different value is written as `:fail`. If there are several keys,
+//! each value is written as `[key value]`. The first entry records the model and the consistency
+//! level that the run checked.
 
 mod round_trip;
 mod untyped;
@@ -21,26 +22,27 @@ use std::fmt::Display;
 use std::io::{self, Write};
 
 impl Recording {
-    /// The clients' history as EDN, on which `squall check` gives the run's verdict. `facts` are
-    /// those of the run's protocol, if it is available.
+    /// Returns the client history as EDN, after verifying that `squall check` gives the same
+    /// verdict as the run. `info` describes the run's protocol, if the protocol is available.
     ///
     /// # Errors
-    /// `squall check` would give another verdict, or has no model for the operations.
+    /// Returns an error if `squall check` would give a different verdict, or has no model for the
+    /// operations.
     pub fn checked_history(&self, facts: Option<&Facts>) -> Result<Vec<u8>, impl Error + use<>> {
         round_trip::export_checked(self, facts)
     }
 
-    /// A note for the user if the run's verdict is not about the clients' history.
+    /// Returns a note for the user if the run's verdict is not based on the client history.
     #[must_use]
     pub fn history_caveat(&self) -> Option<impl Display + use<>> {
         Caveat::of(self)
     }
 
-    /// Writes the clients' history as EDN, whatever `squall check` would say about it. Operations
-    /// that belong to none of its models are written under their own names.
+    /// Writes the client history as EDN, without verifying the verdict. Operations that match no
+    /// model of `squall check` keep their original names.
     ///
     /// # Errors
-    /// The output refuses, or the recording names a process that cannot exist.
+    /// Returns an error if writing fails, or if the recording contains an invalid process name.
     pub fn write_history(&self, facts: Option<&Facts>, out: &mut dyn Write) -> io::Result<()> {
         let history = json_history(self).map_err(|process| {
             io::Error::new(io::ErrorKind::InvalidData, Inexpressible::Process(process))
@@ -52,23 +54,24 @@ impl Recording {
     }
 }
 
-/// A history in terms of a model of `squall check`.
+/// A history encoded for one of the models of `squall check`.
 struct Export {
     calls: format::Recording,
     settings: CheckSettings,
-    /// Whether that model is known to be equivalent to the run's.
+    /// Whether the chosen model is known to be equivalent to the model that the run used.
     is_equivalent: bool,
 }
 
 impl Export {
-    /// `None` if no model has the operations.
+    /// Returns `None` if no model supports all operations in the history.
     fn new(
         recording: &Recording,
         facts: Option<&Facts>,
         history: &History<Value, Value>,
     ) -> Option<Export> {
         let plan = &recording.header.plan;
-        // A trace does not store its protocol's default, but a violation names it.
+        // A trace does not store the protocol's default consistency model, so prefer the model
+        // named in the violation.
         let violated = recording.violation().and_then(|it| Consistency::named(&it.property));
         let default = facts.and_then(|facts| facts.consistencies.first().copied());
         let consistency = violated.or(plan.checks.consistency).or(default);
@@ -100,7 +103,8 @@ impl Export {
     }
 }
 
-/// The stronger of a run's two checks of transactions.
+/// Returns the stronger of the isolation levels implied by the run's consistency and isolation
+/// checks.
 fn isolation_level(
     consistency: Option<Consistency>,
     isolation: Option<Isolation>,
@@ -114,13 +118,15 @@ fn isolation_level(
     }
 }
 
-/// The event from which reads have to agree; after the last one if the run ended before that time.
+/// Returns the id of the first event at which reads must have converged. The id is past the last
+/// event if the run ended before the convergence deadline.
 fn first_settled_call(recording: &Recording) -> Option<u64> {
     let settled = Time::ZERO + recording.header.plan.settled_from()?;
     Some(recording.before(settled) as u64 + 1)
 }
 
-/// The history of a recording. The error is a process that is not called `c1` or `c1.2`.
+/// Builds the JSON history of a recording. Fails with the offending name if a process name is not
+/// of the form `c1` or `c1.2`.
 fn json_history(recording: &Recording) -> Result<History<Value, Value>, String> {
     let operations = recording.operations.iter().map(|recorded| {
         let process = parse_process(&recorded.process).ok_or_else(|| recorded.process.clone())?;
@@ -144,7 +150,7 @@ fn parse_process(text: &str) -> Option<Process> {
     Some(Process { client: client.strip_prefix('c')?.parse().ok()?, lane })
 }
 
-/// A transaction, as Elle reads it: `txn` with a list of `[f key value]`.
+/// Encodes a transaction in Elle's format: `txn` with a list of `[f key value]` micro-operations.
 fn transaction((operation, recorded): (&Operation<Value, Value>, &Recorded)) -> Call {
     let steps = |answered| {
         Datum::List(recorded.transaction.iter().map(|step| step.written(answered)).collect())
@@ -159,8 +165,8 @@ fn transaction((operation, recorded): (&Operation<Value, Value>, &Recorded)) -> 
     Call { line: 0, process, invoked, function, key: None, value: steps(false), outcome }
 }
 
-/// Follows Jepsen's conventions: a completion without a result repeats the argument, and if there
-/// are several keys, each value is `[key value]`.
+/// Applies Jepsen's conventions: a completion without a result repeats the argument, and if there
+/// are several keys, each value becomes `[key value]`.
 fn with_keys_in_values(mut calls: Vec<Call>) -> format::Recording {
     let first = calls.iter().find_map(|call| call.key.clone());
     let has_several_keys = calls.iter().any(|call| call.key.is_some() && call.key != first);

@@ -1,5 +1,5 @@
-//! Exports a history only if `squall check` gives the run's verdict on it, which is established by
-//! checking the export itself.
+//! Verifies an exported history by running `squall check` on it and comparing the result with the
+//! run's verdict.
 
 use super::{Export, json_history};
 use crate::recording::Recording;
@@ -11,34 +11,36 @@ use squall_engine::scenario::tables::Consistency;
 use squall_engine::sim::Violation;
 use std::fmt;
 
-/// Why checking a history cannot repeat the verdict of its run.
+/// The reason why checking the exported history cannot reproduce the run's verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Caveat {
-    /// The run violated this property, which is neither its consistency nor its isolation.
+    /// The run violated the named property, which is not a consistency or isolation check.
     OtherViolation(String),
-    /// The run was undecided or reached a limit.
+    /// The run has no verdict, because it was undecided or reached a limit.
     NoVerdict,
 }
 
-/// Why a history cannot be exported with the run's verdict.
+/// The reason why a history cannot be exported in a form that reproduces the run's verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Inexpressible {
-    /// No operation was answered.
+    /// No client operation completed with a response.
     NoAnswers,
-    /// The recording names this process, which cannot exist.
+    /// The recording contains an invalid process name.
     Process(String),
-    /// No model of `squall check` has the operations.
+    /// No model of `squall check` supports all operations in the history.
     UnknownOperations,
-    /// The run checks neither consistency nor isolation, and `squall check` has another verdict.
+    /// The run checks neither consistency nor isolation, and `squall check` gives a different
+    /// verdict.
     NoHistoryCheck,
-    /// A trace does not say what its protocol checks, and this protocol is not available.
+    /// The named protocol is not available, and the trace does not record which checks the protocol
+    /// uses.
     UnknownProtocol(String),
-    /// The nearest model of `squall check` has another verdict.
+    /// The closest model of `squall check` gives a different verdict.
     DifferentModel,
 }
 
 impl Caveat {
-    /// The caveat that applies to a run, if any.
+    /// Returns the caveat that applies to the recorded run, if any.
     pub(super) fn of(recording: &Recording) -> Option<Caveat> {
         match &recording.outcome.ending {
             Ending::Passed => None,
@@ -65,7 +67,7 @@ pub(super) fn export_checked(
     drop(history);
     let mut edn = Vec::new();
     export.write(&mut edn).expect("writing to memory cannot fail");
-    // A history that exhausted the run's budget is not searched a second time.
+    // If the run's checker already exhausted its budget on this history, do not repeat the search.
     let is_undecided = matches!(recording.outcome.ending, Ending::Undecided(_));
     if is_undecided && export.settings.level.is_some() {
         return Ok(edn);
@@ -91,20 +93,23 @@ fn agrees(recording: &Recording, export: &Export, judged: &Judged) -> bool {
         (Ending::Violated(violation), Said::Violated) if is_about_history(violation) => {
             export.is_equivalent || is_same_violation(violation, &judged.data)
         }
-        // With its own model and no level, a protocol may check the history in a property.
+        // A protocol with a custom model and no consistency level may check the history in one of
+        // its own properties.
         (Ending::Violated(violation), Said::Ok) => {
             !is_about_history(violation) && (has_level || export.is_equivalent)
         }
         (_, Said::Ok) => true,
-        // The run ended before it checked its history, so only an equivalent check can be trusted.
+        // The run ended before its history was checked, so trust the result only if the models are
+        // equivalent.
         (_, Said::Violated) if has_level => export.is_equivalent,
         (Ending::Violated(violation), Said::Violated) => is_same_violation(violation, &judged.data),
         (Ending::Undecided(_) | Ending::OutOfSteps(_), Said::Violated) => false,
     }
 }
 
-/// Whether the checker's report has the run's reason, or involves the operation that the run
-/// blames. A model that only looks like the run's can be violated for an unrelated reason.
+/// Returns true if the checker's report has the same reason code as the run's violation, or
+/// includes the violating operation. A model that only resembles the run's model can fail for an
+/// unrelated reason.
 fn is_same_violation(violation: &Violation, report: &Value) -> bool {
     let window = report["window"].as_array().into_iter().flatten();
     let mut events = window.filter_map(|operation| operation["index"].as_array()).flatten();
@@ -130,12 +135,12 @@ impl fmt::Display for Caveat {
 impl fmt::Display for Inexpressible {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Inexpressible::NoAnswers => f.write_str("no operation of a client was answered"),
+            Inexpressible::NoAnswers => f.write_str("no client operation received a response"),
             Inexpressible::Process(name) => {
-                write!(f, "`{name}` is no process, such as c1 or c1.2")
+                write!(f, "invalid process name `{name}`; expected a name such as c1 or c1.2")
             }
             Inexpressible::UnknownOperations => {
-                f.write_str("`squall check` has no model with all its operations")
+                f.write_str("`squall check` has no model that supports all its operations")
             }
             Inexpressible::NoHistoryCheck => f.write_str(
                 "the run checks neither consistency nor isolation, and `squall check` would give \
@@ -143,7 +148,7 @@ impl fmt::Display for Inexpressible {
             ),
             Inexpressible::UnknownProtocol(name) => write!(
                 f,
-                "the trace does not say which level the protocol `{name}` checks, so export it \
+                "the trace does not record which level the protocol `{name}` checks, so export it \
                  with a program that has this protocol"
             ),
             Inexpressible::DifferentModel => {

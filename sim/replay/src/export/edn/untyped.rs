@@ -1,5 +1,5 @@
-//! Operations that belong to no model of `squall check`, written under the names that their JSON
-//! has.
+//! Fallback encoding for operations that match no model of `squall check`. Function names are taken
+//! from the operations' JSON.
 
 use serde_json::Value;
 use squall_check::format::{Call, Datum, Outcome};
@@ -23,7 +23,8 @@ fn call(operation: &Operation<Value, Value>) -> Call {
     Call { line: 0, process, invoked, function, key, value, outcome }
 }
 
-/// The name, the key and the rest of what was asked: `{"write": {"key": 0, "value": 5}}`.
+/// Splits a request such as `{"write": {"key": 0, "value": 5}}` into function name, key and
+/// remaining arguments.
 fn asked(call: &Value) -> (String, Option<Datum>, Datum) {
     let (name, rest) = match call {
         Value::String(name) => return (name.clone(), None, Datum::Nil),
@@ -44,7 +45,8 @@ fn asked(call: &Value) -> (String, Option<Datum>, Datum) {
     (name.clone(), key, value)
 }
 
-/// What was told; a bare word such as `written` repeats what was asked, as Jepsen does.
+/// Encodes a response. As in Jepsen, a plain acknowledgement such as `written` repeats the
+/// request's argument.
 fn answered(told: &Value, asked: &Datum) -> Datum {
     match told {
         Value::String(_) => asked.clone(),
