@@ -1,7 +1,8 @@
-//! Text that somebody else wrote, on a terminal and within HTML, SVG and XML.
+//! Escapes untrusted text for terminals and for HTML, SVG and XML.
 
-/// Whether a letter does something to the text around it, or to a terminal, instead of being read:
-/// control characters but for tabs and line breaks, and marks that turn the direction of a text.
+/// Returns true for characters that affect a terminal or the surrounding text: control characters
+/// other than tab and newline, Unicode line and paragraph separators, and bidirectional formatting
+/// characters.
 #[must_use]
 pub fn is_command(letter: char) -> bool {
     match letter {
@@ -13,7 +14,8 @@ pub fn is_command(letter: char) -> bool {
     }
 }
 
-/// A text as it stands in an element or between quotes. What is no text becomes a space.
+/// Escapes `text` for use as element content or as a double-quoted attribute value. Unsafe
+/// characters are replaced with spaces.
 #[must_use]
 pub fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());

@@ -1,4 +1,4 @@
-//! The sequential specification of a service, and the drawing of operations for it.
+//! Traits for the sequential specification of a service and for generating its operations.
 
 use crate::format::Datum;
 use crate::txn::TxnOp;
@@ -6,34 +6,39 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
 
-/// A sequential specification: what a correct service, used by one client at a time, answers.
+/// A sequential specification, which defines how a correct service responds to one client at a
+/// time.
 ///
-/// Only `initial` and `step` are needed, and `step` has to be a pure function. The other functions
-/// are hooks: without them a verdict is the same, with them it is reached sooner or told better.
+/// Only `initial` and `step` are required, and `step` must be a pure function. The other methods
+/// are optional hooks. They never change a verdict, but make checking faster or explanations
+/// clearer.
 ///
-/// A service that may do one of several things is a [`crate::NondeterministicModel`].
+/// If an operation can have several outcomes, implement [`crate::NondeterministicModel`] instead.
 pub trait Model: 'static {
-    /// What clients ask.
+    /// A request from a client.
     type Operation: Clone + Debug + Display + Eq + Hash + 'static;
-    /// What they are told.
+    /// The result of an operation.
     type Answer: Clone + Debug + Display + Eq + Hash + 'static;
-    /// What the service remembers.
+    /// The abstract state of the service.
     type State: Clone + Debug + Eq + Hash;
 
-    /// The state before the first operation.
+    /// Returns the state before the first operation.
     fn initial() -> Self::State;
 
-    /// The state after `operation`, or `None` if `answer` cannot be what the service says in
-    /// `state`. `answer` is `None` for an operation whose answer never came: any answer will do.
-    /// Either it then leads where every possible answer leads, or it leaves the state as it is.
+    /// Returns the state after `operation`, or `None` if the service cannot return `answer` in
+    /// `state`.
+    ///
+    /// `answer` is `None` if the client never received a response, so any result is acceptable. In
+    /// that case, return either the state that all possible results lead to, or the unchanged
+    /// state.
     fn step(
         state: &Self::State,
         operation: &Self::Operation,
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Why `answer` cannot come in `state`, where [`Model::step`] refuses it: shown with a
-    /// violation that has no better name, such as *the account holds 30*.
+    /// Explains why [`Model::step`] rejects `answer` in `state`, for example *the account holds
+    /// 30*. The text is shown for violations that have no more specific diagnosis.
     fn refusal(
         state: &Self::State,
         operation: &Self::Operation,
@@ -43,63 +48,66 @@ pub trait Model: 'static {
         None
     }
 
-    /// How much memory `state` takes beyond a hundred bytes or so, in such units: searches count it
-    /// against their budget.
+    /// Estimates the extra memory that `state` uses, in units of about 100 bytes, not counting the
+    /// first 100. Searches charge this weight to their budget.
     fn weight(state: &Self::State) -> u64 {
         let _ = state;
         0
     }
 
-    /// The part of the state that `operation` touches. Operations with different parts are checked
-    /// apart; the default says that all touch the same.
+    /// Returns the partition of the state that `operation` accesses. Each partition is checked
+    /// independently. By default, all operations are in the same partition.
     fn partition(operation: &Self::Operation) -> u64 {
         let _ = operation;
         0
     }
 
-    /// What people call the part that `operation` touches, such as the key `x`.
+    /// Returns a display name for the partition that `operation` accesses, such as the key `x`.
     fn partition_name(operation: &Self::Operation) -> Option<String> {
         let _ = operation;
         None
     }
 
-    /// Whether `operation` with this answer leaves every state as it is.
+    /// Returns true if `operation` with this result never changes the state.
     fn read_only(operation: &Self::Operation, answer: &Self::Answer) -> bool {
         let _ = (operation, answer);
         false
     }
 
-    /// Whether `operation`, which is read-only with this answer, can be answered so in `state`.
+    /// Returns true if `operation` can return `answer` in `state`. Only called for read-only
+    /// operations.
     fn allows(state: &Self::State, operation: &Self::Operation, answer: &Self::Answer) -> bool {
         Self::step(state, operation, Some(answer)).is_some()
     }
 
-    /// What `operation` does to the value of its part, for models whose parts hold one value.
-    /// `answer` is `None` if it never came. The default says nothing.
+    /// Describes `operation` as a register access, for models that store one value per partition.
+    /// `answer` is `None` if the result is unknown. The default is [`Access::Opaque`].
     fn access<'o>(operation: &'o Self::Operation, answer: Option<&'o Self::Answer>) -> Access<'o> {
         let _ = (operation, answer);
         Access::Opaque
     }
 
-    /// Whether each part holds one value and [`Model::access`] says what is done to it: only then
-    /// orders weaker than sequential consistency can be judged.
+    /// Whether each partition is a single register whose operations [`Model::access`] describes.
+    /// This is required to check consistency models weaker than sequential consistency.
     const HOLDS_VALUES: bool = false;
 
-    /// How values that are put in come out, for models that hold such. What happens to some values
-    /// must not depend on the others: a possible history stays one if every operation on a value is
-    /// left out.
+    /// The order in which values are removed, if the model is a container. Values must be
+    /// independent of each other: a valid history must remain valid when all operations on one
+    /// value are deleted.
     const SHELF: Option<Shelf> = None;
 
-    /// What `operation` moves, for models that have a [`Model::SHELF`]. `answer` is `None` if it
-    /// never came.
+    /// Returns the value that `operation` inserts or removes, for models that set [`Model::SHELF`].
+    /// `answer` is `None` if the result is unknown.
     fn transfer(operation: &Self::Operation, answer: Option<&Self::Answer>) -> Option<Transfer> {
         let _ = (operation, answer);
         None
     }
 
-    /// What `operation` adds to, or was told of, a state that is nothing but all that was added: a
-    /// set, a log, a counter. `answer` is `None` if it never came. Histories of sets and logs are
-    /// then judged in about linear time, and by [`crate::converged`]. The default says nothing.
+    /// Describes what `operation` adds or observes, for models whose state only accumulates
+    /// additions (a set, a log or a counter). `answer` is `None` if the result is unknown.
+    ///
+    /// With this hook, set and log histories are checked in roughly linear time, and
+    /// [`crate::converged`] can be used. The default returns `None`.
     fn growth<'o>(
         operation: &'o Self::Operation,
         answer: Option<&'o Self::Answer>,
@@ -108,29 +116,31 @@ pub trait Model: 'static {
         None
     }
 
-    /// Whether `operation` only adds to what the state already says, so that [`Model::feasible`]
-    /// stays right while none but such operations take effect.
+    /// Returns true if `operation` never removes or overwrites existing state. [`Model::feasible`]
+    /// only has to be correct for sequences of such operations.
     fn grows(operation: &Self::Operation) -> bool {
         let _ = operation;
         false
     }
 
-    /// Whether operations that [`Model::grows`] could lead from `state` to one where `operation` is
-    /// answered by `answer`. False saves searching on from a state that has already lost; true is
-    /// always right.
+    /// Returns whether `operation` could return `answer` in some state that is reachable from
+    /// `state` by operations for which [`Model::grows`] is true. Returning false prunes the search.
+    /// Returning true is always safe.
     fn feasible(state: &Self::State, operation: &Self::Operation, answer: &Self::Answer) -> bool {
         let _ = (state, operation, answer);
         true
     }
 
-    /// Whether operations are transactions, whose isolation can be judged: then
-    /// [`Model::transaction`] tells them.
+    /// Whether operations are transactions that can be checked for isolation anomalies. If true,
+    /// the model must implement [`Model::transaction`].
     const TRANSACTIONS: bool = false;
 
-    /// What `operation` did as a transaction, by steps: reads and appends of lists, or reads and
-    /// writes of registers. `answer` is `None` if it never came, or came and said that nothing was
-    /// done; what was read is then not known, and what may have been written is told. No two
-    /// operations of a run write the same value under the same key.
+    /// Returns the micro-operations of the transaction: either list reads and appends, or register
+    /// reads and writes.
+    ///
+    /// `answer` is `None` if the transaction failed or its result is unknown. In that case, report
+    /// the values read as unknown and include every write that was attempted. No two operations in
+    /// a run may write the same value to the same key.
     fn transaction(
         operation: &Self::Operation,
         answer: Option<&Self::Answer>,
@@ -140,12 +150,12 @@ pub trait Model: 'static {
     }
 }
 
-/// A value that a part holds.
+/// The value stored in a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Content<'o> {
-    /// A number.
+    /// An integer value.
     Number(u64),
-    /// A text.
+    /// A string value.
     Text(&'o str),
 }
 
@@ -158,83 +168,83 @@ impl Display for Content<'_> {
     }
 }
 
-/// What an operation does to a part that holds one value. `None` is the absence of a value.
+/// How an operation accesses a single register. `None` means that the register is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access<'o> {
-    /// The model does not say.
+    /// The model does not describe this operation.
     Opaque,
-    /// It left the value alone, and nobody knows what it saw.
+    /// The operation did not change the register, and the value that it observed is unknown.
     Look,
-    /// It returned the value and left it alone.
+    /// The operation returned this value without changing the register.
     Read(Option<Content<'o>>),
-    /// It replaced whatever was there.
+    /// The operation overwrote the register unconditionally.
     Write(Option<Content<'o>>),
-    /// It found `expected` and put `new` in its place.
+    /// A compare-and-set that replaced `expected` with `new`.
     Swap {
-        /// What it found.
+        /// The value before the swap.
         expected: Option<Content<'o>>,
-        /// What it left.
+        /// The value after the swap.
         new: Option<Content<'o>>,
     },
 }
 
-/// How values that were put in come out.
+/// The order in which values are removed from a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shelf {
-    /// In the order in which they came.
+    /// First in, first out.
     Queue,
-    /// The last one first.
+    /// Last in, first out.
     Stack,
-    /// The greatest one first.
+    /// Largest value first.
     Greatest,
-    /// In another order.
+    /// Any other order.
     Other,
 }
 
-/// What an operation adds to a state that only grows, or was told of it.
+/// What an operation adds to or reads from a grow-only state, such as a set, log or counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Growth<'o> {
-    /// Neither: a read that was never answered.
+    /// Adds and observes nothing, for example a read that never completed.
     Nothing,
-    /// To a set: it adds this element, which may be there already.
+    /// Adds an element to a set that may already contain it.
     Element(u64),
-    /// To a set: it adds this element, which was not there.
+    /// Adds an element to a set that did not contain it.
     NewElement(u64),
-    /// Of a set: it saw exactly these elements.
+    /// Reads a set and observes exactly these elements.
     Elements(&'o BTreeSet<u64>),
-    /// To a log: it adds this entry, at this offset if that was told.
+    /// Appends an entry to a log.
     Entry {
-        /// The entry.
+        /// The appended entry.
         entry: u64,
-        /// Its offset, from 0.
+        /// The zero-based offset of the entry, if the response included it.
         offset: Option<u64>,
     },
-    /// Of a log: it saw exactly these entries from an offset to the end.
+    /// Reads a log from an offset to the end and observes exactly these entries.
     Entries {
-        /// The offset of the first.
+        /// The offset of the first entry read.
         from: u64,
-        /// The entries.
+        /// The entries read.
         entries: &'o [u64],
     },
-    /// To a sum: it adds this.
+    /// Adds this amount to a counter.
     Amount(i64),
-    /// Of a sum: it saw this.
+    /// Reads a counter and observes this value.
     Sum(i64),
 }
 
-/// What an operation moves.
+/// The value that an operation inserts into or removes from a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transfer {
-    /// It puts this in.
+    /// Inserts this value.
     Put(u64),
-    /// It took this out, or found nothing.
+    /// Removes this value. `None` means that the container was empty.
     Take(Option<u64>),
-    /// It takes something out, and nobody knows what.
+    /// A removal whose result is unknown.
     TakeAny,
 }
 
 impl Transfer {
-    /// The value that is moved, if it is one and known.
+    /// Returns the inserted or removed value, if there is one and it is known.
     #[must_use]
     pub fn value(self) -> Option<u64> {
         match self {
@@ -244,32 +254,32 @@ impl Transfer {
     }
 }
 
-/// A kind of operation that a workload mixes: its name in `mix`, and its weight when the scenario
-/// gives none.
+/// A kind of operation in a workload, with its name in the scenario's `mix` and its default weight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kind {
     /// The name, such as `write`.
     pub name: &'static str,
-    /// The default weight.
+    /// The relative frequency to use if the scenario does not specify one.
     pub weight: u32,
 }
 
-/// A model whose operations can be drawn.
+/// A model that can generate random operations.
 pub trait Generate: Model {
-    /// The kinds of operation, in the order of their numbers.
+    /// The kinds of operation. [`Generate::generate`] takes an index into this list.
     const KINDS: &'static [Kind];
 
-    /// Those of them that leave every state as it is, whatever they are answered.
+    /// Names of the operation kinds that never change the state, regardless of their result.
     const READS: &'static [&'static str] = &[];
 
-    /// Draws an operation of kind number `kind`.
+    /// Generates a random operation of the kind at index `kind` in [`Generate::KINDS`].
     ///
     /// # Panics
-    /// If there is no kind of that number.
+    /// Panics if `kind` is out of range.
     fn generate(kind: usize, draws: &mut Draws<'_>) -> Self::Operation;
 
-    /// As [`Generate::generate`], for a client that has been given these answers, the latest first:
-    /// it may use what it was granted. This is what runs call; by default the answers are left out.
+    /// Like [`Generate::generate`], but also receives the client's earlier results, newest first,
+    /// so that an operation can use a token or lease that the client was granted. The simulator
+    /// calls this method. The default implementation ignores the results.
     fn generate_after<'a>(
         kind: usize,
         draws: &mut Draws<'_>,
@@ -286,21 +296,23 @@ pub trait Generate: Model {
     /// `checks.final_reads`.
     const FINAL_READS: bool = false;
 
-    /// The reads that show, at the end of a run, whether `operation` was lost; none if it writes
-    /// nothing. Equal reads of different operations are issued once.
+    /// Returns the reads to issue at the end of a run to detect whether `operation` was lost. The
+    /// list is empty if `operation` writes nothing. Duplicate reads are issued only once.
     fn final_reads(operation: &Self::Operation) -> Vec<Self::Operation> {
         let _ = operation;
         Vec::new()
     }
 
-    /// Whether a final read with this answer is issued again, as a queue is read until it is empty.
+    /// Returns true if a final read with this result should be repeated, for example to drain a
+    /// queue.
     fn repeats_final_read(answer: &Self::Answer) -> bool {
         let _ = answer;
         false
     }
 }
 
-/// Models that can play the service step by serving and comparing.
+/// Implements [`Model::step`] by executing the operation with [`Serve::serve`] and comparing the
+/// results.
 pub(crate) fn step_by_serving<M: Serve>(
     state: &M::State,
     operation: &M::Operation,
@@ -311,47 +323,49 @@ pub(crate) fn step_by_serving<M: Serve>(
     answer.is_none_or(|answer| *answer == truth).then_some(next)
 }
 
-/// What such a model has to say against an answer: its own.
+/// Implements [`Model::refusal`] by reporting the result that [`Serve::serve`] returns.
 pub(crate) fn refuse_by_serving<M: Serve>(
     state: &M::State,
     operation: &M::Operation,
 ) -> Option<String> {
-    Some(format!("it had to be {}", M::serve(&mut state.clone(), operation)))
+    Some(format!("expected {}", M::serve(&mut state.clone(), operation)))
 }
 
-/// A model that can play the service: histories are generated from it.
+/// A model that can execute operations as a reference implementation. Used to generate synthetic
+/// histories.
 pub trait Serve: Generate {
-    /// Does `operation` and answers it.
+    /// Applies `operation` to `state` and returns the result.
     fn serve(state: &mut Self::State, operation: &Self::Operation) -> Self::Answer;
 }
 
-/// What an operation is drawn from.
+/// The random stream and client information used to generate an operation.
 pub struct Draws<'a> {
-    /// The next raw word of the client's stream.
+    /// Returns the next 32 random bits from the client's stream.
     pub word: &'a mut dyn FnMut() -> u32,
-    /// The client, from 1.
+    /// The client id, starting at 1.
     pub client: u32,
-    /// How many operations this client drew before.
+    /// The number of operations that this client has already generated.
     pub index: u64,
-    /// How many keys the workload uses.
+    /// The number of keys in the workload.
     pub keys: u32,
 }
 
 impl Draws<'_> {
-    /// A number below `bound` (at least 1), by the high half of a product: portable and pinned.
+    /// Returns a random number in `0..bound`, treating a bound of 0 as 1. Uses multiply-shift range
+    /// reduction, so results are the same on all platforms and in all releases.
     pub fn below(&mut self, bound: u32) -> u32 {
         ((u64::from((self.word)()) * u64::from(bound.max(1))) >> 32) as u32
     }
 
-    /// A value that no other operation of the run writes, as long as there are under 1,000
-    /// clients: the 7th operation of client 2 has 7002.
+    /// Returns a value that is unique within the run, provided that there are fewer than 1,000
+    /// clients. For example, the 7th operation of client 2 gets 7002.
     #[must_use]
     pub fn unique_value(&self) -> u64 {
         (self.index + 1) * 1000 + u64::from(self.client)
     }
 
-    /// The value that one of this client's last three operations wrote, if it was a write; 0 for
-    /// a client's first operation.
+    /// Returns the unique value of one of this client's last three operations, chosen at random.
+    /// Returns 0 if the chosen operation would precede the client's first.
     pub fn recent_value(&mut self) -> u64 {
         let back = u64::from(self.below(3));
         match self.index.checked_sub(back) {
@@ -360,8 +374,8 @@ impl Draws<'_> {
         }
     }
 
-    /// A key. Three times in four it is the one that all clients currently favour, which moves on
-    /// every eight operations: contention is what breaks services.
+    /// Returns a random key. To create contention, 75% of calls return a hot key that all clients
+    /// share and that changes every eight operations.
     pub fn key(&mut self) -> u32 {
         let keys = self.keys.max(1);
         match self.below(4) {

@@ -1,20 +1,20 @@
-//! Models of services that may begin in one of several states and do one of several things.
+//! Models with several possible initial states, or several possible outcomes per operation.
 
 use crate::model::Model;
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
 use std::marker::PhantomData;
 
-/// A specification that leaves the service a choice: several first states, several next ones. Its
-/// operations and answers need no `Display`.
+/// A specification that allows several initial states and several successor states. Its operation
+/// and result types do not need to implement `Display`.
 ///
-/// It is judged as [`AnyOf`] it, a [`Model`] whose state is the set of all states that are
-/// possible; [`Plain`] lets operations and answers be printed as `Debug` does.
+/// To check a history, wrap the model in [`AnyOf`], a [`Model`] that tracks the set of all possible
+/// states. Wrap operations and results in [`Plain`], which implements `Display` using `Debug`.
 ///
 /// ```
 /// use squall_check::{AnyOf, Budget, History, NondeterministicModel, Plain, is_linearizable};
 ///
-/// /// A cache that may forget what it holds at any time.
+/// /// A cache that may evict its value at any time.
 /// struct Cache;
 ///
 /// #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,7 +32,7 @@ use std::marker::PhantomData;
 ///     fn step(held: &Option<u32>, asked: &Asked, told: Option<&Option<u32>>) -> Vec<Option<u32>> {
 ///         match (asked, told) {
 ///             (Asked::Put(value), _) => vec![Some(*value), None],
-///             (Asked::Get, Some(told)) if told != held => Vec::new(), // it cannot say that
+///             (Asked::Get, Some(told)) if told != held => Vec::new(), // impossible result
 ///             (Asked::Get, _) => vec![*held, None],
 ///         }
 ///     }
@@ -40,43 +40,44 @@ use std::marker::PhantomData;
 ///
 /// let mut history = History::default();
 /// history.complete(1, Plain(Asked::Put(7)), Plain(None), 1, 2);
-/// history.complete(1, Plain(Asked::Get), Plain(None), 3, 4); // forgotten
+/// history.complete(1, Plain(Asked::Get), Plain(None), 3, 4); // evicted
 /// assert_eq!(is_linearizable::<AnyOf<Cache>>(&history, Budget::default()), Some(true));
-/// history.complete(1, Plain(Asked::Get), Plain(Some(7)), 5, 6); // and back again
+/// history.complete(1, Plain(Asked::Get), Plain(Some(7)), 5, 6); // cannot reappear
 /// assert_eq!(is_linearizable::<AnyOf<Cache>>(&history, Budget::default()), Some(false));
 /// ```
 pub trait NondeterministicModel: 'static {
-    /// What clients ask.
+    /// A request from a client.
     type Operation: Clone + Debug + Eq + Hash + 'static;
-    /// What they are told.
+    /// The result of an operation.
     type Answer: Clone + Debug + Eq + Hash + 'static;
-    /// What the service remembers.
+    /// The abstract state of the service.
     type State: Clone + Debug + Eq + Hash;
 
-    /// The states in which it may begin.
+    /// Returns all possible initial states.
     fn initial() -> Vec<Self::State>;
 
-    /// The states in which it may be after `operation`; none if `answer` cannot be what it says in
-    /// `state`. `answer` is `None` for an operation whose answer never came: any answer will do.
+    /// Returns all possible states after `operation`, or an empty list if the service cannot return
+    /// `answer` in `state`. `answer` is `None` if the client never received a response, so any
+    /// result is acceptable.
     fn step(
         state: &Self::State,
         operation: &Self::Operation,
         answer: Option<&Self::Answer>,
     ) -> Vec<Self::State>;
 
-    /// The part of the state that `operation` touches, as in [`Model::partition`].
+    /// Returns the partition of the state that `operation` accesses. See [`Model::partition`].
     fn partition(operation: &Self::Operation) -> u64 {
         let _ = operation;
         0
     }
 
-    /// What people call that part, as in [`Model::partition_name`].
+    /// Returns a display name for the partition. See [`Model::partition_name`].
     fn partition_name(operation: &Self::Operation) -> Option<String> {
         let _ = operation;
         None
     }
 
-    /// Why `answer` cannot come in `state`, as in [`Model::refusal`].
+    /// Explains why `answer` is impossible in `state`. See [`Model::refusal`].
     fn refusal(
         state: &Self::State,
         operation: &Self::Operation,
@@ -87,7 +88,7 @@ pub trait NondeterministicModel: 'static {
     }
 }
 
-/// A value that is printed as `Debug` does.
+/// A wrapper that implements `Display` using the inner value's `Debug` output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Plain<T>(pub T);
 
@@ -97,11 +98,12 @@ impl<T: Debug> Display for Plain<T> {
     }
 }
 
-/// The nondeterministic model `N` as a [`Model`]: its state is every state that is possible.
+/// Adapts the nondeterministic model `N` to [`Model`] by tracking the set of all possible states.
 #[derive(Clone, Copy, Debug)]
 pub struct AnyOf<N>(PhantomData<N>);
 
-/// Every state once, in an order that does not depend on how they were found.
+/// Sorts states by hash and removes duplicates, so that the result does not depend on discovery
+/// order.
 fn distinct<S: Eq + Hash>(mut states: Vec<S>) -> Vec<S> {
     states.sort_by_key(|state| crate::fixed::hash_of(state));
     states.dedup();

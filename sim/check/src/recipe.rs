@@ -1,24 +1,25 @@
-//! Histories made to measure: a service that keeps its promise, clients that overlap, operations
-//! that never return, and, if asked for, one planted flaw.
+//! Generates synthetic histories with concurrent clients, operations that never complete and an
+//! optional injected bug.
 //!
-//! A recipe without a flaw gives a linearizable history; a recipe is a pure function of its fields.
+//! Without an injected bug, the history is linearizable. The output depends only on the generator's
+//! fields.
 
 use crate::history::{Completion, History, Operation, Process};
 use crate::model::{Draws, Serve};
 use std::collections::VecDeque;
 
-/// A source of pseudo-random words (SplitMix64), the same on every machine.
+/// A SplitMix64 pseudo-random number generator. Its output is the same on every platform.
 #[derive(Clone, Debug)]
 pub struct Words(u64);
 
 impl Words {
-    /// The words that `seed` stands for.
+    /// Creates a generator from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Words {
         Words(seed)
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut word = self.0;
@@ -27,52 +28,52 @@ impl Words {
         word ^ (word >> 31)
     }
 
-    /// A number below `bound`, which is at least 1.
+    /// Returns a random number in `0..bound`, treating a bound of 0 as 1.
     pub fn below(&mut self, bound: u32) -> u32 {
         (((self.next_u64() >> 32) * u64::from(bound.max(1))) >> 32) as u32
     }
 }
 
-/// Which values operations carry.
+/// How the values in generated operations are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Values {
-    /// Every operation its own.
+    /// Every operation uses a unique value.
     Distinct,
-    /// At most this many, so that they repeat.
+    /// Operations share at most this many distinct values, so values repeat.
     Few(u32),
 }
 
-/// What is wrong with the service.
+/// A bug to inject into the simulated service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
-    /// Nothing.
+    /// The service is correct.
     None,
-    /// One operation is answered from the state that was current `lag` operations before, and has
-    /// no effect on the real one.
+    /// One operation runs against a copy of the state from `lag` operations earlier, and does not
+    /// affect the current state.
     Stale {
-        /// How many operations ago.
+        /// The age of the stale state, in operations.
         lag: u32,
     },
-    /// One operation is answered as it should be, and then forgotten.
+    /// One operation returns the correct result, but its effect is lost.
     Lost,
 }
 
-/// How to make a history.
+/// Parameters for generating a synthetic history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recipe {
-    /// Where all choices come from.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// How many operations are in flight at most, those that never return apart.
+    /// The maximum number of concurrent operations, excluding those that never complete.
     pub clients: u32,
-    /// How many operations there are.
+    /// The total number of operations.
     pub operations: u32,
-    /// How many keys there are, for models that have keys.
+    /// The number of keys, for models that have keys.
     pub keys: u32,
-    /// How many operations never return.
+    /// The number of operations that never complete.
     pub pending: u32,
-    /// Which values they carry.
+    /// Whether the values in operations are unique or repeat.
     pub values: Values,
-    /// What is wrong.
+    /// The bug to inject, if any.
     pub flaw: Flaw,
 }
 
@@ -90,7 +91,6 @@ impl Default for Recipe {
     }
 }
 
-/// What a client is doing.
 enum Lane<A> {
     Idle,
     Asked { place: usize },
@@ -104,19 +104,19 @@ struct Kitchen<M: Serve> {
     state: M::State,
     past: VecDeque<M::State>,
     served: u32,
-    /// The operation, by order of service, that meets the flaw.
+    /// The index, in execution order, of the operation that triggers the injected bug.
     flawed: u32,
     lanes: Vec<(Lane<M::Answer>, u64)>,
-    /// The number of the process on each lane; one whose operation is lost is replaced.
+    /// The process id of each client. A client gets a new id after one of its operations is lost.
     names: Vec<u32>,
-    /// Operations that never return and have not taken effect yet.
+    /// Operations that will never complete but may still take effect.
     limbo: Vec<usize>,
     clock: u64,
     lost: u32,
 }
 
 impl Recipe {
-    /// Makes the history.
+    /// Generates a history for the model `M`.
     #[must_use]
     pub fn make<M: Serve>(self) -> History<M::Operation, M::Answer> {
         let mut words = Words::new(self.seed);
@@ -200,7 +200,7 @@ impl<M: Serve> Kitchen<M> {
         Lane::Asked { place: self.history.operations.len() - 1 }
     }
 
-    /// The service receives an operation, or it is lost on the way.
+    /// Executes an operation, or delays it and leaves the client without a response.
     fn receive(&mut self, lane: usize, place: usize) -> Lane<M::Answer> {
         let left = (self.recipe.operations as usize - place) as u32;
         let missing = self.recipe.pending.saturating_sub(self.lost);

@@ -1,5 +1,5 @@
-//! A history and its model without their types: what checkers of orders weaker than linearizability
-//! ask of them. So those are compiled once, and not for every model.
+//! A type-erased view of a history and its model. The checkers for consistency models weaker than
+//! linearizability use this view, so they are compiled once instead of once per model.
 
 use crate::fixed::Interner;
 use crate::history::{Completion, History, Process};
@@ -7,48 +7,46 @@ use crate::model::{Access, Growth, Model};
 use crate::sentence::{Moment, foreign};
 use crate::verdict::OperationIndex;
 
-/// When somebody did something.
+/// The process, timing and outcome of one operation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
     pub(crate) process: Process,
     pub(crate) invoked: u64,
-    /// When it was answered, if it was.
+    /// The history position of the response, if the operation succeeded.
     pub(crate) completed: Option<u64>,
     pub(crate) failed: bool,
 }
 
-/// The operations of a history, by their places.
+/// Type-erased access to the operations of a history, by index.
 pub(crate) trait Said<'h> {
     fn len(&self) -> usize;
     fn call(&self, index: usize) -> Call;
-    /// The part of the state that it touches.
+    /// Returns the partition of the state that the operation accesses.
     fn partition(&self, index: usize) -> u64;
-    /// What the part is called.
     fn partition_name(&self, index: usize) -> Option<String>;
-    /// What it does to the value there.
+    /// Describes the operation as a register access.
     fn access(&self, index: usize) -> Access<'h>;
-    /// What it adds to a set or a sum, or sees of them.
+    /// Returns what the operation adds to or reads from a grow-only state.
     fn growth(&self, index: usize) -> Option<Growth<'h>>;
-    /// Whether its answer could be the first of all.
+    /// Returns true if the model accepts the operation and its result in the initial state.
     fn fits_first(&self, index: usize) -> bool;
-    /// The operation as sentences speak of it, with its answer and when it began.
+    /// Formats the operation for a violation message, including its result and invocation time.
     fn spoken(&self, index: OperationIndex) -> String;
-    /// Room for the states that a search meets.
+    /// Creates an empty state table for a search.
     fn states(&self) -> Box<dyn States + 'h>;
 }
 
-/// States by numbers.
+/// Type-erased model states, identified by integer ids.
 pub(crate) trait States {
-    /// The state before the first operation.
     fn first(&mut self) -> u32;
-    /// The state after an operation, with its answer if that is `told`; `None` if the model
-    /// refuses.
+    /// Returns the state after the operation at `index`, or `None` if the model rejects it. The
+    /// operation's result is ignored unless `check_result` is true.
     fn after(&mut self, state: u32, index: usize, told: bool) -> Option<u32>;
-    /// Whether an operation only looks, as its answer shows.
+    /// Returns true if the operation completed and is read-only given its result.
     fn looks(&self, index: usize) -> bool;
 }
 
-/// The history of a model.
+/// Adapts a history of the model `M` to [`ErasedHistory`].
 pub(crate) struct Of<'h, M: Model>(pub(crate) &'h History<M::Operation, M::Answer>);
 
 impl<'h, M: Model> Said<'h> for Of<'h, M> {
@@ -98,7 +96,7 @@ impl<'h, M: Model> Said<'h> for Of<'h, M> {
     }
 }
 
-/// The states of a model that were met.
+/// Interns the model states that a search visits.
 struct Met<'h, M: Model> {
     history: &'h History<M::Operation, M::Answer>,
     states: Interner<M::State>,
@@ -122,7 +120,7 @@ impl<M: Model> States for Met<'_, M> {
     }
 }
 
-/// An operation as sentences speak of it, with its answer and when it began.
+/// Formats an operation for a violation message, including its result and invocation time.
 pub(crate) fn spoken<M: Model>(
     history: &History<M::Operation, M::Answer>,
     index: OperationIndex,

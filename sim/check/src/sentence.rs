@@ -1,18 +1,20 @@
-//! Sentences that speak of moments of a history: whoever prints them may name the moments.
+//! Violation messages with placeholders for history positions. The caller chooses how to format
+//! each position, for example as a line number.
 
 use crate::verdict::OperationIndex;
 use serde::{Serialize, Serializer};
 use std::fmt::{self, Display};
 
-/// Stands on both sides of a moment in a sentence that is still to be spoken.
+/// Delimits a position placeholder in a message template.
 const MARK: char = '\u{1a}';
 
-/// When an operation began or ended, as a sentence speaks of it. Printed as its position: `#404`.
+/// A reference to the invocation or completion of an operation. Displayed as its history position,
+/// such as `#404`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Moment {
-    /// The operation.
+    /// The index of the operation.
     pub operation: OperationIndex,
-    /// Whether it is the end of the operation, and not its beginning.
+    /// Whether this is the operation's completion rather than its invocation.
     pub is_end: bool,
     /// The position in the history.
     pub position: u64,
@@ -25,7 +27,7 @@ impl Display for Moment {
 }
 
 impl Moment {
-    /// The moment as it stands in a sentence that is still to be spoken.
+    /// Encodes this point as a placeholder for a message template.
     pub(crate) fn marked(self) -> String {
         let Moment { operation, is_end, position } = self;
         format!("{MARK}{} {} {position}{MARK}", operation.0, u8::from(is_end))
@@ -40,7 +42,7 @@ impl Moment {
     }
 }
 
-/// Text of others, in which nothing is taken for a moment.
+/// Formats untrusted text so that no part of it can be parsed as a placeholder.
 pub(crate) fn foreign(text: impl Display) -> String {
     unmarked(text.to_string())
 }
@@ -49,7 +51,7 @@ fn unmarked(text: String) -> String {
     if text.contains(MARK) { text.replace(MARK, "\u{fffd}") } else { text }
 }
 
-/// A sentence, as it was made and as it is spoken if nobody names its moments.
+/// A message template, together with its default rendering.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sentence {
     marked: String,

@@ -1,6 +1,8 @@
-//! Sequential consistency: is there one order that agrees with each process, though not with time?
+//! Checks sequential consistency by searching for a total order that respects each process's
+//! program order, but not necessarily real time.
 //!
-//! Exact. Parts are not judged apart, since an order for each does not make one for all.
+//! The check is exact. Partitions are checked together because sequential consistency is not
+//! compositional.
 
 use crate::fixed::{FixedMap, Interner};
 use crate::history::History;
@@ -11,26 +13,27 @@ use crate::sentence::Sentence;
 use crate::verdict::{Budget, Evidence, OperationIndex, Order, PartOrder, Verdict};
 use hashbrown::HashTable;
 
-/// A chain of operations of which each comes after the one before.
+/// A sequence of operations that must take effect in order.
 struct Line {
     steps: Vec<u32>,
-    /// Another line and how far that must have come before this one begins.
+    /// The index of another chain, and how many of its operations must take effect before this
+    /// chain starts.
     after: Option<(usize, u32)>,
-    /// The operation may be left out.
+    /// Whether the chain's operation may be omitted from the order.
     optional: bool,
 }
 
-/// How many operations a history may have of which a window is sought.
+/// Maximum history length for which a minimal violating subset is computed.
 const WINDOW_MAX: usize = 64;
 
-/// How long each search for a smaller window may take.
+/// The budget for each search while minimizing the violating subset.
 const WINDOW_BUDGET: Budget = Budget(20_000);
 
-/// How many operations of a window are named.
+/// Maximum number of operations listed in a violation message.
 const NAMED_MAX: usize = 8;
 
 struct Configuration {
-    /// How far each line has come.
+    /// The number of operations applied from each chain.
     at: Box<[u32]>,
     state: u32,
 }
@@ -43,20 +46,21 @@ struct Frame {
 
 struct Search<'s, 'h> {
     said: &'s dyn Said<'h>,
-    /// The operations that count, if not all do; the others may take effect at any time or never,
-    /// with any answer.
+    /// If set, only the results of these operations are checked. All other operations may take
+    /// effect at any time or never, with any result.
     held: Option<&'s [u32]>,
     lines: Vec<Line>,
     states: Box<dyn States + 'h>,
     visited: Interner<(u32, Box<[u32]>)>,
     memo: HashTable<(u64, Option<u32>)>,
     order: Vec<u32>,
-    /// The most operations that were ever ordered, and which could not follow.
+    /// The length of the longest valid prefix found so far, and the operation that could not extend
+    /// it.
     furthest: (usize, u32),
 }
 
-/// Judges whether `history` is sequentially consistent. An operation that nobody knows about may
-/// take effect at any time after what its process did before, or never.
+/// Checks whether `history` is sequentially consistent. An operation with an unknown outcome may
+/// take effect at any time after the earlier operations of its process, or never.
 #[must_use]
 pub fn sequential<M: Model>(history: &History<M::Operation, M::Answer>, budget: Budget) -> Verdict {
     search(&Of::<M>(history), budget)
@@ -105,12 +109,11 @@ impl<'s, 'h> Search<'s, 'h> {
         }
     }
 
-    /// Whether the answer of a step counts.
     fn is_told(&self, step: u32) -> bool {
         self.held.is_none_or(|held| held.binary_search(&step).is_ok())
     }
 
-    /// Whether there is an order; `None` if the budget is too small to say.
+    /// Returns whether a valid order exists, or `None` if the budget runs out.
     fn run(&mut self, budget: Budget) -> Option<bool> {
         let state = self.states.first();
         let mut start = Configuration { at: vec![0; self.lines.len()].into(), state };
@@ -150,7 +153,8 @@ impl<'s, 'h> Search<'s, 'h> {
         lines.all(|(line, &at)| line.optional || at as usize == line.steps.len())
     }
 
-    /// The next operation of a line takes effect, if it can.
+    /// Applies the next operation of a chain, or returns `None` if the operation cannot take
+    /// effect.
     fn advance(&mut self, mut here: Configuration, line: usize) -> Option<Configuration> {
         let Line { steps, after, .. } = &self.lines[line];
         let step = *steps.get(here.at[line] as usize)?;
@@ -183,7 +187,7 @@ impl<'s, 'h> Search<'s, 'h> {
         next
     }
 
-    /// Operations that only look, and see the truth, take effect at once.
+    /// Greedily applies every read-only operation whose result matches the current state.
     fn look(&mut self, here: &mut Configuration) {
         let mut moved = true;
         while moved {
@@ -214,7 +218,7 @@ impl<'s, 'h> Search<'s, 'h> {
                     window.iter().take(NAMED_MAX).map(|&step| self.name(step)).collect();
                 let more = if window.len() > NAMED_MAX { " and others" } else { "" };
                 let sentence = format!(
-                    "no order in which each process goes on from where it was has all of {}{more}.",
+                    "no valid order of {}{more} respects the program order of every process.",
                     named.join(", ")
                 );
                 (window, sentence)
@@ -222,8 +226,7 @@ impl<'s, 'h> Search<'s, 'h> {
             None => {
                 let step = self.furthest.1;
                 let sentence = format!(
-                    "no order that agrees with every process explains all answers; the search came \
-                     furthest before {}.",
+                    "no order that respects the program order of every process explains all results; the search got stuck at {}.",
                     self.name(step)
                 );
                 (vec![step], sentence)
@@ -243,7 +246,8 @@ impl<'s, 'h> Search<'s, 'h> {
         }
     }
 
-    /// The fewest operations without an order, of a history that is not too long.
+    /// Returns a minimal set of operations that has no valid order, or `None` if the history is too
+    /// long or the search is inconclusive.
     fn window(&self) -> Option<Vec<u32>> {
         let answered = |step: &u32| self.said.call(*step as usize).completed.is_some();
         let all: Vec<u32> = (0..self.said.len() as u32).filter(answered).collect();

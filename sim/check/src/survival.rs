@@ -1,4 +1,5 @@
-//! Sets whose elements must survive, without a promise of when they are seen: Jepsen's `set-full`.
+//! Checks that elements added to a set are never lost, however late they become visible. This
+//! corresponds to Jepsen's `set-full` checker.
 
 use crate::fixed::{FixedMap, sort_by_number};
 use crate::history::{Completion, History};
@@ -8,55 +9,55 @@ use crate::sentence::Sentence;
 use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
 use serde::Serialize;
 
-/// What became of an element.
+/// The final classification of a set element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
-    /// From some time on every read saw it.
+    /// From some point on, every read contained the element.
     Stable,
-    /// It was known to be in, and from some time on no read saw it.
+    /// The element was confirmed to be in the set, but from some point on no read contained it.
     Lost,
-    /// No read began after it was known to be in; or it never was known.
+    /// The element was never confirmed to be in the set, or no read started after the confirmation.
     NeverRead,
 }
 
-/// An element and what became of it.
+/// The result of the check for one set element.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Fate {
-    /// The element.
+    /// The value of the element.
     pub element: u64,
-    /// What became of it.
+    /// Whether the element is stable, lost or never read.
     pub outcome: Outcome,
-    /// How long after it was known to be in the last read began that missed it, or of a lost one
-    /// the last read that saw it; in the positions of the history. It is 0 for an element that
-    /// every read saw once it was known.
+    /// The distance, in history positions, from the element's confirmation to the start of the last
+    /// read that missed it (for a stable element) or contained it (for a lost element). The latency
+    /// is 0 if every read after the confirmation contained the element.
     pub latency: Option<u64>,
-    /// Who added it first.
+    /// The first operation that added the element.
     pub added_by: OperationIndex,
-    /// The last read to begin that did not see it.
+    /// The most recently invoked read that did not contain the element.
     pub missed_by: Option<OperationIndex>,
 }
 
-/// What became of all elements of a set.
+/// The results of the check for all elements of a set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Survival {
-    /// The elements, in order.
+    /// The status of each element, sorted by element.
     pub fates: Vec<Fate>,
 }
 
 impl Survival {
-    /// The elements of which this became.
+    /// Returns the elements that have the given outcome.
     pub fn of(&self, outcome: Outcome) -> impl Iterator<Item = &Fate> {
         self.fates.iter().filter(move |fate| fate.outcome == outcome)
     }
 
-    /// Elements that are stable now, though a read missed them once they were known to be in.
+    /// Returns the stable elements that at least one read missed after they were confirmed.
     pub fn stale(&self) -> impl Iterator<Item = &Fate> {
         self.of(Outcome::Stable).filter(|fate| fate.latency > Some(0))
     }
 
-    /// The latency below which this share of the elements of an outcome stays, from 0 to 1000
-    /// thousandths.
+    /// Returns a latency quantile of the elements with the given outcome. `thousandths` ranges from
+    /// 0 (the minimum) to 1000 (the maximum).
     #[must_use]
     pub fn latency(&self, outcome: Outcome, thousandths: u32) -> Option<u64> {
         let mut latencies: Vec<u64> = self.of(outcome).filter_map(|fate| fate.latency).collect();
@@ -65,7 +66,8 @@ impl Survival {
         latencies.get(place.min(latencies.len().checked_sub(1)?)).copied()
     }
 
-    /// The verdict: violated if an element is lost, undecided if none is stable.
+    /// Returns a violation if any element is lost. Otherwise the verdict is undecided if no element
+    /// is stable, and OK if at least one is.
     #[must_use]
     pub fn verdict<M: Model>(&self, history: &History<M::Operation, M::Answer>) -> Verdict {
         let Some(lost) = self.of(Outcome::Lost).next() else {
@@ -98,20 +100,20 @@ impl Survival {
     }
 }
 
-/// What is known of an element so far.
+/// The observations of one element collected so far.
 struct Trace {
     added_by: OperationIndex,
     invoked: u64,
-    /// When it was first known to be in.
+    /// The earliest position at which an add or a read confirmed the element.
     known: Option<u64>,
-    /// When the last read began that saw it.
+    /// The invocation position of the last read that contained the element.
     present: Option<u64>,
-    /// When the last read began that missed it, and which that was.
+    /// The invocation position and index of the last read that missed the element.
     absent: Option<(u64, OperationIndex)>,
 }
 
-/// Finds what became of the elements of a set that is read as a whole: the model's
-/// [`Model::growth`] has to tell elements. Nothing if it does not.
+/// Classifies every element of a set as stable, lost or never read. Returns `None` unless
+/// [`Model::growth`] describes every operation as a set addition or a whole-set read.
 #[must_use]
 pub fn survival<M: Model>(history: &History<M::Operation, M::Answer>) -> Option<Survival> {
     let mut traces: FixedMap<u64, Trace> = FixedMap::default();
@@ -143,7 +145,8 @@ pub fn survival<M: Model>(history: &History<M::Operation, M::Answer>) -> Option<
             }
         }
     }
-    // Elements that no later read has missed, and that an earlier one can have.
+    // Reads are scanned from newest to oldest. An element is dropped from this list once a read
+    // misses it, or when all remaining reads completed before it was added.
     let mut left: Vec<u64> = traces.keys().copied().collect();
     left.sort_unstable();
     let elements = left.clone();
@@ -155,7 +158,7 @@ pub fn survival<M: Model>(history: &History<M::Operation, M::Answer>) -> Option<
     }
     for (&(invoked, at, index, members), latest) in reads.iter().zip(ends.into_iter().rev()) {
         left.retain(|element| {
-            let trace = traces.get_mut(element).expect("every element left has a trace");
+            let trace = traces.get_mut(element).expect("every remaining element has observations");
             let missed = at > trace.invoked && !members.contains(element);
             if missed {
                 trace.absent = Some((invoked, index));

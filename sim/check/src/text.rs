@@ -1,10 +1,10 @@
-//! Text of others within a line and within quotes: it cannot leave either.
+//! Escapes untrusted text so that it cannot break out of a terminal line or a quoted string.
 
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// Text within a line on a terminal: what would move the cursor, change colours or turn the line
-/// round is written out, as `\u001b`.
+/// Escapes characters that would move the cursor, change colours or reverse the text direction in a
+/// terminal. For example, ESC becomes `\u001b`.
 pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(is_unsafe) {
         return Cow::Borrowed(text);
@@ -19,7 +19,7 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
-/// A string of EDN or JSON, with its quotes.
+/// Formats `text` as a quoted EDN or JSON string.
 pub(crate) fn quoted(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
@@ -35,7 +35,7 @@ pub(crate) fn quoted(text: &str) -> String {
     quoted
 }
 
-/// Control characters, and marks that turn the direction of what follows.
+/// Returns true for control characters and bidirectional formatting characters.
 fn is_unsafe(letter: char) -> bool {
     letter.is_control()
         || matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}'

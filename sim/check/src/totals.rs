@@ -1,4 +1,5 @@
-//! Banks of any size whose first balances nobody knows: whatever moves, the total stays.
+//! Checks that a bank's total balance is conserved, without knowing the number of accounts or their
+//! initial balances.
 
 use crate::history::History;
 use crate::models::{Bank, BankAnswer, BankOp};
@@ -6,9 +7,9 @@ use crate::said::spoken;
 use crate::sentence::Sentence;
 use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
 
-/// Judges a bank as Jepsen's `bank` workload does: every read shows the same accounts and the same
-/// total, and no account below zero. It says nothing of the order of transfers; for that the first
-/// balances have to be known ([`crate::Linearizability::first`]).
+/// Checks a bank history like Jepsen's `bank` workload: every read must return the same number of
+/// accounts, the same total and no negative balance. The order of transfers is not checked, because
+/// that requires the initial balances (see [`crate::Linearizability::first`]).
 #[must_use]
 pub fn same_total(history: &History<BankOp, BankAnswer>) -> Verdict {
     let reads = (0..).map(OperationIndex).zip(&history.operations).filter_map(|(index, one)| {
@@ -21,7 +22,8 @@ pub fn same_total(history: &History<BankOp, BankAnswer>) -> Verdict {
     let mut known: Option<(usize, u64)> = None;
     for (index, balances) in reads {
         let total = balances.iter().copied().fold(0, u64::wrapping_add);
-        // Accounts do not matter here: a name is the same for a bank of any size.
+        // Operations are formatted the same way for every bank size, so any type parameters will
+        // do.
         let name = |index| spoken::<Bank<0, 0>>(history, index);
         let overdrawn = balances.iter().position(|held| held.cast_signed() < 0);
         let (accounts, wanted) = *known.get_or_insert((balances.len(), total));
@@ -33,7 +35,7 @@ pub fn same_total(history: &History<BankOp, BankAnswer>) -> Verdict {
             }
             (None, Some(&first)) if (balances.len(), total) != (accounts, wanted) => {
                 let sentence = format!(
-                    "{} has {} accounts with {} in all, where {} had {accounts} with {}.",
+                    "{} shows {} accounts totalling {}, but {} showed {accounts} totalling {}.",
                     name(index),
                     balances.len(),
                     total.cast_signed(),

@@ -1,35 +1,37 @@
-//! The states that a search has met, numbered, with the steps between them remembered.
+//! Assigns ids to the model states that a search visits, and memoizes the transitions between them.
 //!
-//! The invariant: a remembered step is what the model said; one that was forgotten is asked again.
+//! Invariant: a cached transition is always the result that the model returned. An evicted
+//! transition is recomputed.
 
 use super::cells::{Cells, UNSAID};
 use super::part::{Part, Step};
 use super::source::Space;
 use crate::fixed::hash_of;
 
-/// What stands for the state after a step that the model refuses.
+/// Sentinel state id for a step that the model rejects.
 const REFUSED: u32 = u32::MAX;
 
-/// What stands for the state after a step that the model was not asked about.
+/// Sentinel state id for a transition that has not been computed yet.
 const UNASKED: u32 = u32::MAX - 1;
 
-/// How many entries a memo has that need no hash.
+/// Maximum number of entries in the directly indexed table.
 const DENSE_MAX: u32 = 1 << 12;
 
-/// How many it has at most that do: a few megabytes. More would be slower to find than to make.
+/// Maximum number of entries in the hashed cache (a few megabytes). With a larger cache, a lookup
+/// would be slower than recomputing the transition.
 const RECENT_MAX: usize = 1 << 18;
 
-/// Which state follows a state and a kind of step: the first states in a plain table.
+/// Caches the next state for each (state, step kind) pair. Low state ids index a dense table
+/// directly.
 struct Memo {
     kinds: u32,
     dense: Vec<u32>,
-    /// Of later states what was asked last, at places that others may take.
+    /// Direct-mapped cache for higher state ids. A collision evicts the older entry.
     recent: Vec<Recent>,
-    /// How many entries were put there, until it grew no more.
+    /// Number of insertions into `recent`, capped at its maximum size.
     count: usize,
 }
 
-/// What followed a state and a kind of step.
 #[derive(Clone, Copy)]
 struct Recent {
     state: u32,
@@ -37,7 +39,7 @@ struct Recent {
     next: u32,
 }
 
-/// No state and kind.
+/// An unused cache slot.
 const VACANT: Recent = Recent { state: u32::MAX, kind: u32::MAX, next: UNASKED };
 
 impl Memo {
@@ -45,7 +47,7 @@ impl Memo {
         Memo { kinds, dense: Vec::new(), recent: Vec::new(), count: 0 }
     }
 
-    /// The place of an entry in the plain table.
+    /// Returns the entry's index in the dense table, or `None` if it is out of range.
     fn place(&self, state: u32, kind: u32) -> Option<usize> {
         let place = state.checked_mul(self.kinds)?.checked_add(kind)?;
         (place < DENSE_MAX).then_some(place as usize)
@@ -89,41 +91,43 @@ impl Memo {
     }
 }
 
-/// Where an entry belongs among so many, a power of two.
+/// Returns the cache slot for an entry. `capacity` must be a power of two.
 fn slot(state: u32, kind: u32, room: usize) -> usize {
     hash_of(&(u64::from(state) << 32 | u64::from(kind))) as usize & (room - 1)
 }
 
-/// The states of one search.
+/// The model states visited by one search, identified by integer ids.
 pub(super) struct States<'p, 's> {
     part: &'p Part<'s>,
     cells: Option<&'p Cells<'s>>,
     space: Box<dyn Space + 's>,
     memo: Memo,
-    /// The value that each state holds, if there are cells.
+    /// The register value in each state, indexed by state id. Empty if `cells` is `None`.
     values: Vec<u32>,
-    /// The weight of the states met since somebody asked.
+    /// Memory weight of the states added since the last call to `take_weight`.
     weight: u64,
 }
 
 impl<'p, 's> States<'p, 's> {
-    /// The initial state alone, as number 0, with the values of `cells` if the part has any.
+    /// Creates a table that contains only the initial state, with id 0. Register values are tracked
+    /// if `cells` is given.
     pub(super) fn new(part: &'p Part<'s>, cells: Option<&'p Cells<'s>>) -> Self {
         let values = cells.iter().map(|cells| cells.initial).collect();
         let (space, memo) = (part.source.space(), Memo::new(part.kinds));
         States { part, cells, space, memo, values, weight: 0 }
     }
 
-    /// The state after `step` in `state`, or `None` if its answer is impossible there.
+    /// Returns the state after applying `step` to `state`, or `None` if the step's result is
+    /// impossible in that state.
     pub(super) fn after(&mut self, state: u32, step: u32) -> Option<u32> {
         let Step { kind, overwrites, .. } = self.part.steps[step as usize];
-        // What does not depend on the state is asked once.
+        // An overwrite does not depend on the previous state, so it needs only one cache entry.
         let state = if overwrites { 0 } else { state };
         let next = self.memo.get(state, kind).unwrap_or_else(|| self.ask(state, step));
         (next != REFUSED).then_some(next)
     }
 
-    /// Asks the model for the state after `step` in `state`.
+    /// Computes a transition with the model and caches the result.
     fn ask(&mut self, state: u32, id: u32) -> u32 {
         let step = &self.part.steps[id as usize];
         let next = self.space.after(state, step).unwrap_or(REFUSED);
@@ -141,27 +145,26 @@ impl<'p, 's> States<'p, 's> {
         next
     }
 
-    /// The weight of the states met since this was last asked.
+    /// Returns the memory weight of the states added since the last call.
     pub(super) fn weighed(&mut self) -> u64 {
         std::mem::take(&mut self.weight)
     }
 
-    /// The state as the model prints it.
     pub(super) fn show(&self, state: u32) -> String {
         self.space.show(state)
     }
 
-    /// Why `state` refuses the answer of `step`, if the model says it.
+    /// Returns the model's reason for rejecting the result of `step` in `state`, if it gives one.
     pub(super) fn refusal(&self, state: u32, step: u32) -> Option<String> {
         self.space.refusal(state, &self.part.steps[step as usize])
     }
 
-    /// The value that `state` holds, if that is known.
+    /// Returns the id of the register value in `state`, or `UNSAID` if the value is unknown.
     pub(super) fn value_of(&self, state: u32) -> u32 {
         self.values.get(state as usize).copied().unwrap_or(UNSAID)
     }
 
-    /// Whether `state` may still come to satisfy `read`.
+    /// Returns true if a state that satisfies `read` may still be reachable from `state`.
     pub(super) fn feasible(&self, state: u32, read: &Step) -> bool {
         self.space.feasible(state, read)
     }

@@ -1,7 +1,7 @@
-//! Accounts between which money moves, and audits of all of them, as transactions.
+//! A bank model whose transfers and audits are checked as transactions.
 //!
-//! The invariant: no account goes below zero, the total never changes, and each balance says which
-//! transfer left it, so that two balances are told apart even if they are equal.
+//! Invariants: no balance is negative, and the total never changes. Each balance records the
+//! transfer that last wrote it, so versions with equal amounts can be distinguished.
 
 use crate::format::Datum;
 use crate::model::{Draws, Generate, Kind, Model, Serve, step_by_serving};
@@ -9,57 +9,58 @@ use crate::txn::TxnOp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A bank with `ACCOUNTS` accounts, two or more, that hold `EACH` at first. Each account is a
-/// register whose value is the number of the transfer that wrote it last: isolation is judged by
-/// those numbers, the amounts are only by linearizability.
+/// A bank with `ACCOUNTS` accounts (at least two), each with an initial balance of `EACH`.
+///
+/// The isolation checker treats each account as a register that holds the id of the last transfer
+/// to write it. The amounts are only verified by the linearizability checker.
 #[derive(Clone, Copy, Debug)]
 pub struct AuditedBank<const ACCOUNTS: u32, const EACH: u64>;
 
-/// What is asked of an [`AuditedBank`].
+/// An operation on an [`AuditedBank`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditedBankOp {
-    /// Move money.
+    /// Transfers money between two accounts.
     Transfer {
-        /// The number of the transfer, which no other has.
+        /// The unique id of the transfer.
         number: u64,
-        /// The account that pays.
+        /// The account to debit.
         from: u32,
-        /// The account that is paid, another one.
+        /// The account to credit. Must differ from `from`.
         to: u32,
-        /// How much.
+        /// The amount to transfer.
         amount: u64,
     },
-    /// What is in every account?
+    /// Reads all balances.
     Audit,
 }
 
-/// What is in an account.
+/// An account balance, tagged with the transfer that last wrote it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Balance {
-    /// How much.
+    /// The amount in the account.
     pub amount: u64,
-    /// The number of the transfer that left it so; `None` before the first.
+    /// The id of the last transfer that wrote this account, or `None` for the initial balance.
     pub by: Option<u64>,
 }
 
-/// What an [`AuditedBank`] answers.
+/// The result of an [`AuditedBank`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AuditedBankAnswer {
-    /// Moved.
+    /// The transfer succeeded.
     Moved {
-        /// What the account that paid held before.
+        /// The balance of the debited account before the transfer.
         from: Balance,
-        /// What the account that was paid held before.
+        /// The balance of the credited account before the transfer.
         to: Balance,
     },
-    /// There is not enough.
+    /// The transfer was refused because of insufficient funds.
     Refused {
-        /// What the account holds that was to pay.
+        /// The current balance of the source account.
         from: Balance,
     },
-    /// What is in the accounts, in order.
+    /// All balances, in account order.
     Balances(Vec<Balance>),
 }
 
@@ -162,7 +163,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Generate for AuditedBank<ACCOUNTS, EA
                 AuditedBankOp::Transfer { number: draws.unique_value(), from, to, amount }
             }
             1 => AuditedBankOp::Audit,
-            _ => panic!("an audited bank has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for an audited bank: expected 0 or 1"),
         }
     }
 

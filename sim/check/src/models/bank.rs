@@ -1,42 +1,42 @@
-//! Accounts between which money moves.
+//! A bank model with transfers between accounts.
 //!
-//! The invariant: no account goes below zero, and the total never changes.
+//! Invariants: no balance is negative, and the total never changes.
 
 use crate::model::{Draws, Generate, Kind, Model, Serve, refuse_by_serving, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A bank with `ACCOUNTS` accounts that hold `EACH` at first.
+/// A bank with `ACCOUNTS` accounts, each with an initial balance of `EACH`.
 #[derive(Clone, Copy, Debug)]
 pub struct Bank<const ACCOUNTS: u32, const EACH: u64>;
 
-/// What is asked of a [`Bank`].
+/// An operation on a [`Bank`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BankOp {
-    /// Move money.
+    /// Transfers money between two accounts.
     Transfer {
-        /// The account that pays.
+        /// The account to debit.
         from: u32,
-        /// The account that is paid.
+        /// The account to credit.
         to: u32,
-        /// How much.
+        /// The amount to transfer.
         amount: u64,
     },
-    /// What is in every account?
+    /// Reads all balances.
     Balances,
 }
 
-/// What a [`Bank`] answers.
+/// The result of a [`Bank`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BankAnswer {
-    /// Moved.
+    /// The transfer succeeded.
     Moved,
-    /// There is not enough, or no such account.
+    /// The source account has insufficient funds, or one of the accounts does not exist.
     Refused,
-    /// What is in the accounts, in order. A recorded balance below zero wraps around, and prints as
-    /// it was.
+    /// All balances, in account order. A negative balance in a recorded history is stored in two's
+    /// complement and printed with its sign.
     Balances(Vec<u64>),
 }
 
@@ -97,7 +97,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Generate for Bank<ACCOUNTS, EACH> {
                 amount: u64::from(draws.below(5)) + 1,
             },
             1 => BankOp::Balances,
-            _ => panic!("a bank has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a bank: expected 0 or 1"),
         }
     }
 

@@ -1,43 +1,43 @@
-//! One number with an atomic compare-and-set.
+//! An integer register with atomic compare-and-set.
 //!
-//! A compare-and-set swaps if and only if it finds what it expected.
+//! A compare-and-set succeeds if and only if the current value equals the expected value.
 
 use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A register with compare-and-set that holds a number, at first 0.
+/// An integer register with compare-and-set. The initial value is 0.
 #[derive(Clone, Copy, Debug)]
 pub struct CasRegister;
 
-/// What is asked of a [`CasRegister`].
+/// An operation on a [`CasRegister`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CasRegisterOp {
-    /// What is the value?
+    /// Reads the current value.
     Read,
-    /// Let this be the value.
+    /// Overwrites the current value.
     Write(u64),
-    /// If the value is `expected`, let it be `new`.
+    /// Sets the value to `new` if it currently equals `expected`.
     Cas {
-        /// The value it must have.
+        /// The value to compare against.
         expected: u64,
-        /// The value it gets.
+        /// The value to store on success.
         new: u64,
     },
 }
 
-/// What a [`CasRegister`] answers.
+/// The result of a [`CasRegister`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CasRegisterAnswer {
     /// The value read.
     Value(u64),
-    /// Written.
+    /// The write succeeded.
     Ok,
-    /// The value was as expected and has been replaced.
+    /// The compare-and-set succeeded.
     Swapped,
-    /// The value was another one and is left alone.
+    /// The compare-and-set found a different value and changed nothing.
     Mismatch,
 }
 
@@ -120,7 +120,7 @@ impl Generate for CasRegister {
                 let expected = draws.recent_value();
                 CasRegisterOp::Cas { expected, new: draws.unique_value() }
             }
-            _ => panic!("a register with compare-and-set has kinds 0 to 2, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a CAS register: expected 0 to 2"),
         }
     }
 

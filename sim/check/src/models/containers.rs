@@ -1,6 +1,6 @@
-//! Things that are put in and taken out: queue, stack and priority queue.
+//! Queue, stack and priority queue models.
 //!
-//! What is taken was put, once; which one is up to the discipline alone.
+//! Each inserted value is removed at most once. The [`Discipline`] determines the removal order.
 
 use crate::model::{
     Draws, Generate, Kind, Model, Serve, Shelf, Transfer, refuse_by_serving, step_by_serving,
@@ -9,13 +9,15 @@ use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug};
 use std::marker::PhantomData;
 
-/// Which element is taken next.
+/// A queueing discipline, which determines the next element to remove.
 pub trait Discipline: Clone + Copy + Debug + 'static {
-    /// What it is called.
+    /// The removal order that this discipline implements.
     const SHELF: Shelf;
-    /// Its place among `held`, which is not empty and in the order in which they were put.
+    /// Returns the index of the next element to remove. `items` is not empty, and its order is the
+    /// one that [`Discipline::place`] maintains.
     fn next(held: &[u64]) -> usize;
-    /// Where a new element goes, so that equal contents are equal states.
+    /// Returns the index at which to insert `value`. Equivalent containers must end up with equal
+    /// states.
     fn place(held: &[u64], value: u64) -> usize;
 }
 
@@ -27,7 +29,7 @@ pub struct Fifo;
 #[derive(Clone, Copy, Debug)]
 pub struct Lifo;
 
-/// The greatest first.
+/// Largest value first.
 #[derive(Clone, Copy, Debug)]
 pub struct Greatest;
 
@@ -67,36 +69,36 @@ impl Discipline for Greatest {
     }
 }
 
-/// A container of numbers, at first empty.
+/// A container of integers, initially empty.
 #[derive(Clone, Copy, Debug)]
 pub struct Container<D>(PhantomData<D>);
 
-/// A queue: first in, first out.
+/// A FIFO queue.
 pub type Queue = Container<Fifo>;
 
-/// A stack: last in, first out.
+/// A LIFO stack.
 pub type Stack = Container<Lifo>;
 
-/// A priority queue: the greatest first.
+/// A priority queue that removes the largest value first.
 pub type PriorityQueue = Container<Greatest>;
 
-/// What is asked of a [`Container`].
+/// An operation on a [`Container`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ContainerOp {
-    /// Put this in.
+    /// Inserts a value.
     Put(u64),
-    /// Take one out.
+    /// Removes the next value.
     Take,
 }
 
-/// What a [`Container`] answers.
+/// The result of a [`Container`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ContainerAnswer {
-    /// It is in.
+    /// The value was inserted.
     Put,
-    /// What was taken; `None` if there was nothing.
+    /// The removed value, or `None` if the container was empty.
     Taken(Option<u64>),
 }
 
@@ -171,7 +173,7 @@ impl<D: Discipline> Generate for Container<D> {
         match kind {
             0 => ContainerOp::Put(draws.unique_value()),
             1 => ContainerOp::Take,
-            _ => panic!("a container has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a container: expected 0 or 1"),
         }
     }
 

@@ -1,29 +1,29 @@
-//! A list that is appended to and read as a whole. Unlike a [`Log`](super::Log), it tells nobody
-//! where an entry went.
+//! An append-only list whose reads return all entries. Unlike in a [`Log`](super::Log), an append
+//! does not return the entry's offset.
 
 use crate::model::{Draws, Generate, Growth, Kind, Model, Serve, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A list of numbers, at first empty.
+/// An append-only list of integers, initially empty.
 #[derive(Clone, Copy, Debug)]
 pub struct GrowingList;
 
-/// What is asked of a [`GrowingList`].
+/// An operation on a [`GrowingList`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GrowingListOp {
-    /// Put this at the end.
+    /// Appends an entry.
     Append(u64),
-    /// What is in it?
+    /// Reads the entire list.
     Read,
 }
 
-/// What a [`GrowingList`] answers.
+/// The result of a [`GrowingList`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GrowingListAnswer {
-    /// Appended.
+    /// The append succeeded.
     Appended,
     /// All entries, in order.
     Entries(Vec<u64>),
@@ -109,7 +109,7 @@ impl Generate for GrowingList {
         match kind {
             0 => GrowingListOp::Append(draws.unique_value()),
             1 => GrowingListOp::Read,
-            _ => panic!("a list has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a list: expected 0 or 1"),
         }
     }
 

@@ -1,61 +1,61 @@
-//! Numbers under keys, with an atomic compare-and-set.
+//! A key-value store of integers with atomic compare-and-set.
 //!
-//! Operations on different keys never meet, so each key is checked by itself.
+//! Operations on different keys are independent, so each key is checked separately.
 
 use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A map from keys to numbers, at first empty.
+/// A map from keys to integers, initially empty.
 #[derive(Clone, Copy, Debug)]
 pub struct Kv;
 
-/// A key, printed `x`, `y`, `z`, `k4`, `k5`, …
+/// A key. Keys 0, 1, 2, 3, 4, … are displayed as `x`, `y`, `z`, `k4`, `k5`, …
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Key(pub u32);
 
-/// What is asked of a [`Kv`].
+/// An operation on a [`Kv`] store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KvOp {
-    /// What is the value of this key?
+    /// Reads the value of a key.
     Read {
-        /// The key.
+        /// The key to read.
         key: Key,
     },
-    /// Let this key have this value.
+    /// Sets the value of a key.
     Write {
-        /// The key.
+        /// The key to write.
         key: Key,
-        /// The value it gets.
+        /// The value to store.
         value: u64,
     },
-    /// If this key has the value `expected`, let it have `new`.
+    /// Sets the key to `new` if its current value equals `expected`.
     Cas {
-        /// The key.
+        /// The key to update.
         key: Key,
-        /// The value it must have.
+        /// The value to compare against.
         expected: u64,
-        /// The value it gets.
+        /// The value to store on success.
         new: u64,
     },
 }
 
-/// What a [`Kv`] answers.
+/// The result of a [`Kv`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KvAnswer {
-    /// The value read; `None` for a key that was never written.
+    /// The value read, or `None` if the key was never written.
     Value(Option<u64>),
-    /// Written.
+    /// The write succeeded.
     Written,
-    /// Whether the key had the expected value and was given the new one.
+    /// Whether the compare-and-set succeeded.
     Swapped(bool),
 }
 
 impl KvOp {
-    /// The key it is about.
+    /// Returns the key that this operation accesses.
     #[must_use]
     pub fn key(&self) -> Key {
         match *self {
@@ -161,7 +161,7 @@ impl Generate for Kv {
                 let expected = draws.recent_value();
                 KvOp::Cas { key, expected, new: draws.unique_value() }
             }
-            _ => panic!("a key-value store has kinds 0 to 2, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a key-value store: expected 0 to 2"),
         }
     }
 

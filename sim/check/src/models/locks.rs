@@ -1,6 +1,7 @@
-//! Who may: lock, semaphore and lease.
+//! Lock, semaphore and lease models.
 //!
-//! The invariant: never more holders than there is room for; a token given later is greater.
+//! Invariants: the number of holders never exceeds the capacity, and fencing tokens strictly
+//! increase.
 
 use crate::model::{Draws, Generate, Kind, Model, Serve, refuse_by_serving, step_by_serving};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug)]
 pub struct Lock;
 
-/// A lock's state.
+/// The state of a [`Lock`]: its current owner and the last fencing token issued.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Held {
     owner: Option<u64>,
@@ -28,66 +29,66 @@ impl fmt::Debug for Held {
 }
 
 impl Held {
-    /// Who has it.
+    /// Returns the current owner, or `None` if the lock is free.
     #[must_use]
     pub fn owner(&self) -> Option<u64> {
         self.owner
     }
 }
 
-/// What is asked of a [`Lock`] or a [`Semaphore`].
+/// An operation on a [`Lock`] or a [`Semaphore`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LockOp {
-    /// Let this owner have it.
+    /// Tries to acquire the lock for the given owner.
     Acquire(u64),
-    /// This owner gives it back.
+    /// Releases the lock held by the given owner.
     Release(u64),
 }
 
-/// What a [`Lock`] or a [`Semaphore`] answers.
+/// The result of a [`Lock`] or [`Semaphore`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LockAnswer {
-    /// The owner has it, with a fencing token if the service gives such.
+    /// The lock was acquired. Contains the fencing token if the service issues one.
     Acquired(Option<u64>),
-    /// There is no room, or the owner has it already.
+    /// The lock is already held (possibly by the same owner), or the semaphore has no free permits.
     Refused,
-    /// The owner has given it back.
+    /// The lock was released.
     Released,
-    /// The owner did not have it.
+    /// The release failed because the owner did not hold the lock.
     NotHeld,
 }
 
-/// A semaphore with room for `ROOM` owners; an owner may have several places.
+/// A semaphore with `PERMITS` permits. One owner may hold several permits.
 #[derive(Clone, Copy, Debug)]
 pub struct Semaphore<const ROOM: u32>;
 
-/// A lease: whoever is granted it later has it, and those before have lost it.
+/// A lease. Each new grant invalidates all earlier grants.
 #[derive(Clone, Copy, Debug)]
 pub struct Lease;
 
-/// What is asked of a [`Lease`].
+/// An operation on a [`Lease`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeaseOp {
-    /// Let this owner have it. Owners are numbers; clients name themselves.
+    /// Requests the lease for the given owner. Generated operations use the client id as the owner.
     Acquire(u64),
-    /// Does the holder of this epoch still have it?
+    /// Checks whether the lease granted with this epoch is still valid.
     Use(u64),
 }
 
-/// What a [`Lease`] answers.
+/// The result of a [`Lease`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeaseAnswer {
-    /// To `Acquire`: the owner has it, in this epoch, which is greater than any before.
+    /// `Acquire` succeeded with this epoch, which is greater than all earlier epochs.
     Granted(u64),
-    /// To `Acquire`: somebody has it. To `Use`: the epoch has not been granted to anybody.
+    /// `Acquire` found the lease already held, or `Use` specified an epoch that was never granted.
     Refused,
-    /// To `Use`: the epoch is the current one.
+    /// `Use` specified the current epoch.
     Valid,
-    /// To `Use`: it is over.
+    /// `Use` specified an epoch that has expired.
     Expired,
 }
 
@@ -166,8 +167,8 @@ impl Model for Lock {
 
     fn refusal(state: &Held, _: &LockOp, _: &LockAnswer) -> Option<String> {
         Some(match state.owner {
-            Some(owner) => format!("{owner} has it"),
-            None => String::from("nobody has it"),
+            Some(owner) => format!("the lock is held by {owner}"),
+            None => String::from("the lock is free"),
         })
     }
 
@@ -184,7 +185,7 @@ fn generate_lock(kind: usize, draws: &mut Draws<'_>) -> LockOp {
     match kind {
         0 => LockOp::Acquire(owner),
         1 => LockOp::Release(owner),
-        _ => panic!("a lock has kinds 0 and 1, not {kind}"),
+        _ => panic!("invalid operation kind {kind} for a lock: expected 0 or 1"),
     }
 }
 
@@ -216,7 +217,7 @@ impl Serve for Lock {
 impl<const ROOM: u32> Model for Semaphore<ROOM> {
     type Operation = LockOp;
     type Answer = LockAnswer;
-    /// The owner of every place that is taken, sorted.
+    /// The owner of each held permit, sorted.
     type State = Vec<u64>;
 
     fn initial() -> Vec<u64> {
@@ -263,12 +264,12 @@ impl<const ROOM: u32> Serve for Semaphore<ROOM> {
     }
 }
 
-/// A lease's state.
+/// The state of a [`Lease`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Epoch {
     current: u64,
     over: bool,
-    /// It was granted once more, in an epoch that nobody was told.
+    /// Whether a later lease may have been granted with an epoch that no client has observed.
     unknown: bool,
 }
 
@@ -324,11 +325,12 @@ impl Generate for Lease {
         match kind {
             0 => LeaseOp::Acquire(u64::from(draws.client)),
             1 => LeaseOp::Use(u64::from(draws.below(4))),
-            _ => panic!("a lease has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a lease: expected 0 or 1"),
         }
     }
 
-    /// Mostly the epoch that the client was granted last, else the one after it.
+    /// Generates `Use` with the client's last granted epoch 75% of the time, and with the following
+    /// epoch otherwise.
     fn generate_after<'a>(
         kind: usize,
         draws: &mut Draws<'_>,

@@ -1,4 +1,4 @@
-//! The sequential models that come with the crate.
+//! Built-in sequential models.
 
 mod audited_bank;
 mod bank;

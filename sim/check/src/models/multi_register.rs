@@ -1,6 +1,6 @@
-//! Several registers that are read and written together.
+//! A group of registers with atomic multi-key reads and writes.
 //!
-//! A write of several keys is seen whole or not at all.
+//! A read observes either all or none of a multi-key write.
 
 use crate::model::{Draws, Generate, Kind, Model, Serve, step_by_serving};
 use crate::models::Key;
@@ -8,27 +8,27 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A map from keys to numbers, at first empty, several keys at a time.
+/// A map from keys to integers with atomic multi-key operations, initially empty.
 #[derive(Clone, Copy, Debug)]
 pub struct MultiRegister;
 
-/// What is asked of a [`MultiRegister`].
+/// An operation on a [`MultiRegister`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MultiRegisterOp {
-    /// What are the values of these keys?
+    /// Reads several keys atomically.
     Read(Vec<Key>),
-    /// Let these keys have these values.
+    /// Writes several keys atomically.
     Write(Vec<(Key, u64)>),
 }
 
-/// What a [`MultiRegister`] answers.
+/// The result of a [`MultiRegister`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MultiRegisterAnswer {
-    /// The values, in the order of the keys asked for.
+    /// The values read, in the order of the requested keys.
     Values(Vec<Option<u64>>),
-    /// Written.
+    /// The write succeeded.
     Written,
 }
 
@@ -101,7 +101,7 @@ impl Generate for MultiRegister {
         match kind {
             0 => MultiRegisterOp::Read(keys),
             1 => MultiRegisterOp::Write(keys.into_iter().map(|key| (key, value)).collect()),
-            _ => panic!("a multi-register has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a multi-register: expected 0 or 1"),
         }
     }
 

@@ -1,6 +1,6 @@
-//! Numbers that are handed out or added up: counter, unique ids, log.
+//! Counter, unique id generator and log models.
 //!
-//! The invariant: a number that was told is never taken back.
+//! Invariant: an update is never rolled back once a client has observed it.
 
 use crate::model::{
     Draws, Generate, Growth, Kind, Model, Serve, refuse_by_serving, step_by_serving,
@@ -9,63 +9,63 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A counter, at first 0.
+/// A counter that starts at 0.
 #[derive(Clone, Copy, Debug)]
 pub struct Counter;
 
-/// What is asked of a [`Counter`].
+/// An operation on a [`Counter`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CounterOp {
-    /// Count this much further.
+    /// Adds this amount to the counter.
     Add(i64),
-    /// What is the count?
+    /// Reads the counter.
     Read,
 }
 
-/// What a [`Counter`] answers.
+/// The result of a [`Counter`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CounterAnswer {
-    /// Counted.
+    /// The addition succeeded.
     Added,
-    /// The count.
+    /// The current value of the counter.
     Value(i64),
 }
 
-/// A source of numbers none of which comes twice.
+/// An id generator that never returns the same id twice.
 #[derive(Clone, Copy, Debug)]
 pub struct UniqueIds;
 
-/// What is asked of [`UniqueIds`]: the next number.
+/// Requests a new id from [`UniqueIds`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NextId;
 
-/// What [`UniqueIds`] answers.
+/// An id returned by [`UniqueIds`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Id(pub u64);
 
-/// A log of numbers, at first empty.
+/// An append-only log of integers, initially empty.
 #[derive(Clone, Copy, Debug)]
 pub struct Log;
 
-/// What is asked of a [`Log`].
+/// An operation on a [`Log`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LogOp {
-    /// Put this at the end.
+    /// Appends an entry.
     Append(u64),
-    /// What stands there from this offset on?
+    /// Reads all entries starting at this offset.
     Read(u64),
 }
 
-/// What a [`Log`] answers.
+/// The result of a [`Log`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LogAnswer {
-    /// The offset of what was appended.
+    /// The offset of the appended entry.
     At(u64),
-    /// The entries to the end.
+    /// The entries from the requested offset to the end of the log.
     Entries(Vec<u64>),
 }
 
@@ -161,7 +161,7 @@ impl Generate for Counter {
         match kind {
             0 => CounterOp::Add(i64::from(draws.below(5)) + 1),
             1 => CounterOp::Read,
-            _ => panic!("a counter has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a counter: expected 0 or 1"),
         }
     }
 
@@ -196,7 +196,7 @@ impl Model for UniqueIds {
 
     fn step(state: &BTreeSet<u64>, _: &NextId, answer: Option<&Id>) -> Option<BTreeSet<u64>> {
         let mut next = state.clone();
-        // An id that nobody was told cannot be seen to come twice.
+        // An id that no client received cannot be detected as a duplicate.
         answer.is_none_or(|id| next.insert(id.0)).then_some(next)
     }
 
@@ -213,7 +213,7 @@ impl Generate for UniqueIds {
     const KINDS: &'static [Kind] = &[Kind { name: "next", weight: 1 }];
 
     fn generate(kind: usize, _: &mut Draws<'_>) -> NextId {
-        assert_eq!(kind, 0, "unique ids have kind 0 alone");
+        assert_eq!(kind, 0, "invalid operation kind for unique ids: expected 0");
         NextId
     }
 }
@@ -285,7 +285,7 @@ impl Generate for Log {
         match kind {
             0 => LogOp::Append(draws.unique_value()),
             1 => LogOp::Read(u64::from(draws.below(4))),
-            _ => panic!("a log has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a log: expected 0 or 1"),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The models that come with the crate by name, each shown by what it answers.
+//! The list of built-in models, with their names, descriptions and example operations.
 
 use super::{
     AuditedBank, Bank, CasRegister, Counter, GrowingSet, Kv, Lease, ListAppend, Lock, Log,
@@ -9,37 +9,37 @@ use crate::model::{Draws, Kind, Model, Serve};
 use crate::recipe::Words;
 use std::any::{TypeId, type_name};
 
-/// A model that comes with the crate.
+/// The name and description of a built-in model.
 #[derive(Clone, Copy, Debug)]
 pub struct Ready {
-    /// What its type is called.
+    /// The name of the model's Rust type.
     pub name: &'static str,
-    /// What the service is.
+    /// A one-line description of the modelled service.
     pub about: &'static str,
     examples: fn() -> Vec<Example>,
     types: fn() -> [&'static str; 2],
     of: fn() -> TypeId,
 }
 
-/// A kind of operation, with one that was drawn and what the service answered.
+/// An example operation of one kind, with the result that the model returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Example {
-    /// The kind.
+    /// The kind of operation.
     pub kind: Kind,
-    /// The operation, as it is written in Rust.
+    /// The operation, formatted with `Debug`.
     pub operation: String,
-    /// The answer, as it is written in Rust.
+    /// The result, formatted with `Debug`.
     pub answer: String,
 }
 
-/// All models that come with the crate.
+/// All built-in models.
 pub const READY: [Ready; 20] = [
     Ready::new::<Register>("Register", "a number that is read and written"),
     Ready::new::<CasRegister>("CasRegister", "a number, with compare-and-set"),
     Ready::new::<MultiRegister>("MultiRegister", "numbers by key, several keys at a time"),
     Ready::new::<Kv>("Kv", "numbers by key, with compare-and-set"),
     Ready::new::<TextKv>("TextKv", "strings by key, with append and compare-and-set"),
-    Ready::new::<Counter>("Counter", "a sum to add to"),
+    Ready::new::<Counter>("Counter", "a counter with add and read"),
     Ready::new::<Set>("Set", "a set that is queried by element"),
     Ready::new::<GrowingSet>("GrowingSet", "a set that only grows and is read as a whole"),
     Ready::new::<Queue>("Queue", "first in, first out"),
@@ -47,9 +47,9 @@ pub const READY: [Ready; 20] = [
     Ready::new::<PriorityQueue>("PriorityQueue", "largest first"),
     Ready::new::<Lock>("Lock", "a lock with an owner and a fencing token"),
     Ready::new::<Semaphore<2>>("Semaphore", "a lock for several owners, here two"),
-    Ready::new::<Lease>("Lease", "a lock of which only the latest grant is valid"),
-    Ready::new::<Log>("Log", "numbers in order, read from any offset on"),
-    Ready::new::<UniqueIds>("UniqueIds", "numbers that are given out only once"),
+    Ready::new::<Lease>("Lease", "a lock where only the latest grant is valid"),
+    Ready::new::<Log>("Log", "an append-only log, readable from any offset"),
+    Ready::new::<UniqueIds>("UniqueIds", "an id generator that never repeats an id"),
     Ready::new::<Bank<4, 100>>("Bank", "accounts and transfers, here four accounts with 100 each"),
     Ready::new::<ListAppend>("ListAppend", "transactions over lists by key"),
     Ready::new::<RegisterTxn>("RegisterTxn", "transactions over numbers by key"),
@@ -62,38 +62,37 @@ impl Ready {
         Ready { name, about, examples: examples::<M>, types, of: TypeId::of::<M> }
     }
 
-    /// An example of each kind of operation, in their order.
+    /// Returns one example for each kind of operation, in declaration order.
     #[must_use]
     pub fn examples(&self) -> Vec<Example> {
         (self.examples)()
     }
 
-    /// What the types of its operations and its answers are called.
+    /// Returns the type names of the model's operation and result.
     #[must_use]
     pub fn types(&self) -> [&'static str; 2] {
         (self.types)()
     }
 }
 
-/// The name of a type without its path.
 fn alone(name: &'static str) -> &'static str {
     let path = name.split('<').next().unwrap_or_default();
     &name[path.rfind("::").map_or(0, |place| place + 2)..]
 }
 
-/// What a model is called: by its name here, else by that of its type.
+/// Returns the name of a built-in model, or the unqualified type name of any other model.
 #[must_use]
 pub fn model_name<M: Model>() -> &'static str {
     name_of(TypeId::of::<M>()).unwrap_or_else(|| alone(type_name::<M>()))
 }
 
-/// What a model is called that comes with the crate. Generic code that looked at [`READY`] itself
-/// would bring all models into each crate that uses it.
+/// Looks up the name of a built-in model. This function is not generic, because generic code that
+/// referenced [`BUILTIN_MODELS`] would instantiate every model in each downstream crate.
 fn name_of(model: TypeId) -> Option<&'static str> {
     READY.iter().find(|ready| (ready.of)() == model).map(|ready| ready.name)
 }
 
-/// Each kind once, after all have been asked once, so that there is something to be read.
+/// Generates one example per operation kind. A warm-up round runs first so that reads return data.
 fn examples<M: Serve>() -> Vec<Example> {
     let (mut words, mut state) = (Words::new(0), M::initial());
     let (mut shown, mut answers) = (Vec::new(), Vec::new());

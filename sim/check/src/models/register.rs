@@ -1,32 +1,32 @@
-//! One number that is read and written.
+//! A read/write integer register.
 //!
-//! A read answers the value of the last write, 0 before the first.
+//! A read returns the most recently written value, or 0 before the first write.
 
 use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A register that holds a number, at first 0.
+/// An integer register. The initial value is 0.
 #[derive(Clone, Copy, Debug)]
 pub struct Register;
 
-/// What is asked of a [`Register`].
+/// An operation on a [`Register`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RegisterOp {
-    /// What is the value?
+    /// Reads the current value.
     Read,
-    /// Let this be the value.
+    /// Overwrites the current value.
     Write(u64),
 }
 
-/// What a [`Register`] answers.
+/// The result of a [`Register`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RegisterAnswer {
     /// The value read.
     Value(u64),
-    /// Written.
+    /// The write succeeded.
     Ok,
 }
 
@@ -87,7 +87,7 @@ impl Generate for Register {
         match kind {
             0 => RegisterOp::Read,
             1 => RegisterOp::Write(draws.unique_value()),
-            _ => panic!("a register has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a register: expected 0 or 1"),
         }
     }
 

@@ -1,64 +1,65 @@
-//! Sets of numbers: asked element by element, or read as a whole.
+//! Integer set models: [`Set`] has per-element queries, and [`GrowingSet`] has whole-set reads.
 //!
-//! Elements never meet unless the whole is read, so [`Set`] is checked by element.
+//! Operations on different elements of a [`Set`] are independent, so each element is checked
+//! separately.
 
 use crate::model::{Draws, Generate, Growth, Kind, Model, Serve, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// A set that is asked element by element.
+/// A set of integers with add, remove and membership queries.
 #[derive(Clone, Copy, Debug)]
 pub struct Set;
 
-/// What is asked of a [`Set`].
+/// An operation on a [`Set`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SetOp {
-    /// Let this be a member.
+    /// Adds an element.
     Add(u64),
-    /// Let this be none.
+    /// Removes an element.
     Remove(u64),
-    /// Is this a member?
+    /// Tests whether the set contains an element.
     Contains(u64),
 }
 
-/// What a [`Set`] answers: whether the element was a member before.
+/// The result of a [`Set`] operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SetAnswer {
-    /// Done, whatever was before.
+    /// The add or remove succeeded, without reporting whether the element was present.
     Done,
-    /// Whether it was a member.
+    /// Whether the element was in the set before the operation.
     Was(bool),
 }
 
-/// A set to which elements are added and which is read as a whole.
+/// A grow-only set whose reads return all elements.
 #[derive(Clone, Copy, Debug)]
 pub struct GrowingSet;
 
-/// What is asked of a [`GrowingSet`].
+/// An operation on a [`GrowingSet`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GrowingSetOp {
-    /// Let this be a member.
+    /// Adds an element.
     Add(u64),
-    /// Which are the members?
+    /// Reads all elements.
     Read,
 }
 
-/// What a [`GrowingSet`] answers.
+/// The result of a [`GrowingSet`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum GrowingSetAnswer {
-    /// Added.
+    /// The element was added.
     Added,
-    /// The members.
+    /// All elements of the set.
     Members(BTreeSet<u64>),
 }
 
 impl SetOp {
-    /// The element it is about.
+    /// Returns the element that this operation accesses.
     #[must_use]
     pub fn element(self) -> u64 {
         match self {
@@ -160,7 +161,7 @@ impl Generate for Set {
             0 => SetOp::Add(draws.unique_value()),
             1 => SetOp::Remove(draws.recent_value()),
             2 => SetOp::Contains(draws.recent_value()),
-            _ => panic!("a set has kinds 0 to 2, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a set: expected 0 to 2"),
         }
     }
 
@@ -243,7 +244,7 @@ impl Generate for GrowingSet {
         match kind {
             0 => GrowingSetOp::Add(draws.unique_value()),
             1 => GrowingSetOp::Read,
-            _ => panic!("a growing set has kinds 0 and 1, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a growing set: expected 0 or 1"),
         }
     }
 

@@ -1,6 +1,7 @@
-//! Text under keys, as recorded histories have it: get, put, append and compare-and-set.
+//! A string key-value store with get, put, append and compare-and-set, as used in recorded
+//! histories.
 //!
-//! Operations on different keys never meet, so each key is checked by itself.
+//! Operations on different keys are independent, so each key is checked separately.
 
 use crate::fixed::hash_of;
 use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
@@ -8,58 +9,59 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
-/// A map from keys to texts, at first empty. With the empty key alone it is a register.
+/// A map from string keys to string values, initially empty. To model a single register, use the
+/// empty string as the only key.
 #[derive(Clone, Copy, Debug)]
 pub struct TextKv;
 
-/// What is asked of a [`TextKv`].
+/// An operation on a [`TextKv`] store.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TextKvOp {
-    /// What is the value of this key?
+    /// Reads the value of a key.
     Get {
-        /// The key.
+        /// The key to read.
         key: Arc<str>,
     },
-    /// Let this key have this value.
+    /// Sets or deletes the value of a key.
     Put {
-        /// The key.
+        /// The key to write.
         key: Arc<str>,
-        /// The value it gets; `None` takes it away.
+        /// The value to store, or `None` to delete the key.
         value: Option<Arc<str>>,
     },
-    /// Let the value of this key end with this text.
+    /// Appends a string to the value of a key.
     Append {
-        /// The key.
+        /// The key to append to.
         key: Arc<str>,
-        /// What is added.
+        /// The string to append.
         text: Arc<str>,
     },
-    /// If this key has the value `expected`, let it have `new`.
+    /// Sets the key to `new` if its current value equals `expected`.
     Cas {
-        /// The key.
+        /// The key to update.
         key: Arc<str>,
-        /// The value it must have.
+        /// The value to compare against.
         expected: Option<Arc<str>>,
-        /// The value it gets.
+        /// The value to store on success.
         new: Option<Arc<str>>,
     },
 }
 
-/// What a [`TextKv`] answers.
+/// The result of a [`TextKv`] operation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TextKvAnswer {
     /// The value read.
     Value(Option<Arc<str>>),
-    /// Written.
+    /// The put or append succeeded.
     Written,
-    /// Whether the key had the expected value and was given the new one.
+    /// Whether the compare-and-set succeeded.
     Swapped(bool),
 }
 
 impl TextKvOp {
-    /// The key it is about.
+    /// Returns the key that this operation accesses.
     #[must_use]
     pub fn key(&self) -> &Arc<str> {
         match self {
@@ -132,7 +134,7 @@ impl Model for TextKv {
     }
 
     fn step(state: &Pairs, operation: &TextKvOp, answer: Option<&TextKvAnswer>) -> Option<Pairs> {
-        // What a compare-and-set refuses is refused before anything is copied.
+        // Reject an impossible compare-and-set early, to avoid cloning the state.
         if let TextKvOp::Cas { key, expected, .. } = operation
             && answer == Some(&TextKvAnswer::Swapped(true))
             && found(state, key) != expected.as_ref()
@@ -142,7 +144,8 @@ impl Model for TextKv {
         step_by_serving::<Self>(state, operation, answer)
     }
 
-    /// States share their texts, but for the one that was appended to.
+    /// Counts only the longest string, because states share all strings except the one just
+    /// appended to.
     fn weight(state: &Pairs) -> u64 {
         let longest = state.iter().map(|(_, text)| text.len()).max().unwrap_or(0);
         (state.len() / 16 + longest / 100) as u64
@@ -222,7 +225,7 @@ impl Generate for TextKv {
                 let expected = Some(Arc::from(draws.recent_value().to_string()));
                 TextKvOp::Cas { key, expected, new: Some(fresh) }
             }
-            _ => panic!("a store of texts has kinds 0 to 3, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for a string store: expected 0 to 3"),
         }
     }
 

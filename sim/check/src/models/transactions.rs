@@ -1,6 +1,6 @@
-//! Transactions over several keys: lists that are appended to, registers that are replaced.
+//! Models of multi-key transactions over append-only lists or read/write registers.
 //!
-//! A transaction takes effect whole, at one instant; no two generated ones write the same value.
+//! Each transaction takes effect atomically. No two generated transactions write the same value.
 
 use crate::format::Datum;
 use crate::model::{Draws, Generate, Kind, Model, Serve, step_by_serving};
@@ -13,9 +13,9 @@ use std::fmt::{self, Debug};
 use std::hash::Hash;
 use std::marker::PhantomData;
 
-/// What a key holds.
+/// The data type stored at each key of a transactional store.
 pub trait Cell: Copy + Debug + Ord + Hash + 'static {
-    /// Its contents, at first the default.
+    /// The data stored at one key. Its initial value is `Default::default()`.
     type Contents: Clone
         + Debug
         + Default
@@ -25,21 +25,21 @@ pub trait Cell: Copy + Debug + Ord + Hash + 'static {
         + Serialize
         + DeserializeOwned
         + 'static;
-    /// Writes a value.
+    /// Applies a write of `value` to `contents`.
     fn put(contents: &mut Self::Contents, value: u64);
-    /// The contents as people read them.
+    /// Formats the contents for display.
     fn shown(contents: &Self::Contents) -> String;
-    /// A read as a step of a transaction; what was read is `None` if it is not known.
+    /// Builds a read micro-operation. `contents` is `None` if the result of the read is unknown.
     fn read(key: Datum, contents: Option<&Self::Contents>) -> TxnOp<Datum>;
-    /// A write as a step of a transaction.
+    /// Builds a write micro-operation.
     fn write(key: Datum, value: Datum) -> TxnOp<Datum>;
 }
 
-/// A list, to whose end values are added.
+/// A [`Cell`] that stores a list. Writes append to the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct List;
 
-/// One value, which is replaced.
+/// A [`Cell`] that stores one value. Writes overwrite the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Single;
 
@@ -83,45 +83,45 @@ impl Cell for Single {
     }
 }
 
-/// A store whose operations are transactions over its keys.
+/// A key-value store whose operations are multi-key transactions.
 #[derive(Clone, Copy, Debug)]
 pub struct Transact<C>(PhantomData<C>);
 
-/// Lists by key. Histories of it say the most about isolation, since who reads a list reads the
-/// order in which it was written.
+/// Transactions over append-only lists. This model is the best choice for checking isolation,
+/// because reading a list reveals the order of all earlier writes to it.
 pub type ListAppend = Transact<List>;
 
-/// Registers by key.
+/// Transactions over read/write registers.
 pub type RegisterTxn = Transact<Single>;
 
-/// What is asked of a [`Transact`]: these steps, all or none.
+/// A transaction on a [`Transact`] store: a sequence of steps that are applied atomically.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TransactOp(pub Vec<TransactStep>);
 
-/// A step of a transaction.
+/// A single read or write within a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransactStep {
-    /// What does this key hold?
+    /// Reads the contents of a key.
     Read {
-        /// The key.
+        /// The key to read.
         key: Key,
     },
-    /// Append to the list, or replace the value, of this key.
+    /// Appends to the key's list or overwrites its register.
     Write {
-        /// The key.
+        /// The key to write.
         key: Key,
-        /// The value.
+        /// The value to append or store.
         value: u64,
     },
 }
 
-/// What a [`Transact`] answers: what each read found, in order.
+/// The result of a transaction on a [`Transact`] store.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(bound = "", rename_all = "snake_case")]
 pub struct TransactAnswer<C: Cell> {
-    /// What was found.
+    /// The result of each read, in step order.
     pub found: Vec<C::Contents>,
 }
 
@@ -149,7 +149,7 @@ impl<C: Cell> fmt::Display for TransactAnswer<C> {
 }
 
 impl TransactOp {
-    /// The keys that it touches, each once, in order.
+    /// Returns the keys that the transaction accesses, sorted and deduplicated.
     #[must_use]
     pub fn keys(&self) -> Vec<Key> {
         let mut keys: Vec<Key> = self.0.iter().map(|step| step.key()).collect();
@@ -160,7 +160,7 @@ impl TransactOp {
 }
 
 impl TransactStep {
-    /// The key that it touches.
+    /// Returns the key that this step accesses.
     #[must_use]
     pub fn key(self) -> Key {
         match self {
@@ -215,8 +215,8 @@ impl<C: Cell> Generate for Transact<C> {
     ];
     const FINAL_READS: bool = true;
 
-    /// A `read` reads two keys, a `write` writes one or two, an `update` reads two and writes one
-    /// of them.
+    /// Generates a transaction on up to two keys. The `read` kind reads them, `write` writes them,
+    /// and `update` reads them and then writes the first.
     fn generate(kind: usize, draws: &mut Draws<'_>) -> TransactOp {
         let mut keys = vec![Key(draws.key()), Key(draws.below(draws.keys))];
         keys.dedup();
@@ -227,7 +227,7 @@ impl<C: Cell> Generate for Transact<C> {
             0 => keys.iter().map(read).collect(),
             1 => keys.iter().map(write).collect(),
             2 => keys.iter().map(read).chain(keys.first().map(write)).collect(),
-            _ => panic!("transactions have kinds 0, 1 and 2, not {kind}"),
+            _ => panic!("invalid operation kind {kind} for transactions: expected 0 to 2"),
         })
     }
 

@@ -1,9 +1,9 @@
-//! A model seen as one part, though its operations could be told apart.
+//! A model adapter that disables partitioning.
 
 use crate::model::Model;
 use std::marker::PhantomData;
 
-/// The model `M` without its partition.
+/// Wraps the model `M` so that all operations are checked together as one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct Whole<M>(PhantomData<M>);
 

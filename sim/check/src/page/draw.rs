@@ -1,4 +1,4 @@
-//! A picture as HTML with SVG in it. Whatever comes from a history is escaped.
+//! Renders a history page as HTML with inline SVG. All text from the history is escaped.
 
 use super::{Attempt, Bar, Ending, Picture};
 use crate::markup::escaped;
@@ -9,19 +9,21 @@ const BAR_HEIGHT: usize = 24;
 const AXIS_HEIGHT: usize = 24;
 const CHAR_WIDTH: usize = 7;
 
-/// How wide a column is, and how high a lane, where all of a history is drawn.
+/// Column width and lane height of the chart of the full history.
 const ALL: Scale = Scale { column: 26, lane: 34 };
 
-/// The same for the few operations of the window: its dots have numbers.
+/// Column width and lane height of the chart of the violation window. This scale is larger to fit
+/// the numbered dots.
 const WINDOW: Scale = Scale { column: 44, lane: 46 };
 
-/// How wide a phone is beside the names: columns are made narrower if all of them then fit.
+/// Pixels available for the chart on a phone screen, excluding lane labels. Columns shrink to fit
+/// this width if possible.
 const PHONE: usize = 330;
 
-/// How many columns there are from one mark of the axis to the next.
+/// Number of columns between axis labels.
 const MARK_EVERY: usize = 10;
 
-/// How many characters of a label are worth writing.
+/// Minimum width of a truncated label, in characters. Narrower bars get no label.
 const CUT_MIN: usize = 5;
 
 const STYLE: &str = "\
@@ -53,7 +55,7 @@ svg .order { display: none; } svg .order polyline { fill: none; stroke: var(--ed
  stroke-width: 2; } svg .order text { fill: var(--back); font-size: 11px; text-anchor: middle; }\
 svg .order .refused { fill: var(--bad-edge); font-size: 18px; font-weight: 700; }";
 
-/// How large things are drawn.
+/// Column width and lane height, in pixels.
 #[derive(Clone, Copy)]
 struct Scale {
     column: usize,
@@ -63,19 +65,19 @@ struct Scale {
 struct Chart<'b> {
     scale: Scale,
     bars: Vec<&'b Bar>,
-    /// The column of every position shown.
+    /// Maps each displayed history position to its column.
     columns: BTreeMap<u64, usize>,
     lanes: BTreeMap<&'b str, usize>,
     width: usize,
     height: usize,
 }
 
-/// A page without a picture, for what cannot be drawn as one.
+/// Renders a page with only a title, for results that have no chart.
 pub(crate) fn page_of_words(title: &str) -> String {
     head(title, &[], "") + "</body></html>\n"
 }
 
-/// The page as far as it is words.
+/// Renders the start of the page: the HTML head, the title and the summary paragraphs.
 fn head(title: &str, sentences: &[String], more_style: &str) -> String {
     let title = escaped(title);
     let mut text = format!(
@@ -91,7 +93,6 @@ fn head(title: &str, sentences: &[String], more_style: &str) -> String {
 }
 
 impl Picture {
-    /// The page.
     pub(super) fn draw(&self) -> String {
         let chosen: String = (1..=self.orders.len())
             .map(|order| format!("#o{order}:checked ~ .scroll .o{order} {{ display: inline; }}"))
@@ -99,14 +100,15 @@ impl Picture {
         let mut text = head(&self.title, &self.sentences, &chosen);
         if self.bars.iter().any(|bar| bar.is_bad) {
             self.draw_window(&mut text);
-            let _ = writeln!(text, "<h2>Around them</h2>");
+            let _ = writeln!(text, "<h2>Surrounding history</h2>");
         }
         text += &self.legend();
         Chart::new(ALL, self.bars.iter().collect()).draw(&mut text, self.what, &[]);
         text + "</body></html>\n"
     }
 
-    /// The operations that show the violation: in words, and in the orders that were possible.
+    /// Renders the operations that demonstrate the violation, followed by their longest valid
+    /// partial linearizations.
     fn draw_window(&self, text: &mut String) {
         text.push_str("<ol class=\"window\">\n");
         for (number, bar) in (1..).zip(self.bars.iter().filter(|bar| bar.is_bad)) {
@@ -122,8 +124,8 @@ impl Picture {
         }
         text.push_str("</ol>\n<div class=\"orders\">\n");
         if !self.orders.is_empty() {
-            let count = if self.orders.len() == 1 { "This is as far" } else { "These are as far" };
-            let _ = writeln!(text, "<p>{count} as an order can go:</p>");
+            let count = if self.orders.len() == 1 { "Longest valid order" } else { "Longest valid orders" };
+            let _ = writeln!(text, "<p>{count} before the violation:</p>");
         }
         for (number, order) in (1..).zip(&self.orders) {
             let checked = if number == 1 { " checked" } else { "" };
@@ -142,21 +144,20 @@ impl Picture {
         text.push_str("</div>\n");
     }
 
-    /// An order in words.
     fn spoken(&self, order: &Attempt) -> String {
         let named = |ids: &[usize]| {
             let bars = ids.iter().filter_map(|id| self.bars.iter().find(|bar| bar.id == *id));
             bars.map(|bar| format!("{} {}", bar.process, bar.label)).collect::<Vec<_>>().join(", ")
         };
         let steps = match order.steps.is_empty() {
-            true => String::from("At the very first"),
+            true => String::from("At the start,"),
             false => format!("{}; then", named(&order.steps)),
         };
         let state = match order.state.is_empty() {
             true => String::new(),
             false => format!(" the state is {}, and", order.state),
         };
-        format!("{steps}{state} no place is left for {}.", named(&order.refused))
+        format!("{steps}{state} the model rejects {}.", named(&order.refused))
     }
 
     fn legend(&self) -> String {
@@ -167,16 +168,16 @@ impl Picture {
             false => format!("{} of {all} {what}", self.bars.len()),
         };
         let mut text = format!(
-            "<p class=\"dim\">{shown}, a lane for each process, left to right as they happened."
+            "<p class=\"dim\">{shown}, one lane per process, with time running from left to right."
         );
         if has(&|bar| bar.ending == Ending::Open) {
-            text += " A dashed bar was never answered.";
+            text += " A dashed bar never completed.";
         }
         if has(&|bar| bar.ending == Ending::Failed) {
-            text += " An empty bar failed.";
+            text += " An unfilled bar failed.";
         }
         if let Some(dots) = self.dots {
-            let _ = write!(text, " A dot is {dots}.");
+            let _ = write!(text, " A dot marks {dots}.");
         }
         if has(&|bar| bar.is_bad) {
             let _ = write!(text, " The red {what} {red}.");
@@ -193,7 +194,7 @@ impl<'b> Chart<'b> {
             columns.extend(bar.to.map(|to| (to, 0)));
         }
         let mut processes: Vec<&str> = bars.iter().map(|bar| bar.process.as_str()).collect();
-        // So that c10 follows c9.
+        // Sort by length first, so that c10 follows c9.
         processes.sort_by_key(|process| (process.len(), *process));
         processes.dedup();
         let lanes: BTreeMap<&str, usize> = processes.into_iter().zip(0..).collect();
@@ -228,7 +229,8 @@ impl<'b> Chart<'b> {
         text.push_str("</svg></div>\n");
     }
 
-    /// Where a position stands, or the last one before it that is shown.
+    /// Returns the x coordinate of a history position, or of the closest earlier position that is
+    /// displayed.
     fn x(&self, position: u64) -> usize {
         let column = self.columns.range(..=position).next_back().map_or(0, |column| *column.1);
         self.scale.column / 2 + column * self.scale.column
@@ -238,12 +240,12 @@ impl<'b> Chart<'b> {
         bar.to.map_or(self.width - self.scale.column / 4, |to| self.x(to))
     }
 
-    /// The middle of the lane that a bar is on.
+    /// Returns the y coordinate of the centre of the process's lane.
     fn y(&self, process: &str) -> usize {
         AXIS_HEIGHT + self.lanes[process] * self.scale.lane + self.scale.lane / 2
     }
 
-    /// The names of the lanes, which stay where they are when the rest is moved.
+    /// Draws the lane labels, which stay fixed while the chart scrolls.
     fn draw_names(&self, text: &mut String) {
         let longest = self.lanes.keys().map(|process| process.chars().count()).max();
         let width = (longest.unwrap_or(0) + 2) * CHAR_WIDTH;
@@ -259,7 +261,6 @@ impl<'b> Chart<'b> {
         text.push_str("</svg>\n");
     }
 
-    /// Lanes and the axis.
     fn draw_ground(&self, text: &mut String) {
         let width = self.width;
         for process in self.lanes.keys() {
@@ -278,7 +279,8 @@ impl<'b> Chart<'b> {
         }
     }
 
-    /// A bar with as much of its label as fits; one of the window has its number instead.
+    /// Draws one bar, truncating its label to fit. A bar in the violation window shows its number
+    /// instead of a truncated label.
     fn draw_bar(&self, text: &mut String, bar: &Bar, number: usize) {
         let (x, end) = (self.x(bar.from), self.end(bar));
         let long = end.saturating_sub(x).max(6);
@@ -289,7 +291,8 @@ impl<'b> Chart<'b> {
             Ending::Failed => " class=\"failed\"",
             Ending::Open => " class=\"open\"",
         };
-        // The window is drawn twice, and links go to where all is.
+        // Bars in the violation window appear in both charts. Links point to the chart of the full
+        // history.
         let is_link = self.scale.lane == ALL.lane;
         let bad = match (bar.is_bad, is_link) {
             (true, true) => format!(" class=\"bad\" id=\"w{number}\""),
@@ -318,7 +321,7 @@ impl<'b> Chart<'b> {
             let _ = write!(text, "<text x=\"{}\" y=\"{}\">{written}</text>", x + 4, middle + 4);
         }
         if let Some((position, before)) = bar.point {
-            // Points that share a column follow one another in it.
+            // Offset linearization points that share a column, so that their order is visible.
             let step = (3 + 5 * before as usize).min(self.scale.column - 4);
             let x = (self.x(position) + step).min(end);
             let y = y + BAR_HEIGHT;
@@ -327,7 +330,8 @@ impl<'b> Chart<'b> {
         text.push_str("</g>\n");
     }
 
-    /// An order as numbered dots, one for each operation, and a cross for what cannot follow.
+    /// Draws a partial linearization as numbered dots, with a cross on each operation that cannot
+    /// come next.
     fn draw_order(&self, text: &mut String, order: &Attempt, number: usize) {
         let found = |id: &usize| self.bars.iter().find(|bar| bar.id == *id);
         let (mut line, mut dots, mut after) = (String::new(), String::new(), 0);

@@ -1,7 +1,8 @@
-//! A history as one self-contained page: first the operations that show a violation, with the
-//! orders that were possible as far as they go; then all of it as bars over time.
+//! Renders a history as a self-contained HTML page. The page first shows the operations that
+//! demonstrate a violation and their longest valid partial linearizations, then a timeline of the
+//! history.
 //!
-//! The page needs no script and no other file, and is a pure function of its input.
+//! The page uses no scripts or external files, and its content depends only on the input.
 
 mod draw;
 mod orders;
@@ -15,46 +16,47 @@ use crate::linear::Explanation;
 use crate::model::Model;
 use crate::verdict::{OperationIndex, Verdict};
 
-/// How many bars a page shows; of longer histories it shows those around the window.
+/// Maximum number of bars on a page. Longer histories are cropped around the violation window.
 const SHOWN_MAX: usize = 400;
 
-/// What a page shows.
+/// The data needed to render a history page.
 struct Picture {
-    /// The verdict in a few words.
+    /// A short summary of the verdict.
     title: String,
-    /// What there is to say about it.
+    /// Paragraphs that explain the verdict.
     sentences: Vec<String>,
-    /// What the bars are called.
+    /// The plural noun for the bars: "operations" or "transactions".
     what: &'static str,
-    /// What a dot means, if there are dots.
+    /// Legend text for the dots, or `None` if the chart has no dots.
     dots: Option<&'static str>,
-    /// What red bars have in common, if there are any.
+    /// Legend text for the red bars.
     red: &'static str,
     bars: Vec<Bar>,
-    /// How many there would be.
+    /// The number of operations in the history, including those that are not displayed.
     all: usize,
-    /// The orders that were possible as far as they go.
+    /// The longest valid partial linearizations of the violation window.
     orders: Vec<Attempt>,
 }
 
-/// An operation, or a transaction.
+/// A bar in the timeline, representing one operation or transaction.
 struct Bar {
-    /// Its place in the history.
+    /// The index of the operation in the history.
     id: usize,
     process: String,
     from: u64,
     to: Option<u64>,
-    /// Where it stands in the file, or when it was.
+    /// The operation's line in the input file, or its time, formatted for display.
     place: String,
     label: String,
     ending: Ending,
-    /// It is in the window.
+    /// Whether the operation is in the violation window.
     is_bad: bool,
-    /// The position at which it took effect, and how many before it did at the same one.
+    /// The history position at which the operation took effect, and its rank among the operations
+    /// that took effect at that position.
     point: Option<(u64, u32)>,
 }
 
-/// How what a bar shows has ended.
+/// How an operation ended, which determines the style of its bar.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ending {
     Answered,
@@ -62,31 +64,31 @@ enum Ending {
     Open,
 }
 
-/// An order that explains some operations of the window, and none of the rest.
+/// A valid ordering of some operations in the violation window that cannot be extended.
 struct Attempt {
-    /// The operations that it has, by their places in the history.
+    /// History indices of the ordered operations.
     steps: Vec<usize>,
-    /// The state that it leads to.
+    /// The resulting model state, formatted for display.
     state: String,
-    /// Those that could come next, and are answered otherwise than they were.
+    /// Operations that could come next in real-time order, but whose results the model rejects.
     refused: Vec<usize>,
 }
 
-/// How a page speaks of a history.
+/// The text and formatting callbacks used to describe a history on a page.
 pub(crate) struct Speech<'s> {
-    /// The verdict in a few words.
+    /// A short summary of the verdict.
     pub(crate) title: &'s str,
-    /// What is wrong, in a sentence.
+    /// A one-sentence description of the violation.
     pub(crate) sentence: Option<String>,
-    /// Where an operation stands.
+    /// Formats the location of an operation.
     pub(crate) place: &'s dyn Fn(OperationIndex) -> String,
-    /// A state, as people write it.
+    /// Converts a state's `Debug` output to its display form.
     pub(crate) state: &'s dyn Fn(&str) -> String,
-    /// An operation and its answer, as people write them.
+    /// Converts a process name, or an operation and its result, to its display form.
     pub(crate) spell: &'s dyn Fn(&str) -> String,
 }
 
-/// The page of a history and what was found in it.
+/// Renders a history and its verdict as an HTML page.
 #[must_use]
 pub fn page<M: Model>(
     history: &History<M::Operation, M::Answer>,
@@ -105,7 +107,7 @@ pub fn page<M: Model>(
     page_from::<M>(history, verdict, explanation, &M::initial(), &speech)
 }
 
-/// The same, with the state before the first operation.
+/// Like [`render_page`], but with an explicit initial state and custom formatting.
 pub(crate) fn page_from<M: Model>(
     history: &History<M::Operation, M::Answer>,
     verdict: &Verdict,
@@ -150,7 +152,7 @@ pub(crate) fn page_from<M: Model>(
         sentences: speech.sentence.iter().cloned().collect(),
         what: "operations",
         dots: verdict.order().map(|_| "where an operation took effect"),
-        red: "have no order",
+        red: "have no valid order",
         bars: bars.collect(),
         all: history.operations.len(),
         orders,
@@ -158,7 +160,8 @@ pub(crate) fn page_from<M: Model>(
     picture.draw()
 }
 
-/// Which of so many are shown: the marked ones, and what is around their end.
+/// Returns the indices of the operations to display: all marked operations, plus the neighbours of
+/// the last marked one.
 fn shown(all: usize, marked: impl Iterator<Item = usize> + Clone) -> Vec<usize> {
     let middle = marked.clone().max().unwrap_or(0);
     let from = (middle + SHOWN_MAX / 4).min(all).saturating_sub(SHOWN_MAX);
@@ -168,8 +171,8 @@ fn shown(all: usize, marked: impl Iterator<Item = usize> + Clone) -> Vec<usize> 
     shown
 }
 
-/// A position at which each operation of the order took effect: no earlier than its invocation, nor
-/// than the operation before it in its part.
+/// Chooses a linearization point for each ordered operation. The point is the later of the
+/// operation's invocation and the previous point in the same partition.
 fn points<O, A>(history: &History<O, A>, verdict: &Verdict) -> Vec<Option<(u64, u32)>> {
     let mut points = vec![None; history.operations.len()];
     for part in verdict.order().iter().flat_map(|order| &order.parts) {

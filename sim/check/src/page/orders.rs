@@ -1,5 +1,5 @@
-//! The orders that were possible as far as they go: of the operations of a window, which have none,
-//! as many as can be explained, one after another.
+//! Finds the longest valid partial linearizations of a violation window, which is a set of
+//! operations that has no complete linearization.
 
 use super::Attempt;
 use crate::fixed::FixedMap;
@@ -8,37 +8,38 @@ use crate::model::Model;
 use crate::verdict::OperationIndex;
 use std::cmp::Reverse;
 
-/// Windows of more operations are too much to look at one order after another.
+/// Maximum number of operations in a window for which partial linearizations are listed.
 const WINDOW_MAX: usize = 16;
 
-/// How many other operations may take part.
+/// Maximum number of operations from outside the window that the search may use.
 const HELPERS_MAX: usize = 16;
 
-/// How many orders are shown.
+/// Maximum number of partial linearizations to display.
 const SHOWN_MAX: usize = 6;
 
-/// How many beginnings of orders are looked at.
+/// Maximum number of search nodes to explore.
 const NODES_MAX: usize = 20_000;
 
-/// The beginning of an order.
+/// A search node, which represents a prefix of a linearization.
 struct Node<S> {
-    /// Which of the members it has.
+    /// Bitmask of the candidate operations in this prefix.
     done: u32,
     state: S,
-    /// The beginning that it goes on from, and the member that it adds.
+    /// The index of the parent node, and the candidate operation that this node appends.
     parent: Option<(usize, usize)>,
 }
 
 struct Search<'h, M: Model> {
     history: &'h History<M::Operation, M::Answer>,
-    /// The window, then operations outside of it that may have taken effect at any time since they
-    /// began, whatever they were answered.
+    /// History indices of the window's operations, followed by those of other operations that may
+    /// take effect at any time after their invocation, with any result.
     members: Vec<usize>,
-    /// How many members are of the window.
+    /// The number of candidates that belong to the window.
     window: usize,
 }
 
-/// The longest such orders, each of other operations.
+/// Returns the longest partial linearizations of `window`. Each covers a different subset of the
+/// window.
 pub(super) fn attempts<M: Model>(
     history: &History<M::Operation, M::Answer>,
     window: &[OperationIndex],
@@ -53,7 +54,7 @@ pub(super) fn attempts<M: Model>(
     let inside = (1_u32 << search.window) - 1;
     let explained = |node: &Node<M::State>| (node.done & inside).count_ones();
     let mut ends: Vec<usize> = (0..nodes.len()).collect();
-    // Of orders that explain as much, the one that needs the fewest others.
+    // Break ties in favour of the fewest operations from outside the window.
     ends.sort_by_key(|&end| (Reverse(explained(&nodes[end])), nodes[end].done.count_ones(), end));
     let most = ends.first().map_or(0, |&end| explained(&nodes[end]));
     let mut seen = Vec::new();
@@ -90,7 +91,8 @@ impl<'h, M: Model> Search<'h, M> {
         Search { history, members, window }
     }
 
-    /// Whether a member may come next: everything of the window that ended before it began is done.
+    /// Returns true if candidate `next` is not yet ordered, and every window operation that
+    /// completed before its invocation is.
     fn is_due(&self, done: u32, next: usize) -> bool {
         let began = self.history.operations[self.members[next]].invoked;
         done & 1 << next == 0
@@ -100,7 +102,8 @@ impl<'h, M: Model> Search<'h, M> {
             })
     }
 
-    /// The state after a member, if it can come in `state`.
+    /// Returns the state after applying candidate `next`, or `None` if the model rejects the
+    /// operation.
     fn after(&self, state: &M::State, next: usize) -> Option<M::State> {
         let operation = &self.history.operations[self.members[next]];
         let answer = operation.answer().filter(|_| next < self.window);

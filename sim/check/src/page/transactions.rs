@@ -1,11 +1,12 @@
-//! The page of a history of transactions. Red are those of one anomaly, the first that rules out
-//! the level.
+//! Renders a transaction history as an HTML page. Transactions involved in the first anomaly that
+//! violates the isolation level are shown in red.
 
 use super::{Bar, Ending, Picture, shown};
 use crate::format::{ClientNames, Place};
 use crate::txn::{Level, LevelVerdict, Report, Transactions, Txn, TxnOp, TxnOutcome};
 
-/// The page of transactions and what was found in them; `level` is what was asked about.
+/// Renders a transaction history and its report. `level` is the isolation level that the user
+/// requested, if any.
 pub(crate) fn page_of_transactions(
     history: &Transactions,
     report: &Report,
@@ -33,7 +34,7 @@ pub(crate) fn page_of_transactions(
         Some(level) => report.order(level),
         None => report.orders.last(),
     };
-    // Other orders need not agree with time.
+    // Only a strictly serializable order is guaranteed to be consistent with real time.
     let order = order.filter(|order| order.level == Level::StrictSerializable);
     let commits = order.map_or(&[][..], |order| &order.commits);
     let mut points = vec![None; history.txns.len()];
@@ -61,7 +62,7 @@ pub(crate) fn page_of_transactions(
         title,
         sentences: sentence.into_iter().collect(),
         what: "transactions",
-        dots: order.map(|_| "where a transaction can have committed"),
+        dots: order.map(|_| "a possible commit point"),
         red: "contradict one another",
         bars: bars.collect(),
         all: history.txns.len(),
@@ -70,7 +71,7 @@ pub(crate) fn page_of_transactions(
     picture.draw()
 }
 
-/// What a transaction did, as people write it: `x=[1 2] y+=3`.
+/// Formats the micro-operations of a transaction, for example `x=[1 2] y+=3`.
 pub(crate) fn steps(history: &Transactions, txn: &Txn) -> String {
     let (keys, values) = (&history.keys, &history.values);
     let ops = txn.ops.iter().map(|op| match op {

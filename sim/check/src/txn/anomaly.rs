@@ -1,19 +1,19 @@
-//! What can be wrong with a history of transactions.
+//! The anomalies that a transaction history can contain.
 //!
-//! Names are those of Adya and of Elle, so that a report can be looked up.
+//! The names follow Adya and Elle, so that users can look them up.
 
 use super::graph::Edge;
 use super::level::Level;
 use std::fmt;
 
-/// How far the edges of a cycle reach beyond reads and writes.
+/// Which kinds of edge a cycle needs in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Reach {
-    /// Not at all.
+    /// The cycle has only data dependencies.
     Data,
-    /// It needs the order of a process.
+    /// The cycle needs process order edges.
     Process,
-    /// It needs the order of real time.
+    /// The cycle needs real-time order edges.
     Realtime,
 }
 
@@ -22,29 +22,30 @@ pub enum Reach {
 pub enum AnomalyKind {
     /// An element occurs in a list more often than it was appended.
     DuplicateElements,
-    /// Two reads of a list agree on no order.
+    /// Two reads of a list are inconsistent: neither is a prefix of the other.
     IncompatibleOrder,
-    /// The versions of a key cannot be ordered.
+    /// The inferred version order of a key contains a cycle.
     CyclicVersions,
-    /// A value was read that nobody wrote.
+    /// A transaction read a value that was never written.
     UnwrittenRead,
     /// A transaction's reads disagree with its own earlier reads and writes.
     Internal,
-    /// A transaction read what it wrote only later.
+    /// A transaction read a value before writing that value itself.
     FutureRead,
-    /// A committed write follows one that was aborted.
+    /// A committed write builds on a write from an aborted transaction.
     DirtyUpdate,
-    /// Two transactions read the same version and both replaced it.
+    /// Two transactions read the same version of a key and both updated it.
     LostUpdate,
-    /// A value was read whose transaction was aborted.
+    /// Aborted read: a transaction read a value written by an aborted transaction.
     G1a,
-    /// A value was read that its transaction replaced itself.
+    /// Intermediate read: a transaction read a value that the writer later overwrote within the
+    /// same transaction.
     G1b,
-    /// A cycle of overwrites.
+    /// A cycle of write-write dependencies.
     G0(Reach),
-    /// A cycle of overwrites and reads.
+    /// A cycle of write-write and write-read dependencies.
     G1c(Reach),
-    /// A cycle with one anti-dependency.
+    /// A cycle with exactly one anti-dependency.
     GSingle(Reach),
     /// A cycle with several anti-dependencies, no two of them adjacent.
     GNonadjacent(Reach),
@@ -52,30 +53,32 @@ pub enum AnomalyKind {
     G2Item(Reach),
     /// Two transactions each saw a write that the other missed.
     LongFork,
-    /// Later reads of a transaction missed what an earlier one had shown to be there.
+    /// A transaction observed another transaction's write, but a later read missed a write of that
+    /// same transaction.
     NonMonotonicView,
-    /// The same, given that commits follow sessions.
+    /// A non-monotonic view, assuming that commit order respects session order.
     NonMonotonicViewProcess,
-    /// A transaction saw a part of another.
+    /// A transaction observed only some of another transaction's writes.
     FracturedRead,
-    /// A transaction saw a part of another or missed one of its own session.
+    /// A transaction observed only some of another transaction's writes, or missed an earlier write
+    /// from its own session.
     FracturedReadProcess,
-    /// A transaction missed something that happened before what it read.
+    /// A transaction observed a write but missed one of its causal predecessors.
     CausalViolation,
-    /// A transaction missed something that happened before it, given the order of sessions.
+    /// A transaction missed a causally preceding write, where causality includes session order.
     CausalViolationProcess,
-    /// A transaction saw something without what was ordered before it.
+    /// A transaction observed a write but missed one that committed earlier.
     PrefixViolation,
-    /// The same, given the order of sessions.
+    /// A prefix violation that depends on session order.
     PrefixViolationProcess,
     /// No serial order explains the reads.
     NotSerializable,
-    /// No order of commits keeps this level.
+    /// No commit order satisfies this isolation level.
     NotAt(Level),
 }
 
 impl AnomalyKind {
-    /// What it is called.
+    /// Returns the name used in reports, such as `G1a` or `lost-update`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -117,7 +120,7 @@ impl AnomalyKind {
     }
 }
 
-/// What it is called that no order of commits keeps a level.
+/// Returns the anomaly name used when no commit order satisfies `level`.
 const fn not(level: Level) -> &'static str {
     match level {
         Level::ReadUncommitted => "not-read-uncommitted",
@@ -143,7 +146,7 @@ const fn not(level: Level) -> &'static str {
 }
 
 impl Reach {
-    /// Of three names the one for this reach.
+    /// Selects the name for this scope from `[data, process, realtime]`.
     const fn name(self, names: [&'static str; 3]) -> &'static str {
         names[self as usize]
     }
@@ -155,15 +158,15 @@ impl fmt::Display for AnomalyKind {
     }
 }
 
-/// One anomaly, with what proves it.
+/// An anomaly and the evidence for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
-    /// What it is.
+    /// The kind of anomaly.
     pub kind: AnomalyKind,
-    /// The transactions that show it, by their places in the history.
+    /// The history indices of the transactions involved.
     pub txns: Vec<u32>,
-    /// The cycle, if it is one: edge after edge, back to the first.
+    /// The edges of the dependency cycle, in order. Empty if the anomaly is not a cycle.
     pub cycle: Vec<Edge>,
-    /// What is wrong, in one sentence for people.
+    /// A one-sentence, human-readable description.
     pub sentence: String,
 }

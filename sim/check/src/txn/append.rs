@@ -1,37 +1,39 @@
-//! Lists that are appended to and read whole: a read says the order of all versions before it.
+//! Infers dependencies and anomalies from list-append histories, where each read reveals the order
+//! of all earlier versions of its key.
 //!
-//! The invariant: every edge follows from a list that a committed transaction read.
+//! Invariant: every edge is derived from a list that a committed transaction read.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::graph::{Edge, EdgeKind};
 use super::{Transactions, TxnOp, TxnOutcome};
 use crate::fixed::FixedMap;
 
-/// How many pairs of a reader and an unread append are written out for one key.
+/// Maximum number of anti-dependency edges from readers to unread appends, per key.
 const PAIRS_MAX: usize = 1 << 16;
 
-/// What the micro-operations of a history say.
+/// The dependencies and anomalies inferred from a history's micro-operations.
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) edges: Vec<Edge>,
     pub(super) anomalies: Vec<Anomaly>,
-    /// Transactions that took effect.
+    /// Whether each transaction is known to have taken effect.
     pub(super) live: Vec<bool>,
-    /// Every order of versions is known as far as it matters.
+    /// Whether all relevant version orders are known.
     pub(super) complete: bool,
-    /// For each key, the versions that are known to come one right after the other.
+    /// For each key, the pairs of versions that are known to be consecutive.
     pub(super) versions: Vec<Vec<(Option<u32>, u32)>>,
-    /// For each key, who appended what nobody read: in which order is not known.
+    /// For each key, the transactions whose appends were never read. Their relative order is
+    /// unknown.
     pub(super) unread: Vec<Vec<u32>>,
-    /// Who wrote each (key, value).
+    /// The writer of each (key, value) pair.
     pub(super) writers: FixedMap<(u32, u32), Writer>,
 }
 
-/// Who wrote a value.
+/// The transaction that wrote a value.
 #[derive(Clone, Copy)]
 pub(super) struct Writer {
     pub(super) txn: u32,
-    /// No later write of the transaction to the same key.
+    /// Whether this is the transaction's final write to the key.
     pub(super) last: bool,
 }
 
@@ -63,13 +65,13 @@ impl Findings {
 struct Lists<'t> {
     history: &'t Transactions,
     findings: Findings,
-    /// The longest list read of each key, and who read it.
+    /// For each key, the longest list read and the transaction that read it.
     longest: Vec<(&'t [u32], u32)>,
-    /// Appends of each key, in order of the history.
+    /// For each key, the appended values in history order.
     appends: Vec<Vec<u32>>,
 }
 
-/// What the appends and lists of `history` say.
+/// Infers dependency edges and anomalies from the appends and list reads in `history`.
 pub(super) fn findings(history: &Transactions) -> Findings {
     let keys = history.keys.len();
     let mut lists = Lists {
@@ -109,7 +111,8 @@ impl<'t> Lists<'t> {
         &self.history.values[value as usize]
     }
 
-    /// Who appended what, what was read, and who took effect.
+    /// Records the writer of each value, the longest read of each key, and which transactions took
+    /// effect.
     fn collect(&mut self) {
         for (id, txn) in (0..).zip(&self.history.txns) {
             for op in &txn.ops {
@@ -150,7 +153,8 @@ impl<'t> Lists<'t> {
         }
     }
 
-    /// What each transaction sees of itself, and whose values it sees.
+    /// Checks each read against the earlier operations of its own transaction, and checks the
+    /// elements written by other transactions.
     fn look_inside(&mut self) {
         for (id, txn) in self.committed() {
             let mut seen: Vec<(u32, Option<Vec<u32>>, Vec<u32>)> = Vec::new();
@@ -207,13 +211,14 @@ impl<'t> Lists<'t> {
         }
     }
 
-    /// The elements of a list that come from others.
+    /// Checks the list elements that the reader's own earlier appends do not explain. Reports
+    /// unwritten, future, aborted and intermediate reads.
     fn strangers(&mut self, id: u32, key: u32, values: &[u32]) {
         for (place, &value) in values.iter().enumerate() {
             let name = self.name(key);
             let shown = self.value(value);
             let Some(&writer) = self.findings.writers.get(&(key, value)) else {
-                let sentence = format!("{shown} was read in {name}, but nothing appended it.");
+                let sentence = format!("{shown} was read in {name}, but no transaction appended it.");
                 self.findings.report(AnomalyKind::UnwrittenRead, [id], sentence);
                 continue;
             };
@@ -222,7 +227,7 @@ impl<'t> Lists<'t> {
             } else if self.history.txns[writer.txn as usize].outcome == TxnOutcome::Aborted {
                 (AnomalyKind::G1a, "though the transaction that appended it was aborted")
             } else if place + 1 == values.len() && !writer.last {
-                (AnomalyKind::G1b, "last, though its transaction appended more")
+                (AnomalyKind::G1b, "as the last element, though its transaction appended more afterwards")
             } else {
                 continue;
             };
@@ -231,21 +236,22 @@ impl<'t> Lists<'t> {
         }
     }
 
-    /// Whether all lists of a key are beginnings of the longest.
+    /// Checks that every read of a key is a prefix of the longest read.
     fn compare(&mut self) {
         for (id, txn) in self.committed() {
             for op in &txn.ops {
                 let TxnOp::List { key, values: Some(values) } = op else { continue };
                 let (longest, reader) = self.longest[*key as usize];
                 if !longest.starts_with(values) {
-                    let sentence = format!("two reads of {} agree on no order.", self.name(*key));
+                    let sentence = format!("two reads of {} have incompatible orders.", self.name(*key));
                     self.findings.report(AnomalyKind::IncompatibleOrder, [id, reader], sentence);
                 }
             }
         }
     }
 
-    /// The order of the versions of each key.
+    /// Adds write-write edges from the version order of each key. Reports duplicate elements and
+    /// dirty updates.
     fn order(&mut self) {
         for key in 0..self.history.keys.len() as u32 {
             let (list, reader) = self.longest[key as usize];
@@ -255,7 +261,7 @@ impl<'t> Lists<'t> {
             for &value in list {
                 if met.insert(value, ()).is_some() {
                     let sentence =
-                        format!("{} stands in {} twice.", self.value(value), self.name(key));
+                        format!("{} appears twice in {}.", self.value(value), self.name(key));
                     self.findings.report(AnomalyKind::DuplicateElements, [reader], sentence);
                 }
                 let Some(&writer) = self.findings.writers.get(&(key, value)) else { continue };
@@ -284,7 +290,8 @@ impl<'t> Lists<'t> {
         }
     }
 
-    /// The longest list shows the appends of each transaction from the first on, in their order.
+    /// Checks that the longest list contains each transaction's appends in program order, without
+    /// skipping any.
     fn check_program_order(&mut self, key: u32) {
         let (list, reader) = self.longest[key as usize];
         let mut seen: FixedMap<u32, ()> = FixedMap::default();
@@ -313,7 +320,7 @@ impl<'t> Lists<'t> {
         }
     }
 
-    /// Appends that no list shows come after all that some list shows.
+    /// Orders every unread append after the last append that a read observed.
     fn unread(&mut self, key: u32, last: Option<(u32, Writer)>) {
         let Some((last, writer)) = last else { return };
         let (list, _) = self.longest[key as usize];
@@ -333,7 +340,7 @@ impl<'t> Lists<'t> {
         appends.iter().copied().filter(|value| !read.contains_key(value)).collect()
     }
 
-    /// Those who appended what nobody read.
+    /// Returns the transactions that took effect and appended one of the `unread` values.
     fn writers(&self, key: u32, unread: &[u32]) -> Vec<u32> {
         let writer = |value: &u32| self.findings.writers[&(key, *value)].txn;
         let live = |txn: &u32| self.findings.live[*txn as usize];
@@ -343,7 +350,7 @@ impl<'t> Lists<'t> {
         writers
     }
 
-    /// Who read from whom, and who replaced what whom had read.
+    /// Adds the write-read and read-write edges for every read.
     fn dependencies(&mut self) {
         let unread: Vec<Vec<u32>> =
             (0..).zip(&self.longest).map(|(key, (list, _))| self.unread_of(key, list)).collect();
@@ -384,7 +391,7 @@ impl<'t> Lists<'t> {
         }
     }
 
-    /// Transactions that read the same version of a key and both appended to it.
+    /// Reports pairs of transactions that read the same version of a key and both appended to it.
     fn lost_updates(&mut self) {
         let mut updates: Vec<(u32, u32, &[u32], u32)> = Vec::new();
         for (id, txn) in self.committed() {

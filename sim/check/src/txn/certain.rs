@@ -1,4 +1,5 @@
-//! The anomalies of a history with repeated values that hold whichever write each read observed.
+//! Finds the definite anomalies in a history with repeated values: those that exist regardless of
+//! which write each read observed.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::level::Level;
@@ -9,13 +10,14 @@ use super::{Assume, Transactions, TxnOp, TxnOutcome, append, register};
 use crate::fixed::FixedMap;
 use crate::verdict::Budget;
 
-/// Finds them, with their sentences.
+/// Returns all definite anomalies, with their descriptions.
 pub(super) fn anomalies(repeats: &Repeats<'_>, assume: Assume) -> Vec<Anomaly> {
     let mut anomalies = of_values(repeats.history, assume);
     anomalies.extend(dirty_reads(repeats));
     anomalies.extend(excess_elements(repeats));
     describe(repeats.history, &mut anomalies);
-    // Read uncommitted allows the sources that the forced choices exclude.
+    // The forced choices exclude some writes that read uncommitted allows a read to observe, so
+    // they cannot prove a violation of that level.
     let mut resolved = of_choices(repeats, &repeats.forced(), assume);
     if resolved.iter().any(|anomaly| Level::ReadUncommitted.forbids(anomaly.kind)) {
         resolved = of_choices(repeats, &repeats.unchosen(), assume);
@@ -24,11 +26,12 @@ pub(super) fn anomalies(repeats: &Repeats<'_>, assume: Assume) -> Vec<Anomaly> {
     anomalies
 }
 
-/// Whether an anomaly of this kind is about values alone, whoever wrote them.
+/// Returns true if this kind of anomaly depends only on the values, not on which transactions wrote
+/// them.
 fn is_of_values(kind: AnomalyKind, lists: bool) -> bool {
     match kind {
         AnomalyKind::Internal | AnomalyKind::IncompatibleOrder | AnomalyKind::UnwrittenRead => true,
-        // Equal lists are the same version, whereas equal values of a register need not be.
+        // Equal lists are the same version, but equal register values may be different versions.
         AnomalyKind::LostUpdate => lists,
         _ => false,
     }
@@ -57,7 +60,7 @@ fn of_choices(repeats: &Repeats<'_>, choices: &Choices, assume: Assume) -> Vec<A
     anomalies
 }
 
-/// Reads of a register that read committed allows no source for.
+/// Finds register reads that no write can explain under read committed.
 fn dirty_reads(repeats: &Repeats<'_>) -> Vec<Anomaly> {
     let history = repeats.history;
     let mut anomalies = Vec::new();
@@ -73,12 +76,12 @@ fn dirty_reads(repeats: &Repeats<'_>) -> Vec<Anomaly> {
             None => (AnomalyKind::G1a, group.writes[0].txn, "was aborted"),
             Some(_) => match writers.find(|&txn| !is_aborted(txn) && txn != reader) {
                 Some(writer) => (AnomalyKind::G1b, writer, "overwrote it or was aborted"),
-                None => (AnomalyKind::FutureRead, reader, "was itself or was aborted"),
+                None => (AnomalyKind::FutureRead, reader, "was the reader itself or was aborted"),
             },
         };
         let (key, value) = (&history.keys[group.key as usize], group.value as usize);
         let sentence = format!(
-            "it read {key} = {}, though every transaction that wrote that {problem}.",
+            "it read {key} = {}, though every transaction that wrote this value {problem}.",
             history.values[value]
         );
         anomalies.push(Anomaly { kind, txns: vec![reader, writer], cycle: Vec::new(), sentence });
@@ -86,8 +89,8 @@ fn dirty_reads(repeats: &Repeats<'_>) -> Vec<Anomaly> {
     anomalies
 }
 
-/// Lists that hold a value more often than it was appended, or than it was appended without an
-/// abort. Each value is reported once for each kind.
+/// Finds lists that contain a value more often than it was appended, either in total or by
+/// non-aborted transactions. Each value is reported at most once per anomaly kind.
 fn excess_elements(repeats: &Repeats<'_>) -> Vec<Anomaly> {
     let history = repeats.history;
     let mut anomalies = Vec::new();
@@ -108,7 +111,7 @@ fn excess_elements(repeats: &Repeats<'_>) -> Vec<Anomaly> {
                 (AnomalyKind::DuplicateElements, vec![reader], "it was appended")
             } else if *count == group.visible + 1 {
                 let aborted = group.writes[group.visible].txn;
-                (AnomalyKind::G1a, vec![reader, aborted], "it was appended without an abort")
+                (AnomalyKind::G1a, vec![reader, aborted], "non-aborted transactions appended it")
             } else {
                 continue;
             };

@@ -1,32 +1,33 @@
-//! Which cycles a graph of dependencies has.
+//! Finds and classifies the cycles in a dependency graph.
 //!
-//! The invariant: an edge is counted once for each reach, as the end of the mildest cycle that it
-//! is on; cycles that need the order of processes or of real time are counted only where the data
-//! alone has none, or a worse one.
+//! Each edge is labelled once per `Reach`, with the most severe kind of cycle that the edge closes.
+//! A cycle that needs process or real-time edges is reported only if data dependencies alone give
+//! no cycle through that edge, or a less severe one.
 
 use super::anomaly::{Anomaly, AnomalyKind, Reach};
 use super::graph::{Edge, EdgeKind, Graph, PROCESS, REALTIME, RW, WR, WW, components};
 use crate::fixed::FixedMap;
 use std::collections::VecDeque;
 
-/// How many edges the search for witnesses may look at.
+/// Maximum number of edges to visit while searching for witness cycles.
 const LOOK_MAX: u64 = 100_000_000;
 
-/// How many cycles of each kind are written out.
+/// Maximum number of cycles reported per anomaly kind.
 const WITNESSES_MAX: usize = 8;
 
-/// What was found of one edge.
+/// The kind of cycle that an edge lies on, if any.
 type Label = Option<AnomalyKind>;
 
 struct Classifier<'g> {
     graph: &'g Graph,
-    /// What the data alone says of each edge, once that is known.
+    /// The label of each edge when only data dependencies are considered. Filled in by the first
+    /// pass.
     data: Vec<Label>,
     spend: u64,
     anomalies: Vec<Anomaly>,
 }
 
-/// All kinds of cycles in `graph`, with a few witnesses each.
+/// Returns a few witness cycles for each kind of cycle in `graph`.
 pub(super) fn cycles(graph: &Graph) -> Vec<Anomaly> {
     let all = graph.components(WW | WR | RW | PROCESS | REALTIME);
     let mut sizes = vec![0_u32; graph.nodes()];
@@ -36,7 +37,8 @@ pub(super) fn cycles(graph: &Graph) -> Vec<Anomaly> {
     if sizes.iter().all(|&size| size < 2) {
         return Vec::new();
     }
-    // Only edges inside a component are on cycles: mostly a few of many.
+    // Only edges within a strongly connected component can lie on a cycle, and there are usually
+    // few of them.
     let same = |edge: &&Edge| all[edge.from as usize] == all[edge.to as usize];
     let inner: Vec<Edge> = graph.edges().iter().filter(same).copied().collect();
     let graph = &Graph::new(graph.nodes(), &inner);
@@ -64,8 +66,8 @@ pub(super) fn cycles(graph: &Graph) -> Vec<Anomaly> {
     anomalies
 }
 
-/// A cycle in which every anti-dependency comes right after an edge of the kinds `before`, and all
-/// other edges are of the kinds `between`, if there is one.
+/// Finds a cycle in which every anti-dependency directly follows an edge of a kind in `before`, and
+/// all other edges have a kind in `between`.
 pub(super) fn cycle_with_gaps(graph: &Graph, before: u8, between: u8) -> Option<Vec<Edge>> {
     let product = gaps(graph, before, between);
     let step = |node: u32, edge: &Edge| step(node, edge, before, between);
@@ -80,7 +82,8 @@ pub(super) fn cycle_with_gaps(graph: &Graph, before: u8, between: u8) -> Option<
     Some(cycle)
 }
 
-/// Where an edge leads from a node of [`gaps`], if it may be taken there.
+/// Returns the product graph node that `edge` leads to from `node`, or `None` if the edge is not
+/// allowed there. See [`product_components`].
 fn step(node: u32, edge: &Edge, before: u8, between: u8) -> Option<u32> {
     let bit = edge.kind.bit();
     if bit & RW != 0 {
@@ -89,7 +92,7 @@ fn step(node: u32, edge: &Edge, before: u8, between: u8) -> Option<u32> {
     (bit & between != 0).then_some(2 * edge.to + u32::from(bit & before != 0))
 }
 
-/// A shortest path from one node of [`gaps`] to another.
+/// Returns a shortest path between two nodes of the product graph. See [`product_components`].
 fn path_with_gaps(
     graph: &Graph,
     before: u8,
@@ -120,8 +123,9 @@ fn path_with_gaps(
     Some(path)
 }
 
-/// Components of the graph whose nodes remember whether the edge by which they were entered may be
-/// followed by an anti-dependency: node n as 2n + 1 if so, else 2n.
+/// Returns the strongly connected components of the product graph, which has two nodes per
+/// transaction `n`. Node `2n + 1` is reached by edges that an anti-dependency may follow, and node
+/// `2n` by all other edges.
 fn gaps(graph: &Graph, before: u8, between: u8) -> Vec<u32> {
     components(2 * graph.nodes(), |node, at| {
         let edge = graph.from(node / 2).get(at)?;
@@ -129,8 +133,7 @@ fn gaps(graph: &Graph, before: u8, between: u8) -> Vec<u32> {
     })
 }
 
-/// How many adjacent anti-dependencies a kind of cycle has, so to speak: the fewer, the more levels
-/// it breaks.
+/// Ranks cycle kinds by severity. A lower rank means that more isolation levels forbid the cycle.
 fn mildness(kind: AnomalyKind) -> u8 {
     match kind {
         AnomalyKind::G2Item(_) => 2,
@@ -174,7 +177,8 @@ impl Classifier<'_> {
         labels
     }
 
-    /// The mildest cycle that an anti-dependency is on, and the kinds of its other edges.
+    /// Returns the most severe kind of cycle through an anti-dependency, and the kinds of the other
+    /// edges on that cycle.
     fn anti_dependency(
         &mut self,
         edge: &Edge,

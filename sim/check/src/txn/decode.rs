@@ -1,7 +1,7 @@
-//! Transactions from the calls of a file, `f` being `txn` and the value a list of `[f key value]`,
-//! and from the operations of a model that says what transactions they were.
+//! Decodes transactions from a history file or from the operations of a transactional model. In a
+//! file, `f` is `txn` and the value is a list of `[f key value]` micro-operations.
 //!
-//! Keys and values get numbers in order of first appearance.
+//! Keys and values are assigned ids in order of first appearance.
 
 use super::{NIL, Transactions, Txn, TxnName, TxnOp, TxnOutcome, Versions};
 use crate::fixed::FixedMap;
@@ -11,11 +11,12 @@ use crate::history::{Completion, History, Process};
 use crate::model::Model;
 use std::collections::BTreeMap;
 
-/// Pairs entries as Elle does: a completion without an invocation stands for both, and an
-/// invocation by a process that waits leaves what it waited for unknown.
+/// Pairs invocations with completions using Elle's rules. A completion without an invocation counts
+/// as both. If a process invokes an operation while another is pending, the outcome of the pending
+/// operation is unknown.
 ///
 /// # Errors
-/// If an entry is an error.
+/// Returns the first error in `entries`, if there is one.
 pub fn pair_leniently(
     entries: impl IntoIterator<Item = Result<Entry, FormatError>>,
 ) -> Result<Recording, FormatError> {
@@ -46,14 +47,14 @@ pub fn pair_leniently(
 struct Names {
     keys: Interner<Datum>,
     values: Interner<Datum>,
-    /// Keys to which somebody wrote 0, which is then no initial value.
+    /// Keys that a transaction wrote 0 to. For these keys, 0 does not denote the initial value.
     zeros: Vec<Datum>,
 }
 
-/// The transactions that a recording holds.
+/// Decodes the transactions in a recording.
 ///
 /// # Errors
-/// If a call is no transaction, or one of its micro-operations means nothing.
+/// Returns an error if a call is not a transaction or contains an invalid micro-operation.
 pub fn transactions(recording: &Recording, format: Format) -> Result<Transactions, FormatError> {
     let lists = recording.calls.iter().any(|call| {
         let ops = call.value.list().unwrap_or_default();
@@ -73,7 +74,7 @@ pub fn transactions(recording: &Recording, format: Format) -> Result<Transaction
             Outcome::Unknown => (TxnOutcome::Unknown, None, &call.value),
         };
         let Some(list) = value.list() else {
-            let problem = format!("{value} is no list of micro-operations");
+            let problem = format!("expected a list of micro-operations, found {value}");
             return Err(FormatError::field(call.line, "value", problem));
         };
         let known = outcome == TxnOutcome::Committed;
@@ -86,8 +87,8 @@ pub fn transactions(recording: &Recording, format: Format) -> Result<Transaction
     Ok(names.whole(txns, format.has_realtime()))
 }
 
-/// The transactions that the operations of a history were, called by what was asked and by the
-/// positions of its call and return.
+/// Converts a model's history to transactions. Each transaction is named after its operation and
+/// the positions of its invocation and completion.
 #[must_use]
 pub fn of_history<M: Model>(history: &History<M::Operation, M::Answer>) -> Transactions {
     let mut names = Names::default();
@@ -123,7 +124,8 @@ fn written_zeros(recording: &Recording) -> Vec<Datum> {
     zeros
 }
 
-/// What a key or a value is called. Only nil itself is called [`NIL`].
+/// Returns the display name of a key or value. The string "nil" is quoted to distinguish it from
+/// [`NIL`].
 fn name_of(datum: &Datum) -> String {
     match datum.held() {
         None => String::from(NIL),
@@ -138,8 +140,8 @@ fn reads_lists(call: &Call) -> bool {
     ops.iter().any(|op| matches!(op.list(), Some([_, _, value, ..]) if value.list().is_some()))
 }
 
-/// The same value in the same form, whatever form a file has given it: numbers are equal as
-/// numbers, and a word is its text.
+/// Normalizes a value so that it compares equal across file formats. Numeric strings become
+/// numbers, and bare symbols become strings.
 fn alike(value: Datum) -> Datum {
     match value {
         Datum::Text(text) | Datum::Word(text) => match text.parse::<i64>() {
@@ -152,7 +154,6 @@ fn alike(value: Datum) -> Datum {
 }
 
 impl Names {
-    /// The history of these transactions.
     fn whole(&self, txns: Vec<Txn>, realtime: bool) -> Transactions {
         let show = |names: &Interner<Datum>| {
             (0..names.len() as u32).map(|id| name_of(names.get(id))).collect()
@@ -161,7 +162,7 @@ impl Names {
         Transactions { txns, keys, values, names: Vec::new(), realtime }
     }
 
-    /// The same with numbers for data.
+    /// Replaces the keys and values in `op` with interned ids.
     fn intern(&mut self, op: TxnOp<Datum>) -> TxnOp {
         match op {
             TxnOp::Append { key, value } => TxnOp::Append {
@@ -197,7 +198,7 @@ impl Names {
         let (name, key, value) = match op.list() {
             Some([name, key, value]) => (name, key, value),
             Some([name, key]) if name.text() == Some("r") => (name, key, &Datum::Nil),
-            _ => return Err(format!("{op} is not [f key value]")),
+            _ => return Err(format!("expected [f key value], found {op}")),
         };
         let is_initial =
             format == Format::Awdit && *value == Datum::Number(0) && !self.zeros.contains(key);
@@ -210,20 +211,20 @@ impl Names {
                 let values = match value {
                     Datum::Nil => Vec::new(),
                     Datum::List(items) => items,
-                    other => return Err(format!("{other} is no list")),
+                    other => return Err(format!("expected a list, found {other}")),
                 };
                 TxnOp::List { key, values: known.then_some(values) }
             }
             Some("r") => TxnOp::Read { key, value: known.then_some(Some(value)) },
-            _ => return Err(format!("{name} is none of r, w, append")),
+            _ => return Err(format!("expected r, w or append, found {name}")),
         };
         Ok(self.intern(op))
     }
 }
 
 impl Transactions {
-    /// The order of versions that `given` tells: a map of lists of values by key. Whatever a
-    /// committed transaction left in a register has to be among its values.
+    /// Parses a version order from `given`, which maps each key to a list of its values. The list
+    /// for a key must include the final write of every committed transaction to that key.
     ///
     /// ```
     /// use squall_check::format::{Datum, Format, pair, read};
@@ -237,7 +238,7 @@ impl Transactions {
     /// ```
     ///
     /// # Errors
-    /// If it is no such map, or a value is missing.
+    /// Returns an error if `given` is not a map of lists, or if a committed value is missing.
     pub fn versions(&self, given: &Datum) -> Result<Versions, String> {
         let Datum::Map(pairs) = given else {
             return Err(format!("expected a map such as {{x [1 2]}}, found {given}"));
@@ -255,7 +256,7 @@ impl Transactions {
                 let key = key.held().unwrap_or_default();
                 return Err(format!("expected the values of {key} as a list, found {values}"));
             };
-            // What this history never speaks of does not matter to it.
+            // Ignore keys and values that do not occur in this history.
             let Some(key) = number(&numbers_of_keys, key) else { continue };
             let known = list.iter().filter_map(|value| number(&numbers_of_values, value));
             versions.insert(key, known.collect());
@@ -274,7 +275,7 @@ impl Transactions {
                     continue;
                 }
                 let problem = match unmatched.get_mut(&(*key, *value)) {
-                    None => "was committed, and is not among them",
+                    None => "was committed but is not listed",
                     Some(0) => "was committed more often than it is listed",
                     Some(count) => {
                         *count -= 1;
@@ -290,7 +291,8 @@ impl Transactions {
 }
 
 impl TxnOp<Datum> {
-    /// As a file has it, `[f key value]`: what was read stands there once it is `answered`.
+    /// Converts this micro-operation to the `[f key value]` form used in history files. A read
+    /// includes its result only if `completed` is true.
     #[must_use]
     pub fn written(&self, answered: bool) -> Datum {
         let (function, key, value) = match self {

@@ -1,4 +1,5 @@
-//! A few transactions, of which every order of commits is tried: none of them is ever undecided.
+//! Checks very small histories by trying every commit order, so that no isolation level remains
+//! undecided.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::level::Level;
@@ -7,17 +8,17 @@ use super::report::LevelVerdict;
 use super::verify::verify_distinct;
 use super::{Assume, Transactions, TxnOutcome};
 
-/// How many transactions are few.
+/// Maximum number of transactions for the exhaustive search.
 pub(super) const FEW_MAX: usize = 4;
 
-/// The transactions that may have taken effect.
+/// Returns the transactions that may have taken effect.
 pub(super) fn present(history: &Transactions) -> Vec<u32> {
     let present = (0..).zip(&history.txns).filter(|(_, txn)| txn.outcome != TxnOutcome::Aborted);
     present.map(|(id, _)| id).collect()
 }
 
-/// Decides the levels that are undecided, if there are few transactions: gives orders for those
-/// that hold, and anomalies for the weakest that do not.
+/// Decides all undecided levels if the history is small enough. Returns a commit order for each
+/// level that holds, and adds an anomaly for each violated level that no existing anomaly explains.
 pub(super) fn decide(
     history: &Transactions,
     assume: Assume,
@@ -43,14 +44,15 @@ pub(super) fn decide(
             let txns =
                 txns.filter(|&id| history.txns[id as usize].outcome == TxnOutcome::Committed);
             let (txns, cycle, kind) = (txns.collect(), Vec::new(), AnomalyKind::NotAt(level));
-            let sentence = format!("no order of their commits keeps {level}.");
+            let sentence = format!("no commit order of these transactions satisfies {level}.");
             anomalies.push(Anomaly { kind, txns, cycle, sentence });
         }
     }
     orders
 }
 
-/// An order of commits, and of snapshots if the level knows such, that `keeps` accepts.
+/// Searches for a commit order that `is_valid` accepts. For snapshot-based levels, also chooses a
+/// snapshot for each transaction.
 pub(super) fn order(
     history: &Transactions,
     level: Level,
@@ -69,7 +71,8 @@ pub(super) fn order(
     extend(history, keeps, present, snapshots, &mut order).then_some(order)
 }
 
-/// Whether what `order` has can be the beginning of one that keeps its level; it then is that one.
+/// Tries to extend `order` to a complete valid order by backtracking. On success, returns true and
+/// leaves the result in `order`.
 fn extend(
     history: &Transactions,
     keeps: &mut dyn FnMut(&TxnOrder) -> bool,

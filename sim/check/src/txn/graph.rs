@@ -1,60 +1,60 @@
-//! Dependencies between transactions: a graph with a reason on every edge.
+//! The dependency graph of a transaction history. Each edge records why it exists.
 //!
-//! The invariant: an edge from a to b means that a is before b in every order at the levels that
-//! count edges of its kind.
+//! Invariant: an edge from `a` to `b` means that `a` precedes `b` in every valid order, at each
+//! isolation level that takes that kind of edge into account.
 
-/// Why one transaction is before another.
+/// The kind of dependency between two transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EdgeKind {
-    /// The second replaced what the first wrote.
+    /// The second transaction overwrote a value that the first wrote.
     WriteWrite,
-    /// The second read what the first wrote.
+    /// The second transaction read a value that the first wrote.
     WriteRead,
-    /// The second replaced what the first read.
+    /// The second transaction overwrote a value that the first read (an anti-dependency).
     ReadWrite,
-    /// The same process did the first before the second.
+    /// The same process executed the first transaction before the second.
     Process,
-    /// The first had completed when the second was invoked.
+    /// The first transaction completed before the second was invoked.
     Realtime,
 }
 
 impl EdgeKind {
-    /// The kind as a bit of a set of kinds.
+    /// Returns the bit that represents this kind in a bitmask of edge kinds.
     #[must_use]
     pub fn bit(self) -> u8 {
         1 << self as u8
     }
 }
 
-/// Kinds that overwrite.
+/// Bitmask for write-write dependencies.
 pub(super) const WW: u8 = 1 << EdgeKind::WriteWrite as u8;
-/// Kinds that read.
+/// Bitmask for write-read dependencies.
 pub(super) const WR: u8 = 1 << EdgeKind::WriteRead as u8;
-/// Kinds that miss.
+/// Bitmask for read-write dependencies (anti-dependencies).
 pub(super) const RW: u8 = 1 << EdgeKind::ReadWrite as u8;
-/// The order of processes.
+/// Bitmask for process order edges.
 pub(super) const PROCESS: u8 = 1 << EdgeKind::Process as u8;
-/// The order of real time.
+/// Bitmask for real-time order edges.
 pub(super) const REALTIME: u8 = 1 << EdgeKind::Realtime as u8;
 
-/// One reason why a transaction is before another.
+/// A dependency that orders one transaction before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Edge {
-    /// The first transaction.
+    /// The earlier transaction.
     pub from: u32,
-    /// The second.
+    /// The later transaction.
     pub to: u32,
-    /// Why.
+    /// The kind of dependency.
     pub kind: EdgeKind,
-    /// The key that shows it, if one does.
+    /// The key that causes the dependency, if any.
     pub key: Option<u32>,
-    /// The value that was read or replaced; `None` is the initial one.
+    /// The value that was read or overwritten. `None` denotes the initial value.
     pub before: Option<u32>,
-    /// The value that replaced it.
+    /// The value that overwrote `before`.
     pub after: Option<u32>,
 }
 
-/// A graph with its edges sorted by where they start.
+/// A directed graph in compressed sparse row form, with edges sorted by source node.
 pub(crate) struct Graph {
     starts: Vec<u32>,
     edges: Vec<Edge>,
@@ -92,7 +92,8 @@ impl Graph {
         &self.edges
     }
 
-    /// The strongly connected component of every node, by edges of these kinds.
+    /// Returns the strongly connected component of each node, using only edges in the bitmask
+    /// `kinds`.
     pub(crate) fn components(&self, kinds: u8) -> Vec<u32> {
         components(self.nodes(), |node, at| {
             let edge = self.from(node).get(at)?;
@@ -100,8 +101,9 @@ impl Graph {
         })
     }
 
-    /// A shortest path from `from` to `to` by edges of these kinds between nodes that `within`
-    /// accepts; `spend` is what is left to look at.
+    /// Returns a shortest path from `from` to `to` that uses only edges in `kinds` and nodes that
+    /// `within` accepts. Each visited edge decrements `budget`, and the search returns `None` when
+    /// it runs out.
     pub(crate) fn path(
         &self,
         from: u32,
@@ -130,7 +132,7 @@ impl Graph {
     }
 }
 
-/// The edges by which a search came from `from` to `to`.
+/// Reconstructs the path from `from` to `to` from the parent edges of a breadth-first search.
 fn trace(came: &crate::fixed::FixedMap<u32, Edge>, from: u32, to: u32) -> Vec<Edge> {
     let mut path = vec![came[&to]];
     while path.last().is_some_and(|edge| edge.from != from) {
@@ -141,8 +143,11 @@ fn trace(came: &crate::fixed::FixedMap<u32, Edge>, from: u32, to: u32) -> Vec<Ed
     path
 }
 
-/// Tarjan's components without recursion. `next(node, at)` is the edge number `at` of a node: its
-/// target, `Some(None)` for an edge to skip, `None` after the last.
+/// Computes strongly connected components with an iterative version of Tarjan's algorithm.
+///
+/// `next(node, at)` describes the outgoing edge of `node` at index `at`. It returns
+/// `Some(Some(target))` to follow the edge, `Some(None)` to skip it, and `None` if there are no
+/// more edges.
 pub(super) fn components(
     nodes: usize,
     next: impl Fn(u32, usize) -> Option<Option<u32>>,

@@ -1,7 +1,7 @@
-//! Guesses at the order of appends that nobody read: the end of every list.
+//! Guesses the order of appends that no transaction read, which form the tail of each list.
 //!
-//! The invariant: a guess adds edges to what is known and takes none away, so that a level that
-//! holds with it holds; one that does not may hold with another guess.
+//! A guess only adds edges to the known graph, so an isolation level that holds with the guess
+//! holds for the history. A level that fails with one guess may still hold with another.
 
 use super::Transactions;
 use super::append::Findings;
@@ -10,11 +10,12 @@ use super::graph::{Edge, EdgeKind, Graph, PROCESS, WR, WW};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// How often a guess is mended.
+/// Maximum number of attempts to repair a guessed order.
 const GUESSES_MAX: usize = 64;
 
-/// The graph of dependencies with guesses at the order of appends that nobody read, if there are
-/// such. A guess that snapshots would contradict is turned round, as long as that may help.
+/// Returns the dependency graph extended with a guessed order of unread appends, or `None` if there
+/// is nothing to guess. Guessed edges on cycles that snapshot isolation forbids are reversed, up to
+/// `GUESSES_MAX` times.
 pub(super) fn guessed(history: &Transactions, findings: &Findings, known: &Graph) -> Option<Graph> {
     if findings.unread.iter().all(|writers| writers.len() < 2) {
         return None;
@@ -42,7 +43,8 @@ fn is_guess(edge: &Edge) -> bool {
     edge.kind == EdgeKind::WriteWrite && edge.after.is_none()
 }
 
-/// The graph of dependencies with an order of those who wrote to each key what nobody read.
+/// Builds the dependency graph with extra write-write edges that order each key's unread appends as
+/// in `orders`.
 fn with_orders(history: &Transactions, findings: &Findings, orders: &[Vec<u32>]) -> Graph {
     let mut edges = findings.edges.clone();
     for (key, writers) in (0..).zip(orders) {
@@ -54,10 +56,10 @@ fn with_orders(history: &Transactions, findings: &Findings, orders: &[Vec<u32>])
     Graph::new(history.txns.len(), &edges)
 }
 
-/// For each transaction its place in an order in which all may have committed that ran on
-/// snapshots: as early as it can have been, and nothing earlier than it is known to have been.
+/// Estimates each transaction's rank in the commit order under snapshot isolation. Snapshots and
+/// commits are sorted topologically, and ties are broken by their recorded times.
 fn likely_commits(history: &Transactions, graph: &Graph) -> Vec<u32> {
-    // Of transaction n the snapshot is 2n and the commit 2n + 1.
+    // Node 2n is the snapshot of transaction n, and node 2n + 1 is its commit.
     let after = |edge: &Edge| match edge.kind {
         EdgeKind::ReadWrite => Some((2 * edge.from, 2 * edge.to + 1)),
         EdgeKind::WriteWrite | EdgeKind::WriteRead | EdgeKind::Process => {
