@@ -1,8 +1,8 @@
-//! The few events around a violation that tell how it came about: the violation and its witnesses,
-//! what caused them, faults and changes of role before. A short run is told whole.
+//! Builds the story of a violation: a short list of events with the violation, its witnesses, their
+//! causes, and the preceding faults and role changes. A short run is shown in full.
 //!
-//! The invariant: every event told happened in the run, in the order told; reading for a story
-//! takes memory for a window of events only, however long the run.
+//! Invariant: the story contains only real events, in the order of the run. Only a window of recent
+//! events is buffered, regardless of the length of the run.
 
 use crate::text::shortened;
 use squall_engine::event::{Event, EventKind};
@@ -12,29 +12,30 @@ use squall_engine::subject::Report;
 use squall_engine::trace::{Reader, Recorded, Scene};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many events before the violation are looked at.
+/// Number of events before the violation that are considered for the story.
 const WINDOW: u64 = 5_000;
-/// The most events that are told, unless the violation names many.
+/// Maximum number of events in a story, unless the violation has many witnesses.
 const MOST: usize = 8;
-/// How many events are told beside those that the violation names, however many these are.
+/// Number of context events to show in addition to the violation and its witnesses.
 const BESIDE: usize = 4;
-/// A run that comes to its violation in so few events is told whole; no more witnesses are told.
+/// Runs that fail within this many events are shown in full. Also the maximum number of witnesses
+/// shown.
 const WHOLE: usize = 20;
-/// How many events are told of the beginning of a run.
+/// Number of events shown from the start of a run.
 const BEGINNING: usize = 12;
-/// How wide a line of the story is where nobody says how much room there is.
+/// Default width of a story line, in columns.
 pub const WIDTH: usize = 110;
-/// The fewest, if there are so many.
+/// Minimum number of events in a story, if the run has that many.
 const FEWEST: usize = 5;
 
-/// Reads a run for the story of its violation.
+/// A trace reader that collects the events for the [`Story`] of a violation.
 #[derive(Debug)]
 pub struct Teller {
     violation: EventId,
     witnesses: Vec<EventId>,
     last: EventId,
     seen: BTreeMap<EventId, Seen>,
-    /// Nodes that something happened at.
+    /// Nodes that had an event before the start of the window.
     nodes: BTreeSet<NodeId>,
     roles: BTreeMap<NodeId, Role>,
     changed: Vec<EventId>,
@@ -48,7 +49,7 @@ struct Seen {
     node: Option<NodeId>,
     place: String,
     text: String,
-    /// Which role was taken with it.
+    /// Description of the role change caused by this event, if any.
     turn: Option<String>,
 }
 
@@ -66,7 +67,7 @@ impl Role {
         (!role.is_empty()).then(|| Role { name: scene.name(node), role, term: view.term() })
     }
 
-    /// `n4 is leader, term 4`.
+    /// Formats the role, for example `n4 is leader, term 4`.
     fn told(&self) -> String {
         let Role { name, role, term } = self;
         match term {
@@ -77,7 +78,7 @@ impl Role {
 }
 
 impl Teller {
-    /// Of this violation.
+    /// Creates a builder for the story of `violation`.
     #[must_use]
     pub fn new(violation: &Violation) -> Teller {
         let last = violation.witnesses.iter().copied().fold(violation.event, EventId::max);
@@ -93,7 +94,8 @@ impl Teller {
         }
     }
 
-    /// The story, and whether the run went as it did the first time.
+    /// Builds the story. The reports of the original run and the rerun are compared to detect
+    /// nondeterminism.
     #[must_use]
     pub fn story(self, first: &Report, second: &Report) -> Story {
         let chosen = self.choose(&first.history);
@@ -123,7 +125,8 @@ impl Teller {
                 chosen.insert(id);
             }
         }
-        // An answer that contradicts no other by itself contradicts what clients were told before.
+        // If a response has no conflicting witness, it contradicts earlier responses, so show the
+        // most recent of them.
         let answers = || history.iter().filter_map(|operation| operation.completed);
         if self.witnesses.len() < 2 && answers().any(|answer| answer == self.violation) {
             let told: BTreeSet<EventId> = answers().filter(|at| *at < self.violation).collect();
@@ -142,8 +145,7 @@ impl Teller {
         chosen
     }
 
-    /// The events that belong to the story beside those that the violation names, the most
-    /// important first.
+    /// Returns the candidate context events for the story, most important first.
     fn by_importance(&self) -> Vec<EventId> {
         let causes = self.causes(self.violation);
         let mut wanted: Vec<EventId> = causes.iter().take(2).copied().collect();
@@ -156,7 +158,7 @@ impl Teller {
         wanted
     }
 
-    /// The causes of an event, the nearest first.
+    /// Returns the chain of causes of an event, starting with the direct cause.
     fn causes(&self, of: EventId) -> Vec<EventId> {
         let cause = |id: &EventId| self.seen.get(id).map(|seen| seen.cause);
         std::iter::successors(cause(&of), cause)
@@ -169,7 +171,7 @@ impl Teller {
         before.take(count).copied().collect()
     }
 
-    /// Notes which role the node of an event has taken with it.
+    /// Updates the role of the event's node. Returns a description if the role changed.
     fn note_role(&mut self, event: &Event, scene: &dyn Scene) -> Option<String> {
         let node = event.place.filter(|place| !place.is_client())?;
         let Some(role) = Role::of(node, scene) else {
@@ -218,7 +220,7 @@ impl Reader for Teller {
     }
 }
 
-/// `c5: Read x = nil`, if an operation of a client took effect with this event.
+/// Formats the client operation that completed at `event`, if any, for example `c5: Read x = nil`.
 fn answered(history: &[Recorded], event: EventId) -> Option<String> {
     let done = history.iter().find(|operation| operation.completed == Some(event))?;
     let Recorded { process, operation, .. } = done;
@@ -228,7 +230,8 @@ fn answered(history: &[Recorded], event: EventId) -> Option<String> {
     }
 }
 
-/// `leader n1 (term 3), n4 (term 4)`, `follower n2, n3`: one item for each role.
+/// Returns one string per role that lists its nodes, for example `leader n1 (term 3) n4 (term 4)`
+/// or `follower n2 n3`.
 fn roles_in_words(roles: &BTreeMap<NodeId, Role>) -> Vec<String> {
     let mut by_role: BTreeMap<&str, Vec<&Role>> = BTreeMap::new();
     for role in roles.values() {
@@ -250,14 +253,14 @@ fn roles_in_words(roles: &BTreeMap<NodeId, Role>) -> Vec<String> {
     items.into_iter().map(|(_, item)| item).collect()
 }
 
-/// What happened around a violation.
+/// A short account of the events that led to a violation.
 #[derive(Clone, Debug)]
 pub struct Story {
     violation: EventId,
     told: Vec<StoryLine>,
-    /// Who played which role when it happened.
+    /// The nodes in each role at the time of the violation, one string per role.
     pub roles: Vec<String>,
-    /// Whether the run was the same the second time.
+    /// Whether the rerun had the same digest as the original run.
     pub same: bool,
 }
 
@@ -267,13 +270,13 @@ struct StoryLine {
     at: Time,
     place: String,
     text: String,
-    /// The role that was taken with it, or the operation that ended with it.
+    /// Description of the role change or the operation that completed at this event.
     aside: Option<String>,
 }
 
 impl Story {
-    /// The events, one a line, in aligned columns; `>` marks the violation, whose line is
-    /// `stressed`. What does not fit into `width` is cut.
+    /// Formats one event per line, in aligned columns, truncated to `width`. The line of the
+    /// violation is marked with `>` and passed through `highlight`.
     #[must_use]
     pub fn lines(&self, width: usize, stressed: impl Fn(&str) -> String) -> Vec<String> {
         aligned(&self.told, Some(self.violation), width, stressed)
@@ -304,12 +307,12 @@ fn aligned(
     told.iter().map(line).collect()
 }
 
-/// Reads the first events of a run.
+/// A trace reader that records the first events of a run.
 #[derive(Debug, Default)]
 pub struct Beginning(Vec<StoryLine>);
 
 impl Beginning {
-    /// The events, one a line, in aligned columns.
+    /// Formats one event per line, in aligned columns.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         aligned(&self.0, None, WIDTH, str::to_string)
@@ -325,7 +328,8 @@ impl Reader for Beginning {
     }
 }
 
-/// Where an event happened: `n1 -> c1` for a message, `storm` for what concerns all.
+/// Formats the location of an event: a participant's name, `n1 -> c1` for a message, or `storm` for
+/// a cluster-wide event.
 #[must_use]
 pub fn place(event: &Event, scene: &dyn Scene) -> String {
     match (event.kind, event.place) {
@@ -345,7 +349,8 @@ mod tests {
     use super::*;
     use serde_json::Value;
 
-    /// An answer that fits no order names no other operation: those before it are told.
+    /// A non-linearizable response has no conflicting witness, so the story shows the preceding
+    /// responses.
     #[test]
     fn an_answer_that_nothing_contradicts_is_told_with_those_before_it() {
         let violation = Violation {
@@ -374,7 +379,7 @@ mod tests {
         };
         let history: Vec<Recorded> = (1..=10).map(|number| answered(10 * number)).collect();
         assert_eq!(chosen(&history), [40, 50, 60, 70, 80, 90, 100]);
-        assert_eq!(chosen(&[]), [90, 97, 98, 99, 100], "those next to it, if nobody was told");
+        assert_eq!(chosen(&[]), [90, 97, 98, 99, 100], "expected the preceding events if the history is empty");
     }
 
     fn nothing() -> Seen {

@@ -1,36 +1,37 @@
-//! By what failures are told apart before anybody has looked into them.
+//! Symptoms, which classify failures before they are shrunk or explained.
 //!
-//! The invariant: no number that differs from run to run, and no name of a participant, makes two
-//! symptoms of one. Baselines store symptoms, so none of squall's own sentences may reach them.
+//! Invariant: run-specific numbers and participant names never affect a symptom. Baselines store
+//! symptoms, so a symptom must not contain squall's own user-facing messages.
 
 use crate::text::{cut, one_line};
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::sim::Violation;
 use std::fmt;
 
-/// How many letters of a message belong to a cause.
+/// Maximum number of characters of a message that are included in a cause.
 const LETTERS: usize = 120;
 
-/// What runs that went wrong in the same way have in common.
+/// The signature and cause shared by all runs that fail in the same way.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Symptom {
-    /// The property and its reason code, or why nothing was judged in two words.
+    /// The violated property and its reason code, or `undecided` or `out of steps` if there was no
+    /// verdict.
     pub signature: String,
-    /// What the signature does not say: with which words and where the code panicked, or which
-    /// limit was reached.
+    /// Additional detail: the panic message and location, or the limit that was reached.
     pub cause: Option<String>,
 }
 
 impl Symptom {
-    /// The symptom of a run, or `None` if it passed. `panicked_at` is where its code panicked.
+    /// Returns the symptom of a run, or `None` if it passed. `panicked_at` is the source location
+    /// of the protocol's panic, if any.
     #[must_use]
     pub fn of_outcome(outcome: &Outcome, panicked_at: Option<&str>) -> Option<Symptom> {
         let symptom = Symptom::of(&outcome.ending, panicked_at)?;
         Some(Symptom { cause: outcome.cause.clone().or(symptom.cause), ..symptom })
     }
 
-    /// As [`Symptom::of_outcome`] for a run without an [`Outcome::cause`]: the cause is taken from
-    /// the panic message, or from the sentence of the protocol's own checker.
+    /// Like [`Symptom::from_outcome`], for a run without an [`Outcome::cause`]. The cause is
+    /// derived from the panic message or from the message of the protocol's own checker.
     #[must_use]
     pub fn of(ending: &Ending, panicked_at: Option<&str>) -> Option<Symptom> {
         let (signature, cause) = match ending {
@@ -48,20 +49,21 @@ impl Symptom {
 }
 
 impl fmt::Display for Symptom {
-    /// `panic/panicked: the queue is full at src/queue.rs:41:9`.
+    /// Formats the symptom, for example `panic/panicked: the queue is full at src/queue.rs:41:9`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.signature)?;
         self.cause.iter().try_for_each(|cause| write!(f, ": {cause}"))
     }
 }
 
-/// The protocol's own message, if the violation is a panic. Its sentence is `WHO: MESSAGE`.
+/// Returns the protocol's panic message if the violation is a panic. The violation's text has the
+/// form `SOURCE: MESSAGE`.
 pub(crate) fn panic_message(violation: &Violation) -> Option<&str> {
     let (_, message) = violation.sentence.split_once(": ").unwrap_or_default();
     (violation.property == "panic").then_some(message)
 }
 
-/// The first line of a message, with `…` for every word that has a digit in it.
+/// Returns the first line of a message, with every word that contains a digit replaced by `…`.
 fn plain(message: &str) -> String {
     let first = message.trim().lines().next().unwrap_or_default();
     let word = |word: &str| match word.bytes().any(|byte| byte.is_ascii_digit()) {
@@ -72,7 +74,8 @@ fn plain(message: &str) -> String {
     cut(&one_line(&words.join(" ")), LETTERS)
 }
 
-/// A cause as it is after the code around it has changed: without line and column.
+/// Strips the trailing line and column from a cause, so that it still matches after the code has
+/// moved.
 #[must_use]
 pub fn lasting(cause: &str) -> &str {
     let number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
@@ -134,7 +137,8 @@ mod tests {
         assert_eq!(symptom.as_deref(), Some("out of steps: status 2"));
     }
 
-    /// An isolated run reports this as text, so its wording is part of the baseline format.
+    /// An isolated run reports a stuck handler as text, so the wording is part of the baseline
+    /// format.
     #[test]
     fn the_cause_of_a_stuck_handler_is_stable() {
         let stuck = Stuck {

@@ -1,6 +1,6 @@
-//! What came of many runs of one scenario, added up.
+//! Aggregates the results of many runs of a scenario.
 //!
-//! The invariant: adding runs in any order, or in parts that are merged, gives the same sums.
+//! Invariant: the totals do not depend on the order in which runs are added or tallies are merged.
 
 use crate::vacuity::Exercised;
 use crate::{Coverage, Gap, Judgement, Missing, Ran};
@@ -10,52 +10,52 @@ use squall_engine::plan::Intent;
 use squall_engine::subject::Planner;
 use std::collections::BTreeMap;
 
-/// Sums over runs.
+/// Aggregated results of a set of runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tally {
-    /// How many runs there were.
+    /// Total number of runs.
     pub runs: u64,
-    /// How many kept every promise.
+    /// Number of runs that satisfied every property.
     pub passed: u64,
-    /// How many broke the promise that they were to break.
+    /// Number of runs that ended with the expected violation.
     pub as_expected: u64,
-    /// Whether a violation is expected.
+    /// Whether the scenario expects a violation.
     pub expects: bool,
-    /// What went wrong, or as expected, by symptom.
+    /// Failed runs, including expected failures, keyed by symptom.
     pub failures: BTreeMap<String, Failures>,
-    /// What was seen.
+    /// The combined coverage of the runs.
     pub coverage: Coverage,
-    /// How long operations that took effect took.
+    /// Latency distribution of successful operations.
     pub latency: Distribution,
-    /// Operations that took effect, that nobody knows of, and that did not.
+    /// Numbers of operations that succeeded, had an unknown outcome, and failed.
     pub operations: [u64; 3],
-    /// How many events happened.
+    /// Total number of events.
     pub events: u64,
-    /// How much simulated time passed.
+    /// Total simulated time, in nanoseconds.
     pub simulated_ns: u64,
-    /// How long it took on this machine, all threads together.
+    /// Wall-clock time summed over all threads, in nanoseconds.
     pub wall_ns: u64,
 }
 
-/// The runs with one symptom.
+/// The failed runs that share a symptom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Failures {
-    /// How many.
+    /// Number of runs with this symptom.
     pub runs: u64,
-    /// The least seed of them.
+    /// The lowest seed among these runs.
     #[serde(with = "crate::decimal")]
     pub example: u64,
-    /// What they come to.
+    /// The verdict of these runs.
     pub judgement: Judgement,
-    /// The cause that the symptom names after its signature, if it does.
+    /// The cause that follows the signature in the symptom, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
 }
 
 impl Failures {
-    /// The signature of the symptom that they stand for.
+    /// Extracts the signature from `symptom`, the key under which these failures are stored.
     #[must_use]
     pub fn signature<'a>(&self, symptom: &'a str) -> &'a str {
         let cause = self.cause.as_deref().and_then(|cause| symptom.strip_suffix(cause));
@@ -64,13 +64,13 @@ impl Failures {
 }
 
 impl Tally {
-    /// No runs yet, of a planner's scenario.
+    /// Creates an empty tally for the planner's scenario.
     #[must_use]
     pub fn of(planner: &Planner<'_>) -> Tally {
         Tally { coverage: Coverage::of(Intent::of(planner)), ..Tally::default() }
     }
 
-    /// Adds a run.
+    /// Adds the results of a run to the totals.
     pub fn add(&mut self, ran: &Ran) {
         let outcome = &ran.report.outcome;
         self.runs += 1;
@@ -101,7 +101,7 @@ impl Tally {
         failures.example = failures.example.min(more.example);
     }
 
-    /// Adds the runs of another tally of the same scenario.
+    /// Merges another tally of the same scenario into this tally.
     pub fn merge(&mut self, other: &Tally) {
         self.runs += other.runs;
         self.passed += other.passed;
@@ -120,8 +120,9 @@ impl Tally {
         }
     }
 
-    /// What the runs did not exercise: see [`Coverage::gaps`]. Where a violation is expected, that
-    /// is all that is required, and the gaps are warnings about why it may not have come.
+    /// Returns the coverage gaps of the runs; see [`Coverage::gaps`]. If the scenario expects a
+    /// violation, only that violation is required, and the gaps are warnings that may explain its
+    /// absence.
     #[must_use]
     pub fn gaps(&self) -> Vec<Gap> {
         if self.runs == 0 || self.as_expected > 0 {
@@ -133,25 +134,26 @@ impl Tally {
         gaps
     }
 
-    /// One example of each warning that single runs got. They may explain a failure.
+    /// Returns one example of each warning raised by individual runs. A warning may explain a
+    /// failure.
     pub fn warnings(&self) -> impl Iterator<Item = Gap> {
         self.coverage.exercised.iter().flat_map(Exercised::warnings)
     }
 
-    /// Whether one of the [gaps](Tally::gaps) fails the runs.
+    /// Returns true if any of the [gaps](Tally::gaps) makes the runs vacuous.
     #[must_use]
     pub fn is_vacuous(&self) -> bool {
         self.gaps().iter().any(|gap| gap.is_vacuous)
     }
 
-    /// The part of [`Tally::gaps`] that the scenario names.
+    /// Returns the subset of [`Tally::gaps`] that the scenario explicitly requires.
     #[doc(hidden)]
     #[must_use]
     pub fn vacuous(&self) -> Vec<Missing> {
         if self.expects { Vec::new() } else { self.coverage.vacuous() }
     }
 
-    /// Whether a violation was expected and no run brought it.
+    /// Returns true if the scenario expects a violation but no run produced it.
     #[must_use]
     pub fn not_come(&self) -> bool {
         self.expects && self.as_expected == 0

@@ -1,24 +1,24 @@
-//! Text for people: cut, wrapped, on one line.
+//! Helpers for truncating, wrapping and quoting user-facing text.
 
 use squall_check::markup::is_command;
 
-/// At most `width` characters of a label, with an ellipsis in place of its end.
+/// Truncates a label to at most `width` characters, replacing its end with an ellipsis.
 #[must_use]
 pub fn cut(text: &str, width: usize) -> String {
     keeping(text, width, 0)
 }
 
-/// In so much room a text keeps its end as well as its beginning.
+/// Minimum width at which truncation keeps the end of a string as well as its start.
 const WIDE: usize = 40;
 
-/// At most `width` characters of what was said, with an ellipsis in its middle if there is room for
-/// both ends: a message, a sentence or an answer often says most with its last words.
+/// Truncates a message to at most `width` characters. If the width allows, the ellipsis goes in the
+/// middle, because the end of a message is often the most informative part.
 #[must_use]
 pub fn shortened(text: &str, width: usize) -> String {
     keeping(text, width, if width < WIDE { 0 } else { width / 3 })
 }
 
-/// At most `width` characters, the last `end` among them.
+/// Truncates `text` to at most `width` characters, keeping the last `end` characters.
 fn keeping(text: &str, width: usize, end: usize) -> String {
     let length = text.chars().count();
     if length <= width {
@@ -32,19 +32,19 @@ fn keeping(text: &str, width: usize, end: usize) -> String {
     format!("{}…{}", before.trim_end(), after.trim_start())
 }
 
-/// A text with spaces in place of what would break its line.
+/// Replaces line breaks and other control characters with spaces.
 #[must_use]
 pub fn one_line(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() || is_command(letter), " ")
 }
 
-/// A text in lines of at most `width` characters, broken between words.
+/// Wraps text at word boundaries into lines of at most `width` characters.
 #[must_use]
 pub fn wrapped(text: &str, width: usize) -> Vec<String> {
     wrapped_pieces(text.split_whitespace().map(str::to_string), width)
 }
 
-/// Items joined by commas, in lines of at most `width` characters, broken between items.
+/// Joins items with commas and wraps between items into lines of at most `width` characters.
 #[must_use]
 pub fn wrapped_list(items: &[String], width: usize) -> Vec<String> {
     let with_comma = |(index, item): (usize, &String)| match index + 1 == items.len() {
@@ -68,7 +68,7 @@ fn wrapped_pieces(pieces: impl Iterator<Item = String>, width: usize) -> Vec<Str
     lines
 }
 
-/// Quotes a word for a POSIX shell, if it needs it.
+/// Quotes an argument for a POSIX shell, if necessary.
 #[must_use]
 pub fn quoted(word: &str) -> String {
     let plain = |letter: char| letter.is_alphanumeric() || "-_./=:,+%@".contains(letter);
@@ -79,7 +79,7 @@ pub fn quoted(word: &str) -> String {
     }
 }
 
-/// A path as the argument of a command: quoted, and never taken for an option.
+/// Quotes a path for a POSIX shell, prefixing `./` if the path would be parsed as an option.
 #[must_use]
 pub fn quoted_path(path: &str) -> String {
     if path.starts_with('-') { quoted(&format!("./{path}")) } else { quoted(path) }

@@ -1,4 +1,4 @@
-//! Work on several threads of this machine.
+//! Helpers for running work on several host threads.
 
 use crate::panics::{InternalError, catch_internal};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,11 +6,11 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-/// How often the calling thread looks up.
+/// Interval between progress callbacks on the calling thread.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Calls `work` once on each of several threads, with the thread's index. Until all have returned,
-/// the calling thread calls `look` ten times a second.
+/// Spawns `threads` threads and calls `work` on each with the thread's index. The calling thread
+/// calls `on_tick` ten times a second until all threads have finished.
 #[expect(clippy::disallowed_methods, reason = "each run stays on one thread")]
 pub(crate) fn on_each(threads: usize, work: &(dyn Fn(usize) + Sync), look: &mut dyn FnMut()) {
     let failed = OnceLock::new();
@@ -33,15 +33,16 @@ pub(crate) fn on_each(threads: usize, work: &(dyn Fn(usize) + Sync), look: &mut 
     }
 }
 
-/// A scope would replace a worker's panic by one of its own, without the scenario and the seed.
+/// Runs `work` and stores the first internal error. Otherwise `thread::scope` would replace a
+/// worker's panic with its own, losing the scenario and the seed.
 fn keep_internal_error(failed: &OnceLock<InternalError>, work: impl FnOnce()) {
     if let Err(error) = catch_internal(work) {
         failed.get_or_init(|| error);
     }
 }
 
-/// Calls `work` for every index below `count`, on several threads with the calling one among them,
-/// and returns the results in order.
+/// Calls `work` for every index in `0..count` on up to `threads` threads, including the calling
+/// thread, and returns the results in index order.
 #[expect(clippy::disallowed_methods, reason = "each run stays on one thread")]
 pub(crate) fn in_order<T: Send + Sync>(
     threads: usize,
@@ -72,7 +73,7 @@ pub(crate) fn in_order<T: Send + Sync>(
     results.into_iter().filter_map(OnceLock::into_inner).collect()
 }
 
-/// Locks a mutex whose data stays valid when a thread panics.
+/// Locks a mutex, ignoring poisoning. Use only for data that stays valid when a thread panics.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,7 +1,7 @@
-//! Writing a run to a trace file: JSON Lines, compressed, header first, outcome last.
+//! Writes a run to a trace file: gzip-compressed JSON Lines, with the header first and the outcome
+//! last.
 //!
-//! The invariant: the file is written whole or not at all; it grows beside its place under
-//! another name.
+//! Invariant: the file is written atomically, through a temporary file in the same directory.
 
 use crate::files::{cannot_write, unfinished};
 use flate2::Compression;
@@ -14,7 +14,7 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 
-/// A trace cannot be written: the file, and why not. Nothing of it is left behind.
+/// An error writing a trace, with the path and the reason. No partial file is left behind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TraceError(pub String);
 
@@ -37,10 +37,10 @@ pub struct TraceFile {
 }
 
 impl TraceFile {
-    /// Begins a trace of `plan`, whose protocol has these kinds of node.
+    /// Starts writing a trace of `plan`. `kinds` lists the protocol's node kinds.
     ///
     /// # Errors
-    /// It cannot be written there. Nothing is.
+    /// Returns an error if `path` is a directory or the temporary file cannot be created.
     pub fn begin(path: &str, plan: &Plan, kinds: &[&str]) -> Result<TraceFile, TraceError> {
         let path = PathBuf::from(path);
         let refused = |error: &io::Error| TraceError(cannot_write(&path, error));
@@ -56,10 +56,10 @@ impl TraceFile {
         Ok(trace)
     }
 
-    /// Writes history and outcome, and puts the file in its place.
+    /// Writes the history and the outcome, and renames the temporary file to its final path.
     ///
     /// # Errors
-    /// It could not be written as a whole. Nothing of it is left.
+    /// Returns an error if any write failed. The partial file is removed.
     pub fn finish(mut self, report: &Report) -> Result<(), TraceError> {
         for operation in &report.history {
             self.write(&Line::Operation(operation.clone()));
@@ -81,8 +81,8 @@ impl TraceFile {
 
     fn write(&mut self, line: &Line) {
         let Some(encoder) = self.encoder.as_mut().filter(|_| self.failed.is_none()) else { return };
-        // In one piece: the encoder is slow at taking many small ones.
-        let text = serde_json::to_string(line).expect("a line is plain data") + "\n";
+        // Write each line in a single call, because the encoder is slow with many small writes.
+        let text = serde_json::to_string(line).expect("a trace line is always serializable") + "\n";
         self.failed = encoder.write_all(text.as_bytes()).err();
     }
 }
@@ -97,9 +97,9 @@ impl Reader for TraceFile {
 }
 
 impl Drop for TraceFile {
-    /// Leaves nothing behind of a trace that was not finished.
+    /// Removes the temporary file of an unfinished trace.
     fn drop(&mut self) {
-        // After a finished trace there is nothing to remove.
+        // Ignore the error: after `finish`, the temporary file no longer exists.
         let _ = fs::remove_file(&self.beside);
     }
 }

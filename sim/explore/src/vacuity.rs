@@ -1,5 +1,5 @@
-//! Compares what a set of runs did with what its scenario set out to exercise. Runs that pass
-//! without testing anything are vacuous; runs that test less than they seem to get a warning.
+//! Compares the coverage of a set of runs with the intent of their scenario. Runs that pass without
+//! testing anything are vacuous. Runs that test less than intended get a warning.
 
 use crate::coverage::{Coverage, Missing, note};
 use crate::ran::Ran;
@@ -13,19 +13,19 @@ use squall_engine::sim::{KindStats, Progress};
 use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
-/// Something that a set of runs did not exercise.
+/// A coverage gap: behaviour that a set of runs did not exercise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Gap {
-    /// Whether it fails the runs. Otherwise it is a warning.
+    /// Whether the gap fails the runs as vacuous. If false, the gap is only a warning.
     pub is_vacuous: bool,
-    /// What did not happen, in a few words, for lists and JSON.
+    /// A short label for the missing behaviour, used in lists and JSON.
     pub label: String,
-    /// What did not happen and why, in a sentence.
+    /// A message that describes the missing behaviour and the reason.
     pub problem: String,
-    /// The change to the scenario that closes the gap, if one is known.
+    /// A scenario change that would close the gap, if one is known.
     pub fix: Option<String>,
-    /// The rule that the scenario can waive.
+    /// The rule that the scenario can waive to allow this gap.
     pub waiver: Option<Waiver>,
 }
 
@@ -57,7 +57,7 @@ impl Gap {
         Gap { is_vacuous: true, label, problem, fix: fix.map(String::from), waiver }
     }
 
-    /// The problem, and the lines that fix or waive it.
+    /// Returns the problem description, followed by hints on how to fix or waive it.
     #[must_use]
     pub fn sentence(&self) -> String {
         let fix = self.fix.iter().map(|fix| format!("; {fix}"));
@@ -68,30 +68,32 @@ impl Gap {
     }
 }
 
-/// A scenario's intent, and the counts that show whether its runs carried it out.
+/// A scenario's intent, with counters that show whether the runs fulfilled it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Exercised {
-    /// What the scenario asks for.
+    /// The faults, operations and checks that the scenario specifies.
     pub intent: Intent,
-    /// By [source](Intent::source_of): how many faults took effect.
+    /// Number of faults that took effect, keyed by [source](Intent::source_of).
     injected: BTreeMap<String, u64>,
-    /// By source: why a fault did not. Of several reasons, the first in the alphabet.
+    /// The reason why a fault was not injected, keyed by source. Only the alphabetically first
+    /// reason is kept.
     reasons: BTreeMap<String, String>,
-    /// By the index of the kind of operation.
+    /// Statistics for each operation kind, indexed by kind.
     operations: Vec<KindStats>,
-    /// Runs in which a client was still busy when the first fault took effect, or later.
+    /// Number of runs in which a client was active at or after the first fault injection.
     runs_busy_during_faults: u64,
-    /// Runs in which an operation succeeded before the last fault ended.
+    /// Number of runs in which an operation succeeded before the last fault ended.
     runs_served_before_faults_end: u64,
-    /// Whether anything other than the history was checked.
+    /// Whether any property other than the client history was checked.
     has_other_checks: bool,
-    /// Whether clients read everything at the end of a run.
+    /// Whether clients perform final reads at the end of a run.
     has_final_reads: bool,
-    /// The properties in `checks.eventually`, and whether any run had a calm to check them in.
+    /// For each property in `checks.eventually`, whether any run had a calm phase in which to check
+    /// it.
     due: BTreeMap<String, bool>,
-    /// By reason: a warning of a single run. Of several, the first in the alphabet.
+    /// One example warning per reason code. Only the alphabetically first message is kept.
     warnings: BTreeMap<String, String>,
 }
 
@@ -149,7 +151,7 @@ impl Exercised {
         }
     }
 
-    /// Adds other runs of the same scenario.
+    /// Merges the counters from other runs of the same scenario.
     pub(crate) fn merge(&mut self, other: &Exercised) {
         for (source, count) in &other.injected {
             *self.injected.entry(source.clone()).or_default() += count;
@@ -168,7 +170,7 @@ impl Exercised {
         for (name, is_due) in &other.due {
             *self.due.entry(name.clone()).or_default() |= is_due;
         }
-        // The intents differ where proptest draws the settings.
+        // The intents can differ when proptest generates the settings.
         for (source, obstacle) in &other.intent.faults {
             self.intent.faults.entry(source.clone()).or_insert_with(|| obstacle.clone());
         }
@@ -176,7 +178,7 @@ impl Exercised {
         self.intent.omits_clients &= other.intent.omits_clients;
     }
 
-    /// One example of each warning that single runs got.
+    /// Returns one example of each warning raised by individual runs.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = Gap> {
         self.warnings.iter().map(|(reason, sentence)| Gap {
             is_vacuous: false,
@@ -187,8 +189,8 @@ impl Exercised {
         })
     }
 
-    /// `only_obstructed` leaves out the faults that another seed may inject, and `is_listed` those
-    /// that have a gap already.
+    /// Returns gaps for faults that never took effect. `only_obstructed` skips faults that another
+    /// seed might inject, and `is_listed` identifies faults that already have a gap.
     fn fault_gaps(&self, only_obstructed: bool, is_listed: impl Fn(&str) -> bool) -> Vec<Gap> {
         let is_vacuous = self.injected.is_empty() && !only_obstructed;
         let waiver = if is_vacuous { Waiver::NoFaults } else { Waiver::UnusedFaults };
@@ -201,19 +203,19 @@ impl Exercised {
             let (why, fix) = match (self.reasons.get(source), obstacle) {
                 (_, Some(obstacle)) => explain(obstacle),
                 (Some(why), None) => (why.as_str(), None),
-                (None, None) => ("no run came to it", None),
+                (None, None) => ("no run reached it", None),
             };
             let problem = format!("`{source}` never took effect: {why}");
             let label = format!("{source} took effect");
             gaps.push(Gap::new(waiver, is_vacuous, &label, problem).with_fix(fix));
         }
-        // The result of a single run lists these crashes as skipped.
+        // The report of a single run already lists these crashes as skipped.
         if only_obstructed {
             return gaps;
         }
         for kind in &self.intent.never_crashed {
             let problem =
-                format!("`chaos.crash` spares every `{kind}`: the default budget has no room");
+                format!("`chaos.crash` never crashes any `{kind}`: the default budget forbids it");
             let gap = Gap::new(Waiver::UnusedFaults, false, &format!("a {kind} crashed"), problem);
             gaps.push(gap.with_fix("set `budget.down`, in total or for each kind".to_string()));
         }
@@ -223,7 +225,8 @@ impl Exercised {
     fn operation_gaps(&self) -> Vec<Gap> {
         let kinds = &self.intent.operations;
         let has_reads = kinds.iter().any(|kind| kind.is_read);
-        // A write that changes nothing, such as a compare-and-set that is refused, tests no write.
+        // A write that changes nothing, such as a failed compare-and-set, does not count as a
+        // successful write.
         let successes = |(kind, stats): &(&OperationKind, &KindStats)| {
             if has_reads && !kind.is_read { stats.ok - stats.read_only } else { stats.ok }
         };
@@ -236,21 +239,23 @@ impl Exercised {
             let (failing, working): (Vec<_>, Vec<_>) = class.partition(|kind| successes(kind) == 0);
             if has_reads && working.is_empty() && !failing.is_empty() {
                 let called: u64 = failing.iter().map(|(_, stats)| stats.called).sum();
-                let problem = format!("no {noun} succeeded, of {called} that clients called");
+                let problem = format!("no {noun} succeeded ({called} attempted)");
                 gaps.push(Gap::new(waiver, true, &format!("a {noun} succeeded"), problem));
                 continue;
             }
             for (OperationKind { name, .. }, KindStats { called, .. }) in failing {
-                let problem = format!("no `{name}` succeeded, of {called} that clients called");
+                let problem = format!("no `{name}` succeeded ({called} attempted)");
                 let label = format!("{name} succeeded");
-                // Where the model does not say which kinds are reads, any may be the only one.
+                // If the model does not mark any kind as a read, any failing kind could be the only
+                // read or write, so the gap is vacuous.
                 gaps.push(Gap::new(Waiver::FailingOperations, !has_reads, &label, problem));
             }
         }
         gaps
     }
 
-    /// A history of writes alone, or of reads alone, satisfies any consistency.
+    /// Warns about a history with only reads or only writes, which trivially satisfies any
+    /// consistency model.
     fn mix_gap(&self) -> Option<Gap> {
         let kinds = || self.intent.operations.iter().zip(&self.operations);
         let is_called =
@@ -271,14 +276,14 @@ impl Exercised {
     fn check_gaps(&self) -> Vec<Gap> {
         let mut gaps = Vec::new();
         for (name, _) in self.due.iter().filter(|(_, is_due)| !**is_due) {
-            let problem = format!("`{name}` is checked in the calm, and there is none");
+            let problem = format!("`{name}` is checked in the calm, but the scenario has no calm");
             let gap =
                 Gap::new(Waiver::UncheckedProperties, true, &format!("{name} checked"), problem);
             gaps.push(gap.with_fix("set `scenario.calm`".to_string()));
         }
         if !self.intent.checks_history && !self.has_other_checks && gaps.is_empty() {
             let problem =
-                "nothing is checked but panics and the assertions in handlers".to_string();
+                "only panics and assertions in handlers are checked".to_string();
             gaps.push(Gap::new(Waiver::UncheckedProperties, false, "a property checked", problem));
         }
         gaps
@@ -298,7 +303,7 @@ impl Exercised {
             let gap = Gap::new(Waiver::NoClients, is_vacuous, "a client ran", problem.to_string());
             return vec![gap.with_fix("add `clients = 2` to `[cluster]`".to_string())];
         };
-        // `Missing::Operation` covers a workload in which nothing succeeds.
+        // A workload in which no operation succeeds is already reported as `Missing::Operation`.
         if answered == 0 {
             return Vec::new();
         }
@@ -308,7 +313,7 @@ impl Exercised {
         gaps
     }
 
-    /// Faults test nothing unless they overlap the time in which clients are served.
+    /// Warns if no fault overlapped with client activity, since such faults test nothing.
     fn timing_gap(&self) -> Option<Gap> {
         let (problem, fix) = if self.injected.is_empty() {
             return None;
@@ -324,21 +329,21 @@ impl Exercised {
     }
 }
 
-/// The reason and the fix.
+/// Returns the reason why a fault cannot be injected, and a suggested fix.
 fn explain(obstacle: &Obstacle) -> (&'static str, Option<String>) {
     let (why, fix) = match obstacle {
         Obstacle::Budget(limits) => {
             let settings: Vec<String> =
                 limits.iter().map(|limit| format!("`budget.{limit}`")).collect();
             return (
-                "the budget has no room for it",
+                "the budget does not allow it",
                 Some(format!("set {}", settings.join(" and "))),
             );
         }
         Obstacle::Interval => ("it is too rare for a storm of this length", "shorten its `every`"),
         Obstacle::NoStorm => ("the whole run is calm", "shorten `scenario.calm`"),
         _ => (
-            "it finds no node that it may affect (most kinds of chaos keep to a minority)",
+            "it has no eligible target (most kinds of chaos affect only a minority)",
             "add nodes, or list the faults under `[[faults]]`",
         ),
     };
@@ -346,11 +351,11 @@ fn explain(obstacle: &Obstacle) -> (&'static str, Option<String>) {
 }
 
 impl Coverage {
-    /// What the runs did not exercise and the scenario does not waive, vacuous gaps first. A single
-    /// run is never vacuous: it only gets warnings about faults that no seed would inject.
+    /// Returns the coverage gaps that the scenario does not waive, vacuous gaps first. A single run
+    /// is never vacuous; it only gets warnings about faults that no seed would inject.
     ///
-    /// `all_passed` says whether every run passed. Runs that fail end early, and have found
-    /// something, so only what the scenario names explicitly is then required of them.
+    /// `all_passed` indicates whether every run passed. Failing runs end early and have already
+    /// found a bug, so they only need to cover the scenario's explicit requirements.
     #[must_use]
     pub fn gaps(&self, all_passed: bool) -> Vec<Gap> {
         let missing = self.vacuous();

@@ -1,5 +1,6 @@
-//! A watchdog for code that never returns, and a file that names the current run, for a process
-//! that is killed in the middle of it. Neither influences the run.
+//! A watchdog that detects protocol code that never returns. It also records the current run in a
+//! file, so that the run can be identified if the process is killed. Neither feature affects the
+//! run.
 
 #![expect(clippy::disallowed_methods, reason = "the watchdog has a thread of its own")]
 
@@ -17,26 +18,26 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// How long a handler may run on this machine, unless the user sets another limit.
+/// Default wall-clock limit for a single handler call.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Nothing of the protocol is running: between two runs, and while a history is checked, which
-/// has a limit of its own.
+/// Sentinel meaning that no protocol code is running: between runs, or during history checking,
+/// which has its own limit.
 const IDLE: u64 = u64::MAX;
-/// What is less is a node whose handler is running. From here on it is code outside the handlers,
-/// in the order of [`Outside::ALL`].
+/// Values below this base are the index of the node whose handler is running. Values from the base
+/// upwards identify other callbacks, in the order of [`Outside::ALL`].
 const OUTSIDE: u64 = u64::MAX - Outside::ALL.len() as u64;
 
-/// Code that has not returned.
+/// A report of protocol code that did not return within the timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stuck {
-    /// The run, as [`Watchdog::begin`] names it.
+    /// The name of the run, as passed to [`Watchdog::begin_run`].
     pub run: String,
-    /// The node whose handler it is, and the event that it handles; absent: it is outside handlers.
+    /// The node and event of the stuck handler, or `None` if the stuck code is not a handler.
     pub handler: Option<(String, EventId)>,
-    /// Which code it is if it is no handler.
+    /// The stuck callback. Only meaningful if `handler` is `None`.
     pub outside: Outside,
-    /// The limit that it has exceeded.
+    /// The timeout that was exceeded.
     pub patience: Duration,
 }
 
@@ -51,7 +52,7 @@ impl std::fmt::Display for Stuck {
     }
 }
 
-/// Watches the runs of one thread from another.
+/// Monitors a thread's runs from a background thread and reports hangs.
 #[derive(Debug)]
 pub struct Watchdog {
     shared: Arc<Shared>,
@@ -62,7 +63,7 @@ pub struct Watchdog {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// How many handlers and runs have started.
+    /// Number of handler calls and runs started so far.
     begun: AtomicU64,
     event: AtomicU64,
     node: AtomicU64,
@@ -79,8 +80,9 @@ struct Run {
 }
 
 impl Watchdog {
-    /// Watches until it is dropped. When a handler runs longer than `patience`, `stuck` is called
-    /// on another thread; since a thread cannot be stopped, it should end the process.
+    /// Starts a watchdog that runs until dropped. If a handler runs longer than `timeout`,
+    /// `on_hang` is called on the watchdog's thread. Because a thread cannot be killed, `on_hang`
+    /// should exit the process.
     #[must_use]
     pub fn new(patience: Duration, stuck: impl Fn(Stuck) + Send + 'static) -> Watchdog {
         let mut watchdog = Watchdog::of_worker(patience, stuck);
@@ -88,8 +90,8 @@ impl Watchdog {
         watchdog
     }
 
-    /// As [`Watchdog::new`], without a file that names the current run: the process that started
-    /// this one knows it.
+    /// Like [`Watchdog::new`], but does not record the current run in a file, because the parent
+    /// process already knows the run.
     #[must_use]
     pub fn of_worker(patience: Duration, stuck: impl Fn(Stuck) + Send + 'static) -> Watchdog {
         let shared = Arc::new(Shared { node: AtomicU64::new(IDLE), ..Shared::default() });
@@ -98,21 +100,21 @@ impl Watchdog {
         Watchdog { shared, thread: Some(thread), current: None, patience }
     }
 
-    /// How long a handler may run.
+    /// Returns the wall-clock limit for a single handler call.
     #[must_use]
     pub fn patience(&self) -> Duration {
         self.patience
     }
 
-    /// Names the current run in this file, rather than in one among the temporary files.
+    /// Records the current run in the file at `path` instead of a temporary file.
     #[must_use]
     pub fn keeping(mut self, path: PathBuf) -> Watchdog {
         self.current = Some(CurrentRun::at(path));
         self
     }
 
-    /// A run begins: its name, such as `raft/steady, seed 7`, and the names of its nodes. The run
-    /// has to be given the pulse that is returned.
+    /// Starts watching a run, given its name (such as `raft/steady, seed 7`) and its node names.
+    /// The returned tracker must be passed to the run.
     pub fn begin(&mut self, run: &str, nodes: Vec<String>) -> Rc<dyn Pulse> {
         if let Some(file) = &mut self.current {
             file.write(run);
@@ -123,7 +125,7 @@ impl Watchdog {
         Rc::new(Beat(self.shared.clone()))
     }
 
-    /// The run is over.
+    /// Stops watching the current run.
     pub fn end(&mut self) {
         self.shared.node.store(IDLE, Ordering::Release);
     }
@@ -134,13 +136,13 @@ impl Drop for Watchdog {
         lock(&self.shared.run).over = true;
         self.shared.over.notify_all();
         if let Some(thread) = self.thread.take() {
-            // If it panicked, that has been printed.
+            // If the watchdog thread panicked, the panic has already been printed.
             let _ = thread.join();
         }
     }
 }
 
-/// Finds code that is running now and has not returned after `patience`.
+/// Calls `on_hang` whenever the same handler or callback has been running for a full `timeout`.
 fn watch(shared: &Shared, patience: Duration, stuck: impl Fn(Stuck)) {
     let now = || (shared.begun.load(Ordering::Acquire), shared.node.load(Ordering::Acquire));
     let mut run = lock(&shared.run);
@@ -164,7 +166,7 @@ fn watch(shared: &Shared, patience: Duration, stuck: impl Fn(Stuck)) {
     }
 }
 
-/// What stands for this code in the place of a node.
+/// Encodes a callback as a value for the `node` field of the shared state.
 fn outside(code: Outside) -> u64 {
     OUTSIDE + code as u64
 }
@@ -174,7 +176,7 @@ struct Beat(Arc<Shared>);
 impl Pulse for Beat {
     fn begins(&self, node: NodeId, event: EventId) {
         self.0.event.store(event.0, Ordering::Relaxed);
-        // Only the thread of the run counts, so this needs no locked instruction.
+        // Only the run's thread writes this counter, so no atomic read-modify-write is needed.
         self.0.begun.store(self.0.begun.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         self.0.node.store(node.index() as u64, Ordering::Release);
     }
@@ -196,8 +198,8 @@ impl Pulse for Beat {
     }
 }
 
-/// A file that names the current run. It is removed when all runs are over, so it is left only by a
-/// process that aborted or got SIGKILL.
+/// A file that holds the name of the current run. It is removed on normal exit, so it only remains
+/// after an abort or SIGKILL.
 #[derive(Debug)]
 struct CurrentRun {
     path: PathBuf,
@@ -221,7 +223,7 @@ impl CurrentRun {
         CurrentRun { path, file: None, length: 0, _cleanup: None }
     }
 
-    /// Overwrites the name. If the file cannot be written, there is none.
+    /// Overwrites the file with the name of the run. I/O errors are ignored.
     fn write(&mut self, run: &str) {
         if self.file.is_none() {
             self.file = File::create(&self.path).ok();
@@ -251,14 +253,14 @@ mod tests {
     fn code_outside_handlers_is_watched_too() {
         let (sender, stuck) = channel();
         let mut watchdog = Watchdog::of_worker(Duration::from_millis(5), move |stuck| {
-            // Whoever wants the first no longer hears the next.
+            // Ignore the error: the receiver is dropped when the test ends.
             let _ = sender.send(stuck.to_string());
         });
         let pulse = watchdog.begin("p, seed 3", vec!["n1".to_string()]);
         let want = "p, seed 3: `properties` has not returned for 0.005 s";
         assert_eq!(stuck.recv().as_deref(), Ok(want));
         pulse.begins(NodeId::node(0), EventId(7));
-        let told = std::iter::repeat_with(|| stuck.recv().expect("it is told again"));
+        let told = std::iter::repeat_with(|| stuck.recv().expect("the watchdog reports again"));
         let want = "p, seed 3: the handler of n1 for #7 has not returned for 0.005 s";
         assert!(told.take(100).any(|told| told == want));
     }

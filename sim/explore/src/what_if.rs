@@ -1,7 +1,7 @@
-//! What if: the plan of a run with one thing otherwise at one of its events.
+//! What-if experiments: derives a new plan from a run by making one change at a chosen event.
 //!
-//! The invariant: until the message that is named was sent, or until that event, a run of the new
-//! plan is the run of the old one.
+//! Invariant: the new run is identical to the original up to that event, or up to the send of the
+//! changed message.
 
 use crate::executor::decisions_of_rerun;
 use crate::explain::anew::{drawn_anew, storm};
@@ -16,22 +16,22 @@ use squall_engine::sim::Sent;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::{Span, SpanRange};
 
-/// A plan with something otherwise.
+/// A plan with one what-if change applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Changed {
-    /// The plan.
+    /// The modified plan.
     pub plan: Plan,
-    /// What is otherwise, in words.
+    /// A user-facing description of the change.
     pub what: String,
 }
 
-/// How the fault is called that a what-if adds.
+/// Name prefix of the crash faults that what-if experiments add.
 const CRASH: &str = "what-if";
 
-/// The message that an event delivered, or lost, is lost, or arrives so much later than it did.
+/// Drops the message of a delivery or loss event or, if `delay` is given, delays it by that amount.
 ///
 /// # Errors
-/// The event is of no message, or a plan cannot name the message: why not.
+/// Returns an error if the event is not a message, or if a plan cannot override the message.
 pub fn message(
     subject: &dyn Subject,
     plan: &Plan,
@@ -64,8 +64,8 @@ pub fn message(
     Ok(Changed { plan, what })
 }
 
-/// The message of an event: of those that were sent with its cause on its link one of its kind,
-/// and of those the last that can have arrived.
+/// Finds the send that corresponds to a message event. Among the messages sent on `link` by the
+/// event's cause, prefers a matching kind and then the latest possible arrival.
 fn sent<'a>(sends: &'a [Sent], event: &Event, link: (NodeId, NodeId)) -> Option<&'a Sent> {
     let lost = matches!(event.kind, EventKind::Lost { .. });
     let text = event.text.as_deref().unwrap_or_default();
@@ -79,7 +79,8 @@ fn sent<'a>(sends: &'a [Sent], event: &Event, link: (NodeId, NodeId)) -> Option<
     })
 }
 
-/// A node crashes right after an event, and boots again after `down`, or in the calm.
+/// Crashes `node` right after `event`. The node restarts after `down`, or at the start of the calm
+/// if `down` is `None`.
 #[must_use]
 pub fn crash(plan: &Plan, event: &Event, node: &str, down: Option<Span>) -> Changed {
     let mut plan = plan.clone();
@@ -96,11 +97,11 @@ pub fn crash(plan: &Plan, event: &Event, node: &str, down: Option<Span>) -> Chan
     Changed { plan, what: format!("{node} crashes after {}, down {until}", event.id) }
 }
 
-/// Everything after an event is drawn anew, for the `draw`-th time; with a planner of the scenario
-/// that the plan came from, faults are drawn too.
+/// Reseeds all randomness after `event`, with a different seed for each `attempt`. If the
+/// scenario's planner is given, later faults are regenerated too.
 ///
 /// # Errors
-/// Something before the event is drawn anew already.
+/// Returns an error if the plan is already reseeded at an earlier event.
 pub fn anew(
     subject: &dyn Subject,
     (plan, outcome): (&Plan, &Outcome),

@@ -1,7 +1,7 @@
-//! Processes that run one plan for this one, and end.
+//! Worker processes, each of which runs a single plan for its parent and exits.
 //!
-//! A worker is asked on its standard input and answers with the last line of its standard output:
-//! what the protocol's own code prints comes before. However it ends, who asked goes on.
+//! A worker reads a request from stdin and writes the response as the last line of stdout, after
+//! any output from the protocol's own code. The parent survives any failure of the worker.
 
 use crate::text::one_line;
 use crate::watch::{Watchdog, cleanup};
@@ -11,29 +11,30 @@ use std::io::{self, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// The exit code of a worker that was ended because a handler did not return.
+/// The exit code of a worker whose handler did not return.
 const STUCK: i32 = 4;
 
-/// How a worker ended that did not answer.
+/// The reason why a worker exited without a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lost {
-    /// A handler did not return, in these words.
+    /// A handler did not return. Contains the watchdog's message.
     Stuck(String),
-    /// It ended like this, with these last words.
+    /// The worker failed to start or exited abnormally. Contains a message with the exit status and
+    /// the last line of stderr.
     Ended(String),
 }
 
-/// Asks a worker.
+/// Spawns a worker, sends it a request and waits for the response.
 ///
 /// # Errors
-/// It did not answer.
+/// Returns an error if the worker cannot be started or exits without a valid response.
 pub fn ask<T: DeserializeOwned>(asked: &impl Serialize, command: &mut Command) -> Result<T, Lost> {
     let failed = |error: io::Error| Lost::Ended(format!("cannot start a process: {error}"));
     let pipes = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = pipes.spawn().map_err(failed)?;
-    let text = serde_json::to_vec(asked).expect("a plan is plain data");
+    let text = serde_json::to_vec(asked).expect("a request is always serializable");
     if let Some(mut input) = child.stdin.take() {
-        // Who does not listen says why on its way out.
+        // Ignore write errors: a worker that exits early reports the reason on stderr.
         let _ = input.write_all(&text);
     }
     let output = child.wait_with_output().map_err(failed)?;
@@ -45,26 +46,26 @@ pub fn ask<T: DeserializeOwned>(asked: &impl Serialize, command: &mut Command) -
         match output.status.code() == Some(STUCK) {
             true => Lost::Stuck(last),
             false => Lost::Ended(format!(
-                "the process ended ({}); it printed last: {last}",
+                "the process exited ({}); last output: {last}",
                 output.status
             )),
         }
     })
 }
 
-/// What a worker is asked.
+/// Reads the parent's request from stdin. Called in the worker process.
 ///
 /// # Errors
-/// In words, why that is not to be understood.
+/// Returns an error if the input is not a valid request.
 pub fn asked<T: DeserializeOwned>() -> Result<T, String> {
     #[cfg(unix)]
     exit_with_parent();
     serde_json::from_reader(io::stdin().lock()).map_err(|error| error.to_string())
 }
 
-/// Ends this worker soon after the process that started it has ended.
+/// Spawns a thread that exits this worker shortly after its parent process exits.
 #[cfg(unix)]
-#[expect(clippy::disallowed_methods, reason = "the thread is no part of a run")]
+#[expect(clippy::disallowed_methods, reason = "this thread is not part of a run")]
 fn exit_with_parent() {
     let parent = std::os::unix::process::parent_id();
     std::thread::spawn(move || {
@@ -76,7 +77,7 @@ fn exit_with_parent() {
     });
 }
 
-/// Ends a worker when a handler does not return, and tells whoever asked it.
+/// Creates a watchdog that reports a stuck handler to the parent and exits the worker.
 #[must_use]
 pub fn watchdog(patience: Duration) -> Watchdog {
     Watchdog::of_worker(patience, |stuck| {
@@ -86,8 +87,8 @@ pub fn watchdog(patience: Duration) -> Watchdog {
     })
 }
 
-/// What a worker prints to answer.
+/// Formats the response that a worker prints to stdout.
 #[must_use]
 pub fn answer(answer: &impl Serialize) -> String {
-    format!("\n{}", serde_json::to_string(answer).expect("an answer is plain data"))
+    format!("\n{}", serde_json::to_string(answer).expect("a response is always serializable"))
 }

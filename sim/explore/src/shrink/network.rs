@@ -1,4 +1,5 @@
-//! The network of a plan: constant latency and nothing lost, but for single messages by name.
+//! Simplifies a plan's network to constant latency and no loss, with explicit overrides for the few
+//! messages that matter.
 
 use super::Shrinking;
 use super::class::Class;
@@ -13,18 +14,19 @@ use squall_engine::subject::Subject;
 use squall_engine::units::{Ratio, Span};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most messages that are named to begin with.
+/// Maximum number of message overrides in a candidate, before they are minimised.
 const NAMED_MAX: usize = 4_000;
-/// How many messages may be named only because their latency matters: more say nothing.
+/// Maximum number of overrides that may replace a fault or a latency distribution. More would make
+/// the repro harder to read.
 const READABLE: usize = 8;
-/// How far apart two messages may be sent that are taken for the same.
+/// Maximum difference in send time for messages of two runs to count as the same message.
 const APART: Span = Span::millis(100);
-/// How often it is looked which messages are sent instead, when some are lost.
+/// Maximum number of reruns to find the new messages that are sent after others have been dropped.
 const STOP_ROUNDS: usize = 4;
-/// How many faults are few.
+/// Faults are replaced by dropped messages only while the plan has more faults than this limit.
 const FAULTS: usize = 3;
 
-/// Whether the fates of messages do not depend on words.
+/// Returns true if message delivery uses no randomness.
 pub(crate) fn is_constant(plan: &Plan) -> bool {
     let links_draw = plan
         .faults
@@ -34,17 +36,16 @@ pub(crate) fn is_constant(plan: &Plan) -> bool {
     !links_draw && plan.network == calm(&plan.network, latency)
 }
 
-/// Whether the network or a partition loses messages.
+/// Returns true if the plan has random message loss or a partition.
 pub(super) fn loses_messages(plan: &Plan) -> bool {
     plan.network.loss > Ratio::ZERO || plan.faults.iter().any(|fault| fault.partition.is_some())
 }
 
-/// A network in which every message takes this long.
+/// Returns a fault-free network in which every message has the given latency.
 pub(super) fn calm(network: &Network, latency: Span) -> Network {
     Network { latency: Latency::Constant(latency), stream: network.stream, ..Network::default() }
 }
 
-/// A latency that such a network has often.
 pub(super) fn usual(latency: Latency) -> Span {
     match latency {
         Latency::Constant(span) => span,
@@ -54,7 +55,7 @@ pub(super) fn usual(latency: Latency) -> Span {
     }
 }
 
-/// The longest latency that is not one of a message held back.
+/// Returns a practical upper bound on the latency of messages that are not delayed by reordering.
 fn longest(latency: Latency) -> Span {
     match latency {
         Latency::Constant(span) => span,
@@ -65,7 +66,7 @@ fn longest(latency: Latency) -> Span {
 }
 
 impl Shrinking<'_, '_> {
-    /// Makes the network as even as it may be without naming a message.
+    /// Simplifies the network settings as far as possible without adding message overrides.
     pub(super) fn calm_network(&mut self) {
         self.what = "network";
         if is_constant(&self.best) {
@@ -73,7 +74,7 @@ impl Shrinking<'_, '_> {
         }
         let network = self.best.network.clone();
         let middle = usual(network.latency);
-        // A slower network than the author's could break a timeout of the protocol.
+        // A network slower than the original could trigger the protocol's timeouts.
         let slowest = if self.class == Class::Safety { longest(network.latency) } else { middle };
         let latencies = [middle, Span::millis(1), Span::millis(5)];
         for latency in latencies.into_iter().filter(|latency| *latency <= slowest) {
@@ -97,8 +98,7 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Names the messages that are lost, doubled or held back, after which nothing else needs to
-    /// be.
+    /// Replaces random loss, duplication and reordering with overrides for the affected messages.
     pub(super) fn name_losses(&mut self) {
         self.what = "losses";
         let network = Network {
@@ -119,11 +119,11 @@ impl Shrinking<'_, '_> {
         self.name(network, odd);
     }
 
-    /// Names the messages that a cut keeps back, or that reach nobody while a node is down, where
-    /// those few that matter say more than the fault does: when there are many faults.
+    /// Replaces partitions, crashes and pauses with overrides that drop the affected messages. In a
+    /// plan with many faults, a few dropped messages are easier to understand than the fault.
     pub(super) fn losses_for_cuts(&mut self) {
         self.what = "cuts";
-        // A fault ends with the storm, but a named message may come to be sent in the calm.
+        // Faults end with the storm, but an override could also drop a message during the calm.
         if self.class != Class::Safety || !self.loses_messages {
             return;
         }
@@ -142,8 +142,8 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Whether a fault is a cut, or is one from now on: nodes that were down, or stood still, are
-    /// only cut off.
+    /// Tries to replace a crash or pause with a partition that isolates the same nodes. Returns
+    /// true if the fault is now a partition.
     fn is_cut(&mut self, index: usize) -> bool {
         let fault = &self.best.faults[index];
         if fault.partition.is_some() {
@@ -170,8 +170,8 @@ impl Shrinking<'_, '_> {
         self.take(candidate)
     }
 
-    /// Names what would have reached, or left, nodes that were down or stood still, in the place
-    /// of that.
+    /// Tries to replace a crash or pause with overrides that drop all messages to and from the
+    /// stopped nodes.
     fn lose_for_stop(&mut self, index: usize) -> bool {
         let fault = self.best.faults[index].clone();
         let stops = fault.crash.is_some() || fault.pause.is_some();
@@ -201,7 +201,7 @@ impl Shrinking<'_, '_> {
                 copy: None,
                 ..named(&roster, sent)
             });
-            // First the new ones: of two with a name the first is kept.
+            // New overrides go first, because `dedup_by_key` keeps the first of each key.
             let all = lost.chain(candidate.overrides.iter().cloned());
             candidate.overrides = all.collect();
             candidate.overrides.sort_by_key(key);
@@ -225,7 +225,7 @@ impl Shrinking<'_, '_> {
         candidate.overrides.len() <= NAMED_MAX && self.take_as_is(candidate)
     }
 
-    /// Names the messages whose latency matters, and lets all others take as long as each other.
+    /// Makes the latency constant, with overrides for the messages whose latency matters.
     pub(super) fn name_latencies(&mut self) {
         self.what = "latencies";
         if is_constant(&self.best) {
@@ -247,7 +247,8 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Sets the network, and names the messages that would not travel in it as they did.
+    /// Tries switching to `network`, with overrides that preserve the delivery of the messages
+    /// selected by `needs_override`.
     fn name(&mut self, network: Network, odd: impl Fn(&Sent) -> bool) -> bool {
         let Some(decisions) = self.decisions(&self.best.clone()) else { return false };
         let roster = Roster::new(&self.best.cluster, &self.subject.facts().kinds);
@@ -262,14 +263,14 @@ impl Shrinking<'_, '_> {
     }
 }
 
-/// Who sends to whom, of which kind, and which of those.
+/// Identifies a message by sender, receiver, kind and sequence number.
 pub(super) type Name = (String, String, String, u64);
 
 fn key(one: &Override) -> Name {
     (one.from.clone(), one.to.clone(), one.kind.clone(), one.nth)
 }
 
-/// When the messages were sent that a plan names.
+/// Returns the send time of each message that the plan overrides.
 pub(super) fn times(subject: &dyn Subject, plan: &Plan, sends: &[Sent]) -> BTreeMap<Name, Time> {
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
     let names: BTreeSet<Name> = plan.overrides.iter().map(key).collect();
@@ -277,8 +278,8 @@ pub(super) fn times(subject: &dyn Subject, plan: &Plan, sends: &[Sent]) -> BTree
     sent.filter(|(name, _)| names.contains(name)).collect()
 }
 
-/// The plan in which each named message is the one of its kind and link that is sent when the
-/// message of that name was.
+/// Returns the plan with each override renumbered to match the message of the same kind and link
+/// whose send time is closest to the original.
 pub(super) fn renumbered(
     subject: &dyn Subject,
     plan: &Plan,
@@ -306,7 +307,7 @@ pub(super) fn renumbered(
     renumbered
 }
 
-/// What a plan has to say of a message so that it travels as it did.
+/// Returns an override that reproduces the recorded delivery of a message.
 fn named(roster: &Roster, sent: &Sent) -> Override {
     Override {
         from: roster.name(sent.from),

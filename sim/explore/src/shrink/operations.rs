@@ -1,6 +1,6 @@
-//! Fewer operations.
+//! Shrinking passes that remove client operations.
 //!
-//! An operation that is left begins when it did.
+//! Remaining operations keep their start times.
 
 use super::Shrinking;
 use squall_engine::ids::EventId;
@@ -8,11 +8,12 @@ use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::units::Span;
 use std::collections::BTreeSet;
 
-/// How many operations before those of the evidence are tried with them.
+/// Numbers of preceding operations to keep with each witness operation, tried in order.
 const BEFORE: [usize; 4] = [0, 2, 8, 32];
 
 impl Shrinking<'_, '_> {
-    /// Keeps those operations that the violation speaks of, with a few that end before them.
+    /// Tries keeping only the operations that witness the violation, plus a few that precede them
+    /// in the history.
     pub(super) fn only_evidence(&mut self) {
         self.what = "evidence";
         let Some(violation) = self.violation() else { return };
@@ -41,8 +42,8 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// The clients of those operations that the violation speaks of, or whose values it names, and
-    /// when they began.
+    /// Returns the client index and start time of each operation that witnesses the violation or
+    /// whose value appears in the violation message.
     pub(super) fn evidence(&self) -> Vec<(usize, Span)> {
         let Some(violation) = self.violation() else { return Vec::new() };
         let shown: BTreeSet<EventId> =
@@ -66,7 +67,8 @@ impl Shrinking<'_, '_> {
         told.filter_map(|(_, place)| began(place)).collect()
     }
 
-    /// For each operation of the history its client and its place in the list of that.
+    /// Maps each operation in the history to its client index and its position in that client's
+    /// list.
     fn places(&self) -> Vec<(usize, usize)> {
         let mut next = vec![0; self.best.cluster.clients as usize];
         let client = |process: &str| {
@@ -83,14 +85,15 @@ impl Shrinking<'_, '_> {
     }
 }
 
-/// The long numbers in a text: values that only one operation writes.
+/// Extracts the numbers with three or more digits, which are likely to be values written by a
+/// single operation.
 fn numbers(text: &str) -> BTreeSet<&str> {
     let words = text.split(|letter: char| !letter.is_alphanumeric());
     let long = |word: &&str| word.len() > 2 && word.bytes().all(|byte| byte.is_ascii_digit());
     words.filter(long).collect()
 }
 
-/// Keeps some operations of a plan; `keep` gets the index of the client and the place in its list.
+/// Retains the operations for which `keep(client_index, position)` returns true.
 pub(super) fn retain(plan: &mut Plan, mut keep: impl FnMut(usize, usize) -> bool) {
     let Some(lists) = &mut plan.operations else { return };
     for (client, list) in lists.iter_mut().enumerate() {
@@ -100,7 +103,7 @@ pub(super) fn retain(plan: &mut Plan, mut keep: impl FnMut(usize, usize) -> bool
     while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
-/// Keeps the operations of a plan for which `keep` is true.
+/// Retains the operations for which `keep` returns true.
 pub(super) fn retain_by(plan: &mut Plan, keep: impl Fn(&PlannedOperation) -> bool) {
     let Some(lists) = &mut plan.operations else { return };
     for list in &mut *lists {
@@ -109,18 +112,17 @@ pub(super) fn retain_by(plan: &mut Plan, keep: impl Fn(&PlannedOperation) -> boo
     while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
-/// When an operation begins at the earliest.
 pub(super) fn start(operation: &PlannedOperation) -> Span {
     operation.at.or(operation.not_before).unwrap_or_default()
 }
 
-/// The operations of a plan, each with the index of its client.
+/// Returns all operations of the plan, each paired with its client index.
 pub(super) fn listed(plan: &Plan) -> Vec<(usize, PlannedOperation)> {
     let lists = plan.operations.iter().flatten().enumerate();
     lists.flat_map(|(client, list)| list.iter().map(move |one| (client, one.clone()))).collect()
 }
 
-/// Gives a plan these operations, each with the index of its client.
+/// Replaces the plan's operations with the given `(client index, operation)` pairs.
 pub(super) fn relist(plan: &mut Plan, all: impl Iterator<Item = (usize, PlannedOperation)>) {
     let lists = plan.operations.insert(Vec::new());
     for (client, one) in all {

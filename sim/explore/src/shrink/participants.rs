@@ -1,7 +1,7 @@
-//! Fewer nodes and clients.
+//! Shrinking passes that remove nodes and clients.
 //!
-//! The invariant: whoever is left keeps the order of the names, and what a plan says of who is
-//! gone is gone as well.
+//! Invariant: the remaining participants keep their relative order, and every reference to a
+//! removed participant is removed from the plan.
 
 use super::Shrinking;
 use super::class::Class;
@@ -14,19 +14,20 @@ use squall_engine::scenario::fault::{Fault, Target};
 use squall_engine::scenario::tables::Nodes;
 use std::collections::BTreeMap;
 
-/// What participants are called afterwards; who is not in it is gone.
+/// Maps old participant names to new names. Participants missing from the map are removed.
 type Names = BTreeMap<String, String>;
 
 impl Shrinking<'_, '_> {
-    /// Leaves out clients without operations and nodes that nobody misses.
+    /// Removes clients without operations and nodes that the violation does not need.
     pub(super) fn fewer_participants(&mut self) {
         self.what = "nodes and clients";
         self.fewer_clients();
         while !self.needs_all_nodes() && self.one_node_less() {}
     }
 
-    /// Whether a promise rests on the size of the cluster. Only the default budget shrinks with it:
-    /// under the author's budget or faults, a smaller cluster could lose its majority.
+    /// Returns true if a property depends on the cluster size. Only the default budget scales with
+    /// the cluster: under a user-defined budget or faults, a smaller cluster could lose its
+    /// majority.
     fn needs_all_nodes(&self) -> bool {
         let Plan { checks, budget, faults, .. } = &self.best;
         let has_budget = Claim::ALL.into_iter().any(|claim| budget.limit(claim).is_some());
@@ -36,7 +37,7 @@ impl Shrinking<'_, '_> {
             || (has_own_faults && self.class == Class::Liveness)
     }
 
-    /// Lets faults strike fewer nodes.
+    /// Tries removing nodes from the target list of each fault.
     pub(super) fn fewer_targets(&mut self) {
         self.what = "targets";
         for index in 0..self.best.faults.len() {
@@ -82,7 +83,8 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Leaves out one node, of one kind of nodes any, else the last of a kind.
+    /// Tries removing a single node: any node if all are of the same kind, otherwise the last node
+    /// of each kind.
     fn one_node_less(&mut self) -> bool {
         match self.best.cluster.nodes.clone() {
             Nodes::Count(count) => (0..count).rev().any(|gone| {
@@ -109,17 +111,17 @@ fn same(id: NodeId) -> (String, String) {
     (id.to_string(), id.to_string())
 }
 
-/// The plan with other names for the participants whose names begin with this letter; `None` if
-/// something cannot do without one that is gone.
+/// Returns a copy of the plan in which the participants whose names start with `prefix` are
+/// renamed. Returns `None` if a fault cannot be converted to JSON.
 fn renamed(plan: &Plan, letter: char, names: &Names) -> Option<Plan> {
     let mut renamed = plan.clone();
     let mut faults = Vec::new();
     for fault in &plan.faults {
-        // By way of the text, which plans are written and read as anyway: serde's code for a fault
-        // is large, and is generated again for every other way.
+        // Round-trip through JSON text, the format in which plans are already read and written. The
+        // serde code for `Fault` is large and would be instantiated again for any other format.
         let mut value: Value = serde_json::from_str(&serde_json::to_string(fault).ok()?).ok()?;
         let name = value.get("name").cloned()?;
-        // A fault of which nothing is left is left out.
+        // Drop faults that have no targets left.
         if rename(&mut value, letter, names) && !is_hollow(&value) {
             value["name"] = name;
             faults.extend(serde_json::from_str::<Fault>(&value.to_string()).ok());
@@ -147,7 +149,8 @@ fn is_name(text: &str, letter: char) -> bool {
     number.is_some_and(|digits| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()))
 }
 
-/// Gives every name in a value its new form; false if one is gone that is no element of a list.
+/// Renames every participant in a JSON value. Returns false if a removed participant is referenced
+/// outside a list.
 fn rename(value: &mut Value, letter: char, names: &Names) -> bool {
     match value {
         Value::String(text) if is_name(text, letter) => match names.get(text.as_str()) {
@@ -166,7 +169,7 @@ fn rename(value: &mut Value, letter: char, names: &Names) -> bool {
     }
 }
 
-/// Whether a fault strikes nobody any more: a list of it that holds names is empty.
+/// Returns true if the fault's node list, or a side of its partition, is empty.
 fn is_hollow(fault: &Value) -> bool {
     let empty = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
     let sides = |key: &str| {

@@ -1,7 +1,6 @@
-//! The operations of a failing run, from which plans with a few of them are drawn.
+//! Generates small candidate plans by sampling from the operations of a failing run.
 //!
-//! The invariant: an operation that is kept begins when it did, and what is drawn depends on the
-//! plan alone.
+//! Invariant: sampled operations keep their start times, and the samples depend only on the plan.
 
 use super::Shrinking;
 use super::class::Class;
@@ -15,31 +14,33 @@ use squall_engine::units::{Ratio, Span};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// How many seeds the runs choose from.
+/// Number of seeds that candidates choose from.
 const SEEDS: u64 = 1_000;
-/// How many times more often messages are lost, doubled and held back where the network is rough.
+/// Factors by which a degraded network multiplies its loss, duplication, corruption and reordering
+/// rates.
 const ROUGHER: [u32; 3] = [3, 6, 10];
-/// How often that is at most.
+/// Upper limit on each multiplied rate.
 const ROUGH_MAX: Ratio = Ratio::ppm(200_000);
-/// How much longer than the run that was given a run may take, in parts of it.
+/// A candidate's duration is extended by the time of the violation divided by this number.
 const LONGER: u64 = 4;
 
-/// The operations that began before a violation.
+/// The operations that started before a violation.
 pub(super) struct Pool {
-    /// The plan without them.
+    /// The plan with all operations removed.
     bare: Plan,
-    /// In the order of time, each with the index of its client.
+    /// All operations in order of start time, each with its client index.
     all: Vec<(usize, PlannedOperation)>,
-    /// The places of those that the violation speaks of.
+    /// Indices of the operations that witness the violation.
     told: Vec<usize>,
-    /// For each fault that struck, how many had begun.
+    /// For each injected fault, the number of operations that had started before the injection.
     strikes: Vec<usize>,
-    /// Whether to try a rougher network. It would slow down what a liveness check waits for.
+    /// Whether to try a degraded network. False for liveness violations, because degradation would
+    /// slow down recovery.
     may_roughen: bool,
 }
 
 impl Shrinking<'_, '_> {
-    /// The operations of the best plan.
+    /// Collects the operations of the current best plan.
     pub(super) fn pool(&self) -> Pool {
         let is_safety = self.class == Class::Safety;
         let shown = match self.violation() {
@@ -69,12 +70,12 @@ impl Pool {
         self.all.len()
     }
 
-    /// How many of them the violation speaks of.
     pub(super) fn told(&self) -> usize {
         self.told.len()
     }
 
-    /// Plans without end that have `count` of the operations. Each round has other ones.
+    /// Returns an endless sequence of plans with `count` operations each. Each `round` yields a
+    /// different sequence.
     pub(super) fn plans(&self, count: usize, round: u32) -> impl Iterator<Item = Plan> {
         assert!(count <= self.len(), "{count} of {} operations", self.len());
         let name = format!("shrink to {count} in round {round}");
@@ -87,8 +88,8 @@ impl Pool {
         })
     }
 
-    /// So many places. Most trials keep those that the violation speaks of, and add the last ones,
-    /// or some from around a fault, or any.
+    /// Samples `count` operation indices. Most trials keep the witness operations; the rest are
+    /// taken from the end of the run, from around a fault, or from the whole run.
     fn choose(&self, count: usize, trial: u64, stream: &mut Stream) -> BTreeSet<usize> {
         let mut kept = BTreeSet::new();
         if trial % 3 != 2 {
@@ -105,7 +106,7 @@ impl Pool {
             strikes => self.around(self.strikes[below(strikes, stream)], count, stream),
         };
         let end = self.around(self.len(), count, stream);
-        // How many of four are from the end.
+        // Probability, in quarters, of sampling from the end of the run.
         let late = stream.below(5);
         while kept.len() < count {
             let window = if stream.below(4) < late { &end } else { &other };
@@ -114,7 +115,7 @@ impl Pool {
         kept
     }
 
-    /// Places around one, enough to choose `count` from: twice as many, or 4, 8 or 16 times.
+    /// Returns a range of indices around `index` that is 2, 4, 8 or 16 times as wide as `count`.
     fn around(&self, place: usize, count: usize, stream: &mut Stream) -> Range<usize> {
         let width = (count << (1 + stream.below(4))).min(self.len());
         let first = place.saturating_sub(width * 3 / 4).min(self.len() - width);
@@ -122,8 +123,8 @@ impl Pool {
     }
 }
 
-/// A plan with its own network, a calm one and a rough one in turn: first under its own seed, then
-/// under others.
+/// Cycles through the original, a constant and a degraded network. The first three trials use the
+/// plan's seed, and later trials use other seeds.
 fn varied(plan: &Plan, trial: u64, may_roughen: bool, stream: &mut Stream) -> Plan {
     let mut plan = plan.clone();
     match trial % 3 {
@@ -140,7 +141,8 @@ fn varied(plan: &Plan, trial: u64, may_roughen: bool, stream: &mut Stream) -> Pl
     plan
 }
 
-/// Makes what happens to messages now and then happen often: those that matter are named later.
+/// Multiplies the rates of message faults by `factor`. A later pass turns the relevant faults into
+/// overrides.
 fn rough(network: &mut Network, times: u32) {
     let shares = [
         &mut network.loss,

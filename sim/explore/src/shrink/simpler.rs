@@ -1,8 +1,8 @@
-//! Simpler settings.
+//! Shrinking passes that simplify settings.
 //!
-//! The invariant: what a promise rests on stays as the author wrote it. That is `[checks]`,
-//! `[budget]`, `[disk]`, `[limits]`, zones, the timeouts and retries of clients, and every key of
-//! `[config]` that the protocol does not declare shrinkable.
+//! Invariant: settings that a property may depend on are never changed. These are `[checks]`,
+//! `[budget]`, `[disk]`, `[limits]`, zones, client timeouts and retries, and every `[config]` key
+//! that the protocol does not declare shrinkable.
 
 use super::Shrinking;
 use super::class::depends_on_load;
@@ -10,8 +10,8 @@ use serde_json::Value;
 use squall_engine::plan::Plan;
 
 impl Shrinking<'_, '_> {
-    /// Removes the bounds of other measures that hold only for the whole run. Kept, they would fail
-    /// the repro once its bug is fixed.
+    /// Removes the bounds on other measures that only hold for the full-length run. If they were
+    /// kept, the repro would still fail after its bug is fixed.
     pub(super) fn remove_load_bounds(&mut self) {
         let Some(violation) = self.violation() else { return };
         let facts = self.subject.facts();
@@ -19,7 +19,8 @@ impl Shrinking<'_, '_> {
         let expect = &self.best.scenario.expect;
         let expected: Vec<&str> = expect.iter().flat_map(|expect| expect.properties()).collect();
         candidate.measures.retain(|name, bounds| {
-            // `expect` may name only a measure that has bounds.
+            // Keep the bounds of measures listed in `expect`, which may only name measures that
+            // have bounds.
             *name == violation.property
                 || expected.contains(&name.as_str())
                 || (bounds.after.is_none() && !depends_on_load(name, bounds, &facts))
@@ -27,7 +28,8 @@ impl Shrinking<'_, '_> {
         self.take_as_is(candidate);
     }
 
-    /// Tries exact clocks, no spare nodes, and the default of every shrinkable key.
+    /// Tries resetting the clocks, removing spare nodes, and restoring the default of every
+    /// shrinkable key.
     pub(super) fn default_settings(&mut self) {
         self.what = "configuration";
         let parts: [fn(&mut Plan); 2] =
@@ -48,8 +50,8 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Lowers the shrinkable numbers, also those that have their default. Those that did not help
-    /// get it back later.
+    /// Lowers every shrinkable numeric setting, even if it has its default value. A later pass
+    /// restores the defaults where lowering did not help.
     pub(super) fn smaller_numbers(&mut self) {
         self.what = "configuration";
         for key in self.subject.shrinkable_keys() {
@@ -57,8 +59,8 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Makes a number of the configuration as small as it can be: what happens every so many
-    /// operations then needs fewer of them.
+    /// Lowers a numeric setting as far as possible, so that behaviour triggered every N operations
+    /// needs fewer operations.
     fn smaller_number(&mut self, key: &str) {
         while let Some(number) = self.best.config.get(key).and_then(Value::as_u64) {
             let smaller = [1, number / 4, number / 2, number.saturating_sub(1)];

@@ -1,4 +1,4 @@
-//! Single steps of shrinking, with a protocol that is broken by two crashes of one node.
+//! Tests of individual shrinking passes, using a protocol that fails when a node crashes twice.
 
 use super::candidate::Candidate;
 use super::*;
@@ -15,7 +15,8 @@ use squall_engine::trace::Reader;
 use squall_engine::units::Span;
 use std::time::Duration;
 
-/// Every node tells the others how often it has booted; nobody is to hear of a third time.
+/// Test protocol in which each node broadcasts its boot count. Receiving a count above two is a
+/// violation.
 struct Boots;
 
 struct Member {
@@ -66,7 +67,6 @@ impl Protocol for Boots {
 
 const BOOTS: Of<Boots> = Of::new();
 
-/// A plan that fails.
 fn storm() -> Plan {
     let text = "
         format = 1
@@ -80,9 +80,9 @@ fn storm() -> Plan {
         [chaos]
         crash = { every = '700ms', down = '10ms..200ms' }
         partition = { every = '2s', for = '100ms..1s' }";
-    let document = Document::parse("boots", text).expect("it is TOML");
-    let planner = Planner::new(&BOOTS, document).expect("it is a scenario");
-    planner.plan(1).expect("nothing varies")
+    let document = Document::parse("boots", text).expect("the text is valid TOML");
+    let planner = Planner::new(&BOOTS, document).expect("the scenario is valid");
+    planner.plan(1).expect("the scenario has no `[vary]`")
 }
 
 fn watchdog() -> Watchdog {
@@ -94,11 +94,11 @@ fn runner() -> Box<Run<'static>> {
     Box::new(move |plan, reader| executor.search(plan.clone(), reader))
 }
 
-/// The best plan after one step.
+/// Applies a single shrinking pass and returns the resulting plan.
 fn after(plan: &Plan, run: &mut Run<'_>, step: fn(&mut Shrinking<'_, '_>)) -> Plan {
     let progress: &mut Progress<'_> = &mut |_, _, _| {};
     let shrinking = Shrinking::new(&BOOTS, plan, Effort::SHORT, run, progress);
-    let mut shrinking = shrinking.expect("it fails");
+    let mut shrinking = shrinking.expect("the plan fails");
     step(&mut shrinking);
     shrinking.best
 }
@@ -109,7 +109,7 @@ fn runs_side_by_side_come_to_the_same_as_one_by_one() {
     let side_by_side = |plans: &[Plan]| crew.run(plans);
     let shrunk = |many| {
         let effort = Effort { many, ..Effort::SHORT };
-        shrink(&BOOTS, &storm(), effort, &mut runner(), &mut |_, _, _| {}).expect("it fails")
+        shrink(&BOOTS, &storm(), effort, &mut runner(), &mut |_, _, _| {}).expect("the plan fails")
     };
     let (alone, together) = (shrunk(None), shrunk(Some(&side_by_side)));
     assert_eq!(alone.after.faults, 2, "two crashes of one node");
@@ -119,7 +119,7 @@ fn runs_side_by_side_come_to_the_same_as_one_by_one() {
 
 #[test]
 fn faults_after_the_violation_do_not_keep_a_run_long() {
-    let shown = runner()(&storm(), None).expect("it runs").report.outcome.simulated;
+    let shown = runner()(&storm(), None).expect("the plan is valid").report.outcome.simulated;
     let short = after(&storm(), &mut runner(), |it| it.shorten());
     assert!(Time::ZERO + short.scenario.duration <= shown + Span::millis(1));
     assert!(short.faults.len() < storm().faults.len());
@@ -140,7 +140,8 @@ fn named_messages_may_go_while_their_delays_are_rounded() {
         it.round();
     });
     given.overrides = vec![never_sent(1), never_sent(2)];
-    // Rounding a delay cures the bug, so the messages are looked up again, and are not found.
+    // Rounding a delay hides the bug, so the shrinker tries to renumber the overrides and finds no
+    // matching messages.
     let mut real = runner();
     let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
         if plan.overrides.is_empty() || plan.overrides == given.overrides {

@@ -1,7 +1,7 @@
-//! When things begin and how long they last: earlier, closer together, and in round numbers.
+//! Shrinking passes that move faults and operations earlier, shorten faults, and round times.
 //!
-//! The invariant: the order of faults and operations stays as it is. For a liveness violation,
-//! the operations of the calm stay where they are, and nothing begins later or lasts longer.
+//! Invariant: faults and operations keep their order. For a liveness violation, operations in the
+//! calm are not moved, and nothing starts later or lasts longer.
 
 use super::class::Class;
 use super::duration::storm_end;
@@ -11,12 +11,13 @@ use squall_engine::scenario::fault::Fault;
 use squall_engine::units::{Span, SpanRange};
 use std::ops::Range;
 
-/// To what numbers are rounded, coarse to fine.
+/// Rounding granularities, from coarse to fine.
 const STEPS: [Span; 5] =
     [Span::secs(1), Span::millis(100), Span::millis(10), Span::millis(1), Span::micros(100)];
 
 impl Shrinking<'_, '_> {
-    /// Lets everything begin earlier: the whole run first, then each gap.
+    /// Moves faults and operations earlier by shrinking the initial delay and then each gap between
+    /// start times.
     pub(super) fn compress(&mut self) {
         self.what = "times";
         let until = self.movable_until();
@@ -41,7 +42,7 @@ impl Shrinking<'_, '_> {
         self.shorter_faults();
     }
 
-    /// The instant from which operations stay where they are.
+    /// Returns the time from which operations must not be moved.
     fn movable_until(&self) -> Span {
         if self.class == Class::Safety { Span::MAX } else { storm_end(&self.best) }
     }
@@ -60,7 +61,7 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Puts round numbers in the place of drawn ones.
+    /// Replaces randomly generated times and durations with round numbers.
     pub(super) fn round(&mut self) {
         self.what = "round numbers";
         for index in 0..self.best.faults.len() {
@@ -97,7 +98,7 @@ impl Shrinking<'_, '_> {
         for index in 0..self.best.overrides.len().min(40) {
             use squall_engine::plan::NamedFate;
             self.round_one(
-                // A plan that is taken may name fewer messages.
+                // An accepted candidate may have fewer overrides, so `index` can be out of range.
                 |plan| match plan.overrides.get(index)?.fate {
                     NamedFate::After(span) => Some(span),
                     NamedFate::Drop => None,
@@ -107,7 +108,7 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Rounds one span as coarsely as it can be.
+    /// Rounds a time or duration to the coarsest granularity that still reproduces the failure.
     fn round_one(&mut self, of: impl Fn(&Plan) -> Option<Span>, put: impl Fn(&mut Plan, Span)) {
         let Some(exact) = of(&self.best) else { return };
         if exact >= self.movable_until() {
@@ -134,7 +135,8 @@ impl Shrinking<'_, '_> {
     }
 }
 
-/// When faults and operations begin that begin at a certain time before `until`.
+/// Returns the sorted, distinct start times before `until` of all faults and operations with a
+/// fixed start.
 fn beginnings(plan: &Plan, until: Span) -> Vec<Span> {
     let faults = plan.faults.iter().filter_map(exact);
     let operations = plan.operations.iter().flatten().flatten();
@@ -149,7 +151,7 @@ fn exact(fault: &Fault) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 
-/// The plan in which everything that begins within `window` begins earlier.
+/// Returns a copy of the plan in which every start time within `window` is moved earlier by `by`.
 fn earlier(plan: &Plan, window: Range<Span>, by: Span) -> Plan {
     let mut candidate = plan.clone();
     for fault in &mut candidate.faults {

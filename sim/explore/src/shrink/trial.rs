@@ -1,10 +1,11 @@
-//! Trying candidates. The first that shows the symptom becomes the best plan.
+//! Runs shrinking candidates. The first candidate that reproduces the symptom becomes the best
+//! plan.
 //!
-//! Most changes to a plan shift what its run draws later, so a good candidate often passes by
-//! chance. It is therefore tried under other seeds too, and that is where shrinking spends its
-//! time.
+//! Most changes to a plan shift the random values that its run generates later, so a good candidate
+//! often passes by chance. Each candidate is therefore retried with other seeds, which accounts for
+//! most of the shrinking time.
 //!
-//! The invariant: runs are counted as if they were made one by one, however many run at once.
+//! Invariant: runs are counted as if they were sequential, even when they execute in parallel.
 
 use super::candidate::{Candidate, Key};
 use super::duration::Slack;
@@ -16,29 +17,30 @@ use squall_engine::subject::{Decisions, PlanError, Report};
 use std::iter::once;
 use std::mem::replace;
 
-/// How many events the other seeds of one candidate may take.
+/// Event budget for retrying a single candidate with other seeds.
 const RETRY_EVENTS: u64 = 40_000;
-/// How many they may take for all the candidates of one pass over a list. In a long list each
-/// gains little, and gets few other seeds or none.
+/// Event budget for the retries of all candidates in one pass over a list. In a long list each
+/// candidate gains little, so it gets few retries or none.
 const PASS_EVENTS: u64 = 160_000;
-/// What setting up a run costs, in events.
+/// Cost of setting up a run, measured in events.
 const SETUP_EVENTS: u64 = 200;
-/// How many candidates run side by side, at first and at most. All after the one that is taken
-/// have run in vain.
+/// Initial and maximum number of candidates to run in parallel. Runs after the accepted candidate
+/// are wasted work.
 const BATCH: (u64, u64) = (4, 32);
 
 impl Shrinking<'_, '_> {
-    /// Takes a plan if it shows the symptom with its own seeds.
+    /// Accepts the plan if it reproduces the symptom with its own seeds.
     pub(super) fn take_as_is(&mut self, plan: Plan) -> bool {
         self.may_try(&plan) && self.take_first(u64::MAX, once(Candidate::new(plan)))
     }
 
-    /// Takes a plan if it shows the symptom, with its own seeds or with others.
+    /// Accepts the plan if it reproduces the symptom with its own seeds or after reseeding.
     pub(super) fn take(&mut self, plan: Plan) -> bool {
         self.take_one_of(1, plan)
     }
 
-    /// As [`Self::take`], for one of the `count` plans of a pass.
+    /// Like [`Self::try_candidate`], but shares the retry budget among the `count` candidates of a
+    /// pass.
     pub(super) fn take_one_of(&mut self, count: usize, plan: Plan) -> bool {
         if !self.may_try(&plan) {
             return false;
@@ -50,7 +52,7 @@ impl Shrinking<'_, '_> {
             || self.take_first(u64::MAX, others)
     }
 
-    /// How many other seeds each of the `count` plans of a pass gets.
+    /// Returns the number of reseeded retries for each of the `count` candidates of a pass.
     fn retries(&self, count: usize) -> u64 {
         let cost = self.subject.cost(self.report.outcome.events) + SETUP_EVENTS;
         let share = RETRY_EVENTS.min(PASS_EVENTS / count as u64);
@@ -58,7 +60,8 @@ impl Shrinking<'_, '_> {
         (share / cost).clamp(least, self.retries_max)
     }
 
-    /// Whether there is time for a plan, and it is a new one that fits the protocol.
+    /// Returns true if the shrinking budget is not exhausted and the plan is valid and differs from
+    /// the best plan.
     fn may_try(&self, plan: &Plan) -> bool {
         !self.is_spent() && *plan != self.best && self.is_valid(plan)
     }
@@ -71,7 +74,7 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Whether a candidate that shows the symptom may become the best plan.
+    /// Returns true if a candidate that reproduces the symptom may become the best plan.
     fn is_acceptable(&self, plan: &Plan, report: &Report) -> bool {
         let is_larger = Size::of(plan, report).exceeds(&self.before);
         !(self.rejects_larger && is_larger)
@@ -88,8 +91,8 @@ impl Shrinking<'_, '_> {
         self.sent_at = None;
     }
 
-    /// Takes the first candidate that shows the symptom, and gives up after about `events` events.
-    /// All are known to fit the protocol.
+    /// Accepts the first candidate that reproduces the symptom, giving up after about `events`
+    /// events. All candidates must be valid for the protocol.
     pub(super) fn take_first(
         &mut self,
         events: u64,
@@ -124,7 +127,8 @@ impl Shrinking<'_, '_> {
         false
     }
 
-    /// How many candidates to run at once, after `counted` of them took `spent` of `events`.
+    /// Returns the number of candidates to run in parallel, given that `counted` earlier candidates
+    /// used `spent` of the `events` budget.
     fn batch_size(&self, counted: u64, spent: u64, events: u64) -> usize {
         if self.effort.many.is_none() {
             return 1;
@@ -135,7 +139,7 @@ impl Shrinking<'_, '_> {
         (counted * 3).clamp(BATCH.0, BATCH.1).min(affordable) as usize
     }
 
-    /// Runs plans, none of them for much longer than the run that was given.
+    /// Runs the plans with an event limit, so that none runs much longer than the original plan.
     fn run_bounded(&mut self, plans: &mut [Plan]) -> Vec<Result<Ran, PlanError>> {
         let limits: Vec<u64> = plans.iter().map(|plan| plan.limits.events).collect();
         for plan in &mut *plans {
@@ -149,7 +153,8 @@ impl Shrinking<'_, '_> {
         runs
     }
 
-    /// Counts a run. Returns what came of it, if it shows the symptom and is acceptable.
+    /// Charges a run to the budget. Returns its report if it reproduces the symptom and is
+    /// acceptable.
     fn judge(&mut self, plan: &Plan, key: Key, ran: Result<Ran, PlanError>) -> Option<Report> {
         self.runs += 1;
         let ran = ran.ok()?;
@@ -164,8 +169,8 @@ impl Shrinking<'_, '_> {
         None
     }
 
-    /// Takes a candidate in which the messages that the plan names are those that are sent when
-    /// they were: their numbers change with what is left out before them.
+    /// Retries a candidate with its overrides renumbered by send time. Removing earlier events
+    /// changes the sequence numbers of later messages.
     fn take_renumbered(&mut self, candidate: &Plan) -> bool {
         if candidate.overrides.is_empty() || self.is_spent() {
             return false;
@@ -185,13 +190,13 @@ impl Shrinking<'_, '_> {
         false
     }
 
-    /// What the run of a plan decides as it goes.
+    /// Runs the plan and returns the decisions made during the run.
     pub(super) fn decisions(&mut self, plan: &Plan) -> Option<Decisions> {
         if (self.effort.stop)() || !self.is_valid(plan) {
             return None;
         }
         if *plan != self.best {
-            // Only this run has a watchdog.
+            // Run a new plan under the watchdog first, because the rerun below has no watchdog.
             (self.run)(plan, None).ok()?;
         }
         self.runs += 1;
@@ -200,10 +205,11 @@ impl Shrinking<'_, '_> {
     }
 }
 
-/// Whether a plan can be read back from a file. Some rules, such as that a duration is not zero,
-/// are enforced only then.
+/// Returns true if the plan can be deserialized again. Some rules, such as non-zero durations, are
+/// enforced only during parsing.
 fn parses(plan: &Plan) -> bool {
-    // Operations are most of the text, and `Subject::check` has parsed them.
+    // Skip the operations: they make up most of the JSON, and `Subject::check` has already parsed
+    // them.
     let settings = Plan { operations: None, ..plan.clone() };
     serde_json::to_string(&settings).is_ok_and(|text| serde_json::from_str::<Plan>(&text).is_ok())
 }

@@ -1,8 +1,8 @@
-//! After a sweep: the shortest runs of each group are shrunk, and a group whose runs came about in
-//! different ways becomes several.
+//! Shrinks the shortest runs of each failure group after a sweep, and splits groups whose runs
+//! shrink to different fingerprints.
 //!
-//! The invariant: what comes of it depends on the runs alone, but for what the clock ended, and of
-//! that it is said.
+//! Invariant: the result depends only on the runs, unless the time limit interrupts shrinking,
+//! which is then reported.
 
 use super::findings::{Finding, Findings, Sample, Smaller, rank};
 use super::known::Known;
@@ -20,43 +20,44 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-/// How many of the runs of a group are shrunk that is as expected.
+/// Number of runs to shrink in a group whose violation is expected.
 const EXPECTED_SAMPLES: usize = 1;
 
-/// A group, and what is kept of it.
+/// A failure group with its repro and shrunk plan.
 #[derive(Clone, Debug)]
 pub struct Kept {
-    /// The group.
+    /// The failure group.
     pub finding: Finding,
-    /// The run that it was found with.
+    /// The repro of the original failing run.
     pub repro: Arc<Repro>,
-    /// The plan that was made of it, if it was made smaller.
+    /// The shrunk plan, if the run was shrunk.
     pub smaller: Option<Plan>,
 }
 
-/// What became of the groups of a sweep.
+/// The failure groups of a sweep after shrinking and splitting.
 #[derive(Clone, Debug)]
 pub struct Divided {
-    /// The groups, worst first.
+    /// The failure groups, most severe first.
     pub groups: Vec<Kept>,
-    /// How many runs were to be shrunk, without those that no longer fail as they did.
+    /// Number of runs scheduled for shrinking, excluding runs that no longer reproduce their
+    /// failure.
     pub wanted: u64,
-    /// How many of them were shrunk in full; the clock ended the others.
+    /// Number of runs whose shrinking finished before the time limit.
     pub done: u64,
 }
 
-/// Who shrinks: how many threads, and for which protocols.
+/// Configuration for shrinking the failures of a sweep.
 pub struct Shrinker<'a> {
-    /// How many runs are shrunk at once.
+    /// Number of runs to shrink in parallel.
     pub jobs: usize,
-    /// The protocol of a plan.
+    /// Looks up the protocol for a plan.
     pub subject: &'a (dyn Fn(&Plan) -> Option<&'a dyn Subject> + Sync),
-    /// The clock, and whether no more is to be tried.
+    /// The host that provides the clock and the stop signal.
     pub outside: &'a dyn Outside,
 }
 
-/// Shrinks the shortest runs of each group, and divides the groups by what comes of that. `look` is
-/// called now and then with how many runs of how many are done.
+/// Shrinks the shortest runs of each group and splits the groups by fingerprint. Calls
+/// `on_progress` periodically with the number of finished runs and the total.
 pub fn divide(
     findings: &Findings,
     shrinker: &Shrinker<'_>,
@@ -88,7 +89,8 @@ pub fn divide(
         let legacy: Vec<Fingerprint> = legacy.map(|one| one.shrunk.fingerprints.1).collect();
         let own = own.into_iter().map(|one| Some(one?.shrunk)).collect();
         for mut kept in one_group(finding, samples, own) {
-            // A group that an earlier sweep has shrunk was compared with that sweep's baseline.
+            // A group shrunk by an earlier sweep has already been compared with that sweep's
+            // baseline.
             if finding.shrunk.is_none() && kept.finding.shrunk.is_some() {
                 let finding = &mut kept.finding;
                 let is_legacy = finding.fingerprint().is_some_and(|own| legacy.contains(&own));
@@ -101,18 +103,18 @@ pub fn divide(
     Divided { groups: divided, wanted: tasks.len() as u64 - changed, done }
 }
 
-/// A group, and one of its runs.
+/// A group index and the index of a sample within the group.
 type Task = (usize, usize);
 
-/// What is shrunk, in this order: the shortest run of every group, worst first, then the second of
-/// each, and so on.
+/// Lists the runs to shrink in priority order: the shortest run of every group (most severe group
+/// first), then the second shortest, and so on.
 fn tasks(groups: &[(Finding, Vec<Sample>)]) -> Vec<Task> {
     let most = groups.iter().map(|(_, samples)| samples.len()).max().unwrap_or(0);
     let wanted = |(finding, samples): &(Finding, Vec<Sample>)| match finding.judgement {
         _ if finding.shrunk.is_some() => 0,
         Judgement::Undecided | Judgement::OutOfSteps => 0,
         Judgement::AsExpected => samples.len().min(EXPECTED_SAMPLES),
-        // What is known may hide another bug with its signature.
+        // Shrink known failures too, because a new bug may have the same signature.
         Judgement::Violated | Judgement::Otherwise => samples.len(),
         Judgement::Passed | Judgement::NotCome => 0,
     };
@@ -123,7 +125,7 @@ fn tasks(groups: &[(Finding, Vec<Sample>)]) -> Vec<Task> {
     (0..most).flat_map(row).collect()
 }
 
-/// What the threads have in common.
+/// State shared by the shrinking threads.
 struct Shared<'a, 'b> {
     shrinker: &'a Shrinker<'b>,
     known: &'a Known,
@@ -134,7 +136,7 @@ struct Shared<'a, 'b> {
     shrunk: Mutex<BTreeMap<Task, ShrunkSample>>,
 }
 
-/// What one thread does.
+/// Shrinks queued runs until the queue is empty or the host requests a stop.
 fn work(shared: &Shared<'_, '_>, thread: usize) {
     let outside = shared.shrinker.outside;
     let mut watchdog = outside.watchdog(thread);
@@ -148,7 +150,8 @@ fn work(shared: &Shared<'_, '_>, thread: usize) {
         };
         let effort = Effort { stop: &|| outside.enough(), ..Effort::SHORT };
         let known = shared.known.fingerprints(&sample.finding);
-        // One that no longer fails has changed or is not deterministic; the caller finds out which.
+        // If the run no longer fails, the code has changed or is nondeterministic. The caller
+        // determines which.
         if let Some(shrunk) = shrink_sample(subject, sample, &known, effort, &mut run) {
             lock(&shared.shrunk).insert(*task, shrunk);
         }
@@ -156,9 +159,9 @@ fn work(shared: &Shared<'_, '_>, thread: usize) {
     }
 }
 
-/// What becomes of a group: one for each shape that its runs were shrunk to. A run whose shrinking
-/// the clock ended has no shape of its own. Each run counts for one of them: what was not shrunk,
-/// for the first.
+/// Splits a group into one group per fingerprint of its shrunk runs. Runs whose shrinking timed out
+/// have no fingerprint. Every run is counted exactly once; unshrunk runs count towards the first
+/// group.
 fn one_group(finding: &Finding, samples: &[Sample], shrunk: Vec<Option<Shrunk>>) -> Vec<Kept> {
     let ended = shrunk.iter().flatten().filter(|one| one.ended != Ended::Stopped);
     let of = ended.clone().count() as u64;
@@ -199,7 +202,7 @@ fn length(one: &Shrunk) -> (u64, u64, u64) {
     (one.after.operations + one.after.faults, one.after.events, one.before.events)
 }
 
-/// A group whose run was made smaller.
+/// Builds the group that represents a shrunk sample.
 fn smaller(group: &Finding, sample: &Sample, shrunk: &Shrunk, (alike, of): (u64, u64)) -> Kept {
     let run = &sample.finding;
     let finding = Finding {
@@ -251,7 +254,7 @@ mod tests {
         })
     }
 
-    /// Shape, events, how many of how many came to it, and the end of its files' names.
+    /// Fingerprint, event count, (matching runs, shrunk runs), and file stem suffix.
     type Told<'a> = (Option<u64>, u64, (u64, u64), &'a str);
 
     fn check(shrunk: Vec<Option<Shrunk>>, want: &[Told<'_>]) {
@@ -262,9 +265,9 @@ mod tests {
         let [(group, samples)] = findings.sampled().try_into().expect("one group");
         let kept = one_group(&group, &samples, shrunk);
         let told = kept.iter().map(|Kept { finding, .. }| {
-            let smaller = finding.shrunk.as_ref().expect("it was shrunk");
+            let smaller = finding.shrunk.as_ref().expect("the run was shrunk");
             let shape = smaller.fingerprint.map(|shape| shape.0);
-            let end = finding.stem.strip_prefix(&group.stem).expect("the rest is the same");
+            let end = finding.stem.strip_prefix(&group.stem).expect("the stem keeps its prefix");
             (shape, finding.events, (smaller.alike, smaller.of), end)
         });
         assert_eq!(told.collect::<Vec<_>>(), want);

@@ -1,7 +1,7 @@
-//! What a sweep has found: runs that went wrong in the same way are one group.
+//! Collects the failures of a sweep and groups runs that failed in the same way.
 //!
-//! The invariant: a group keeps its shortest runs, of those that are alike the ones with the least
-//! seeds, and no more than a few; adding runs in any order gives the same.
+//! Invariant: a group stores only its few shortest runs, with ties broken by lowest seed. The
+//! result does not depend on the order in which runs are added.
 
 use super::Known;
 use crate::fingerprint::Fingerprint;
@@ -17,63 +17,63 @@ use std::collections::BTreeMap;
 use std::hash::Hasher;
 use std::sync::Arc;
 
-/// How many runs of a group are kept.
+/// Maximum number of runs stored per group.
 const SAMPLES: usize = 3;
 
-/// A group of runs that went wrong, or as expected, in the same way.
+/// A group of runs with the same failure, whether expected or not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Finding {
-    /// What the user calls the scenario.
+    /// The scenario name as given by the user.
     pub scenario: String,
-    /// The property and its reason code.
+    /// The violated property and its reason code.
     pub signature: String,
-    /// What tells the group apart from others with its signature, before any run was shrunk: where
-    /// the code panicked and with which words, or which limit was reached.
+    /// Distinguishes groups with the same signature before shrinking: the panic message and
+    /// location, or the limit that was reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// What the runs come to.
+    /// The verdict of the runs in this group.
     pub judgement: Judgement,
-    /// Whether the baseline has it.
+    /// Whether the baseline contains this group.
     pub known: bool,
-    /// How many runs there were. Of runs with one signature and several shapes, those that were not
-    /// shrunk count for the shape that came first.
+    /// Number of runs in the group. If a signature has several fingerprints, unshrunk runs count
+    /// towards the first fingerprint.
     pub runs: u64,
-    /// The seed of the shortest.
+    /// The seed of the shortest run.
     #[serde(with = "crate::decimal")]
     pub seed: u64,
-    /// What was varied in it.
+    /// The varied keys and their values in the shortest run.
     pub varied: Vec<(String, String)>,
-    /// How many events it has.
+    /// Number of events in the shortest run.
     pub events: u64,
-    /// What went wrong in it, in a sentence.
+    /// The failure message of the shortest run.
     pub sentence: String,
-    /// Where the protocol's code panicked in it, if it did.
+    /// The source location of the protocol's panic, if the shortest run panicked.
     pub panicked_at: Option<String>,
-    /// What the files of the group are called, without an ending: no two groups share it.
+    /// The group's unique file name, without an extension.
     pub stem: String,
-    /// What shrinking made of it, if it was shrunk: the events and the sentence are then those of
+    /// The shrinking result, if the group was shrunk. In that case `events` and `sentence` describe
     /// the shrunk run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shrunk: Option<Smaller>,
 }
 
-/// What shrinking made of a group's shortest run.
+/// The result of shrinking a group's shortest run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Smaller {
-    /// The shape of how it came about; absent if the clock ended the shrinking, which then depends
-    /// on the machine.
+    /// The fingerprint of the shrunk run. `None` if shrinking hit the time limit, because the
+    /// result then depends on the machine.
     pub fingerprint: Option<Fingerprint>,
-    /// The run that was found.
+    /// The size of the original run.
     pub before: Size,
-    /// What was made of it.
+    /// The size of the shrunk run.
     pub after: Size,
-    /// How many of the runs that were shrunk came to this shape.
+    /// Number of shrunk runs that have this fingerprint.
     pub alike: u64,
-    /// How many runs of the same signature were shrunk.
+    /// Total number of shrunk runs with the same signature.
     pub of: u64,
-    /// Whether nothing more can be left out.
+    /// Whether the plan is minimal, so that nothing more can be removed.
     pub complete: bool,
     /// The settings that shrinking changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -81,7 +81,7 @@ pub struct Smaller {
 }
 
 impl Finding {
-    /// The group of one run; nothing if it kept every promise.
+    /// Creates a group from a single run. Returns `None` if the run passed.
     #[must_use]
     pub fn of(scenario: &str, ran: &Ran) -> Option<Finding> {
         let outcome = &ran.report.outcome;
@@ -108,20 +108,21 @@ impl Finding {
         })
     }
 
-    /// The shape of how its shrunk run came about.
+    /// Returns the fingerprint of the group's shrunk run, if there is one.
     #[must_use]
     pub fn fingerprint(&self) -> Option<Fingerprint> {
         self.shrunk.as_ref().and_then(|shrunk| shrunk.fingerprint)
     }
 
-    /// Whether it is bad news: not expected, and not known before.
+    /// Returns true if the failure is neither expected nor in the baseline.
     #[must_use]
     pub fn is_news(&self) -> bool {
         self.judgement != Judgement::AsExpected && !self.known
     }
 
-    /// Whether a run fails as the runs of this group did. A group that an earlier version or
-    /// earlier code has stored may lack the cause, or name another line in it.
+    /// Returns true if the run fails with this group's symptom. A group stored by an earlier
+    /// version may have no cause, and line numbers in the cause are ignored because the code may
+    /// have moved.
     #[must_use]
     pub fn is_shown_by(&self, ran: &Ran) -> bool {
         let Some(Symptom { signature, cause }) = ran.symptom() else { return false };
@@ -139,9 +140,9 @@ impl Finding {
     }
 }
 
-/// A name as a part of the name of a file: a slash becomes a dot, a space an underscore, and what
-/// is neither letter, digit nor hyphen the code of its bytes. So is a slash at the beginning: a dot
-/// there would hide the file.
+/// Escapes a name for use in a file name. A slash becomes a dot and a space becomes an underscore.
+/// Any other byte except ASCII letters, digits and hyphens is hex-encoded, as is a leading slash,
+/// because a leading dot would hide the file.
 fn plain(name: &str) -> String {
     let mut plain = String::new();
     for byte in name.bytes() {
@@ -155,17 +156,16 @@ fn plain(name: &str) -> String {
     plain
 }
 
-/// How long a part of the name of a file may be: with two of them, two hashes, an ending and what
-/// is put before it, a name stays below the 255 bytes that file systems allow.
+/// Maximum length of a file name component. Two components, two hashes, the extension and any
+/// prefix must fit in the 255 bytes that file systems allow.
 const PART_MAX: usize = 80;
 
-/// What the files of a group are called, without an ending. No two groups share it, and it says a
-/// cause by its hash alone.
+/// Returns a group's unique file name, without an extension. The cause is included only as a hash.
 fn stem(scenario: &str, signature: &str, cause: Option<&str>) -> String {
     let bounded = |name: &str| {
         let plain = plain(name);
         match plain.len() > PART_MAX {
-            // The end of a path says more than its beginning.
+            // Keep the end of the path, which is more informative than the start.
             true => format!("{}~{}", hashed(name), &plain[plain.len() - PART_MAX + 9..]),
             false => plain,
         }
@@ -174,33 +174,33 @@ fn stem(scenario: &str, signature: &str, cause: Option<&str>) -> String {
     format!("{}+{}{cause}", bounded(scenario), bounded(signature))
 }
 
-/// Eight hexadecimal digits.
+/// Hashes a string to eight hexadecimal digits.
 fn hashed(text: &str) -> String {
     let mut hasher = FixedHasher::new();
     hasher.write(text.as_bytes());
     format!("{:08x}", hasher.finish() as u32)
 }
 
-/// A run of a group, and how it is run again.
+/// A run from a failure group, with its repro.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
-    /// The run, as a group of one.
+    /// The run's failure, as a group containing only this run.
     pub finding: Finding,
-    /// What was run, and where that came from.
+    /// The plan of the run and its origin.
     pub repro: Arc<Repro>,
 }
 
-/// All groups of a sweep.
+/// All failure groups of a sweep.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Findings {
     groups: BTreeMap<Key, Group>,
     known: Known,
 }
 
-/// Scenario, signature, cause, and the shape of what it was shrunk to.
+/// Scenario, signature, cause and fingerprint.
 type Key = (String, String, Option<String>, Option<Fingerprint>);
 
-/// How many runs there were, and the shortest of them.
+/// The run count and the shortest runs of a failure group.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Group {
     runs: u64,
@@ -216,14 +216,14 @@ impl Group {
 }
 
 impl Findings {
-    /// No group yet; what the baseline has is known.
+    /// Creates an empty collection that treats the groups in the baseline as known.
     #[must_use]
     pub fn beside(known: Known) -> Findings {
         Findings { groups: BTreeMap::new(), known }
     }
 
-    /// Adds a group, or to one. The group as it is now with how its run is run again, if that is
-    /// a new or a shorter one.
+    /// Adds a finding to its group, creating the group if needed. If the run is now the group's
+    /// shortest, returns the updated group and the run's repro.
     pub fn add(
         &mut self,
         finding: Finding,
@@ -243,37 +243,37 @@ impl Findings {
         (place == 0).then(|| (group.finding(&self.known), repro))
     }
 
-    /// Groups that are bad news.
+    /// Returns the number of groups that are neither expected nor in the baseline.
     #[must_use]
     pub fn news(&self) -> u64 {
         let groups = self.groups.values().map(|group| group.finding(&self.known));
         groups.filter(Finding::is_news).count() as u64
     }
 
-    /// Whether a group of this kind is known, by the baseline or by whoever added it.
+    /// Returns true if the group is in the baseline or was already marked as known when it was
+    /// added.
     pub(super) fn knows(&self, finding: &Finding) -> bool {
         let group = self.groups.get(&finding.key(None)).and_then(|group| group.samples.first());
         group.is_some_and(|sample| sample.finding.known) || self.known.covers(finding)
     }
 
-    /// The baseline.
     pub(super) fn known(&self) -> &Known {
         &self.known
     }
 
-    /// How many groups there are.
+    /// Returns the number of groups.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.groups.len() as u64
     }
 
-    /// The groups, worst first.
+    /// Returns the groups, most severe first.
     #[must_use]
     pub fn ranked(&self) -> Vec<Finding> {
         self.sampled().into_iter().map(|(finding, _)| finding).collect()
     }
 
-    /// The groups, worst first, each with the shortest of its runs.
+    /// Returns the groups, most severe first, each with its shortest runs.
     #[must_use]
     pub fn sampled(&self) -> Vec<(Finding, Vec<Sample>)> {
         let sampled = |group: &Group| (group.finding(&self.known), group.samples.clone());
@@ -283,8 +283,8 @@ impl Findings {
     }
 }
 
-/// Worst first: broken promises before what could not be judged, what is known or expected last; of
-/// those that are alike, the one that most runs showed.
+/// Returns a sort key that puts violations first, then undecided runs, then expected and known
+/// failures. Ties go to the group with the most runs.
 pub(super) fn rank(finding: &Finding) -> impl Ord + use<> {
     let kind = match finding.judgement {
         Judgement::Violated | Judgement::Otherwise => 0,
@@ -323,7 +323,7 @@ pub(super) mod tests {
         let text =
             "format = 1\n[scenario]\nprotocol = \"p\"\nduration = \"1s\"\n[cluster]\nnodes = 1\n";
         let scenario = Document::parse("p.toml", text).and_then(|document| document.scenario());
-        let scenario = scenario.expect("it is a scenario");
+        let scenario = scenario.expect("the scenario is valid");
         let config = serde_json::Value::Null;
         Plan::new("a/b", 1, scenario, config, Vec::new(), Vec::new())
     }

@@ -1,7 +1,7 @@
-//! The folder that a sweep writes to.
+//! The output directory of a sweep.
 //!
-//! The invariant: every file in it is whole at every instant; of a sweep that was killed it holds
-//! all that was found, and the seeds that were in hand.
+//! Invariant: results are written atomically. If a sweep is killed, the directory holds all
+//! failures found so far and the seeds that were running.
 
 use super::summary::{SUMMARY_VERSION, State, Summary};
 use super::validate;
@@ -15,32 +15,32 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-/// What the summary's file is called.
 const SUMMARY: &str = "summary.json";
-/// How a file of a plan ends.
+/// File extension of a repro.
 const PLAN: &str = ".json";
-/// How the stem of a shrunk repro ends that an earlier sweep has left.
+/// Suffix added to the file stem of a shrunk repro left by an earlier sweep.
 pub const EARLIER: &str = "+earlier";
-/// How a file with the seed in hand ends.
+/// Extension of the file that records a thread's current seed.
 const IN_HAND: &str = ".seed";
-/// How a file ends that is not yet whole.
+/// Extension of a partially written file.
 const PART: &str = ".part";
 
-/// A folder that a sweep writes to, and nobody else meanwhile.
+/// A sweep's output directory, locked for exclusive use.
 #[derive(Debug)]
 pub struct Folder {
     path: PathBuf,
-    /// Locked until the process ends, however it does.
+    /// The lock file. The OS releases the lock when the process exits, even after a crash.
     _lock: File,
-    /// The first of the files that could not be kept, and why.
+    /// The first write error, including the file's path.
     failed: Mutex<Option<String>>,
 }
 
-/// Why a folder cannot be written or read. Nothing in it was changed by what failed.
+/// An error reading or writing an output directory. The failed operation left the directory
+/// unchanged.
 #[derive(Debug)]
 pub struct FolderError {
     path: PathBuf,
-    /// Line and column.
+    /// Line and column of a parse error.
     position: Option<(usize, usize)>,
     reason: String,
 }
@@ -72,29 +72,30 @@ fn failed(path: &Path) -> impl Fn(io::Error) -> FolderError {
     move |error| FolderError::new(&path, reason(&error))
 }
 
-/// What a sweep has left in its folder.
+/// The summary and repros that a sweep stored in its output directory.
 #[derive(Clone, Debug)]
 pub struct Remains {
-    /// What it said of itself last.
+    /// The last summary that the sweep wrote.
     pub summary: Summary,
-    /// The repros that it had kept, each with the stem of its file.
+    /// The stored repros, each with its file stem.
     pub repros: Vec<(String, Repro)>,
 }
 
-/// What a sweep that was killed has left.
+/// The state recovered from the output directory of a killed sweep.
 #[derive(Debug, Default)]
 pub struct Leftovers {
-    /// What it had found; nothing if it ended by itself.
+    /// The results of the killed sweep, or `None` if the previous sweep exited normally.
     pub remains: Option<Remains>,
-    /// The runs that were in hand.
+    /// The names of the runs that were in progress.
     pub in_hand: Vec<String>,
 }
 
 impl Folder {
-    /// A folder that is there afterwards, and is not written to by anybody else.
+    /// Creates the directory if needed and locks it for exclusive use.
     ///
     /// # Errors
-    /// It cannot be made or written to, or another sweep writes to it.
+    /// Returns an error if the directory cannot be created or written, or if another sweep holds
+    /// the lock.
     pub fn open(path: &Path) -> Result<Folder, FolderError> {
         fs::create_dir_all(path).map_err(failed(path))?;
         let file = File::create(path.join(".lock")).map_err(failed(path))?;
@@ -103,64 +104,64 @@ impl Folder {
                 Ok(Folder { path: path.to_path_buf(), _lock: file, failed: Mutex::new(None) })
             }
             Err(TryLockError::WouldBlock) => {
-                Err(FolderError::new(path, "another sweep is writing to it"))
+                Err(FolderError::new(path, "another sweep is writing to this directory"))
             }
             Err(TryLockError::Error(error)) => Err(failed(path)(error)),
         }
     }
 
-    /// Remembers that something could not be written, so that whoever writes can go on and tell
-    /// what was found.
+    /// Records the first write error, so that the caller can continue and still report its
+    /// findings.
     pub fn note(&self, written: Result<(), FolderError>) {
         if let Err(error) = written {
             lock(&self.failed).get_or_insert(error.to_string());
         }
     }
 
-    /// The first thing that could not be written, and why, if all was not.
+    /// Returns the first recorded write error, if any.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         lock(&self.failed).clone()
     }
 
-    /// Where a file of this name is.
+    /// Returns the path of the file `name` in this directory.
     #[must_use]
     pub fn place(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
-    /// The repro of a group's shortest run.
+    /// Reads the repro of a group's shortest run.
     ///
     /// # Errors
-    /// The file is not there, or is no repro.
+    /// Returns an error if the file is missing or is not a valid repro.
     pub fn read_repro(&self, stem: &str) -> Result<Repro, FolderError> {
         read_repro(&self.place(&format!("{stem}{PLAN}")))
     }
 
-    /// Where a thread keeps the seed in hand.
+    /// Returns the path of the file in which a thread records its current seed.
     #[must_use]
     pub fn seed_place(&self, thread: usize) -> PathBuf {
         self.place(&format!("in-hand-{thread}{IN_HAND}"))
     }
 
-    /// Writes a file, whole or not at all.
+    /// Writes a file atomically.
     ///
     /// # Errors
-    /// The host does not let us.
+    /// Returns an error if the file cannot be written or renamed.
     pub fn write(&self, name: &str, contents: &[u8]) -> Result<(), FolderError> {
         let (part, place) = (self.place(&format!(".{name}{PART}")), self.place(name));
         let written = fs::write(&part, contents).and_then(|()| fs::rename(&part, &place));
         written.map_err(failed(&place))
     }
 
-    /// Writes a repro. A shrunk one that an earlier sweep has left is put aside until there is
-    /// another.
+    /// Writes a repro. A shrunk repro from an earlier sweep is kept under another name until a new
+    /// shrunk repro replaces it.
     ///
     /// # Errors
-    /// The host does not let us.
+    /// Returns an error if a file cannot be written, renamed or removed.
     pub fn write_repro(&self, stem: &str, repro: &Repro) -> Result<(), FolderError> {
         let place = self.place(&format!("{stem}{PLAN}"));
-        // Whatever else is there is written over.
+        // Any existing file that is not a shrunk repro is overwritten.
         let is_shrunk = |repro: &Repro| repro.digest.is_some();
         if is_shrunk(repro) {
             self.remove_repro(&format!("{stem}{EARLIER}"))?;
@@ -171,10 +172,10 @@ impl Folder {
         self.write(&format!("{stem}{PLAN}"), repro.text().as_bytes())
     }
 
-    /// Removes a repro, if it is there.
+    /// Removes a repro if it exists.
     ///
     /// # Errors
-    /// The host does not let us.
+    /// Returns an error if the file exists but cannot be removed.
     pub fn remove_repro(&self, stem: &str) -> Result<(), FolderError> {
         let place = self.place(&format!("{stem}{PLAN}"));
         match fs::remove_file(&place) {
@@ -183,18 +184,18 @@ impl Folder {
         }
     }
 
-    /// Writes what the sweep says of itself.
+    /// Writes the sweep's summary to `summary.json`.
     ///
     /// # Errors
-    /// The host does not let us.
+    /// Returns an error if the file cannot be written.
     pub fn write_summary(&self, summary: &Summary) -> Result<(), FolderError> {
         self.write(SUMMARY, (crate::pretty(summary) + "\n").as_bytes())
     }
 
-    /// What a sweep has left that was killed; the remains that are of no use are removed.
+    /// Recovers the state of a killed sweep and removes its temporary files.
     ///
     /// # Errors
-    /// A file cannot be read, or is of another version.
+    /// Returns an error if a file cannot be read or has an unsupported version.
     pub fn leftovers(&self) -> Result<Leftovers, FolderError> {
         let killed =
             SummaryFile::read(&self.path)?.filter(|file| file.summary.state == State::Running);
@@ -215,16 +216,17 @@ impl Folder {
     }
 }
 
-/// What a sweep has left in a folder.
+/// Reads the summary and repros from a sweep's output directory.
 ///
 /// # Errors
-/// No sweep has written to it, or a file is missing, unreadable, invalid or of another version.
+/// Returns an error if the directory holds no sweep, or if a file is missing, unreadable, invalid
+/// or has an unsupported version.
 pub fn read_folder(path: &Path) -> Result<Remains, FolderError> {
     if !path.is_dir() {
-        return Err(FolderError::new(path, "no such folder"));
+        return Err(FolderError::new(path, "no such directory"));
     }
     let Some(file) = SummaryFile::read(path)? else {
-        return Err(FolderError::new(path, "not the folder of a sweep: it has no summary.json"));
+        return Err(FolderError::new(path, "not a sweep directory: it has no summary.json"));
     };
     file.load(path)
 }
@@ -247,7 +249,7 @@ impl SummaryFile {
         Ok(Some(SummaryFile { summary, text }))
     }
 
-    /// Reads the repros beside it, and checks that everything is consistent.
+    /// Reads the repros in the same directory and validates the summary against them.
     fn load(self, folder: &Path) -> Result<Remains, FolderError> {
         let remains = Remains { summary: self.summary, repros: repros(folder)? };
         validate::sweep(&remains).map_err(|Invalid { path, message }| FolderError {
@@ -263,7 +265,7 @@ fn parse_summary(text: &str) -> Result<Summary, ReproError> {
         serde_json::from_str(text).map_err(|error| ReproError::of("not JSON", &error))?;
     let problem = match value["version"].as_u64() {
         Some(version) if version == u64::from(SUMMARY_VERSION) => {
-            // From the text: a `Value` cannot hold the 128-bit sums.
+            // Parse the text again, because a `Value` cannot hold the 128-bit sums.
             let summary = serde_json::from_str(text);
             return summary.map_err(|error| ReproError::of("not a summary", &error));
         }
@@ -279,7 +281,7 @@ fn read_text(path: &Path) -> io::Result<String> {
     Ok(fs::read_to_string(path)?.trim_start_matches(BYTE_ORDER_MARK).to_string())
 }
 
-/// The repros in a folder, each with the stem of its file.
+/// Reads all repros in a directory, each with its file stem.
 fn repros(folder: &Path) -> Result<Vec<(String, Repro)>, FolderError> {
     let mut repros = Vec::new();
     for name in names(folder)? {
@@ -296,7 +298,6 @@ fn read_repro(place: &Path) -> Result<Repro, FolderError> {
     Repro::parse(&text).map_err(|error| FolderError::in_text(place, error))
 }
 
-/// The names of the files in a folder, sorted.
 fn names(folder: &Path) -> Result<Vec<String>, FolderError> {
     let entries = fs::read_dir(folder).map_err(failed(folder))?;
     let name = |entry: fs::DirEntry| entry.file_name().into_string().ok();

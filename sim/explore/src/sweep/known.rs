@@ -1,4 +1,4 @@
-//! What is known of a sweep before it: groups that are not to fail it.
+//! The baseline of a sweep: known failure groups that do not fail the sweep.
 
 use super::Finding;
 use crate::fingerprint::Fingerprint;
@@ -6,30 +6,30 @@ use crate::symptom::lasting;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// A group that is known.
+/// A known failure group in a baseline.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct KnownGroup {
-    /// What the user calls the scenario.
+    /// The scenario name as given by the user.
     pub scenario: String,
-    /// The property and its reason code.
+    /// The violated property and its reason code.
     pub signature: String,
-    /// Where the code panicked and with which words, or which limit was reached; absent: whatever
-    /// the cause.
+    /// The panic message and location, or the limit that was reached. `None` matches any cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// The shape of how its shrunk run came about; absent: whatever shape.
+    /// The fingerprint of the shrunk run. `None` matches any fingerprint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<Fingerprint>,
 }
 
-/// All groups that are known.
+/// The set of known failure groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Known(BTreeSet<KnownGroup>);
 
 impl Known {
-    /// Whether a group is known. One that was not shrunk has every shape that it might have.
+    /// Returns true if the baseline contains the group. A group that has not been shrunk matches
+    /// any fingerprint.
     #[must_use]
     pub fn covers(&self, finding: &Finding) -> bool {
         let shape = finding.fingerprint();
@@ -37,7 +37,7 @@ impl Known {
         same.any(|known| shape.is_none() || known.fingerprint.is_none_or(|one| Some(one) == shape))
     }
 
-    /// The fingerprints that are known for a group's scenario, signature and cause.
+    /// Returns the baseline's fingerprints for the group's scenario, signature and cause.
     pub(super) fn fingerprints(&self, finding: &Finding) -> BTreeSet<Fingerprint> {
         self.with_symptom_of(finding).filter_map(|known| known.fingerprint).collect()
     }
@@ -51,7 +51,7 @@ impl Known {
         })
     }
 
-    /// Adds a group, as it is.
+    /// Adds a failure group to the baseline.
     pub fn add(&mut self, finding: &Finding) {
         self.0.insert(KnownGroup {
             scenario: finding.scenario.clone(),

@@ -1,7 +1,7 @@
-//! Many runs on several threads: which there are, and what came of them.
+//! Sweeps: executes many runs on several threads and collects their results.
 //!
-//! The invariant: a run and its number decide what is run; how many threads there are, and which
-//! of them is first, decides nothing. Memory grows with what was found, not with the runs.
+//! Invariant: a run's index determines its plan, regardless of the number of threads or their
+//! scheduling. Memory grows with the number of findings, not with the number of runs.
 
 mod divide;
 mod findings;
@@ -30,18 +30,19 @@ pub(crate) use strategy::States;
 use crate::repro::Origin;
 use squall_engine::subject::Planner;
 
-/// One scenario of a sweep, or one cell of its grid.
+/// A scenario of a sweep, or a single cell of the scenario's grid.
 pub struct Lane<'a> {
-    /// What the user calls the scenario.
+    /// The scenario name as given by the user.
     pub called: String,
-    /// The keys that the grid has set, with their values.
+    /// The keys and values of the grid cell.
     pub cell: Vec<(String, String)>,
-    /// Plans for it.
+    /// The planner that generates this variant's plans.
     pub planner: Planner<'a>,
 }
 
 impl Lane<'_> {
-    /// Where the plan of a seed of it comes from; `sets` is what the user has set.
+    /// Returns the origin of this variant's plan for `seed`. `sets` holds the user's `key=value`
+    /// overrides.
     #[must_use]
     pub fn origin(&self, seed: u64, sets: &[String]) -> Origin {
         let cell = self.cell.iter().map(|(key, value)| format!("{key}={value}"));

@@ -1,4 +1,5 @@
-//! Shrinks one run of a group, and compares it with the fingerprints of version 0.1.0.
+//! Shrinks a run of a failure group and looks it up in the baseline using the fingerprint format of
+//! version 0.1.0.
 
 use super::Sample;
 use crate::fingerprint::Fingerprint;
@@ -11,15 +12,15 @@ use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
 use std::collections::BTreeSet;
 
-/// A run of a group after shrinking.
+/// A run of a failure group after shrinking.
 pub(super) struct ShrunkSample {
     pub(super) shrunk: Shrunk,
-    /// Whether the baseline has it under a fingerprint of version 0.1.0.
+    /// Whether the baseline contains this run under a version 0.1.0 fingerprint.
     pub(super) has_legacy_entry: bool,
 }
 
-/// Shrinks a run; `known` are the baseline's fingerprints for its symptom. Returns `None` if the
-/// run no longer fails as it did.
+/// Shrinks a run, or returns `None` if it no longer reproduces its failure. `known` holds the
+/// baseline's fingerprints for the run's symptom.
 pub(super) fn shrink_sample(
     subject: &dyn Subject,
     Sample { finding, repro }: &Sample,

@@ -1,6 +1,6 @@
-//! The runs of a sweep, numbered.
+//! Enumerates the runs of a sweep and divides them into shards.
 //!
-//! The invariant: shards have no run in common and together all of them, however many there are.
+//! Invariant: for any shard count, the shards are disjoint and together cover all runs.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -8,7 +8,7 @@ use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-/// A part of a sweep that one of several machines does: `2/8` is the second of eight.
+/// The share of a sweep that runs on one machine: `2/8` is the second of eight shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "(u64, u64)", into = "(u64, u64)")]
 pub struct Shard {
@@ -17,13 +17,14 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// The whole.
+    /// The single shard of an unsharded sweep.
     pub const WHOLE: Shard = Shard { index: 1, count: NonZeroU64::MIN };
 
-    /// The `index`-th, from 1, of `count` parts.
+    /// Creates shard number `index` (1-based) out of `count`.
     ///
     /// # Errors
-    /// There is no such part, in words that follow what the user wrote.
+    /// Returns an error if `index` is not in `1..=count`. The message is meant to be printed after
+    /// the user's input.
     pub fn new(index: u64, count: u64) -> Result<Shard, String> {
         match NonZeroU64::new(count) {
             None => Err("the number of shards must be at least 1".to_string()),
@@ -32,13 +33,13 @@ impl Shard {
         }
     }
 
-    /// Which part, from 1.
+    /// Returns the 1-based index of this shard.
     #[must_use]
     pub fn index(self) -> u64 {
         self.index
     }
 
-    /// How many parts there are.
+    /// Returns the total number of shards.
     #[must_use]
     pub fn count(self) -> u64 {
         self.count.get()
@@ -78,30 +79,31 @@ impl From<Shard> for (u64, u64) {
     }
 }
 
-/// One run of a sweep.
+/// A single run of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Task {
-    /// Its number in this shard, from 0.
+    /// The 0-based index of the run within its shard.
     pub number: u64,
-    /// Which of the lanes.
+    /// The index of the scenario variant.
     pub lane: usize,
-    /// The seed.
+    /// The seed of the run.
     pub seed: u64,
 }
 
-/// All runs of a sweep: every seed with every lane, lanes in turn.
+/// All runs of a sweep: every combination of seed and scenario variant, ordered by seed and then by
+/// variant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Space {
-    /// How many lanes there are.
+    /// Number of scenario variants.
     pub lanes: usize,
-    /// The seeds of all shards together.
+    /// The seed range across all shards.
     pub seeds: RangeInclusive<u64>,
-    /// The part of them that is run.
+    /// The shard to run.
     pub shard: Shard,
 }
 
 impl Space {
-    /// How many runs there are; more than can be counted is the greatest number.
+    /// Returns the number of runs in the shard, saturating at `u64::MAX`.
     #[must_use]
     pub fn runs(&self) -> u64 {
         let (first, last) = (*self.seeds.start(), *self.seeds.end());
@@ -114,7 +116,7 @@ impl Space {
         seeds.saturating_mul(self.lanes as u64)
     }
 
-    /// The run with this number; none behind the last.
+    /// Returns the run with the given index, or `None` if the index is out of range.
     #[must_use]
     pub fn task(&self, number: u64) -> Option<Task> {
         if number >= self.runs() {

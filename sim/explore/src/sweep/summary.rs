@@ -1,82 +1,82 @@
-//! What a sweep leaves behind of itself, as data.
+//! The format of `summary.json`, which records the results of a sweep.
 
 use super::{Finding, Shard};
 use crate::Tally;
 use serde::{Deserialize, Serialize};
 
-/// The version of the format.
+/// The current version of the summary format.
 pub const SUMMARY_VERSION: u32 = 2;
 
-/// A sweep and what came of it.
+/// The parameters and results of a sweep.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Summary {
-    /// [`SUMMARY_VERSION`].
+    /// The format version, always [`SUMMARY_VERSION`].
     pub version: u32,
-    /// `sweep`.
+    /// The file type, always `sweep`.
     pub kind: String,
-    /// The version of squall that wrote it.
+    /// The version of squall that wrote the summary.
     pub squall: String,
-    /// How far it came.
+    /// Whether the sweep is running, was interrupted or has finished.
     pub state: State,
-    /// What was to be run.
+    /// The seeds, strategy and overrides of the sweep.
     pub swept: Swept,
-    /// The parts of it that were run, of those the sweep is divided into.
+    /// The shards that this summary covers.
     pub shards: Vec<Shard>,
-    /// How many runs have ended.
+    /// Number of completed runs.
     pub runs: u64,
-    /// What came of each scenario, or cell of a grid.
+    /// The results for each scenario or grid cell.
     pub lanes: Vec<LaneSummary>,
-    /// What was found, worst first.
+    /// The failure groups, most severe first.
     pub groups: Vec<Finding>,
-    /// How many runs were to be shrunk when the time for that was up.
+    /// Number of runs that were still waiting to be shrunk when the time limit expired.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub unshrunk: u64,
-    /// The exit code.
+    /// The exit code of the sweep.
     pub exit: u8,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "the form that serde asks for")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// How far a sweep came.
+/// The completion status of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// It goes on, or was ended from outside.
+    /// The sweep is still running, or its process was killed.
     Running,
-    /// Somebody stopped it.
+    /// The user interrupted the sweep.
     Interrupted,
-    /// It did all that it was told to do.
+    /// The sweep completed all requested work.
     Finished,
 }
 
-/// What was to be run, whatever the shard.
+/// The parameters of a sweep, which are the same for all shards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Swept {
-    /// The first seed.
+    /// The first seed of the range.
     #[serde(with = "crate::decimal")]
     pub first_seed: u64,
-    /// The last seed.
+    /// The last seed of the range, inclusive.
     #[serde(with = "crate::decimal")]
     pub last_seed: u64,
-    /// How the runs were decided.
+    /// The name of the search strategy.
     pub strategy: String,
-    /// What was set.
+    /// The user's `key=value` overrides.
     pub sets: Vec<String>,
 }
 
-/// One scenario, or cell of its grid, and what came of its runs.
+/// The results of a single scenario or grid cell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LaneSummary {
-    /// What the user calls the scenario.
+    /// The scenario name as given by the user.
     pub scenario: String,
-    /// The keys that the grid has set, with their values.
+    /// The keys and values of the grid cell.
     pub cell: Vec<(String, String)>,
-    /// What came of it.
+    /// The aggregated results of the runs.
     pub tally: Tally,
 }

@@ -1,7 +1,7 @@
-//! Checks that a sweep's summary is consistent, in itself and with the repros beside it.
+//! Checks that a sweep's summary is internally consistent and matches the repros in its directory.
 //!
-//! Merging adds up counts and takes its verdict from the groups, so a summary that has lost a group
-//! must not be read as one that passed.
+//! Merging sums the counts and derives the verdict from the failure groups, so a summary with a
+//! missing group must be rejected rather than treated as a pass.
 
 use super::{LaneSummary, Remains, State, Summary};
 use crate::json::{Invalid, JsonPath};
@@ -9,11 +9,12 @@ use crate::{Judgement, Tally};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The largest count: far beyond any sweep, and small enough to add up thousands of them.
+/// Upper limit on a count: far beyond any real sweep, yet small enough to sum thousands of counts
+/// without overflow.
 const COUNT_MAX: u64 = 1 << 50;
-/// The longest wall time, 36 years.
+/// Upper limit on wall time, about 36 years.
 const WALL_NS_MAX: u64 = 1 << 60;
-/// The last bucket of a distribution of 64-bit samples.
+/// The highest bucket index in a distribution of 64-bit samples.
 const BUCKET_MAX: u64 = 3_775;
 
 pub(super) fn sweep(remains: &Remains) -> Result<(), Invalid> {
@@ -22,7 +23,7 @@ pub(super) fn sweep(remains: &Remains) -> Result<(), Invalid> {
     for (index, lane) in summary.lanes.iter().enumerate() {
         let path = JsonPath::parse("lanes").join(index).join("tally");
         tally(&lane.tally, &path)?;
-        // A summary that was written during the sweep may be ahead of its groups.
+        // A summary written during the sweep may count failures that have no group yet.
         if summary.state != State::Running {
             failures_have_groups(summary, lane, &path)?;
         }
@@ -64,9 +65,10 @@ fn tally(tally: &Tally, path: &JsonPath) -> Result<(), Invalid> {
         let expected = "`min` and the mean to be at most `max`";
         return Err(Invalid::new(path.join("latency"), expected, "more"));
     }
-    // As JSON, so that a new counter needs no line here. The sum may be too large for a `Value`.
-    let text = serde_json::to_string(tally).expect("a tally is plain data");
-    let mut value: Value = serde_json::from_str(&text).expect("it was just written");
+    // Validate the tally as JSON, so that new counters are covered automatically. Serialize to text
+    // first, because the sum may be too large for a `Value`.
+    let text = serde_json::to_string(tally).expect("a tally is always serializable");
+    let mut value: Value = serde_json::from_str(&text).expect("serialized JSON is valid");
     for bucket in value["latency"]["buckets"].as_object().iter().flat_map(|all| all.keys()) {
         let path = path.join("latency").join("buckets").join(bucket);
         at_most(bucket.parse().unwrap_or(u64::MAX), BUCKET_MAX, path)?;
@@ -85,7 +87,7 @@ fn tally(tally: &Tally, path: &JsonPath) -> Result<(), Invalid> {
     at_most(tally.as_expected, failed, path.join("as_expected"))
 }
 
-/// Checks every number in `value` as a count.
+/// Checks that every number in `value` is at most `COUNT_MAX`.
 fn counts(value: &Value, path: &JsonPath) -> Result<(), Invalid> {
     match value {
         Value::Object(fields) => {
@@ -123,9 +125,9 @@ fn groups(Remains { summary, repros }: &Remains) -> Result<(), Invalid> {
             return Err(Invalid::new(path.join("judgement"), "a failure", "a run that passed"));
         }
         let stem = &group.stem;
-        // The groups of a killed sweep are rebuilt from whatever repros it had written.
+        // The groups of a killed sweep are rebuilt from its repros, so a repro may be missing.
         if summary.state != State::Running && !repros.iter().any(|(other, _)| other == stem) {
-            let expected = format!("the repro {stem}.json beside this file");
+            let expected = format!("the repro {stem}.json in the same directory");
             return Err(Invalid::new(path.join("stem"), expected, "none"));
         }
     }

@@ -1,4 +1,5 @@
-//! Work that must be done even if the process ends without unwinding: after a hang or a signal.
+//! Cleanup actions that must run even if the process exits without unwinding, after a hang or a
+//! signal.
 
 use crate::threads::lock;
 use std::collections::BTreeMap;
@@ -10,7 +11,7 @@ type Action = Box<dyn FnOnce() + Send>;
 static ACTIONS: Mutex<BTreeMap<u64, Action>> = Mutex::new(BTreeMap::new());
 static SIGNALS_HANDLED: AtomicBool = AtomicBool::new(false);
 
-/// Cancels a deferred action when it is dropped.
+/// A guard that cancels its deferred action when dropped.
 #[derive(Debug)]
 #[must_use = "dropping the guard cancels the action"]
 pub struct Guard(u64);
@@ -21,7 +22,7 @@ impl Drop for Guard {
     }
 }
 
-/// Registers an action for [`run`]. It does not run if the guard is dropped first.
+/// Registers an action to be executed by [`run`]. Dropping the returned guard cancels the action.
 pub fn defer(action: impl FnOnce() + Send + 'static) -> Guard {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let id = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -29,9 +30,9 @@ pub fn defer(action: impl FnOnce() + Send + 'static) -> Guard {
     Guard(id)
 }
 
-/// Runs the deferred actions, newest first. The caller must then end the process: a thread that
-/// calls [`defer`] or drops a [`Guard`] blocks for ever, so that it cannot report a run that an
-/// action has aborted.
+/// Runs the deferred actions, newest first. The caller must then exit the process. Any thread that
+/// later calls [`defer`] or drops a [`Guard`] blocks forever, which prevents it from reporting a
+/// run that an action has aborted.
 pub fn run() {
     let mut actions = lock(&ACTIONS);
     while let Some((_, action)) = actions.pop_last() {
@@ -40,13 +41,13 @@ pub fn run() {
     std::mem::forget(actions);
 }
 
-/// Declares whether the caller handles SIGINT and SIGTERM itself, as the replay does while it has
-/// the terminal. Otherwise the command line ends the process on these signals.
+/// Sets whether the caller handles SIGINT and SIGTERM itself, as the replay does while it controls
+/// the terminal. Otherwise the CLI exits on these signals.
 pub fn set_signals_handled(handled: bool) {
     SIGNALS_HANDLED.store(handled, Ordering::Relaxed);
 }
 
-/// The last value given to [`set_signals_handled`].
+/// Returns the last value passed to [`set_signals_handled`].
 #[must_use]
 pub fn signals_handled() -> bool {
     SIGNALS_HANDLED.load(Ordering::Relaxed)

@@ -1,7 +1,8 @@
-//! One run for every disk effect and send of a node, with a crash just before it.
+//! Crash-point enumeration: one run for each disk effect and send of a node, with a crash just
+//! before that step.
 //!
-//! The invariant: up to its crash a run is the run without it, so a step at which no crash strikes
-//! is behind the last.
+//! Invariant: a run is identical to the crash-free run until the crash. If the crash is never
+//! injected, the step is therefore past the node's last step.
 
 use super::{Lesson, Strategy, Task};
 use crate::sweep::Lane;
@@ -11,47 +12,48 @@ use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::fault::{Crash, Fault, Target};
 use squall_engine::units::{Span, SpanRange};
 
-/// What plans call the crash.
+/// Name of the crash fault in generated plans.
 const NAME: &str = "crash-point";
-/// How many steps are tried at once.
+/// Number of steps tried per generation.
 const AT_ONCE: u64 = 64;
 
-/// Crashes of some nodes, one after another.
+/// A strategy that crashes each of the given nodes at every step, one node after another.
 pub struct CrashPoints {
     seed: u64,
     nodes: Vec<String>,
     down: Span,
-    /// The node in hand, the run that tried its first step, and what was learnt.
+    /// Index of the node whose steps are currently being tried.
     node: usize,
     first: u64,
     points: Vec<Point>,
 }
 
-/// A step of a node, and what came of a crash before it.
+/// The result of crashing a node just before one of its steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Point {
-    /// The node.
+    /// The name of the crashed node.
     pub node: String,
-    /// Which disk effect or send of it, from 1.
+    /// The 1-based index of the disk effect or send that the crash preceded.
     pub step: u64,
-    /// When that was, in nanoseconds.
+    /// The simulated time of the crash, in nanoseconds.
     pub at_ns: u64,
-    /// Why the crash did not strike, if it was skipped.
+    /// The reason why the crash was skipped, if it was not injected.
     pub skipped: Option<String>,
-    /// What came of the run.
+    /// The verdict of the run.
     pub judgement: Judgement,
-    /// In what way it went wrong, if it did.
+    /// The failure signature, if the run failed.
     pub signature: Option<String>,
 }
 
 impl CrashPoints {
-    /// Crashes of these nodes under a seed, each down for so long.
+    /// Creates a strategy that crashes `nodes` in runs with the given seed. Each crashed node stays
+    /// down for `down`.
     #[must_use]
     pub fn new(seed: u64, nodes: Vec<String>, down: Span) -> CrashPoints {
         CrashPoints { seed, nodes, down, node: 0, first: 0, points: Vec::new() }
     }
 
-    /// What was learnt, by node and step.
+    /// Returns the results so far, ordered by node and step.
     #[must_use]
     pub fn points(&self) -> &[Point] {
         &self.points

@@ -1,7 +1,7 @@
-//! Plans that went through new states, changed a little and run again.
+//! Coverage-guided search: mutates and reruns plans that reached new states.
 //!
-//! The invariant: runs of one generation learn nothing from each other, and a generation is learnt
-//! from in the order of its runs.
+//! Invariant: runs within a generation do not influence each other, and their feedback is applied
+//! in run order.
 
 use super::{GENERATION, Lesson, Strategy, Task};
 use crate::sweep::Lane;
@@ -12,21 +12,21 @@ use squall_engine::stream::{Stream, StreamKind};
 use squall_engine::units::{Span, SpanRange};
 use std::collections::BTreeSet;
 
-/// The most plans that are kept of a lane.
+/// Maximum number of plans in the corpus of a scenario variant.
 const KEPT_MAX: usize = 256;
-/// The most states that are remembered of a lane.
+/// Maximum number of states remembered per scenario variant.
 const SEEN_MAX: usize = 1_000_000;
-/// One run in so many has a plan that nothing was learnt for.
+/// On average, one in this many runs uses a fresh plan instead of a mutated plan.
 const FRESH: u64 = 4;
 
-/// What has been learnt of each lane.
+/// The coverage-guided strategy, with one corpus per scenario variant.
 pub(super) struct Guided(Vec<Learnt>);
 
-/// What has been learnt of a lane.
+/// The visited states and the interesting plans of a scenario variant.
 #[derive(Clone, Default)]
 struct Learnt {
     seen: BTreeSet<u64>,
-    /// Plans that went through states that were new, the latest last.
+    /// Plans that reached new states, oldest first.
     kept: Vec<Plan>,
 }
 
@@ -44,7 +44,8 @@ impl Strategy for Guided {
         if kept.is_empty() || stream.below(FRESH) == 0 {
             return Ok(Some(fresh));
         }
-        // Of two, the later one: what was found last has been tried least.
+        // Take the larger of two random indices to favour recent plans, which have been mutated
+        // least.
         let index = stream.below(kept.len() as u64).max(stream.below(kept.len() as u64));
         let changed = changed(&kept[index as usize], &fresh, &mut stream);
         let possible = lane.planner.subject().check(&changed.name, &changed).is_ok();
@@ -76,7 +77,7 @@ impl Strategy for Guided {
     }
 }
 
-/// A plan changed in one or two ways; `fresh` is one that nothing was learnt for.
+/// Applies one or two random mutations to `plan`, taking new seeds and faults from `fresh`.
 fn changed(plan: &Plan, fresh: &Plan, stream: &mut Stream) -> Plan {
     let mut changed = plan.clone();
     for _ in 0..=stream.below(2) {
@@ -94,21 +95,21 @@ fn changed(plan: &Plan, fresh: &Plan, stream: &mut Stream) -> Plan {
     changed
 }
 
-/// One fault begins up to twice as late, or as early.
+/// Scales the start time of a random fault by a factor between 0.5 and 2.
 fn move_fault(plan: &mut Plan, stream: &mut Stream) {
     let factor = 50 + stream.below(151);
     let fault = any_fault(plan, stream);
     fault.at = fault.at.map(|at| times(at, factor));
 }
 
-/// One fault lasts up to twice as long, or half.
+/// Scales the duration of a random fault by a factor between 0.5 and 2.
 fn stretch_fault(plan: &mut Plan, stream: &mut Stream) {
     let factor = 50 + stream.below(151);
     let fault = any_fault(plan, stream);
     fault.lasts = fault.lasts.map(|lasts| times(lasts, factor));
 }
 
-/// Up to three faults of another plan come in addition.
+/// Copies up to three random faults from `fresh` into `plan`.
 fn borrow_faults(plan: &mut Plan, fresh: &Plan, stream: &mut Stream) {
     for _ in 0..=stream.below(3) {
         let Some(last) = (fresh.faults.len() as u64).checked_sub(1) else { return };

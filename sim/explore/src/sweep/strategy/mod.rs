@@ -1,7 +1,7 @@
-//! Ways of deciding what the runs of a sweep are.
+//! Search strategies, which generate the plans of a sweep.
 //!
-//! The invariant: a plan depends on its run's number and on what the runs of earlier generations
-//! showed, taken in the order of their numbers; never on how many threads there are.
+//! Invariant: a plan depends only on the index of its run and on the feedback from earlier
+//! generations, applied in run order. It never depends on the number of threads.
 
 mod crash_points;
 mod guided;
@@ -21,72 +21,74 @@ use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::Planner;
 
-/// How many runs guided strategies plan before they learn from any of them.
+/// Number of runs that a guided strategy plans between two rounds of feedback.
 const GENERATION: u64 = 256;
 
-/// Decides what the runs of a sweep are.
+/// Generates the plans of a sweep.
 pub trait Strategy: Send + Sync {
-    /// The plan of a run; nothing if there is none with this number.
+    /// Returns the plan for a task, or `None` if the strategy has no run for the task.
     ///
     /// # Errors
-    /// What `[vary]` drew together is not possible.
+    /// Returns an error if the values sampled from `[vary]` form an invalid scenario.
     fn plan(&self, lane: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError>;
 
-    /// How many runs are planned before anything is learnt from them; absent: nothing is.
+    /// Returns the number of runs per generation, or `None` if the strategy uses no feedback.
     fn generation(&self) -> Option<u64> {
         None
     }
 
-    /// Whether the states that a run goes through are wanted.
+    /// Returns true if the abstract states visited by the task's run should be recorded.
     fn watches(&self, _: Task) -> bool {
         false
     }
 
-    /// What is kept of a run until its generation is over.
+    /// Extracts the feedback of a run, which is stored until the end of its generation.
     fn lesson(&self, task: Task, ran: &Ran, states: Vec<u64>) -> Lesson {
         Lesson { task, plan: ran.plan.clone(), states, point: None }
     }
 
-    /// Learns from a generation, in the order of the runs. Whether there is to be another.
+    /// Applies the feedback of a generation, sorted in run order. Returns true if another
+    /// generation should follow.
     fn learn(&mut self, _: Vec<Lesson>) -> bool {
         true
     }
 }
 
-/// What a run shows.
+/// The information from a finished run that a strategy learns from.
 #[derive(Clone, Debug)]
 pub struct Lesson {
-    /// The run.
+    /// The task that was run.
     pub task: Task,
-    /// What was run.
+    /// The plan that was run.
     pub plan: Plan,
-    /// The abstract states that it went through.
+    /// Hashes of the abstract states that the run visited.
     pub states: Vec<u64>,
-    /// What came of a crash.
+    /// The result of the injected crash, if the strategy is [`CrashPoints`].
     pub point: Option<Point>,
 }
 
-/// The strategies by name.
+/// The search strategies that users can select by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Seeds as they are.
+    /// Runs the scenario unmodified for each seed.
     Uniform,
-    /// Each seed switches a random part of the chaos on, at rates of its own.
+    /// Enables a random subset of the chaos faults for each seed, at random rates.
     Swarm,
-    /// Links have priorities, and some messages make theirs the lowest.
+    /// Probabilistic concurrency testing: links get random priorities, and randomly chosen messages
+    /// demote their link to the lowest priority.
     Pct,
-    /// Plans that went through new states are changed a little and run again.
+    /// Mutates and reruns plans that reached new states.
     Guided,
-    /// The others, in turn.
+    /// Alternates between the other strategies.
     Portfolio,
 }
 
 impl Kind {
-    /// All strategies.
+    /// All search strategies.
     pub const ALL: [Kind; 5] =
         [Kind::Uniform, Kind::Swarm, Kind::Pct, Kind::Guided, Kind::Portfolio];
 
-    /// What users call it.
+    /// Returns the strategy's name on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -98,7 +100,7 @@ impl Kind {
         }
     }
 
-    /// Whether later runs depend on what earlier ones showed.
+    /// Returns true if later runs depend on the results of earlier runs.
     #[must_use]
     pub fn learns(self) -> bool {
         match self {
@@ -107,10 +109,10 @@ impl Kind {
         }
     }
 
-    /// The strategy for these lanes.
+    /// Creates the strategy for the given scenario variants.
     ///
     /// # Errors
-    /// A scenario is not possible with what the strategy needs.
+    /// Returns an error if a scenario is invalid with the settings that the strategy requires.
     pub fn strategy<'a>(self, lanes: &[Lane<'a>]) -> Result<Box<dyn Strategy + 'a>, ScenarioError> {
         Ok(match self {
             Kind::Uniform => Box::new(Uniform),
@@ -122,7 +124,7 @@ impl Kind {
     }
 }
 
-/// Seeds as they are.
+/// The strategy that runs the scenario unmodified for each seed.
 pub(super) struct Uniform;
 
 impl Strategy for Uniform {
@@ -131,8 +133,8 @@ impl Strategy for Uniform {
     }
 }
 
-/// Each seed switches a random part of the chaos on (Groce, Zhang, Eide, Chen and Regehr, ISSTA
-/// 2012).
+/// Swarm testing: each seed enables a random subset of the chaos faults (Groce, Zhang, Eide, Chen
+/// and Regehr, ISSTA 2012).
 struct Swarm<'a>(Vec<Planner<'a>>);
 
 impl<'a> Swarm<'a> {

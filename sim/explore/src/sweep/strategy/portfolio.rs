@@ -1,11 +1,11 @@
-//! The other strategies in turn.
+//! The portfolio strategy, which alternates between the other strategies by seed.
 
 use super::{Guided, Lesson, Prioritised, Strategy, Swarm, Task, Uniform};
 use crate::sweep::Lane;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 
-/// The others, the one that learns last.
+/// Rotates through the uniform, swarm, PCT and guided strategies.
 pub(super) struct Portfolio<'a> {
     others: [Box<dyn Strategy + 'a>; 3],
     guided: Guided,
@@ -18,7 +18,8 @@ impl<'a> Portfolio<'a> {
         Ok(Portfolio { others, guided: Guided::new(lanes.len()) })
     }
 
-    /// Whose turn a run is; the one that learns if nobody else's.
+    /// Returns the unguided strategy assigned to a task, or `None` if the task belongs to the
+    /// guided strategy.
     fn turn(&self, task: Task) -> Option<&dyn Strategy> {
         self.others.get((task.seed % 4) as usize).map(|strategy| &**strategy as &dyn Strategy)
     }

@@ -1,9 +1,9 @@
-//! Priorities of links, after the priorities that probabilistic concurrency testing gives to chains
-//! of messages (Ozkan, Majumdar, Niksic, Befrouei and Weissenbacher, OOPSLA 2018).
+//! Random link priorities, modelled on the priorities that probabilistic concurrency testing (PCT)
+//! gives to message chains (Ozkan, Majumdar, Niksic, Befrouei and Weissenbacher, OOPSLA 2018).
 //!
-//! All that is drawn stands in the plan, so that it is run again as it was. Here a chain is what
-//! travels on one link, and a low priority is a long wait, since timers never leave a run without
-//! something to do; so the bound that the paper proves does not carry over.
+//! All random choices are stored in the plan, so runs are reproducible. Here a chain is the traffic
+//! on one link, and low priority means a long delay, because pending timers mean that a run is
+//! never idle. The probability bound proved in the paper therefore does not apply.
 
 use super::{Strategy, Task};
 use crate::sweep::Lane;
@@ -14,14 +14,14 @@ use squall_engine::stream::{Stream, StreamKind};
 use squall_engine::units::Span;
 use std::num::NonZeroU64;
 
-/// The most messages that make their link the slowest.
+/// Maximum number of messages that demote their link to the lowest priority.
 const CHANGES_MAX: u64 = 4;
-/// Those are among the first 2 to the power of this.
+/// Demoting messages are chosen among the first `2^MESSAGES_LOG_MAX` messages.
 const MESSAGES_LOG_MAX: u64 = 16;
-/// The lowest priority waits a millisecond, times 2 to the power of a number below this.
+/// The lowest priority delays messages by `2^k` ms, where `k` is less than this bound.
 const HOLD_LOG_MAX: u64 = 10;
 
-/// Seeds as they are, and priorities that each draws.
+/// The PCT strategy, which adds random link priorities to the plan of each seed.
 pub(super) struct Prioritised;
 
 impl Strategy for Prioritised {

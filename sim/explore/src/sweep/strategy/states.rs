@@ -1,8 +1,8 @@
-//! The abstract states that a run goes through: what its nodes show at rest, without names and
-//! numbers.
+//! Records the abstract states that a run visits. An abstract state consists of the views of the
+//! nodes at rest, without node names or exact field values.
 //!
-//! The invariant: two clusters whose nodes show the same but for who they are, and for by how much
-//! their numbers differ, are in the same state.
+//! Invariant: two clusters are in the same abstract state if their views differ only in node
+//! identity and in the distances between field values.
 
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::Event;
@@ -11,10 +11,10 @@ use squall_engine::view::View;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
-/// The most states that are kept of one run.
+/// Maximum number of states recorded per run.
 const STATES_MAX: usize = 10_000;
 
-/// Reads a run and keeps its states.
+/// A trace reader that collects the abstract states of a run.
 #[derive(Default)]
 pub(crate) struct States {
     views: Vec<Option<View>>,
@@ -22,7 +22,7 @@ pub(crate) struct States {
 }
 
 impl States {
-    /// The states, sorted.
+    /// Returns the hashes of the visited states in sorted order.
     pub(crate) fn seen(self) -> Vec<u64> {
         self.seen.into_iter().collect()
     }
@@ -39,7 +39,7 @@ impl Reader for States {
             self.views.resize(node.index() + 1, None);
         }
         let view = scene.view(node);
-        // A node that is busy still shows what it showed; one that is down shows nothing.
+        // A busy node keeps its previous view, and a crashed node has no view.
         if view == self.views[node.index()] || self.seen.len() >= STATES_MAX {
             return;
         }
@@ -48,7 +48,8 @@ impl Reader for States {
     }
 }
 
-/// Roles, and of each field where a node stands among the others that show it.
+/// Hashes each node's role and the rank of each of its field values among all nodes, ignoring the
+/// order of the nodes.
 fn abstracted(views: &[Option<View>]) -> u64 {
     let mut nodes: Vec<u64> = views.iter().map(|view| one(view.as_ref(), views)).collect();
     nodes.sort();
@@ -62,7 +63,7 @@ fn one(view: Option<&View>, views: &[Option<View>]) -> u64 {
     hashed(&(view.shown_role(), ranks))
 }
 
-/// How many different values of a field stand below this one.
+/// Returns the number of distinct values of field `name` that are less than `value`.
 fn rank(name: &str, value: &str, views: &[Option<View>]) -> usize {
     let order = |value: &str| (value.parse::<f64>().map_or(u64::MAX, f64_order), value.to_string());
     let mine = order(value);
@@ -72,7 +73,7 @@ fn rank(name: &str, value: &str, views: &[Option<View>]) -> usize {
     below.len()
 }
 
-/// Numbers that are not negative, in their order.
+/// Maps a float to an integer with the same ordering. Negative numbers are treated as zero.
 fn f64_order(number: f64) -> u64 {
     number.max(0.0).to_bits()
 }
