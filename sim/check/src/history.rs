@@ -1,19 +1,19 @@
-//! What clients asked and what they were told: the history that a checker judges.
+//! Histories of client operations and their results, which are the input to every checker.
 //!
-//! Positions are instants: event numbers of a simulation, lines of a log, or nanoseconds of a
-//! clock. Intervals are closed, as Porcupine's are: an operation that ends at the instant at which
-//! another begins overlaps it.
+//! A position is a point in time: an event number in a simulation, a line number in a log, or a
+//! timestamp in nanoseconds. As in Porcupine, intervals are closed, so an operation that ends at
+//! the position where another begins overlaps it.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One sequential source of operations: lane `lane` of client `client`, both counted from 1.
-/// Printed `c1`, or `c1.2` for a lane other than the first.
+/// A sequential source of operations, identified by a client and one of its lanes. Displayed as
+/// `c1`, or as `c1.2` for a lane other than the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Process {
-    /// The client, from 1.
+    /// The client number, starting at 1.
     pub client: u32,
-    /// The lane within the client, from 1.
+    /// The lane number within the client, starting at 1.
     pub lane: u32,
 }
 
@@ -26,47 +26,48 @@ impl fmt::Display for Process {
     }
 }
 
-/// How an operation ended.
+/// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Completion<A> {
-    /// It took effect and returned this answer at position `at`.
+    /// The operation took effect and returned a result.
     Ok {
-        /// Position of the completion.
+        /// The position of the completion in the history.
         at: u64,
-        /// What the client was told.
+        /// The result that the client received.
         answer: A,
     },
-    /// It did not take effect and never will.
+    /// The operation did not take effect and never will.
     Failed {
-        /// Position of the completion.
+        /// The position of the completion in the history.
         at: u64,
     },
-    /// Nobody knows: it may take effect at any later instant, or never.
+    /// The outcome is unknown. The operation may take effect at any time after its invocation, or
+    /// never.
     Unknown,
 }
 
-/// One operation of one process.
+/// A client operation with its invocation time and outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Operation<O, A> {
-    /// Who asked.
+    /// The process that invoked the operation.
     pub process: Process,
-    /// Position of the invocation.
+    /// The position of the invocation in the history.
     pub invoked: u64,
-    /// What was asked.
+    /// The requested operation and its arguments.
     pub operation: O,
-    /// How it ended.
+    /// The outcome of the operation.
     pub completion: Completion<A>,
 }
 
 /// All operations of a run, in order of invocation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct History<O, A> {
-    /// The operations, none invoked later than one after it.
+    /// The operations, sorted by invocation position.
     pub operations: Vec<Operation<O, A>>,
 }
 
 impl Process {
-    /// The first lane of a client.
+    /// Returns the process for the first lane of `client`.
     #[must_use]
     pub fn of_client(client: u32) -> Process {
         Process { client, lane: 1 }
@@ -74,19 +75,20 @@ impl Process {
 }
 
 impl<O, A> History<O, A> {
-    /// Adds an operation of `client` that was invoked at `invoked` and answered at `at`.
+    /// Appends a successful operation that `client` invoked at position `invoked` and that
+    /// completed at position `at`.
     pub fn complete(&mut self, client: u32, operation: O, answer: A, invoked: u64, at: u64) {
         let completion = Completion::Ok { at, answer };
         self.add(client, operation, invoked, completion);
     }
 
-    /// Adds an operation of `client` that was invoked at `invoked` and never answered.
+    /// Appends an operation that `client` invoked at position `invoked` and that never completed.
     pub fn pend(&mut self, client: u32, operation: O, invoked: u64) {
         self.add(client, operation, invoked, Completion::Unknown);
     }
 
-    /// How many operations were answered. If none was, there is nothing to judge, and a verdict
-    /// that all is well says nothing.
+    /// Returns the number of operations that completed successfully. If the count is zero, a
+    /// passing verdict is vacuous.
     #[must_use]
     pub fn answered(&self) -> usize {
         self.operations.iter().filter(|operation| operation.answer().is_some()).count()
@@ -99,7 +101,7 @@ impl<O, A> History<O, A> {
 }
 
 impl<O, A> Operation<O, A> {
-    /// The answer, if one came.
+    /// Returns the result, if the operation completed successfully.
     pub fn answer(&self) -> Option<&A> {
         match &self.completion {
             Completion::Ok { answer, .. } => Some(answer),
@@ -107,7 +109,7 @@ impl<O, A> Operation<O, A> {
         }
     }
 
-    /// The position at which the client knew that it had taken effect.
+    /// Returns the position of the completion, if the operation completed successfully.
     pub fn completed(&self) -> Option<u64> {
         match self.completion {
             Completion::Ok { at, .. } => Some(at),

@@ -1,8 +1,9 @@
-//! Partitioned logs with consumers, as Kafka has them: what Jepsen and Maelstrom check of them.
+//! A model of Kafka-style partitioned logs, with the checks that Jepsen and Maelstrom apply to
+//! them.
 //!
-//! A message is sent to a key, which gives it an offset; gaps between offsets are allowed. A
-//! consumer polls on from where it was, so a poll may be behind, but it neither goes back nor skips
-//! anything.
+//! Each message is appended to the log of a key and is assigned an offset. Offsets may have gaps. A
+//! consumer polls from its current position, so a poll may lag behind the log but must not go
+//! backwards or skip messages.
 
 use crate::fixed::FixedMap;
 use crate::format::Datum;
@@ -15,49 +16,52 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Partitioned logs. As a model it says what any order of operations has to have: an offset is
-/// given once, and a poll shows nothing that was not sent before. [`kafka`] checks the rest.
+/// A model of partitioned logs. The model requires that each offset is assigned only once and that
+/// a poll returns only messages that were already sent. [`check_kafka_history`] checks the
+/// remaining guarantees.
 #[derive(Clone, Copy, Debug)]
 pub struct Kafka;
 
-/// What is asked of [`Kafka`]: these steps, one after another.
+/// An operation on the [`Kafka`] model: a sequence of steps that run in order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct KafkaOp(pub Vec<KafkaStep>);
 
-/// A step of an operation.
+/// One step of a [`KafkaOp`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KafkaStep {
-    /// Append a message to the log of a key.
+    /// Appends a message to the log of a key.
     Send {
-        /// The key.
+        /// The key whose log receives the message.
         key: Datum,
-        /// The message, which no other is equal to.
+        /// The message, which must be unique.
         value: Datum,
     },
-    /// What comes next in the logs that this consumer reads?
+    /// Fetches the next messages from the logs that the consumer reads.
     Poll,
-    /// Let this consumer read the logs of these keys, from their beginning or where it was.
+    /// Assigns the logs of these keys to the consumer, which reads each log from the start or from
+    /// its previous position.
     Assign(Vec<Datum>),
-    /// The same, but which of them it reads is for the service to say, and may change.
+    /// Subscribes to the logs of these keys. The service decides which of the logs the consumer
+    /// reads, and may reassign them.
     Subscribe(Vec<Datum>),
 }
 
-/// What [`Kafka`] answers: something for each step.
+/// The result of a [`KafkaOp`], with one element per step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct KafkaAnswer(pub Vec<KafkaTold>);
 
-/// The answer to a step.
+/// The result of a single [`KafkaStep`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KafkaTold {
-    /// The offset of the message, if it was told.
+    /// The offset of the sent message, if the service reported one.
     Sent(Option<u64>),
-    /// By key the messages that came, each with its offset.
+    /// The polled messages and their offsets, grouped by key.
     Polled(Vec<(Datum, Vec<(u64, Datum)>)>),
-    /// Done.
+    /// The assignment or subscription succeeded.
     Assigned,
 }
 
@@ -96,7 +100,7 @@ impl fmt::Display for KafkaAnswer {
     }
 }
 
-/// The logs by key, each by offset.
+/// The messages in each key's log, indexed by offset.
 type Logs = BTreeMap<Datum, BTreeMap<u64, Datum>>;
 
 impl Model for Kafka {
@@ -161,7 +165,7 @@ impl Generate for Kafka {
 }
 
 impl Serve for Kafka {
-    /// Whoever polls is told everything.
+    /// Executes the operation. A poll returns the full contents of every log.
     fn serve(state: &mut Logs, operation: &KafkaOp) -> KafkaAnswer {
         let told = operation.0.iter().map(|step| match step {
             KafkaStep::Send { key, value } => {
@@ -184,38 +188,38 @@ impl Serve for Kafka {
     }
 }
 
-/// Something that is wrong with partitioned logs, by Jepsen's names.
+/// A kind of anomaly in a partitioned log history. The names follow Jepsen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum KafkaAnomaly {
-    /// Two messages have one offset.
+    /// Two different messages have the same offset.
     InconsistentOffsets,
-    /// A message has two offsets.
+    /// The same message appears at two offsets.
     Duplicate,
-    /// A message was polled that nobody sent.
+    /// A poll returned a message that was never sent.
     UnwrittenRead,
-    /// A message was polled whose sending had failed.
+    /// A poll returned a message from a failed send.
     G1a,
-    /// An operation polled what it sent itself.
+    /// An operation polled a message that the same operation sent.
     PrecommittedRead,
-    /// A message was sent for certain, later ones were polled, and it never was.
+    /// An acknowledged message was never polled, although later messages were.
     LostWrite,
-    /// One operation polled messages against the order of the log.
+    /// A single operation polled messages out of log order.
     IntNonmonotonicPoll,
-    /// One operation sent messages that stand in the log the other way round.
+    /// Messages sent by a single operation appear out of order in the log.
     IntNonmonotonicSend,
-    /// One operation skipped messages when it polled.
+    /// A single operation skipped messages while polling.
     IntPollSkip,
-    /// A consumer went back.
+    /// A consumer's position moved backwards between operations.
     NonmonotonicPoll,
-    /// A producer's later message stands before an earlier one.
+    /// A producer's later message precedes its earlier message in the log.
     NonmonotonicSend,
-    /// A consumer skipped messages.
+    /// A consumer skipped messages between operations.
     PollSkip,
 }
 
 impl KafkaAnomaly {
-    /// What Jepsen calls it.
+    /// Returns Jepsen's name for the anomaly.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -235,38 +239,39 @@ impl KafkaAnomaly {
     }
 }
 
-/// An anomaly with what shows it.
+/// An anomaly and the operations that demonstrate it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct KafkaFinding {
-    /// What it is.
+    /// The kind of anomaly.
     pub kind: KafkaAnomaly,
-    /// The operations that show it.
+    /// The operations that demonstrate the anomaly.
     pub operations: Vec<OperationIndex>,
-    /// What is wrong, in one sentence for people.
+    /// A human-readable, one-sentence description of the anomaly.
     pub sentence: String,
     #[serde(skip)]
     marked: String,
 }
 
 impl KafkaFinding {
-    /// What is wrong, without the operations that show it: a clause.
+    /// Returns the description of the anomaly without the trailing list of operations.
     #[must_use]
     pub fn problem(&self) -> &str {
         self.sentence.split(": ").next().unwrap_or_default()
     }
 }
 
-/// What is wrong with partitioned logs.
+/// The result of checking a partitioned log history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct KafkaReport {
-    /// All that was found.
+    /// All anomalies that were found.
     pub findings: Vec<KafkaFinding>,
-    /// How many messages were sent for certain and never polled, since nobody polled so far.
+    /// The number of acknowledged messages that were never polled because no consumer read that
+    /// far.
     pub unseen: usize,
 }
 
 impl KafkaReport {
-    /// The verdict, with the first finding as its evidence.
+    /// Returns the verdict, using the first finding as the evidence.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         let Some(first) = self.findings.first() else {
@@ -289,19 +294,20 @@ impl KafkaReport {
     }
 }
 
-/// A message of a log, by key and value.
+/// A message, identified by its key and value.
 type Message<'h> = (&'h Datum, &'h Datum);
 
-/// What is known of all messages.
+/// Lookup tables for all messages in a history.
 #[derive(Default)]
 struct Known<'h> {
-    /// Who sent each, and whether for certain.
+    /// The operation that sent each message, and the outcome of the send.
     sent: BTreeMap<Message<'h>, (OperationIndex, Sending)>,
-    /// Who polled each first.
+    /// The first operation that polled each message.
     polled: BTreeMap<Message<'h>, OperationIndex>,
-    /// By key and offset the messages that stand there, and who was told.
+    /// The messages observed at each key and offset, each with the first operation that observed
+    /// it.
     logs: BTreeMap<&'h Datum, BTreeMap<u64, BTreeMap<&'h Datum, OperationIndex>>>,
-    /// The place of each message in its log, without gaps.
+    /// The index of each message in its log, ignoring gaps between offsets.
     places: FixedMap<Message<'h>, usize>,
 }
 
@@ -312,7 +318,8 @@ enum Sending {
     Unknown,
 }
 
-/// Checks a history of partitioned logs as Jepsen's and Maelstrom's `kafka` workloads do.
+/// Checks a partitioned log history for the same anomalies as the `kafka` workloads of Jepsen and
+/// Maelstrom.
 #[must_use]
 pub fn kafka(history: &History<KafkaOp, KafkaAnswer>) -> KafkaReport {
     let mut check =
@@ -331,7 +338,7 @@ struct Check<'h> {
     history: &'h History<KafkaOp, KafkaAnswer>,
     known: Known<'h>,
     findings: Vec<KafkaFinding>,
-    /// Operations in words: one long poll may show hundreds of findings.
+    /// A cache of formatted operations, because one long poll may appear in hundreds of findings.
     spoken: BTreeMap<OperationIndex, String>,
 }
 
@@ -348,7 +355,7 @@ impl<'h> Check<'h> {
         self.findings.push(KafkaFinding { kind, operations: shown, sentence, marked });
     }
 
-    /// The messages that an operation sent, each with its offset if that is known.
+    /// Returns the messages that an operation sent, each with its offset if known.
     fn sends(&self, at: usize) -> Vec<(Message<'h>, Option<u64>)> {
         let operation = &self.history.operations[at];
         let told = |place: usize| match operation.answer().and_then(|answer| answer.0.get(place)) {
@@ -363,7 +370,6 @@ impl<'h> Check<'h> {
         sent.collect()
     }
 
-    /// The messages that an operation polled.
     fn polls(&self, at: usize) -> impl Iterator<Item = (Message<'h>, u64)> + use<'h> {
         let told = self.history.operations[at].answer().into_iter().flat_map(|answer| &answer.0);
         let logs = told.flat_map(|told| match told {
@@ -413,7 +419,7 @@ impl<'h> Check<'h> {
             for (&offset, values) in log {
                 if values.len() > 1 {
                     let problem = format!(
-                        "{} messages stand at offset {offset} of {}",
+                        "{} messages share offset {offset} of {}",
                         values.len(),
                         foreign(key)
                     );
@@ -425,7 +431,7 @@ impl<'h> Check<'h> {
                     if before != offset {
                         let (value, key) = (foreign(value), foreign(key));
                         let problem =
-                            format!("{value} stands at offsets {before} and {offset} of {key}");
+                            format!("{value} appears at offsets {before} and {offset} of {key}");
                         found.push((KafkaAnomaly::Duplicate, vec![other, index], problem));
                     }
                 }
@@ -436,18 +442,19 @@ impl<'h> Check<'h> {
         }
     }
 
-    /// Messages that nobody sent, whose sending failed, or that their own sender polled.
+    /// Reports polled messages that were never sent, whose send failed, or that were sent by the
+    /// polling operation itself.
     fn look_for_strangers(&mut self) {
         let polled: Vec<_> = self.known.polled.iter().map(|(it, by)| (*it, *by)).collect();
         for ((key, value), reader) in polled {
             let what = || format!("{} of {} was polled", foreign(value), foreign(key));
             match self.known.sent.get(&(key, value)).copied() {
                 None => {
-                    let problem = format!("{}, and nobody sent it", what());
+                    let problem = format!("{}, but it was never sent", what());
                     self.report(KafkaAnomaly::UnwrittenRead, &[reader], &problem);
                 }
                 Some((sender, Sending::Failed)) => {
-                    let problem = format!("{}, though its sending had failed", what());
+                    let problem = format!("{}, but its send had failed", what());
                     self.report(KafkaAnomaly::G1a, &[sender, reader], &problem);
                 }
                 Some(_) => {}
@@ -463,8 +470,8 @@ impl<'h> Check<'h> {
         }
     }
 
-    /// Messages that were sent for certain and stand before one that was polled, but never were
-    /// polled; and how many were not polled yet.
+    /// Reports acknowledged messages that were never polled although a later message was. Returns
+    /// the number of acknowledged messages that no consumer has reached yet.
     fn look_for_lost(&mut self) -> usize {
         let mut furthest: BTreeMap<&Datum, (usize, OperationIndex)> = BTreeMap::new();
         for (message, &reader) in &self.known.polled {
@@ -494,7 +501,8 @@ impl<'h> Check<'h> {
         unseen
     }
 
-    /// Each client goes on from where it was, when it sends and when it polls.
+    /// Checks that each client's sends and polls follow log order, and that its polls skip no
+    /// messages.
     fn follow_clients(&mut self) {
         let mut steps = self.history.operations.iter().flat_map(|operation| &operation.operation.0);
         let shared = steps.any(|step| matches!(step, KafkaStep::Subscribe(_)));
@@ -518,7 +526,7 @@ impl<'h> Check<'h> {
                 let last = polled.insert((operation.process, message.0), (place, index));
                 let Some((before, other)) = last else { continue };
                 let inside = other == index;
-                // Who reads what may change between the polls of those who subscribe.
+                // With subscriptions, logs may be reassigned to other consumers between polls.
                 if shared && !inside {
                     continue;
                 }
@@ -531,7 +539,7 @@ impl<'h> Check<'h> {
                         true => KafkaAnomaly::IntNonmonotonicPoll,
                         false => KafkaAnomaly::NonmonotonicPoll,
                     };
-                    let problem = format!("{value} was polled after what follows it, or again");
+                    let problem = format!("{value} was polled out of order or twice");
                     self.report(kind, &[other, index], &problem);
                 } else {
                     let kind =
@@ -550,7 +558,7 @@ impl<'h> Check<'h> {
                     false => KafkaAnomaly::NonmonotonicSend,
                 };
                 let value = foreign(message.1);
-                let problem = format!("{value} was sent later than what follows it");
+                let problem = format!("{value} precedes a message that was sent earlier");
                 self.report(kind, &[other, index], &problem);
             }
         }

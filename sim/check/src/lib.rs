@@ -1,5 +1,5 @@
-//! Checks histories of client operations against models: is there a correct execution that explains
-//! the answers?
+//! Checks histories of client operations against a model, by searching for a valid execution that
+//! explains the observed results.
 //!
 //! This crate does not depend on the simulator, so it can check histories from any source. A
 //! checker that cannot decide within its budget always returns [`Verdict::Undecided`].
@@ -61,7 +61,7 @@ pub use verify::{
 pub use watched::{WatchFlaw, Watched};
 pub use weaker::{Guarantee, causal, converged, converged_since, keeps, pram};
 
-/// The README, whose Rust is compiled and run as a test.
+/// Runs the README's Rust examples as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,7 +1,8 @@
-//! Files of histories: what was invoked and what came back, in the layouts that people record.
+//! Reads and writes history files in the commonly used formats.
 //!
-//! The invariant: an error names the line and the field; nothing is skipped in silence but lines
-//! that are no part of a history in that layout (log lines of others, a nemesis's entries).
+//! Every parse error names the line and the field. The only lines that are skipped silently are
+//! those that the format does not treat as history entries, such as unrelated log lines and nemesis
+//! entries.
 
 mod awdit;
 mod clients;
@@ -31,53 +32,54 @@ use crate::history::Process;
 use crate::text::printable;
 use std::fmt;
 
-/// The process that is no client but does harm, and whose entries are no operations.
+/// The name of Jepsen's fault-injecting process. Its entries are not client operations.
 const NEMESIS: &str = "nemesis";
 
-/// What an entry of a history says.
+/// The type of a history entry, as in Jepsen's `:type` field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
-    /// An operation was asked for.
+    /// The operation was invoked.
     Invoke,
-    /// It was answered.
+    /// The operation completed successfully.
     Ok,
-    /// It was refused; what that means depends on who recorded it ([`crate::FailMeans`]).
+    /// The operation failed. The exact meaning depends on the tool that recorded the history (see
+    /// [`crate::FailMeans`]).
     Fail,
-    /// Nobody knows.
+    /// The outcome of the operation is unknown.
     Info,
 }
 
-/// One line of a history.
+/// One entry of a history file: an invocation or a completion.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The line in the file, from 1.
+    /// The line number in the file, starting at 1.
     pub line: u64,
-    /// Who it is about.
+    /// The process that performed the operation.
     pub process: Process,
-    /// What it says.
+    /// The entry type: an invocation or a kind of completion.
     pub kind: EntryKind,
     /// The name of the operation.
     pub function: String,
-    /// The key it is about, if it is apart from the value.
+    /// The operation's key, if the file stores the key separately from the value.
     pub key: Option<Datum>,
-    /// The argument or the answer.
+    /// The argument of an invocation, or the result of a completion.
     pub value: Datum,
 }
 
-/// Why a file could not be read. Nothing was judged.
+/// An error from reading or parsing a history file.
 #[derive(Debug)]
 pub enum FormatError {
-    /// The file could not be read at all.
+    /// Reading the file failed with an I/O error.
     Unreadable(std::io::Error),
-    /// No layout that we know looks like this.
+    /// The file does not match any supported format.
     Unrecognised,
-    /// A line says something else than its layout allows.
+    /// A line is invalid in the file's format.
     Line {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// The field, if it is about one.
+        /// The invalid field, if the error concerns a single field.
         field: Option<&'static str>,
-        /// What is wrong.
+        /// A description of the error.
         problem: String,
     },
 }

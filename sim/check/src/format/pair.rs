@@ -1,4 +1,4 @@
-//! Entries made into calls: each invocation with what came of it.
+//! Pairs each invocation in a history file with its completion to form a call.
 
 use super::event::Event;
 use super::instant::Instant;
@@ -7,29 +7,28 @@ use crate::fixed::FixedMap;
 use crate::history::Process;
 use std::fmt;
 
-/// What came of a call.
+/// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was answered with this value.
+    /// The call succeeded.
     Ok {
-        /// Position of the completion.
+        /// The position of the completion in the history.
         at: u64,
-        /// The value.
+        /// The value that the call returned.
         value: Datum,
     },
-    /// It was refused.
+    /// The call failed.
     Fail {
-        /// Position of the completion.
+        /// The position of the completion in the history.
         at: u64,
-        /// What the refusal said.
+        /// The value recorded with the failure.
         value: Datum,
     },
-    /// Nobody knows.
+    /// The outcome of the call is unknown.
     Unknown,
 }
 
 impl Outcome {
-    /// Position of the completion, if there is one.
     pub(crate) fn at(&mut self) -> Option<&mut u64> {
         match self {
             Outcome::Ok { at, .. } | Outcome::Fail { at, .. } => Some(at),
@@ -38,44 +37,46 @@ impl Outcome {
     }
 }
 
-/// An invocation and what came of it.
+/// An invocation paired with its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// The line of the invocation.
+    /// The line number of the invocation.
     pub line: u64,
-    /// Who asked.
+    /// The process that invoked the operation.
     pub process: Process,
-    /// Position of the invocation.
+    /// The position of the invocation in the history.
     pub invoked: u64,
     /// The name of the operation.
     pub function: String,
-    /// The key, if it is apart from the value.
+    /// The operation's key, if the file stores the key separately from the value.
     pub key: Option<Datum>,
-    /// The argument.
+    /// The argument of the operation.
     pub value: Datum,
-    /// What came of it.
+    /// The outcome of the call.
     pub outcome: Outcome,
 }
 
-/// The calls of a file.
+/// All calls in a history file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recording {
-    /// In order of invocation.
+    /// The calls, in invocation order.
     pub calls: Vec<Call>,
 }
 
 impl Recording {
-    /// How many were never answered.
+    /// Returns the number of calls whose outcome is unknown.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.calls.iter().filter(|call| call.outcome == Outcome::Unknown).count()
     }
 }
 
-/// Pairs every invocation with its completion. Positions are the places of the entries, from 1.
+/// Pairs every invocation with its completion. The position of an entry is its 1-based index in
+/// `entries`.
 ///
 /// # Errors
-/// If an entry is an error, a process asks while it waits, or is answered without having asked.
+/// Returns an error if an entry is an error, if a process invokes an operation while another is
+/// pending, or if a completion has no matching invocation.
 pub fn pair(
     entries: impl IntoIterator<Item = Result<Entry, FormatError>>,
 ) -> Result<Recording, FormatError> {
@@ -83,38 +84,38 @@ pub fn pair(
     Transcript::new(events, Pairing::Strict, 0.0).map(|transcript| transcript.recording)
 }
 
-/// How completions find what they complete.
+/// How completions are matched with invocations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pairing {
-    /// Each answers an invocation, and a process does one thing after another.
+    /// Every completion must match an invocation, and a process has at most one pending operation.
     Strict,
-    /// As Elle has it: a completion without an invocation stands for both, and an invocation by a
-    /// process that waits leaves what it waited for unknown.
+    /// Follows Elle: a completion without an invocation counts as both. If a process invokes an
+    /// operation while another is pending, the earlier outcome is unknown.
     Lenient,
 }
 
-/// The calls of a file and where they stand in it.
+/// The calls in a history file, with their source locations.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transcript {
-    /// The calls. Positions count entries in the order in which they happened, from 1.
+    /// The calls. Positions number the entries in chronological order, starting at 1.
     pub(crate) recording: Recording,
-    /// Of each call, where its invocation stands and where its completion.
+    /// The source locations of each call's invocation and completion.
     places: Vec<[Place; 2]>,
-    /// The field whose instants order the entries; if there is none, their lines do.
+    /// The name of the timestamp field that orders the entries, or `None` if line order is used.
     pub(crate) clock: Option<&'static str>,
-    /// Some reads are marked as the last ones, from which everything can be seen.
+    /// Whether some reads are marked as final reads, which must observe every write.
     pub(crate) has_final_reads: bool,
 }
 
-/// Where an entry stands in a file.
+/// The location of an entry in a history file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) line: u64,
-    /// The number that the file gives it.
+    /// The value of the entry's `index` field, if present.
     pub(crate) index: Option<i64>,
 }
 
-/// `line 4, index 3`.
+/// Formats the location as `line 4, index 3`.
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}", self.line)?;
@@ -122,31 +123,31 @@ impl fmt::Display for Place {
     }
 }
 
-/// What there is to know about an entry once it is part of a call.
+/// The data that is retained about an entry after it has been added to a call.
 struct Mark {
     place: Place,
     instant: Option<Instant>,
     is_invocation: bool,
 }
 
-/// Calls that are being put together.
 struct Pairs {
     pairing: Pairing,
     calls: Vec<Call>,
-    /// Of each call, the numbers of its entries, from 1; 0 if there is none.
+    /// The 1-based entry numbers of each call's invocation and completion, or 0 for a missing
+    /// entry.
     entries: Vec<[usize; 2]>,
     marks: Vec<Mark>,
     waiting: FixedMap<Process, usize>,
-    /// The last completion of each process.
+    /// The entry number of each process's most recent completion.
     returned: FixedMap<Process, usize>,
-    /// The first instant of the file, and its line.
+    /// The first timestamp in the file, and its line number.
     first_instant: Option<(Instant, u64)>,
     has_final_reads: bool,
 }
 
 impl Transcript {
-    /// The calls that these entries are. Each clock that gave their instants may be off by
-    /// `clock_error`: what may have overlapped does.
+    /// Pairs the entries into calls. Each timestamp may be off by up to `clock_error`, so
+    /// operations that might have overlapped are treated as concurrent.
     pub(crate) fn new(
         events: impl Iterator<Item = Result<Event, FormatError>>,
         pairing: Pairing,
@@ -168,20 +169,21 @@ impl Transcript {
         Ok(pairs.finish(clock_error))
     }
 
-    /// Where the invocation of a call stands, and where its completion.
+    /// Returns the source locations of a call's invocation and completion.
     pub(crate) fn places(&self, call: usize) -> [Place; 2] {
         self.places[call]
     }
 
-    /// The position of the first call that the file numbers `index` or higher; beyond all
-    /// positions if there is none.
+    /// Returns the position of the first call whose `index` field is at least `index`, or
+    /// `u64::MAX` if there is no such call.
     pub(crate) fn position_of_index(&self, index: u64) -> u64 {
         let is_reached = |place: &Place| place.index.is_some_and(|own| own.unsigned_abs() >= index);
         let first = self.places.iter().position(|[began, _]| is_reached(began));
         first.map_or(u64::MAX, |call| self.recording.calls[call].invoked)
     }
 
-    /// The calls on each key, if there are keys, by the order in which these appear.
+    /// Groups the calls by key, in order of each key's first appearance. Calls without a key are
+    /// omitted.
     pub(crate) fn by_key(&self) -> Vec<(String, Transcript)> {
         let mut numbers: FixedMap<&Datum, usize> = FixedMap::default();
         let mut parts: Vec<(String, Transcript)> = Vec::new();
@@ -198,7 +200,7 @@ impl Transcript {
         parts
     }
 
-    /// Keeps the calls that `keep` wants.
+    /// Retains only the calls for which `keep` returns true.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Call) -> bool) {
         let wanted: Vec<bool> = self.recording.calls.iter().map(&mut keep).collect();
         let mut calls = wanted.iter();
@@ -207,7 +209,7 @@ impl Transcript {
         self.places.retain(|_| places.next() == Some(&true));
     }
 
-    /// Replaces every call by those that `change` makes of it.
+    /// Replaces each call with the calls that `change` returns for it.
     pub(crate) fn flat_map(&mut self, mut change: impl FnMut(Call) -> Vec<Call>) {
         let calls = std::mem::take(&mut self.recording.calls);
         let places = std::mem::take(&mut self.places);
@@ -231,14 +233,13 @@ impl Pairs {
             (true, Some(before), Pairing::Strict) => {
                 let before = self.calls[before].line;
                 let problem = format!(
-                    "{process} asks while it waits for an answer to line {before}; if that never \
-                     came, write an `info` for it first"
+                    "{process} invokes an operation while line {before} is still pending; if that call never completed, write an `info` for it first"
                 );
                 return Err(FormatError::field(line, "process", problem));
             }
             (false, None, Pairing::Strict) if kind == EntryKind::Info => return Ok(()),
             (false, None, Pairing::Strict) => {
-                let problem = format!("{process} is answered without having asked");
+                let problem = format!("{process} has a completion without an invocation");
                 return Err(FormatError::field(line, "process", problem));
             }
             (false, Some(call), _) => call,
@@ -265,7 +266,7 @@ impl Pairs {
         self.returned.insert(process, number);
         self.entries[call][1] = number;
         if self.calls[call].function != function && self.pairing == Pairing::Strict {
-            let problem = format!("`{function}` answers a `{}`", self.calls[call].function);
+            let problem = format!("`{function}` does not match the invoked `{}`", self.calls[call].function);
             return Err(FormatError::field(line, "f", problem));
         }
         let at = number as u64;
@@ -284,13 +285,14 @@ impl Pairs {
             return Ok(());
         }
         let problem = format!(
-            "it is {}, but line {first_line} has {}; write all times in the same way",
+            "found {}, but line {first_line} has {}; use the same format for all times",
             now.notation, first.notation
         );
         Err(FormatError::field(line, now.field, problem))
     }
 
-    /// A process is answered no earlier than it asks, and asks no earlier than it was answered.
+    /// Checks that a completion is not earlier than its invocation, and that an invocation is not
+    /// earlier than the same process's previous completion.
     fn check_instant(
         &self,
         instant: Option<Instant>,
@@ -304,14 +306,14 @@ impl Pairs {
             false => self.entries.get(call).map_or(0, |entries| entries[0]),
         };
         let Some(now) = instant else { return Ok(()) };
-        // Porcupine's clients may do several things at once.
+        // In Porcupine histories, one client may have several concurrent operations.
         let is_apart = is_invocation && now.field == "Call";
         let Some(mark) = before.checked_sub(1).and_then(|before| self.marks.get(before)) else {
             return Ok(());
         };
         match mark.instant {
             Some(then) if now < then && !is_apart => {
-                let did = if is_invocation { "was answered" } else { "asked" };
+                let did = if is_invocation { "completed a call" } else { "invoked the call" };
                 let before = mark.place.line;
                 let problem =
                     format!("{} when {process} {did} (line {before})", now.describe_before(then));
@@ -348,7 +350,8 @@ impl Pairs {
     }
 }
 
-/// The field whose instants order the entries, if all have one and not all the same.
+/// Returns the name of the timestamp field, if every entry has a timestamp and the timestamps are
+/// not all equal.
 fn clock(marks: &[Mark]) -> Option<&'static str> {
     let first = marks.first()?.instant?;
     let is_known = marks.iter().all(|mark| mark.instant.is_some());
@@ -356,10 +359,11 @@ fn clock(marks: &[Mark]) -> Option<&'static str> {
     (is_known && is_running).then_some(first.field)
 }
 
-/// The place of each entry in the order of instants, from 1; nothing if that is how they stand.
+/// Returns the 1-based position of each entry in timestamp order, or `None` if the entries are
+/// already in that order.
 ///
-/// What ends at the instant at which something else begins overlaps it, as in Porcupine, unless the
-/// file numbers its entries: then somebody has seen one come before the other.
+/// As in Porcupine, an operation that ends at the same time as another begins overlaps it. The
+/// exception is a file with numbered entries, where the numbers give the observed order.
 fn positions(marks: &[Mark], clock_error: f64) -> Option<Vec<u64>> {
     let is_exact = clock_error <= 0.0;
     if is_exact && marks.is_sorted_by(|one, two| one.instant < two.instant) {
@@ -371,7 +375,8 @@ fn positions(marks: &[Mark], clock_error: f64) -> Option<Vec<u64>> {
     let is_numbered =
         order.is_sorted_by(|&one, &two| index(one).is_some() && index(one) < index(two));
     if !is_exact || !is_numbered {
-        // An end may have come later by one clock, and what began after it sooner by another.
+        // Both clocks may be off, in opposite directions, so delay each completion by twice the
+        // clock error.
         let instant = |mark: &Mark| match mark.is_invocation {
             true => mark.instant,
             false => mark.instant.map(|instant| instant.after(2.0 * clock_error)),

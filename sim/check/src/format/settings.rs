@@ -1,24 +1,25 @@
-//! How a history is to be checked, as an exported run states it in its first entry.
+//! The check settings that an exported run stores in the first entry of its history.
 
 use super::{Datum, FormatError};
 
-/// The field that holds the settings. Jepsen, Knossos and Elle ignore fields that they do not know.
+/// The name of the field that holds the settings. Jepsen, Knossos and Elle ignore unknown fields.
 pub(super) const FIELD: &str = "squall/check";
 
-/// Defaults for the options of `squall check`, stored in a history. In a history that has them, a
-/// read of nil means that there was no value.
+/// Defaults for the options of `squall check`, stored in a history. In a history with these
+/// settings, a read of nil means that the value was absent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CheckSettings {
-    /// The default of `--model`.
+    /// The default for `--model`.
     pub model: Option<String>,
-    /// The default of `--level`.
+    /// The default for `--level`.
     pub level: Option<String>,
-    /// The default of `--initial`.
+    /// The default for `--initial`.
     pub initial: Option<Datum>,
-    /// The default of `--budget`.
+    /// The default for `--budget`.
     pub budget: Option<u64>,
-    /// For convergence: only reads invoked at this `:index` or later have to agree.
+    /// The `:index` from which reads must agree in a convergence check. Reads invoked earlier may
+    /// differ.
     pub settled: Option<u64>,
 }
 
@@ -53,7 +54,7 @@ impl CheckSettings {
                 Some("settled") => settings.settled = Some(number()?),
                 _ => {
                     let known = "model, level, initial, budget, settled";
-                    return Err(error(format!("unknown setting {name}; there are {known}")));
+                    return Err(error(format!("unknown setting {name}; expected one of {known}")));
                 }
             }
         }

@@ -1,15 +1,16 @@
-//! ISO 8601 timestamps, and the close variants that Go, Python, Java and PostgreSQL print.
+//! Parses ISO 8601 timestamps and the similar formats that Go, Python, Java and PostgreSQL print.
 
-/// A point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Timestamp {
-    /// Nanoseconds since 1970 began, in UTC if it has a zone and in local time otherwise.
+    /// Nanoseconds since the Unix epoch: in UTC if the timestamp has a time zone, otherwise in
+    /// local time.
     pub(super) nanos: i128,
     pub(super) has_zone: bool,
 }
 
-/// Parses `2026-01-01T10:00:01.5+02:00`. A space may replace the `T`, a comma the point, and the
-/// separators and the zone may be missing. Digits beyond nanoseconds are dropped.
+/// Parses a timestamp such as `2026-01-01T10:00:01.5+02:00`. A space may replace the `T`, and a
+/// comma may replace the decimal point. The separators and the time zone are optional. Precision
+/// beyond nanoseconds is truncated.
 pub(super) fn parse(text: &str) -> Option<Timestamp> {
     let mut scanner = Scanner(text.trim());
     let days = scanner.date()?;
@@ -24,7 +25,7 @@ pub(super) fn parse(text: &str) -> Option<Timestamp> {
     Some(Timestamp { nanos: i128::from(seconds) * 1_000_000_000 + i128::from(fraction), has_zone })
 }
 
-/// The text that is still to be parsed.
+/// A cursor over the remaining input.
 struct Scanner<'t>(&'t str);
 
 impl Scanner<'_> {
@@ -43,7 +44,7 @@ impl Scanner<'_> {
         digits.parse().ok().filter(|number| *number <= max)
     }
 
-    /// Days since 1970-01-01.
+    /// Parses a date and returns the number of days since 1970-01-01.
     fn date(&mut self) -> Option<i64> {
         let year = self.digits(4, 9999)?;
         self.skip(&['-', '/']);
@@ -61,7 +62,8 @@ impl Scanner<'_> {
         Some(new_year + lengths[..month].iter().sum::<i64>() + day - 1)
     }
 
-    /// Seconds since midnight. Java omits the seconds when they are zero.
+    /// Parses a time of day and returns the seconds since midnight. The seconds field is optional
+    /// because Java omits it when it is zero.
     fn time_of_day(&mut self) -> Option<i64> {
         let hour = self.digits(2, 23)?;
         self.skip(&[':']);
@@ -74,7 +76,7 @@ impl Scanner<'_> {
         Some(hour * 3600 + minute * 60 + second)
     }
 
-    /// Nanoseconds.
+    /// Parses optional fractional seconds and returns them as nanoseconds.
     fn fraction(&mut self) -> Option<i64> {
         if !self.skip(&['.', ',']) {
             return Some(0);
@@ -86,7 +88,8 @@ impl Scanner<'_> {
         Some(digits[..kept].parse::<i64>().ok()? * 10_i64.pow(9 - kept as u32))
     }
 
-    /// Seconds ahead of UTC. A zone's name may follow a numeric offset; alone, it is ambiguous.
+    /// Parses a UTC offset and returns the seconds ahead of UTC. A zone name may follow a numeric
+    /// offset. On its own, a name other than UTC or GMT is ambiguous and is rejected.
     fn utc_offset(&mut self) -> Option<i64> {
         self.skip(&[' ']);
         if matches!(self.0, "Z" | "z" | "UTC" | "GMT" | "Z[UTC]") {
@@ -108,7 +111,7 @@ impl Scanner<'_> {
 mod tests {
     use super::*;
 
-    /// The seconds are those of `date -u -d TEXT +%s`.
+    /// The expected values come from `date -u -d TEXT +%s`.
     #[test]
     fn timestamps_count_from_the_unix_epoch() {
         for (text, seconds) in [

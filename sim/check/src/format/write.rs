@@ -1,8 +1,8 @@
-//! Histories written as files: our JSON Lines, and Jepsen's EDN.
+//! Writes histories as squall's JSON Lines or as Jepsen's EDN.
 //!
-//! Entries are written in the order in which they happened. A process that goes on after an
-//! operation whose outcome nobody knows has an `info` before its next invocation; in EDN it goes on
-//! under another number, as Knossos and Elle expect.
+//! Entries are written in chronological order. If a process continues after an operation with an
+//! unknown outcome, an `info` entry is written before its next invocation. In EDN the process then
+//! gets a new process number, as Knossos and Elle expect.
 
 use super::{Call, CheckSettings, Datum, EntryKind, Outcome, Recording, settings};
 use crate::fixed::FixedMap;
@@ -10,10 +10,10 @@ use crate::history::Process;
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};
 
-/// Writes our JSON Lines.
+/// Writes a history in squall's JSON Lines format.
 ///
 /// # Errors
-/// If `out` refuses.
+/// Returns an error if writing to `out` fails.
 pub fn write_json_lines(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
     for entry in entries(recording) {
         let mut line = Map::new();
@@ -30,26 +30,27 @@ pub fn write_json_lines(recording: &Recording, out: &mut dyn Write) -> io::Resul
     Ok(())
 }
 
-/// Writes Jepsen's EDN. A process keeps its number until nobody knows what came of an operation of
-/// its; the second lane of client 3 has 1,000,003.
+/// Writes a history in Jepsen's EDN format. A process keeps its number until one of its operations
+/// has an unknown outcome. Each extra lane adds 1,000,000, so lane 2 of client 3 is process
+/// 1,000,003.
 ///
 /// # Errors
-/// If `out` refuses.
+/// Returns an error if writing to `out` fails.
 pub fn write_edn(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
     write_edn_entries(recording, None, out)
 }
 
-/// As [`write_edn`], with extra fields for what Jepsen's format cannot say. `squall check` reads
-/// them and other tools ignore them.
+/// Like [`write_edn`], but adds fields for data that Jepsen's format cannot express. `squall check`
+/// reads these fields and other tools ignore them.
 ///
 /// | field | meaning |
 /// |---|---|
-/// | `:squall/check` | in the first entry: the settings |
-/// | `:squall/client` | the client, where the process number differs from it |
-/// | `:squall/answer` | this `:fail` is an answer of `false`: a mismatch, or a refused lock |
+/// | `:squall/check` | the check settings (first entry only) |
+/// | `:squall/client` | the client, if it differs from the process number |
+/// | `:squall/answer` | marks a `:fail` that returned `false`, such as a failed CAS or lock attempt |
 ///
 /// # Errors
-/// If `out` refuses.
+/// Returns an error if writing to `out` fails.
 pub fn write_edn_with_settings(
     recording: &Recording,
     settings: &CheckSettings,
@@ -101,7 +102,8 @@ fn write_edn_entries(
     Ok(())
 }
 
-/// Whether an answer says that the operation had no effect. Knossos would take it for a success.
+/// Returns true if the result indicates that the operation had no effect. Knossos would treat such
+/// an `:ok` entry as a success.
 fn is_refusal(entry: &Line<'_>) -> bool {
     let answer = entry.value.list().and_then(<[Datum]>::last).unwrap_or(entry.value);
     entry.kind == EntryKind::Ok
@@ -137,7 +139,7 @@ fn entries(recording: &Recording) -> Vec<Line<'_>> {
                 lines.push(Line { at: *at, call, kind: EntryKind::Fail, value });
             }
             Outcome::Unknown => lines.extend(resumed.map(|next| {
-                // Before the next invocation, at a position of its own.
+                // Put the `info` entry at an unused position before the next invocation.
                 let free = (call.invoked + 1..next).rev().find(|at| !taken.contains_key(at));
                 let (at, kind, value) = (free.unwrap_or(next), EntryKind::Info, &call.value);
                 taken.insert(at, ());

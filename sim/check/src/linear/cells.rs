@@ -1,45 +1,46 @@
-//! What each step does to the one value of its part, for models that say so.
+//! Tracks the value that each step reads and writes, for register-like models that implement
+//! `Model::access`.
 //!
-//! The invariant: whatever is ruled out here has lost for good. A value that one operation alone
-//! writes cannot come back, so it must not be replaced before all who were told it have seen it.
+//! Pruning is sound: it only rules out orders that cannot succeed. A value with a single writer
+//! cannot reappear, so it must not be overwritten until all of its readers have taken effect.
 
 use super::part::{NEVER, Part};
 use crate::fixed::{Interner, sort_by_number};
 use crate::model::{Access, Content};
 
-/// The number of no value.
+/// The sentinel value id for a step that does not read, or does not write, a value.
 pub(super) const UNSAID: u32 = u32::MAX;
 
-/// A value, as far as the steps of a part speak of it.
+/// Read and write statistics for one value in a partition.
 #[derive(Clone, Copy, Default)]
 struct Value {
-    /// How many steps leave it behind; the initial state counts as one.
+    /// The number of steps that write the value. The initial state counts as one writer.
     writers: u32,
-    /// The number of returns before the invocation of the last step that was told it.
+    /// The number of returns before the last completed reader of the value was invoked.
     told_last: u32,
-    /// How many steps were told it, or may have been.
+    /// The number of steps that read the value or may have read it.
     told: u32,
 }
 
-/// The values of a part.
+/// The values that the steps of a partition read and write.
 pub(super) struct Cells<'s> {
-    /// Every value met, by number.
+    /// Maps each distinct value to its id.
     pub(super) names: Interner<Option<Content<'s>>>,
-    /// The value that each step was told was there; pending swaps need to find theirs.
+    /// The id of the value that each step read. For a pending compare-and-swap, this is the
+    /// expected value.
     pub(super) found: Vec<u32>,
-    /// The value that each step leaves behind, if it took effect.
+    /// The id of the value that each step writes if it takes effect.
     pub(super) left: Vec<u32>,
-    /// Every step says what it does to the value.
+    /// Whether the model describes the access of every step.
     pub(super) known: bool,
-    /// The value before the first step, if one was told it.
+    /// The id of the initial value, if some step read it.
     pub(super) initial: u32,
-    /// Some step depends on the value without having been told it.
+    /// Whether some completed step depends on the value without returning it.
     looks: bool,
     values: Vec<Value>,
 }
 
 impl<'s> Cells<'s> {
-    /// What the steps of `part` say.
     pub(super) fn new(part: &Part<'s>) -> Self {
         let source = part.source;
         let mut cells = Cells {
@@ -91,24 +92,24 @@ impl<'s> Cells<'s> {
         }
     }
 
-    /// Whether replacing `value` now, while return `due` is next, leaves somebody without it. The
-    /// steps that are open now are the caller's to look at.
+    /// Returns true if `value` is written only once and a step invoked after return `due` reads it.
+    /// The caller must check the steps that are currently open.
     pub(super) fn wanted_later(&self, value: u32, due: u32) -> bool {
         self.is_unique(value) && self.values[value as usize].told_last > due
     }
 
-    /// Whether `value` comes once and never again.
+    /// Returns true if `value` has exactly one writer.
     pub(super) fn is_unique(&self, value: u32) -> bool {
         value != UNSAID && self.values[value as usize].writers == 1
     }
 
-    /// Whether a step that may be left out and leaves `value` behind is of no use to anybody.
+    /// Returns true if no step can observe `value`, so that an optional write of it can be skipped.
     pub(super) fn useless(&self, value: u32) -> bool {
         value != UNSAID && !self.looks && self.values[value as usize].told == 0
     }
 
-    /// Steps that contradict one another whatever the order, if there are such. For parts that are
-    /// only read and written and whose values are all unique, this finds every violation.
+    /// Finds steps that conflict in every possible order. This detects all violations in a
+    /// partition that has only reads and writes of unique values.
     pub(super) fn clash(&self, part: &Part<'_>) -> Option<Clash> {
         if !self.known {
             return None;
@@ -127,8 +128,8 @@ impl<'s> Cells<'s> {
         sort_by_number(&mut zones, &start);
         let mut widest: Option<Zone> = None;
         for other in zones {
-            // Whatever starts within a time during which one value was held has to end after it,
-            // and must not insist on a time of its own.
+            // Another value's zone conflicts with a forward zone if it lies inside that zone, or if
+            // it is a forward zone that overlaps it.
             if let Some(held) = widest
                 && other.from().min(other.to()) <= held.to()
                 && (other.is_forward() || other.from() <= held.to())
@@ -142,8 +143,8 @@ impl<'s> Cells<'s> {
         None
     }
 
-    /// An order of the steps, if they only read and write and every value comes once. There must
-    /// be no clash.
+    /// Returns a linearization if the partition has only reads and writes of unique values. The
+    /// caller must first rule out conflicts with `find_conflict`.
     pub(super) fn order(&self, part: &Part<'_>) -> Option<Vec<u32>> {
         let plain = |step: usize| self.found[step] == UNSAID || self.left[step] == UNSAID;
         let all = 0..part.steps.len();
@@ -157,8 +158,8 @@ impl<'s> Cells<'s> {
         zones.retain(|zone| zone.first != NEVER);
         let mut held: Vec<&Zone> = zones.iter().filter(|zone| zone.is_forward()).collect();
         sort_by_number(&mut held, &|zone| zone.from());
-        // A value that was held at one instant only, anyone of several, is given the first that is
-        // outside of those times during which another was held.
+        // A value with a backward zone may be current at any point in that zone. Choose the
+        // earliest point outside all forward zones.
         let mut places = vec![u64::MAX; self.values.len()];
         for zone in &zones {
             let before = held.partition_point(|held| held.from() <= zone.to());
@@ -180,7 +181,7 @@ impl<'s> Cells<'s> {
         Some(order.into_iter().map(|place| place.4).collect())
     }
 
-    /// The zone of every value that is unique.
+    /// Computes the zone of every value that has a single writer.
     fn zones(&self, part: &Part<'_>) -> Vec<Zone> {
         let zone = |value| Zone {
             value,
@@ -205,39 +206,41 @@ impl<'s> Cells<'s> {
         zones
     }
 
-    /// Whether it pays to ask.
+    /// Returns true if some value has a single writer, which lets the search use this table for
+    /// pruning.
     pub(super) fn has_unique(&self) -> bool {
         self.known && self.values.iter().any(|value| value.writers == 1)
     }
 }
 
-/// When a value that comes only once was held, as far as those who wrote and saw it say.
+/// The interval between the earliest return and the latest invocation among the steps that write or
+/// read a unique value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Zone {
     pub(super) value: u32,
     /// The step that returned first.
     pub(super) first: u32,
-    /// The step that was called last.
+    /// The step that was invoked last.
     pub(super) last: u32,
     ends: u32,
     begins: u32,
-    /// When the writer was called.
+    /// The number of returns before the writer was invoked.
     written: u32,
     initial: bool,
 }
 
-/// Why there can be no order.
+/// A conflict between reads and writes that rules out any linearization.
 pub(super) enum Clash {
-    /// This step was told a value that nothing had written.
+    /// A step read a value that had not been written yet.
     Early {
-        /// The step.
+        /// The step that read the value.
         step: u32,
     },
-    /// Two zones exclude each other.
+    /// The zones of two values overlap, so the register would have held both at once.
     Both {
-        /// The value was held throughout this one.
+        /// A forward zone, whose value was current throughout.
         held: Zone,
-        /// And another value at some time within.
+        /// The zone of another value that must have been current at some point during `held`.
         other: Zone,
     },
 }
@@ -252,17 +255,18 @@ impl Zone {
         }
     }
 
-    /// The first return, in half steps between returns.
+    /// Returns the time of the earliest return, on a scale where return `n` is at time `2n + 1`.
     fn from(&self) -> u64 {
         if self.initial { 0 } else { 2 * u64::from(self.ends) + 1 }
     }
 
-    /// The last call.
+    /// Returns the time of the latest invocation, on the same scale as `first_return_time`.
     fn to(&self) -> u64 {
         2 * u64::from(self.begins)
     }
 
-    /// Whether the value was held from one instant to a later one, and not just at some time.
+    /// Returns true if the value must have been current throughout the zone, rather than only at
+    /// some point in it.
     pub(super) fn is_forward(&self) -> bool {
         self.from() < self.to()
     }

@@ -1,7 +1,7 @@
-//! Why a part cannot be ordered, in words.
+//! Describes why a partition is not linearizable.
 //!
-//! The invariant: a pattern is named only where it alone proves the violation; everything else is
-//! `no-order`.
+//! A named anomaly, such as `stale-read`, is reported only if it proves the violation on its own.
+//! All other violations are reported as `no-order`.
 
 use super::cells::{Cells, Clash, UNSAID, Zone};
 use super::part::{NEVER, Part, Step};
@@ -13,7 +13,7 @@ use crate::model::Growth;
 use crate::sentence::{Sentence, foreign};
 use crate::verdict::{Budget, Evidence, OperationIndex};
 
-/// A pattern that was found: its name, its sentence, and the other operations that show it.
+/// A detected anomaly: its reason code, its description and the other operations involved.
 struct Pattern {
     reason: &'static str,
     sentence: String,
@@ -21,7 +21,7 @@ struct Pattern {
     contradicted_by: Option<u32>,
 }
 
-/// The pattern without a name, if the search ended at the right place.
+/// Extra details for a violation that matches no named anomaly.
 #[derive(Default)]
 struct NoOrder {
     refusals: Vec<String>,
@@ -34,11 +34,11 @@ struct Scene<'d, 's> {
     writers: Writers,
 }
 
-/// The steps that leave each value behind, in order of invocation.
+/// A linked list per value of the steps that write it, in invocation order.
 struct Writers {
-    /// The first of each value, or `NEVER`.
+    /// The first writer of each value, or `NEVER`.
     first: Vec<u32>,
-    /// The one after each, or `NEVER`.
+    /// The next writer of the same value for each step, or `NEVER`.
     next: Vec<u32>,
 }
 
@@ -62,16 +62,17 @@ impl Writers {
     }
 }
 
-/// How many operations around the end are looked at for a pattern that has a name.
+/// How many returns on each side of the failure point are checked for a named anomaly.
 const SUSPECTS_MAX: u32 = 32;
 
-/// How many additions to a sum are shown.
+/// The maximum number of counter increments to include in the evidence.
 const ADDED_MAX: usize = 12;
 
-/// How many writers of a value are looked at for the first stale read.
+/// The search for the first stale read skips values with more writers than this.
 const WRITERS_MAX: usize = 64;
 
-/// Says why the part of `job` has no order, by a search for as long as `budget` lasts.
+/// Builds the evidence that the job's partition is not linearizable. Any further searching is
+/// limited by `budget`.
 pub(super) fn diagnose(job: &Job<'_, '_>, barrier: &Barrier, budget: Budget) -> Evidence {
     match barrier {
         Barrier::Dead(at) => diagnose_dead(job, *at, budget),
@@ -81,7 +82,7 @@ pub(super) fn diagnose(job: &Job<'_, '_>, barrier: &Barrier, budget: Budget) -> 
     }
 }
 
-/// Says why the search did not get past return number `dead`.
+/// Explains why the search could not get past the return with index `stuck_at`.
 fn diagnose_dead(job: &Job<'_, '_>, dead: u32, budget: Budget) -> Evidence {
     let part = job.part;
     if let Some(Err(clash)) = growth::settle(part) {
@@ -91,14 +92,15 @@ fn diagnose_dead(job: &Job<'_, '_>, dead: u32, budget: Budget) -> Evidence {
     let end = (part.returns.len() as u32).min(dead + SUSPECTS_MAX);
     let start = if scene.cells.known { dead.saturating_sub(SUSPECTS_MAX) } else { end };
     let suspects = start..end;
-    // The first that ends a pattern: the promise was broken with it.
+    // Blame the earliest-returning step that matches a named anomaly.
     let mut suspects = suspects.map(|at| part.returns[at as usize].step);
     let named = suspects.find_map(|step| Some((step, scene.pattern(step)?)));
     if let Some((step, pattern)) = named {
         return scene.evidence(step, pattern, NoOrder::default());
     }
     let (at, exact) = bad_prefix(part, dead, &mut { budget.0 });
-    // Where the search for the first is cut short, one that surely broke it says more.
+    // If the search for the earliest violation ran out of budget, a definite stale read is more
+    // informative.
     if !exact && let Some((step, pattern)) = scene.first_stale_pattern() {
         return scene.evidence(step, pattern, NoOrder { refusals: Vec::new(), cut_short: true });
     }
@@ -108,7 +110,7 @@ fn diagnose_dead(job: &Job<'_, '_>, dead: u32, budget: Budget) -> Evidence {
     scene.evidence(step, pattern, NoOrder { refusals, cut_short: !exact })
 }
 
-/// Says why the steps of `clash` contradict one another.
+/// Builds the evidence for a conflict between reads and writes.
 fn diagnose_clash(part: &Part<'_>, clash: &Clash) -> Evidence {
     let scene = Scene::new(part);
     let mut suspects = match clash {
@@ -124,7 +126,7 @@ fn diagnose_clash(part: &Part<'_>, clash: &Clash) -> Evidence {
             let told = suspects.iter().rfind(|step| scene.step(**step).returned != NEVER);
             (*told.unwrap_or(&other.last), scene.both(held, other))
         }
-        (None, Clash::Early { .. }) => unreachable!("a value from nowhere has a pattern"),
+        (None, Clash::Early { .. }) => unreachable!("a read before any write always matches a named anomaly"),
     };
     scene.evidence(step, pattern, NoOrder::default())
 }
@@ -154,7 +156,8 @@ impl<'d, 's> Scene<'d, 's> {
         }
     }
 
-    /// One value was held from an instant to a later one, and another at some time between.
+    /// Builds the anomaly for a value that was current throughout an interval in which another
+    /// value was also observed.
     fn both(&self, held: &Zone, other: &Zone) -> Pattern {
         let sentence = self.came_back(
             [held.first, held.last],
@@ -166,7 +169,8 @@ impl<'d, 's> Scene<'d, 's> {
         Pattern { reason: "two-values-at-once", sentence, others, contradicted_by: None }
     }
 
-    /// Two steps met a value, and in the meantime others met another.
+    /// Describes two steps that accessed the same value while other steps accessed a different
+    /// value in between.
     fn came_back(&self, held: [u32; 2], value: u32, others: [u32; 2], other: u32) -> String {
         let (since, until) = (self.step(held[0]).returned, self.step(held[1]).called);
         let within =
@@ -178,9 +182,10 @@ impl<'d, 's> Scene<'d, 's> {
         format!("{}, but {when} {}.", self.met(held, value, true), self.met(others, other, false))
     }
 
-    /// What one or two steps did with the value that they share, with the name of its part or not.
+    /// Describes how one or two steps accessed `value`. Includes the partition name if `with_name`
+    /// is true.
     fn met(&self, [first, last]: [u32; 2], value: u32, named: bool) -> String {
-        // Who wrote it comes first, though a read that overlaps may have returned before.
+        // Mention the writer first, even if an overlapping read returned earlier.
         let wrote = self.cells.left[last as usize] == value;
         let (first, last) = if wrote { (last, first) } else { (first, last) };
         let did = |step: u32| (self.record(step).process, self.verb(step, value));
@@ -205,7 +210,7 @@ impl<'d, 's> Scene<'d, 's> {
         format!("{once} and {again} {}", at(last))
     }
 
-    /// What a step did with a value that it found or left.
+    /// Returns the past-tense verb for the step's access to `value`, such as "read" or "wrote".
     fn verb(&self, step: u32, value: u32) -> &'static str {
         let (found, left) = (self.cells.found[step as usize], self.cells.left[step as usize]);
         match (found, left) {
@@ -224,14 +229,14 @@ impl<'d, 's> Scene<'d, 's> {
         &self.part.steps[step as usize]
     }
 
-    /// The pattern that `seer`, an operation that was told a value, is the end of.
+    /// Checks the value that `reader` observed for a named anomaly, such as a stale read.
     fn pattern(&self, seer: u32) -> Option<Pattern> {
         let seen = self.cells.found[seer as usize];
         if seen == UNSAID || self.step(seer).returned == NEVER {
             return None;
         }
         let step = self.step(seer);
-        // Steps are in order of invocation, so the first writer began first.
+        // Steps are sorted by invocation, so the first writer in the list began earliest.
         let first = self.writers_of(seen, seer).next();
         match first {
             Some(first) if self.step(first).called <= step.returned => self.stale(seer, seen),
@@ -262,10 +267,11 @@ impl<'d, 's> Scene<'d, 's> {
         Pattern { reason, sentence, others, contradicted_by: Some(first) }
     }
 
-    /// Whether what `seer` saw had been replaced for good before it began.
+    /// Returns a stale-read anomaly if the value was permanently overwritten before `reader` was
+    /// invoked.
     fn stale(&self, seer: u32, seen: u32) -> Option<Pattern> {
         let (called, returned) = (self.step(seer).called, self.step(seer).returned);
-        // How many returns there were when the last of those had ended who may have written it.
+        // The number of returns by which every possible writer of the value had completed.
         let mut settled = 0;
         for writer in self.writers_of(seen, seer) {
             let writer = self.step(writer);
@@ -293,16 +299,18 @@ impl<'d, 's> Scene<'d, 's> {
         Some(Pattern { reason: "stale-read", sentence, others, contradicted_by: Some(newer) })
     }
 
-    /// The pattern that the first stale operation is the end of, if all steps say what they do.
+    /// Returns the first stale read and its anomaly, provided that the model describes the access
+    /// of every step.
     fn first_stale_pattern(&self) -> Option<(u32, Pattern)> {
         let stale = self.first_stale().filter(|_| self.cells.known)?;
         Some((stale, self.pattern(stale)?))
     }
 
-    /// The first operation to return that saw what had been replaced for good before it began, if
-    /// few wrote that value. It takes a few looks at each operation.
+    /// Finds the earliest-returning read of a value that was permanently overwritten before the
+    /// read began. Values with many writers are skipped, so this takes linear time.
     fn first_stale(&self) -> Option<u32> {
-        // Of the returns so far: the latest invocation, and the latest with another value.
+        // For each prefix of the returns, record the latest invocation and the latest invocation
+        // with a different value.
         let mut newest: Vec<[(u32, u32); 2]> = vec![[(0, UNSAID); 2]];
         for due in &self.part.returns {
             let (called, value) = (self.step(due.step).called, self.value_during(due.step));
@@ -343,7 +351,7 @@ impl<'d, 's> Scene<'d, 's> {
         let asked = || self.part.source.asked(index);
         let told = match (self.cells.found[step as usize], self.part.source.told(index)) {
             (UNSAID, Some(answer)) => {
-                format!("{}'s `{}` was answered {answer}", record.process, asked())
+                format!("{}'s `{}` returned {answer}", record.process, asked())
             }
             (UNSAID, None) => format!("{}'s `{}` ended", record.process, asked()),
             _ => self.said(step),
@@ -351,23 +359,25 @@ impl<'d, 's> Scene<'d, 's> {
         let why =
             if refusals.is_empty() { String::new() } else { format!(": {}", in_one(refusals)) };
         let sentence = match others.len() {
-            1 => format!("{told} at {at}, which fits no order of what came before it{why}."),
+            1 => format!("{told} at {at}, which no order of the earlier operations explains{why}."),
             open => format!(
-                "{told} at {at}, which no order of the {open} operations then open explains{why}."
+                "{told} at {at}, which no order of the {open} concurrent operations explains{why}."
             ),
         };
         others.extend(self.added_before(dead));
         Pattern { reason: "no-order", sentence, others, contradicted_by: None }
     }
 
-    /// What a sum is made of: the last additions to have ended before a return.
+    /// Returns the most recent counter increments that completed before the return with index
+    /// `stuck_at`.
     fn added_before(&self, dead: u32) -> impl Iterator<Item = u32> {
         let ended = self.part.returns[..dead as usize].iter().rev().map(|due| due.step);
         let growth = |step: u32| self.part.source.growth(self.step(step));
         ended.filter(move |&step| matches!(growth(step), Some(Growth::Amount(_)))).take(ADDED_MAX)
     }
 
-    /// Says how a value that came only once was gone when `seer` found it, if few steps show it.
+    /// Describes how a value with a single writer had already been replaced when `reader` read it,
+    /// if a few steps suffice to show this.
     fn seen_again(&self, seer: u32) -> Option<String> {
         let (seen, called) = (self.cells.found[seer as usize], self.step(seer).called);
         if !self.cells.is_unique(seen) {
@@ -381,7 +391,7 @@ impl<'d, 's> Scene<'d, 's> {
         let until = if swaps(seer) { self.step(seer).returned } else { called };
         if let Some(taker) = returned().take(until as usize).find(|&step| swaps(step)) {
             let both = self.met([taker, seer], seen, true);
-            return Some(format!("{both}, but it was there only once."));
+            return Some(format!("{both}, but it was written only once."));
         }
         let met = |step: u32| [self.cells.found[step as usize], self.value_during(step)];
         let first = returned().find(|&step| met(step).contains(&seen))?;
@@ -393,9 +403,9 @@ impl<'d, 's> Scene<'d, 's> {
         Some(self.came_back([first, seer], seen, [newer, newer], self.value_during(newer)))
     }
 
-    /// The value just after a step took effect.
+    /// Returns the id of the value that was current just after `step` took effect.
     fn value_during(&self, step: u32) -> u32 {
-        // Whoever asks looks at completed steps alone, so what was found was told.
+        // Callers pass only completed steps, so the value was actually read.
         match self.cells.left[step as usize] {
             UNSAID => self.cells.found[step as usize],
             left => left,
@@ -406,20 +416,21 @@ impl<'d, 's> Scene<'d, 's> {
         self.cells.names.get(value).map_or_else(|| String::from("nil"), foreign)
     }
 
-    /// A value with the name of its part, if that has one: `x = 5`.
+    /// Formats a value with its partition name, if there is one, as in `x = 5`.
     fn assigned(&self, value: u32) -> String {
         let name = self.part.name.as_ref().map(|name| format!("{} = ", foreign(name)));
         name.unwrap_or_default() + &self.value(value)
     }
 
-    /// What an operation that found a value was told.
+    /// Describes the value that a step read, as in `c1 read x = 5`.
     fn said(&self, step: u32) -> String {
         let (process, seen) = (self.record(step).process, self.cells.found[step as usize]);
         format!("{process} {} {}", self.verb(step, seen), self.assigned(seen))
     }
 }
 
-/// Refusals in one sentence; what all begin with is said once: `it had to be 14 or 17`.
+/// Joins the model's rejection reasons with "or", printing their common prefix only once, as in `it
+/// had to be 14 or 17`.
 fn in_one(refusals: &[String]) -> String {
     let begins = |words: &str| refusals.iter().all(|refusal| refusal.starts_with(words));
     let first = refusals.first().map_or("", String::as_str);

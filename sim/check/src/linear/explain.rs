@@ -1,8 +1,9 @@
-//! What a violation comes down to: the shortest bad prefix, the fewest operations that have no
-//! order, and the states that were possible before.
+//! Reduces a violation to the shortest non-linearizable prefix, a minimal set of conflicting
+//! operations (the window), and the states that were possible just before.
 //!
-//! The invariant: the window has no order, whatever the operations outside of it did and were told;
-//! if it is said to be minimal, it has one as soon as any of its operations is let go.
+//! The window is not linearizable, regardless of the effects and results of the operations outside
+//! it. A minimal window becomes linearizable if any one of its operations is relaxed, that is,
+//! treated as having an unknown outcome.
 
 use super::part::{Members, NEVER, Part};
 use super::search::Barrier;
@@ -15,32 +16,34 @@ use serde::Serialize;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-/// How many states are written out.
+/// The maximum number of states listed in an explanation.
 const STATES_MAX: usize = 8;
 
-/// How many operations a window may start from, and have if the search for fewer is cut short.
+/// The maximum size of an initial window, and of a reported window whose minimization ran out of
+/// budget.
 const WINDOW_MAX: usize = 400;
 
-/// How many operations are searched as a whole; of more only what is near the violation.
+/// Partitions with up to this many operations are searched in full. Larger ones are searched near
+/// the violation first.
 const WHOLE_MAX: usize = 1000;
 
-/// What a violation comes down to.
+/// A minimized explanation of a linearizability violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Explanation {
-    /// Position of the completion at which the shortest bad prefix ends; of long histories, at
-    /// which the window ends.
+    /// The position of the completion that ends the shortest non-linearizable prefix. For long
+    /// histories, this is the end of the window instead.
     pub prefix_end: u64,
-    /// Operations that have no order, whatever all others did.
+    /// Operations that cannot be linearized, regardless of what the other operations did.
     pub window: Vec<OperationIndex>,
-    /// Every operation of the window is needed. If not, the search for fewer was cut short.
+    /// Whether every operation in the window is necessary. False if minimization ran out of budget.
     pub minimal: bool,
-    /// States that were possible just before the prefix ends, as the model prints them; none for
-    /// long histories.
+    /// The model states that were possible just before the end of the prefix, formatted as text.
+    /// Empty for long histories.
     pub states: Vec<String>,
 }
 
-/// Explains a violation that [`crate::linearizable`] found in `history`. All searches together may
-/// take `budget`. `None` if that is too little to find operations that show the violation.
+/// Explains a violation that [`crate::linearizable`] found in `history`. All searches share
+/// `budget`. Returns `None` if the budget is too small to isolate the conflicting operations.
 #[must_use]
 pub fn explain<M: Model>(
     history: &History<M::Operation, M::Answer>,
@@ -51,7 +54,7 @@ pub fn explain<M: Model>(
     explain_from(&source, evidence, budget)
 }
 
-/// The same, with the first state that `source` has.
+/// Like [`explain`], but starts from the initial state stored in `source`.
 pub(super) fn explain_from<M: Model>(
     source: &Typed<'_, M>,
     evidence: &Evidence,
@@ -95,8 +98,8 @@ fn explain_part(part: &Part<'_>, evidence: &Evidence, mut left: u64) -> Option<E
     Some(Explanation { prefix_end, window: prefix.indices(&window), minimal, states })
 }
 
-/// Explains a violation of a long part that holds one value by what the evidence names, or by what
-/// came just before: all else is let go at once.
+/// Explains a violation in a long register partition, using only the operations in the evidence or
+/// those just before it. All other operations are relaxed up front.
 fn explain_nearby(part: &Part<'_>, evidence: &Evidence, left: &mut u64) -> Option<Explanation> {
     let returned = |id: &u32| part.steps[*id as usize].returned != NEVER;
     let is_named = |id: &u32| {
@@ -115,7 +118,7 @@ fn explain_nearby(part: &Part<'_>, evidence: &Evidence, left: &mut u64) -> Optio
         recent
     };
     for held in [named, recent(32), recent(WINDOW_MAX as u32)] {
-        // To look at an operation once takes much less than a step of a search.
+        // Scanning an operation is much cheaper than a search step.
         *left = left.checked_sub(part.steps.len() as u64 / 16)?;
         let near = part.narrowed(&held)?;
         if let Some(Err(_)) = Job::new(&near).settle(&mut (*left).min(NEARBY_MAX)) {
@@ -133,11 +136,11 @@ fn explain_nearby(part: &Part<'_>, evidence: &Evidence, left: &mut u64) -> Optio
     None
 }
 
-/// How long it may take to see that a few operations have no order.
+/// The step budget for proving that a small window is not linearizable.
 const NEARBY_MAX: u64 = 200_000;
 
-/// The values that evidence from a long queue or stack is about: what happened to others does not
-/// matter, and searching all would take too long.
+/// Returns the values that occur in the evidence for a long queue or stack history. Operations on
+/// other values are irrelevant, and searching them all would be too slow.
 fn values<M: Model>(
     history: &History<M::Operation, M::Answer>,
     evidence: &Evidence,
@@ -158,8 +161,8 @@ fn states_before(prefix: &Part<'_>, at: u32, left: &mut u64) -> Vec<String> {
     states
 }
 
-/// Lets operations go as long as what is left has no order. Where few are left, searches that were
-/// cut short are made again with more patience, while there is time.
+/// Relaxes as many operations as possible while the rest remain non-linearizable. Once few are
+/// left, inconclusive searches are retried with a higher step limit until the budget runs out.
 fn shrink(prefix: &Part<'_>, left: &mut u64) -> (Vec<u32>, bool) {
     let last = prefix.returns.len() as u32 - 1;
     let held =
@@ -188,14 +191,15 @@ fn shrink(prefix: &Part<'_>, left: &mut u64) -> (Vec<u32>, bool) {
     }
 }
 
-/// How long each search for fewer operations may take at first.
+/// The initial step limit for each search during minimization.
 const PATIENCE: u64 = 20_000;
 
-/// How many operations are few.
+/// Inconclusive searches are retried only for windows of at most this many operations.
 const FEW: usize = 8;
 
-/// Lets go of as many as can be, half of them at first, while the rest is bad; and says whether
-/// each of the rest is needed, as far as `is_bad` knows. It ends early if it may not `go_on`.
+/// Minimizes `required` by delta debugging: removes chunks of decreasing size as long as
+/// `is_failing` holds for the rest. Returns the remaining elements and whether they are known to be
+/// minimal. Stops early if `should_continue` returns false.
 pub(crate) fn fewest(
     mut held: Vec<u32>,
     is_bad: impl Fn(&[u32]) -> Option<bool>,

@@ -1,18 +1,15 @@
-//! Sets of small numbers: which open operations have taken effect.
+//! Bitsets that record which open operations have taken effect.
 //!
-//! The invariant: two masks are equal exactly when their sets are.
+//! The representation is canonical: two masks compare equal if and only if they contain the same
+//! bits.
 
 use std::hash::Hash;
 
-/// A set of numbers below the width of the part.
+/// A bitset with enough capacity for the open operations of a partition.
 pub(super) trait Mask: Clone + Default + Eq + Hash {
-    /// Whether `bit` is in the set.
     fn has(&self, bit: u32) -> bool;
-    /// Adds `bit`.
     fn set(&mut self, bit: u32);
-    /// Removes `bit`.
     fn clear(&mut self, bit: u32);
-    /// Whether every member is one of `other`.
     fn within(&self, other: &Self) -> bool;
 }
 
@@ -41,7 +38,7 @@ macro_rules! word {
 word!(u64);
 word!(u128);
 
-/// A set of any width, without zero words at its end.
+/// A bitset of unbounded width. Trailing zero words are never stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Wide(Vec<u64>);
 

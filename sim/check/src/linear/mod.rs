@@ -1,8 +1,10 @@
-//! Linearizability: is there one order of the operations, each between its invocation and its
-//! completion, in which the model gives every answer that was given?
+//! The linearizability checker. It searches for a total order in which each operation takes effect
+//! between its invocation and its completion, and in which the model produces every observed
+//! result.
 //!
-//! The verdict is exact. A completed operation takes effect once; a failed one never; one that
-//! nobody knows about at any time after its invocation, or never.
+//! The verdict is exact. A completed operation takes effect exactly once, and a failed operation
+//! never does. An operation with an unknown outcome may take effect at any time after its
+//! invocation, or never.
 
 mod cells;
 mod diagnosis;
@@ -28,7 +30,8 @@ use part::{Members, Part};
 use search::{Barrier, Found, Search};
 use source::Typed;
 
-/// How linearizability is judged, where the defaults of [`linearizable`] will not do.
+/// A configurable linearizability checker, for cases where the defaults of [`linearizable`] are not
+/// suitable.
 ///
 /// ```
 /// use squall_check::{History, Linearizability, Register, RegisterAnswer, RegisterOp};
@@ -39,14 +42,14 @@ use source::Typed;
 /// assert_eq!(judge.holds(&history), Some(true));
 /// ```
 pub struct Linearizability<M: Model> {
-    /// The state before the first operation, if not the model's own.
+    /// The state before the first operation. Defaults to the model's initial state.
     pub first: M::State,
-    /// How many steps the search for the verdict may take.
+    /// The maximum number of search steps for reaching a verdict.
     pub budget: Budget,
-    /// How many more the search for the evidence may take.
+    /// The maximum number of additional search steps for collecting evidence.
     pub evidence: Budget,
-    /// By how much each clock that gave positions may be off: operations that may have overlapped
-    /// count as overlapping.
+    /// The maximum error of each clock that produced the positions. Operations that might have
+    /// overlapped are treated as concurrent.
     pub clock_error: u64,
 }
 
@@ -57,11 +60,12 @@ impl<M: Model> Default for Linearizability<M> {
     }
 }
 
-/// What evidence may cost: a fraction of a second.
+/// The default budget for collecting evidence, which takes a fraction of a second.
 const EVIDENCE: Budget = Budget(1_000_000);
 
 impl<M: Model> Linearizability<M> {
-    /// Judges `history`, part by part of the model's state.
+    /// Checks whether `history` is linearizable. Each partition of the model's state is checked
+    /// independently.
     #[must_use]
     pub fn judge(&self, history: &History<M::Operation, M::Answer>) -> Verdict {
         self.judge_in_turns(history, TURN)
@@ -74,11 +78,12 @@ impl<M: Model> Linearizability<M> {
         match self.decide(history, turn, &tell) {
             Ok(Some(order)) => Verdict::Ok(order),
             Ok(None) => Verdict::Undecided,
-            Err(evidence) => Verdict::Violated(*evidence.expect("it was asked for")),
+            Err(evidence) => Verdict::Violated(*evidence.expect("on_failure always returns evidence")),
         }
     }
 
-    /// The verdict alone, `None` if it is undecided.
+    /// Returns whether `history` is linearizable, without collecting evidence. Returns `None` if
+    /// the budget runs out.
     #[must_use]
     pub fn holds(&self, history: &History<M::Operation, M::Answer>) -> Option<bool> {
         match self.decide(history, TURN, &|_, _| None) {
@@ -87,8 +92,8 @@ impl<M: Model> Linearizability<M> {
         }
     }
 
-    /// Explains a violation that [`Linearizability::judge`] found in `history`; `None` if that
-    /// takes more than the budget for evidence.
+    /// Explains a violation that [`Linearizability::check`] found in `history`. Returns `None` if
+    /// the evidence budget runs out.
     #[must_use]
     pub fn explain(
         &self,
@@ -115,11 +120,12 @@ impl<M: Model> Linearizability<M> {
     }
 }
 
-/// Judges whether `history` is linearizable, part by part of the model's state.
+/// Checks whether `history` is linearizable. Each partition of the model's state is checked
+/// independently.
 ///
-/// All parts together may take `budget` steps. They are searched in turns that grow, so that a part
-/// which is easily seen to be wrong is found before a hard one is finished. What is looked for as
-/// evidence has a budget of its own.
+/// All partitions share `budget` search steps. They are searched round-robin with a growing
+/// quantum, so a hard partition does not delay finding an obvious violation in another. Collecting
+/// evidence has a separate budget.
 ///
 /// ```
 /// use squall_check::{Budget, History, Register, RegisterAnswer, RegisterOp, Verdict,
@@ -138,8 +144,9 @@ pub fn linearizable<M: Model>(
     linearizable_in_turns::<M>(history, budget, TURN)
 }
 
-/// The same, with a first turn of so many steps for each part. What the model knows about values is
-/// used from the second turn on, so a short first turn tries that on small histories too.
+/// Like [`linearizable`], but gives each partition `quantum` search steps in the first round. The
+/// value-based algorithms run only after that round, so a small quantum exercises them on small
+/// histories too.
 #[must_use]
 pub fn linearizable_in_turns<M: Model>(
     history: &History<M::Operation, M::Answer>,
@@ -149,8 +156,8 @@ pub fn linearizable_in_turns<M: Model>(
     Linearizability::<M> { budget, ..Linearizability::default() }.judge_in_turns(history, turn)
 }
 
-/// The verdict of [`linearizable`] alone, `None` if it is undecided: for short histories that are
-/// not linearizable the evidence takes as long as the search.
+/// Returns the verdict of [`linearizable`] without evidence, or `None` if the budget runs out. For
+/// short non-linearizable histories, collecting evidence takes as long as the search itself.
 ///
 /// ```
 /// use squall_check::{Budget, History, Register, RegisterAnswer, RegisterOp, is_linearizable};
@@ -168,11 +175,11 @@ pub fn is_linearizable<M: Model>(
     Linearizability::<M> { budget, ..Linearizability::default() }.holds(history)
 }
 
-/// What is said of a part without an order, if anything.
+/// A callback that optionally builds the evidence for a non-linearizable partition.
 type Tell<'t> = dyn Fn(&Job<'_, '_>, &Barrier) -> Option<Box<Evidence>> + 't;
 
-/// An order of every part, or what `tell` says of the first that is found to have none; `None` if
-/// the budget ran out.
+/// Returns a linearization of every partition, or `Ok(None)` if the budget runs out. For the first
+/// non-linearizable partition found, returns the result of `on_failure` as the error.
 fn decide<'s>(
     parts: &mut dyn Iterator<Item = Part<'s>>,
     budget: Budget,
@@ -182,8 +189,8 @@ fn decide<'s>(
     let mut left = budget.0;
     let (mut orders, mut others) = (Vec::new(), Vec::new());
     for part in parts {
-        // Where there are many parts nearly all are small and easy; they are done one after another
-        // in the same memory.
+        // When there are many partitions, nearly all are small and easy. Solving them one at a time
+        // reuses the same memory.
         if part.steps.len() <= SMALL {
             let mut job = Job::new(&part);
             match job.run(turn, &mut left) {
@@ -201,17 +208,18 @@ fn decide<'s>(
     let Some(settled) = settle(&others, left, turn, tell)? else { return Ok(None) };
     let mut settled = settled.into_iter();
     let parts = orders.into_iter().map(|order| order.or_else(|| settled.next()));
-    let parts = parts.map(|order| order.expect("every other part has an order"));
+    let parts = parts.map(|order| order.expect("every deferred partition has an order"));
     Ok(Some(Order { parts: parts.collect() }))
 }
 
-/// How many steps the first turn of each part has.
+/// The number of search steps that each partition gets in the first round.
 const TURN: u64 = 512;
 
-/// The most operations of a part that is tried at once.
+/// Partitions with at most this many operations are tried immediately, before the round-robin
+/// search.
 const SMALL: usize = 64;
 
-/// The same for parts that take longer: they are searched in turns.
+/// Searches the harder partitions round-robin, quadrupling the quantum after each round.
 fn settle(
     parts: &[Part<'_>],
     mut left: u64,
@@ -235,7 +243,7 @@ fn settle(
     Ok(Some(jobs.into_iter().map(Job::finish).collect()))
 }
 
-/// The search of one part, with masks as wide as it needs.
+/// A search that uses the narrowest bitmask type that fits the partition.
 enum Masked<'p, 's> {
     Narrow(Search<'p, 's, u64>),
     Medium(Search<'p, 's, u128>),
@@ -252,10 +260,11 @@ impl<'p, 's> Masked<'p, 's> {
     }
 }
 
-/// The first return that no order gets past, when nothing after it is known: where the shortest bad
-/// prefix of the part ends. The search gave up at return `at`, but it knew what open operations
-/// would be answered later, so the prefix may end later too. Once nothing is `left` to search with,
-/// it is the best guess, and not exact.
+/// Finds the index of the return that ends the shortest non-linearizable prefix, and whether that
+/// index is exact.
+///
+/// The full search failed at return `at`, but it knew the eventual results of open operations, so
+/// the prefix may end later. If the `remaining` budget runs out, the index is only an estimate.
 fn bad_prefix(part: &Part<'_>, at: u32, left: &mut u64) -> (u32, bool) {
     let (mut low, mut high, mut gap) = (at, part.returns.len() as u32 - 1, 0);
     let mut found = false;
@@ -289,7 +298,8 @@ impl<'p, 's> Job<'p, 's> {
         Job { part, search: Masked::new(part, None), order: None, closer: false }
     }
 
-    /// Searches on for a turn of so many steps, if as many are `left`.
+    /// Continues the search for at most `quantum` steps, and deducts the steps used from
+    /// `remaining`.
     fn run(&mut self, turn: u64, left: &mut u64) -> Option<Found> {
         let given = turn.min(*left);
         let mut allowance = given;
@@ -302,7 +312,7 @@ impl<'p, 's> Job<'p, 's> {
         found
     }
 
-    /// Searches until nothing is `left`; `None` if it is not enough.
+    /// Searches until there is a result. Returns `None` if the `remaining` budget runs out first.
     fn settle(&mut self, left: &mut u64) -> Option<Found> {
         let mut turn = TURN;
         while *left > 0 {
@@ -315,9 +325,11 @@ impl<'p, 's> Job<'p, 's> {
         None
     }
 
-    /// Asks what the values say, if that is not known yet: it may settle the matter, or help the
-    /// search, which then starts again. Most parts are easily searched without.
-    /// It takes about a step for each operation, and is left if so many are not `left`.
+    /// Runs the value-based algorithms, at most once per job. They either decide the partition or
+    /// restart the search with extra pruning. Most partitions are solved quickly without them.
+    ///
+    /// This costs about one step per operation, and is skipped if the `remaining` budget is smaller
+    /// than that.
     fn look_closer(&mut self, left: u64) -> Option<Found> {
         if self.closer || left < self.part.steps.len() as u64 {
             return None;
@@ -340,7 +352,7 @@ impl<'p, 's> Job<'p, 's> {
         cells.order(part).map(Ok)
     }
 
-    /// The states, as the model prints them, in which return number `due` was due.
+    /// Returns the formatted model states that the search reached just before return `due`.
     fn states_at(&self, due: u32) -> Vec<String> {
         match &self.search {
             Masked::Narrow(search) => search.states_at(due),
@@ -349,8 +361,8 @@ impl<'p, 's> Job<'p, 's> {
         }
     }
 
-    /// Why the model refuses the answer with which return number `due` comes, in the states in
-    /// which it was due.
+    /// Returns the model's reasons for rejecting the result of return `due` in the states that the
+    /// search reached.
     fn refusals(&self, due: u32) -> Vec<String> {
         match &self.search {
             Masked::Narrow(search) => search.refusals(due),

@@ -1,7 +1,8 @@
-//! One part of a history, compiled for the search: its returns in order, and what was open at each.
+//! One partition of a history, preprocessed for the search into a list of returns and the
+//! operations that are open at each return.
 //!
-//! The invariant: between two returns the set of open operations only grows, so a search needs to
-//! look at returns alone.
+//! The set of open operations only grows between two returns, so the search only needs to consider
+//! the points where an operation returns.
 
 use super::cells::Cells;
 use super::source::{Source, Typed};
@@ -11,95 +12,99 @@ use crate::model::{Access, Content, Model};
 use crate::verdict::{OperationIndex, PartOrder};
 use std::cell::OnceCell;
 
-/// A return number that no return has: the operation never returned.
+/// The sentinel return index of an operation that never returned.
 pub(super) const NEVER: u32 = u32::MAX;
 
-/// An operation that took effect or may have.
+/// An operation in a partition that took effect or may have taken effect.
 #[derive(Clone, Copy)]
 pub(super) struct Step {
-    /// Its place in the history.
+    /// The index of the operation in the history.
     pub(super) index: u32,
-    /// Equal for equal operations with equal answers.
+    /// An id shared by steps that have the same operation and the same result.
     pub(super) kind: u32,
-    /// Equal for equal operations.
+    /// An id shared by steps that have the same operation.
     pub(super) asked: u32,
-    /// The number of returns before its invocation.
+    /// The number of returns that precede the step's invocation.
     pub(super) called: u32,
-    /// The number of returns before its own, or `NEVER`.
+    /// The index of the step's return, or `NEVER`.
     pub(super) returned: u32,
-    /// Its bit: a slot among the open ones, or its place among those that never returned.
+    /// The step's bit in the search masks: a reusable slot if the step returns, otherwise its index
+    /// in the pending list.
     pub(super) bit: u32,
-    /// Its answer counts.
+    /// Whether the search must respect the step's recorded result.
     pub(super) answered: bool,
     pub(super) read_only: bool,
-    /// It leaves the same state behind, whatever was there.
+    /// Whether the resulting state is independent of the previous state.
     pub(super) overwrites: bool,
-    /// It may change what [`Model::feasible`] relies on.
+    /// Whether the step may invalidate the assumptions of [`Model::feasible`].
     pub(super) upsets: bool,
 }
 
 impl Step {
-    /// Equal for equal answers to equal operations.
+    /// Returns an id shared by steps with the same operation and result, or `NEVER` if the step has
+    /// no result.
     pub(super) fn told(&self) -> u32 {
         if self.answered { self.kind } else { NEVER }
     }
 }
 
-/// A completion, and what was open just before it.
+/// The return of an operation, with the operations that were open just before it.
 pub(super) struct Return {
     /// The operation that returns.
     pub(super) step: u32,
     open: (u32, u32),
-    /// How many operations that never returned had been invoked.
+    /// The number of never-returning operations that were invoked before this return.
     pub(super) pending: u32,
-    /// The read-only operation that is invoked next after this return, or `NEVER`.
+    /// The first read-only operation invoked after this return, or `NEVER`.
     pub(super) next_read: u32,
-    /// The first return after which an operation that upsets is invoked, from this one on.
+    /// The index of the last return before the next non-monotonic operation is invoked, or `NEVER`.
     pub(super) upset_at: u32,
 }
 
-/// The operations of a history that touch one part of the state.
+/// The operations of a history that access one independent partition of the state.
 pub(super) struct Part<'s> {
     pub(super) source: &'s dyn Source,
     pub(super) name: Option<String>,
     pub(super) steps: Vec<Step>,
     pub(super) returns: Vec<Return>,
-    /// The open operations that will return, for each return, in order of their returns.
+    /// The concatenated lists of operations that are open at each return and will complete. Each
+    /// list is sorted by return index.
     open: Vec<u32>,
     /// Operations that never returned, in order of invocation.
     pub(super) pending: Vec<u32>,
     slots: u32,
-    /// How many kinds there are.
+    /// The number of distinct `Step::kind` ids.
     pub(super) kinds: u32,
-    /// What is known about values, once somebody asked.
+    /// The values that the steps read and write, computed on first use.
     pub(super) cells: OnceCell<Cells<'s>>,
 }
 
-/// Something happening to a step.
+/// The invocation or return of a step.
 #[derive(Clone, Copy)]
 enum Event {
     Call(u32),
     Return(u32),
 }
 
-/// When a step returns: after all that is invoked at the same instant, since intervals are closed.
+/// The completion time of a step. Intervals are closed, so a return is ordered after all
+/// invocations at the same position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Ending {
     at: u64,
     step: u32,
 }
 
-/// An operation that may leave a value behind, and what it has to find for it, if it matters.
+/// A step that may write a value, with the expected previous value if the step is a
+/// compare-and-swap.
 type Leaver<'s> = (u32, Option<Option<Content<'s>>>);
 
-/// An operation of `M`.
 type Asked<M> = Operation<<M as Model>::Operation, <M as Model>::Answer>;
 
-/// The operations of a history by the parts that they touch.
+/// The `(partition, operation index)` pairs of a history, sorted by partition.
 pub(super) struct Members(Vec<(u64, u32)>);
 
 impl Members {
-    /// Those operations that `counts` picks and that may have taken effect.
+    /// Indexes the operations that satisfy `include` and may have taken effect.
     pub(super) fn new<M: Model>(
         source: &Typed<'_, M>,
         counts: &dyn Fn(&Asked<M>) -> bool,
@@ -107,7 +112,7 @@ impl Members {
         let operations = &source.history.operations;
         let mut members: Vec<(u64, u32)> = Vec::with_capacity(operations.len());
         for (index, operation) in operations.iter().enumerate() {
-            let index = u32::try_from(index).expect("fewer than 2^32 operations fit memory");
+            let index = u32::try_from(index).expect("a history has fewer than 2^32 operations");
             let failed = matches!(operation.completion, Completion::Failed { .. });
             if !failed && counts(operation) {
                 members.push((M::partition(&operation.operation), index));
@@ -119,7 +124,7 @@ impl Members {
         Members(members)
     }
 
-    /// The parts, in order of their numbers, each made when it is asked for.
+    /// Returns an iterator that lazily builds each partition, in order of partition id.
     pub(super) fn parts<'s, M: Model>(
         &'s self,
         source: &'s Typed<'_, M>,
@@ -129,8 +134,8 @@ impl Members {
     }
 }
 
-/// Orders members by part, and within it by when they were invoked, if that is not how they stand
-/// in the history.
+/// Sorts members by partition and then by invocation time. `invoked` may be `None` if the history
+/// is already in invocation order.
 fn sort(members: &mut [(u64, u32)], invoked: Option<&dyn Fn(u32) -> u64>) {
     match invoked {
         None => members.sort_unstable(),
@@ -138,7 +143,6 @@ fn sort(members: &mut [(u64, u32)], invoked: Option<&dyn Fn(u32) -> u64>) {
     }
 }
 
-/// The part of these operations.
 fn compile<'s, M: Model>(source: &'s Typed<'_, M>, members: &[(u64, u32)]) -> Part<'s> {
     let operations = &source.history.operations;
     let room = members.len().min(64);
@@ -146,7 +150,7 @@ fn compile<'s, M: Model>(source: &'s Typed<'_, M>, members: &[(u64, u32)]) -> Pa
     let mut kinds: Interner<(u32, Option<&M::Answer>)> = Interner::with_room(room);
     let mut steps = Vec::with_capacity(members.len());
     let mut events = Vec::with_capacity(2 * members.len());
-    // What is open and will return, the first to return last.
+    // Open operations that will return, sorted so that the earliest return is last.
     let mut open: Vec<Ending> = Vec::with_capacity(16);
     for (step, &(_, index)) in (0..).zip(members) {
         let Operation { invoked, operation, completion, .. } = &operations[index as usize];
@@ -186,13 +190,13 @@ fn compile<'s, M: Model>(source: &'s Typed<'_, M>, members: &[(u64, u32)]) -> Pa
 }
 
 impl<'s> Part<'s> {
-    /// The part as it was just after return number `until`, in which whatever `relaxed` names may
-    /// take effect late or never, with any answer (if it took something out of a shelf, with its
-    /// own).
+    /// Returns the prefix of the partition that ends with return `until`. Steps selected by
+    /// `relaxed` may take effect late or never, with any result. A relaxed removal from a container
+    /// keeps its recorded result.
     pub(super) fn reduced(&self, until: u32, relaxed: &dyn Fn(u32) -> bool) -> Part<'s> {
         let held = |step: &Step, id| step.returned <= until && !relaxed(id);
         let mut steps = Vec::with_capacity(self.steps.len());
-        // Where each step stands now.
+        // Maps each old step id to its id in the prefix.
         let mut places = vec![NEVER; self.steps.len()];
         for (id, step) in (0..).zip(&self.steps).filter(|(_, step)| step.called <= until) {
             places[id as usize] = steps.len() as u32;
@@ -216,10 +220,12 @@ impl<'s> Part<'s> {
         Part::build(self.source, self.name.clone(), (steps, 2 * self.kinds), &events)
     }
 
-    /// What has to be explained, `held` in order, with whatever else may bear on it: the others may
-    /// take effect late or never, with any answer, and of many that do the same as few are kept as
-    /// can matter. Only for parts that hold one value, of which each step says what it does;
-    /// nothing if a step of `held` depends on a value that it was not told.
+    /// Returns a smaller partition with the `required` steps, which must be sorted, and the writes
+    /// that could affect them. Those writes are relaxed, and only as many identical ones are kept
+    /// as can matter.
+    ///
+    /// This works only for register-like models. Returns `None` if an access is opaque or if a
+    /// required step depends on a value that it did not return.
     pub(super) fn narrowed(&self, held: &[u32]) -> Option<Part<'s>> {
         let is_held = |id: u32| held.binary_search(&id).is_ok();
         let until = held.iter().map(|&id| self.steps[id as usize].returned).max()?;
@@ -231,7 +237,7 @@ impl<'s> Part<'s> {
                 Access::Write(_) => {}
             }
         }
-        // What the others may leave behind, with any answer, and what they have to find for it.
+        // Group the other steps by the value that they may write, regardless of their results.
         let mut left: FixedMap<Option<Content<'s>>, Vec<Leaver<'s>>> = FixedMap::default();
         for (id, step) in (0..).zip(&self.steps) {
             if step.called > until || is_held(id) {
@@ -250,7 +256,7 @@ impl<'s> Part<'s> {
         let mut copies: FixedMap<u32, usize> = FixedMap::default();
         while let Some(value) = wanted.pop() {
             for (id, found) in left.remove(&value).unwrap_or_default() {
-                // Between two steps that are held, none of the others is of use twice.
+                // Each distinct write is useful at most once between two required steps.
                 let count = copies.entry(self.steps[id as usize].asked).or_default();
                 *count += 1;
                 if *count <= held.len() + 1 {
@@ -263,7 +269,8 @@ impl<'s> Part<'s> {
         Some(self.with_steps(&kept, &is_held))
     }
 
-    /// The part with these steps alone, of which only those that are `held` return.
+    /// Returns a partition with only the `kept` steps, in which every step that is not required is
+    /// relaxed.
     fn with_steps(&self, kept: &[u32], is_held: &dyn Fn(u32) -> bool) -> Part<'s> {
         let mut steps = Vec::with_capacity(kept.len());
         let mut ends: Vec<(u32, u32)> = Vec::new();
@@ -289,9 +296,10 @@ impl<'s> Part<'s> {
         Part::build(self.source, self.name.clone(), (steps, 2 * self.kinds), &events)
     }
 
-    /// Lets a step take effect late or never, with any answer.
+    /// Relaxes a step so that it may take effect late or never, with any result.
     fn let_go(&self, step: &mut Step) {
-        // What was taken out of a shelf stays known: it says which values others took.
+        // A removal from a container keeps its result, because that constrains which values the
+        // other removals returned.
         if self.source.shelf().is_none() && step.answered {
             step.kind += self.kinds;
             step.answered = false;
@@ -324,7 +332,7 @@ impl<'s> Part<'s> {
         part
     }
 
-    /// Gives every operation its bit and every return what was open.
+    /// Assigns a mask bit to every step, and records the open operations at every return.
     fn play(&mut self, events: &[Event]) {
         let mut number = 0;
         for event in events {
@@ -333,7 +341,7 @@ impl<'s> Part<'s> {
                 number += 1;
             }
         }
-        // The open operations that will return, with the numbers of their returns.
+        // The open operations that will return, as `(return index, step)` pairs.
         let mut open: Vec<(u32, u32)> = Vec::with_capacity(16);
         let mut free: Vec<u32> = Vec::with_capacity(16);
         for event in events {
@@ -370,7 +378,7 @@ impl<'s> Part<'s> {
         }
     }
 
-    /// Tells every return which read comes next, and how long nothing upsets what it may see.
+    /// Computes `next_read` and `monotonic_until` for every return.
     fn foresee(&mut self, events: &[Event]) {
         let (mut next, mut upset_at) = (NEVER, NEVER);
         let mut at = self.returns.len();
@@ -394,23 +402,24 @@ impl<'s> Part<'s> {
         }
     }
 
-    /// The open operations that will return, at return number `at`; the first is the one that does.
+    /// Returns the operations that are open at return `at` and will complete. The first one is the
+    /// returning operation.
     pub(super) fn open_at(&self, at: u32) -> &[u32] {
         let (from, to) = self.returns[at as usize].open;
         &self.open[from as usize..to as usize]
     }
 
-    /// How wide a mask must be.
+    /// Returns the number of bits that the search masks need.
     pub(super) fn width(&self) -> u32 {
         self.slots.max(self.pending.len() as u32)
     }
 
-    /// Its operations as they took effect, by their steps.
+    /// Converts a sequence of step ids into the partition's linearization order.
     pub(super) fn in_order(&self, steps: &[u32]) -> PartOrder {
         PartOrder { part: self.name.clone(), operations: self.indices(steps) }
     }
 
-    /// The places in the history of these steps.
+    /// Maps step ids to operation indices in the history.
     pub(super) fn indices(&self, steps: &[u32]) -> Vec<OperationIndex> {
         steps.iter().map(|&step| OperationIndex(self.steps[step as usize].index)).collect()
     }

@@ -1,9 +1,10 @@
-//! The search for an order of one part: depth first over configurations.
+//! A depth-first search over configurations for a linearization of one partition.
 //!
-//! A configuration is a return that is due, a state, and which of the open operations have taken
-//! effect. Operations take effect just in time: only when one returns that has not taken effect yet
-//! does the search choose a chain of open operations that ends with it. The invariant: `visited`
-//! holds every configuration ever entered, exactly, so none is searched twice.
+//! A configuration consists of the next return (the due return), the model state, and the set of
+//! open operations that have taken effect. Operations are linearized just in time: only when an
+//! operation returns without having taken effect does the search choose a sequence of open
+//! operations that ends with it. `visited` stores configurations in full rather than as hashes, and
+//! no configuration is searched twice.
 
 use super::cells::{Cells, Clash, UNSAID};
 use super::growth::GrowthClash;
@@ -15,21 +16,21 @@ use crate::fixed::hash_of;
 use hashbrown::HashTable;
 use std::collections::BTreeSet;
 
-/// How many reasons to refuse an answer are worth telling.
+/// The maximum number of rejection reasons to report for one result.
 const REFUSALS_MAX: usize = 4;
 
-/// What a search found: an order of steps, or what stands in the way of any.
+/// The result of a search: a linearization of the steps, or the reason why none exists.
 pub(super) type Found = Result<Vec<u32>, Barrier>;
 
-/// Why a part has no order.
+/// The reason why a partition is not linearizable.
 pub(super) enum Barrier {
-    /// No configuration got past this return, as far as the search can tell.
+    /// No configuration got past the return with this index.
     Dead(u32),
-    /// No value can have been held when it was.
+    /// The reads and writes of a register conflict.
     Clash(Clash),
-    /// Values cannot have been put and taken so.
+    /// The insertions and removals of a container conflict.
     Shelf(ShelfClash),
-    /// What was added cannot have been seen so.
+    /// The additions and reads of a grow-only set or log conflict.
     Growth(GrowthClash),
 }
 
@@ -37,9 +38,9 @@ pub(super) enum Barrier {
 struct Configuration<B> {
     due: u32,
     state: u32,
-    /// Open operations that will return and have taken effect.
+    /// Open operations that have taken effect and will return later.
     busy: B,
-    /// Operations that never returned and have taken effect.
+    /// Operations that have taken effect but never return.
     used: B,
 }
 
@@ -49,7 +50,7 @@ impl<B: Mask> Configuration<B> {
     }
 }
 
-/// A configuration being searched, with the choices that are left at the end of `choices`.
+/// A stack frame of the search. The frame's remaining choices are at the end of `Search::choices`.
 struct Frame<B> {
     here: Configuration<B>,
     ordered: usize,
@@ -57,26 +58,26 @@ struct Frame<B> {
     untried: Untried,
 }
 
-/// What has not been looked at in a configuration. Most are left by the due operation for good, so
-/// the others are listed when they are needed.
+/// The choices that remain untried in a frame. Applying the due operation usually succeeds without
+/// backtracking, so the alternatives are listed lazily.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Untried {
-    /// The due operation and all others.
+    /// No operation has been tried yet.
     All,
-    /// All others.
+    /// Only the due operation has been tried.
     Others,
-    /// Only what is listed.
+    /// The remaining choices have been pushed onto `Search::choices`.
     Listed,
 }
 
-/// A step that can be next, and the state after it.
+/// A step that can take effect next, and the resulting state.
 #[derive(Clone, Copy)]
 struct Choice {
     step: u32,
     state: u32,
 }
 
-/// A search that can be interrupted.
+/// A resumable search for a linearization of one partition.
 pub(super) struct Search<'p, 's, B> {
     part: &'p Part<'s>,
     cells: Option<&'p Cells<'s>>,
@@ -87,12 +88,12 @@ pub(super) struct Search<'p, 's, B> {
     order: Vec<u32>,
     furthest: u32,
     start: Option<Configuration<B>>,
-    /// What a step costs: configurations of many open operations are great.
+    /// The budget cost of one search step. Wider masks cost more because their configurations use
+    /// more memory.
     cost: u64,
 }
 
 impl<'p, 's, B: Mask> Search<'p, 's, B> {
-    /// A search of `part` that has not begun.
     pub(super) fn new(part: &'p Part<'s>, cells: Option<&'p Cells<'s>>) -> Self {
         let (busy, used) = (B::default(), B::default());
         let room = part.returns.len().min(64);
@@ -110,8 +111,8 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         }
     }
 
-    /// Searches on for as long as `allowance` lasts: one for every step tried, more where states or
-    /// configurations are great, so that a budget bounds memory too. `None` if it is used up.
+    /// Continues the search, and returns `None` if `allowance` runs out. Each step costs one unit,
+    /// or more for large states and configurations, so the budget also bounds memory use.
     pub(super) fn run(&mut self, allowance: &mut u64) -> Option<Found> {
         if let Some(start) = self.start.take()
             && self.enter(start)
@@ -139,13 +140,13 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         Some(Err(Barrier::Dead(self.furthest)))
     }
 
-    /// The states, as the model prints them, in which return number `due` was due.
+    /// Returns the formatted model states that the search reached just before return `due`.
     pub(super) fn states_at(&self, due: u32) -> Vec<String> {
         self.met_at(due).into_iter().map(|state| self.states.show(state)).collect()
     }
 
-    /// Why the model refuses the answer with which return number `due` comes, in those states;
-    /// nothing if it has too many reasons.
+    /// Returns the model's reasons for rejecting the result of return `due` in the states that the
+    /// search reached. Returns an empty list if there are too many reasons.
     pub(super) fn refusals(&self, due: u32) -> Vec<String> {
         let step = self.part.returns[due as usize].step;
         let refusal = |state| self.states.refusal(state, step);
@@ -167,7 +168,8 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         states
     }
 
-    /// The next choice of the topmost frame, or `None` after leaving it.
+    /// Returns the next choice of the top frame. Pops the frame and returns `None` if no choices
+    /// remain.
     fn choose(&mut self) -> Option<(Choice, Configuration<B>)> {
         let top = self.stack.last_mut().expect("the loop runs while there is a frame");
         self.order.truncate(top.ordered);
@@ -183,19 +185,19 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         }
         if untried != Untried::Listed {
             self.list_choices(&here);
-            let top = self.stack.last_mut().expect("nothing was popped since");
+            let top = self.stack.last_mut().expect("the top frame is still on the stack");
             top.untried = Untried::Listed;
         }
         if self.choices.len() > first {
-            let choice = self.choices.pop().expect("there are more than before the frame");
+            let choice = self.choices.pop().expect("the frame has a remaining choice");
             return Some((choice, here));
         }
         self.stack.pop();
         None
     }
 
-    /// Goes forward from `here` to where a choice is needed, and opens a frame there unless it has
-    /// been visited. True if the end was reached.
+    /// Advances `config` until a choice is needed, and pushes a frame unless that configuration was
+    /// already visited or is infeasible. Returns true if the end of the partition was reached.
     fn enter(&mut self, mut here: Configuration<B>) -> bool {
         loop {
             let Some(due) = self.part.returns.get(here.due as usize) else { return true };
@@ -218,7 +220,7 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         false
     }
 
-    /// Lets every open operation that only looks, and sees the truth, take effect at once.
+    /// Immediately applies every open read-only operation whose result matches the current state.
     fn absorb(&mut self, here: &mut Configuration<B>) {
         for &open in self.part.open_at(here.due) {
             let step = &self.part.steps[open as usize];
@@ -232,7 +234,8 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         }
     }
 
-    /// Whether some read can no longer be satisfied, as long as nothing upsets the state before.
+    /// Returns true if some read can no longer be satisfied. Only reads that no non-monotonic
+    /// operation can precede are considered.
     fn hopeless(&self, here: &Configuration<B>) -> bool {
         let part = self.part;
         let due = &part.returns[here.due as usize];
@@ -251,7 +254,8 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
             || (due.next_read != NEVER && lost(step(due.next_read)))
     }
 
-    /// Notes the configuration. False if it, or one that had used less, was noted before.
+    /// Marks the configuration as visited. Returns false if it was already visited with the same
+    /// applied pending operations or a subset of them.
     fn visit(&mut self, here: &Configuration<B>) -> bool {
         let hash = here.key();
         let known = self.visited.iter_hash(hash).any(|seen| {
@@ -265,8 +269,8 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         !known
     }
 
-    /// Puts every other possible step at the end of `choices`, the best last: if the due operation
-    /// is blocked now, those after which it can follow.
+    /// Pushes all possible steps other than the due operation onto `choices`. If the due operation
+    /// is blocked, the steps that unblock it are moved to the end so that they are tried first.
     fn list_choices(&mut self, here: &Configuration<B>) {
         let part = self.part;
         let due = &part.returns[here.due as usize];
@@ -300,8 +304,8 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         }
     }
 
-    /// Whether taking `step` now replaces a value for good that others were told and have yet to
-    /// see, or is of no use.
+    /// Returns true if applying `step` now would overwrite a unique value that other steps still
+    /// have to read, or if `step` is a pending write whose value is never read.
     fn loses(&self, here: &Configuration<B>, step: u32) -> bool {
         let Some(cells) = self.cells else { return false };
         let left = cells.left[step as usize];
@@ -325,8 +329,9 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
         wanted || cells.wanted_later(value, here.due)
     }
 
-    /// Whether an operation that does the same as the one at `place`, which leads to `state`, and
-    /// must return sooner has not taken effect either.
+    /// Returns true if an unapplied operation with the same effect takes priority over the
+    /// candidate at `index`, for example because it must return sooner. `state` is the state after
+    /// the candidate.
     fn has_twin(&mut self, here: &Configuration<B>, place: usize, state: u32) -> bool {
         let part = self.part;
         let open = part.open_at(here.due);

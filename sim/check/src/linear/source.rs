@@ -1,8 +1,8 @@
-//! A history and its model without their types, so that the search, which is the same for every
-//! model, is compiled once.
+//! A type-erased view of a history and its model, so that the search is compiled once for all
+//! models.
 //!
-//! What is asked about a step is answered by the model of its operation, from the operation and, if
-//! the step may know it, from its answer.
+//! Queries about a step are forwarded to the model with the step's operation and, unless the step
+//! is pending or relaxed, its result.
 
 use super::part::Step;
 use crate::fixed::Interner;
@@ -11,7 +11,7 @@ use crate::model::{Access, Growth, Model, Shelf, Transfer};
 use crate::sentence::{Moment, foreign};
 use crate::verdict::OperationIndex;
 
-/// Who asked, and when.
+/// The process of an operation, and the positions of its invocation and completion.
 #[derive(Clone, Copy)]
 pub(super) struct Record {
     index: u32,
@@ -21,12 +21,13 @@ pub(super) struct Record {
 }
 
 impl Record {
-    /// Its beginning, for a sentence.
+    /// Formats the invocation position for use in a violation message.
     pub(super) fn began(&self) -> String {
         self.moment(false, self.invoked)
     }
 
-    /// Its end, for a sentence; its beginning if it never ended.
+    /// Formats the completion position for use in a violation message. Uses the invocation position
+    /// if the operation never completed.
     pub(super) fn ended(&self) -> String {
         self.completed.map_or_else(|| self.began(), |at| self.moment(true, at))
     }
@@ -36,54 +37,51 @@ impl Record {
     }
 }
 
-/// What there is to know about the operations of a history.
+/// Type-erased access to the operations of a history and to their model.
 pub(super) trait Source {
-    /// [`Model::SHELF`].
+    /// Returns the container's removal order ([`Model::SHELF`]).
     fn shelf(&self) -> Option<Shelf>;
-    /// [`Model::access`].
+    /// Calls [`Model::access`] for the step.
     fn access(&self, step: &Step) -> Access<'_>;
-    /// [`Model::transfer`].
+    /// Calls [`Model::transfer`] for the step.
     fn transfer(&self, step: &Step) -> Option<Transfer>;
-    /// [`Model::growth`].
+    /// Calls [`Model::growth`] for the step.
     fn growth(&self, step: &Step) -> Option<Growth<'_>>;
-    /// [`Model::grows`].
+    /// Calls [`Model::grows`] for the step.
     fn grows(&self, step: &Step) -> bool;
-    /// Whether the state after it is the same, whatever was there.
+    /// Returns true if the state after the step is independent of the previous state.
     fn overwrites(&self, step: &Step) -> bool;
-    /// Whether the state before the first operation is the model's own.
+    /// Returns true if the history starts from the model's default initial state.
     fn has_own_first(&self) -> bool;
-    /// Whether the model answers so at the very first.
+    /// Returns true if the step's result is valid in the initial state.
     fn fits_first(&self, step: &Step) -> bool;
-    /// Who asked, and when.
     fn record(&self, index: u32) -> Record;
-    /// The operation as people write it.
     fn asked(&self, index: u32) -> String;
-    /// The answer as people write it, if one came.
     fn told(&self, index: u32) -> Option<String>;
-    /// The states that a search meets, at first the initial one alone, as number 0.
+    /// Creates a state space that contains only the initial state, with id 0.
     fn space(&self) -> Box<dyn Space + '_>;
 }
 
-/// States by numbers.
+/// The model states that a search has reached, identified by integer ids.
 pub(super) trait Space {
-    /// The state after `step` in `state`, or `None` if its answer is impossible there.
+    /// Returns the state after applying `step` to `state`, or `None` if the step's result is
+    /// impossible in that state.
     fn after(&mut self, state: u32, step: &Step) -> Option<u32>;
-    /// [`Model::feasible`].
+    /// Calls [`Model::feasible`] for the read.
     fn feasible(&self, state: u32, read: &Step) -> bool;
-    /// The weight of the states met since this was last asked.
+    /// Returns the total weight of the states added since the previous call.
     fn weighed(&mut self) -> u64;
-    /// The state as the model prints it.
+    /// Formats the state with its `Debug` implementation.
     fn show(&self, state: u32) -> String;
-    /// [`Model::refusal`], where `state` refuses the answer of `step`.
+    /// Returns the reason why `state` rejects the result of `step` ([`Model::refusal`]).
     fn refusal(&self, state: u32, step: &Step) -> Option<String>;
 }
 
-/// A history of `M`.
+/// The [`HistorySource`] implementation for model `M`.
 pub(super) struct Typed<'h, M: Model> {
     pub(super) history: &'h History<M::Operation, M::Answer>,
-    /// The state before the first operation.
     pub(super) first: M::State,
-    /// By how much clocks may be off from one another.
+    /// The maximum difference between any two clocks.
     pub(super) clock_gap: u64,
 }
 
@@ -92,7 +90,7 @@ impl<'h, M: Model> Typed<'h, M> {
         &self.history.operations[index as usize]
     }
 
-    /// What a step asks, and the answer that it may know.
+    /// Returns the step's operation, and its result unless the step is pending or relaxed.
     fn known(&self, step: &Step) -> (&'h M::Operation, Option<&'h M::Answer>) {
         let Operation { operation, completion, .. } = self.operation(step.index);
         match completion {
@@ -166,7 +164,8 @@ impl<M: Model> Source for Typed<'_, M> {
     }
 }
 
-/// The states that a search has met.
+/// The [`StateSpace`] implementation for model `M`, which interns each state that the search
+/// reaches.
 struct Met<'s, 'h, M: Model> {
     source: &'s Typed<'h, M>,
     met: Interner<M::State>,

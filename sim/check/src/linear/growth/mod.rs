@@ -1,8 +1,8 @@
-//! Sets and logs to which is only added, in about linear time.
+//! Checks linearizability of grow-only sets and append-only logs in near-linear time.
 //!
-//! What was seen of such a state says how far it had grown. So the operations stand in a row, first
-//! by that and then by when they were invoked; there is an order exactly if none of them had ended
-//! before one earlier in the row was invoked.
+//! Each read reveals how far the state had grown, which is called its stage. Operations are sorted
+//! by stage and then by invocation time. The history is linearizable if and only if no operation
+//! completed before an earlier operation in that order was invoked.
 
 mod untold;
 
@@ -14,37 +14,39 @@ use crate::sentence::Sentence;
 use crate::verdict::{Evidence, OperationIndex};
 use std::collections::{BTreeSet, VecDeque};
 
-/// Steps that contradict one another.
+/// A set of steps on a grow-only set or log that cannot be linearized.
 pub(super) struct GrowthClash {
     fault: Fault,
     steps: Vec<u32>,
 }
 
-/// What they show.
 enum Fault {
-    /// The first step saw this, and nothing added it, or only later.
+    /// The first step read this value, which was never added or was added only later.
     Unwritten(u64),
-    /// Both steps were told this number, which comes only once.
+    /// Both steps returned this id or offset, which must be unique.
     Twice(u64),
-    /// The first step had added this when the second began, or the second saw what was added later;
-    /// yet the second did not see it.
+    /// The second step missed this value, although the first step added it before the second began
+    /// or before another value that the second step read.
     Missed(u64),
-    /// The first step had seen this when the second began, which did not.
+    /// The first step read this value before the second step began, but the second step missed it.
     Gone(u64),
-    /// The first step saw the first of these and not the second, the second step the reverse.
+    /// The first step read only the first of these two values, and the second step read only the
+    /// second.
     Fork(u64, u64),
-    /// The steps were told different entries at this offset.
+    /// The steps observed different entries at this offset.
     Differs(u64),
-    /// The first step ended before the second began, and was told of a longer log.
+    /// The first step observed a longer log than the second step, but completed before the second
+    /// began.
     Shorter,
-    /// The log cannot have been as long as the first step was told.
+    /// The first step observed more log entries than were ever appended.
     Beyond,
-    /// The first step saw this more often than it was appended.
+    /// The first step read this entry more often than it was appended.
     Doubled(u64),
-    /// The first step had appended the first of these when the second began to append the second;
-    /// the third step saw that one without the first before it.
+    /// The first step appended the first value before the second step began to append the second
+    /// value. The third step read the second value without the first one before it.
     Overtaken(u64, u64),
-    /// What the first step saw fits no order of the appends, some of which have the same entry.
+    /// No order of the appends explains the first step's read, and some of the appends have equal
+    /// entries.
     Misfit,
 }
 
@@ -54,8 +56,8 @@ fn clash<T>(fault: Fault, steps: impl Into<Vec<u32>>) -> Clash<T> {
     Err(GrowthClash { fault, steps: steps.into() })
 }
 
-/// An order of the steps of `part`, or steps that contradict one another, if its state only grows
-/// from nothing and every step says how.
+/// Returns a linearization of `partition` or a conflict. Returns `None` if this algorithm cannot
+/// decide: it needs an initially empty, grow-only state and a model that describes every step.
 pub(super) fn settle(part: &Part<'_>) -> Option<Clash<Vec<u32>>> {
     if !part.source.has_own_first() {
         return None;
@@ -72,10 +74,12 @@ pub(super) fn settle(part: &Part<'_>) -> Option<Clash<Vec<u32>>> {
     }
 }
 
-/// Steps by how far the state had grown, each with the stage at which it stands.
+/// `(stage, step)` pairs, where the stage measures how far the state had grown when the step took
+/// effect.
 type Stages = Vec<(u64, u32)>;
 
-/// The steps in a row, or two of them of which the second had ended before the first was invoked.
+/// Sorts the steps by stage. If that order violates real time, returns two steps of which the
+/// second completed before the first was invoked.
 fn row(part: &Part<'_>, mut stages: Stages) -> Result<Stages, [u32; 2]> {
     stages.sort_unstable();
     let mut last: Option<u32> = None;
@@ -92,17 +96,17 @@ fn row(part: &Part<'_>, mut stages: Stages) -> Result<Stages, [u32; 2]> {
     Ok(stages)
 }
 
-/// What is known about an element of a set.
+/// Tracks how an element was added to a set.
 struct Element {
-    /// Who added it first.
+    /// The first step that added the element.
     first: u32,
-    /// It was not there before.
+    /// Whether the add guarantees that the element was not already present.
     is_new: bool,
-    /// The stage at which it was added, if somebody saw it.
+    /// The stage at which the element was added, or `UNSEEN` if no read returned it.
     stage: u64,
 }
 
-/// A stage that is after every read.
+/// The stage of an addition that no read observed. It sorts after every read.
 const UNSEEN: u64 = u64::MAX;
 
 fn set<'p>(
@@ -111,7 +115,7 @@ fn set<'p>(
 ) -> Option<Clash<Vec<u32>>> {
     let mut elements: FixedMap<u64, Element> = FixedMap::default();
     let mut reads: Vec<(&BTreeSet<u64>, u32)> = Vec::new();
-    // Of each element all but the first to add it.
+    // Every add of an element other than the first one.
     let mut again: Vec<(u64, u32)> = Vec::new();
     for (id, growth) in (0..).zip(growths) {
         let (element, is_new) = match growth? {
@@ -148,14 +152,15 @@ fn set_in_stages(
 ) -> Clash<Vec<u32>> {
     sort_by_number(&mut reads, &|read| read.0.len() as u64);
     let mut stages: Stages = Vec::with_capacity(part.steps.len());
-    // One reader of each stage, with what it saw. Adds are at even stages, reads at odd ones.
+    // One representative read per stage, with its result. Adds have even stages and reads have odd
+    // stages.
     let mut seen: Vec<(&BTreeSet<u64>, u32)> = Vec::new();
     let nothing = BTreeSet::new();
     for &(members, reader) in &reads {
         let (before, other) = seen.last().copied().unwrap_or((&nothing, reader));
         if seen.is_empty() || members != before {
             if let Some(missed) = before.difference(members).next() {
-                let found = members.difference(before).next().expect("it is no smaller");
+                let found = members.difference(before).next().expect("reads are sorted by size");
                 return clash(Fault::Fork(*missed, *found), [other, reader]);
             }
             seen.push((members, reader));
@@ -169,7 +174,7 @@ fn set_in_stages(
         stages.push((2 * seen.len() as u64 + 1, reader));
     }
     for element in elements.values() {
-        // What nobody saw and nobody was told of may never have been added.
+        // A pending add that no read observed may never have taken effect.
         if element.stage != UNSEEN || part.steps[element.first as usize].returned != NEVER {
             stages.push((element.stage, element.first));
         }
@@ -180,8 +185,8 @@ fn set_in_stages(
     }
 }
 
-/// Why two steps contradict each other: `last` comes first, but began only when the other had
-/// ended.
+/// Classifies the conflict between two set operations, where `last` must take effect first but was
+/// invoked after `ended` completed.
 fn untangle(
     elements: &FixedMap<u64, Element>,
     reads: &[(&BTreeSet<u64>, u32)],
@@ -193,7 +198,7 @@ fn untangle(
     let (fault, steps) = match (added(ended), added(last)) {
         (Some(missed), None) => (Fault::Missed(missed), vec![ended, last]),
         (Some(missed), Some(later)) => {
-            // Somebody saw what was added later, and not this.
+            // A read returned the later element but missed the earlier one.
             let stage = elements[&later].stage as usize / 2;
             (Fault::Missed(missed), vec![ended, seen[stage - 1].1])
         }
@@ -207,7 +212,7 @@ fn untangle(
     GrowthClash { fault, steps }
 }
 
-/// Puts in those who added an element once more: just before whatever began after they had ended.
+/// Inserts each duplicate add just before the first step that was invoked after the add completed.
 fn insert_again(
     part: &Part<'_>,
     elements: &FixedMap<u64, Element>,
@@ -237,7 +242,8 @@ fn insert_again(
     Ok(merge(stages, others))
 }
 
-/// The row with `others` put in, each before the place that it names.
+/// Merges `others` into the sorted steps. Each `(position, step)` pair is inserted before that
+/// position.
 fn merge(stages: Stages, mut others: Vec<(u64, u32)>) -> Vec<u32> {
     others.sort_unstable();
     let mut others = others.into_iter().peekable();
@@ -252,24 +258,25 @@ fn merge(stages: Stages, mut others: Vec<(u64, u32)>) -> Vec<u32> {
     order
 }
 
-/// What is known about an offset of a log.
+/// The observed contents of one log offset.
 #[derive(Clone, Copy)]
 struct Place {
-    /// The entry there, and who was told it.
+    /// The entry at this offset, and the first step that observed it.
     entry: Option<(u64, u32)>,
-    /// Who appended it, or `NEVER`.
+    /// The step that appended the entry, or `NEVER` if unknown.
     by: u32,
 }
 
-/// What is known about a log.
+/// A log as reconstructed from the results of all steps.
 struct Ledger {
     places: Vec<Place>,
-    /// How many entries there can be at most.
+    /// The total number of appends, which bounds the length of the log.
     appends: u64,
 }
 
 impl Ledger {
-    /// Notes that a step was told these entries, from an offset on, and says how long the log was.
+    /// Records that step `id` observed `entries` starting at offset `from`. Returns the implied
+    /// length of the log.
     fn note(&mut self, from: u64, entries: &[u64], id: u32) -> Clash<u64> {
         let length = from.saturating_add(entries.len() as u64);
         if length > self.appends {
@@ -291,7 +298,7 @@ impl Ledger {
     }
 }
 
-/// Lets go of a clash, as the answer to the whole.
+/// Like `?`, but returns the conflict as `Some(Err(..))`.
 macro_rules! settled {
     ($result:expr) => {
         match $result {
@@ -305,8 +312,8 @@ fn log<'p>(
     part: &'p Part<'_>,
     growths: impl Iterator<Item = Option<Growth<'p>>> + Clone,
 ) -> Option<Clash<Vec<u32>>> {
-    // Entries by how many were appended by those who never heard back, who they were, and whether
-    // anybody appended them.
+    // The appends that reported no offset, grouped by entry. Every appended entry has a key in this
+    // map, even if its list is empty.
     let mut waiting: FixedMap<u64, VecDeque<u32>> = FixedMap::default();
     let mut ledger = Ledger { places: Vec::new(), appends: 0 };
     for (id, growth) in (0..).zip(growths.clone()) {
@@ -317,7 +324,7 @@ fn log<'p>(
         }
     }
     let mut stages: Stages = Vec::with_capacity(part.steps.len());
-    // Those who were told that there is nothing from an offset on.
+    // Reads that found no entries at or after their start offset.
     let mut misses: Vec<(u64, u32)> = Vec::new();
     for (id, growth) in (0..).zip(growths) {
         match growth? {
@@ -341,7 +348,7 @@ fn log<'p>(
         let [] = misses[..] else { return None };
         return untold::settle(part, &ledger.places, waiting, stages);
     }
-    // What nobody was told to have appended came from those who never heard back.
+    // Entries without an acknowledged append must come from pending appends.
     for (offset, place) in (0..).zip(&mut ledger.places).filter(|(_, place)| place.by == NEVER) {
         let (entry, reader) = place.entry?;
         let Some(waiting) = waiting.get_mut(&entry) else {
@@ -360,11 +367,12 @@ fn log_in_stages(
 ) -> Option<Clash<Vec<u32>>> {
     let stages = match row(part, stages) {
         Ok(stages) => stages,
-        // Which of several who never heard back appended what is a guess.
+        // The assignment of pending appends to offsets was a guess, so this conflict proves
+        // nothing.
         Err([last, _]) if part.steps[last as usize].returned == NEVER => return None,
         Err([last, ended]) => return Some(clash(Fault::Shorter, [ended, last])),
     };
-    // Those who found nothing stand right after whatever had ended before they began.
+    // Each empty read goes right after the last step that completed before the read was invoked.
     let mut soonest = NEVER;
     let soonest = stages.iter().rev().map(|stage| {
         soonest = part.steps[stage.1 as usize].returned.min(soonest);
@@ -386,7 +394,7 @@ fn log_in_stages(
     Some(Ok(merge(stages, others)))
 }
 
-/// The evidence that a clash is.
+/// Builds the evidence for a conflict.
 pub(super) fn diagnose(part: &Part<'_>, clash: &GrowthClash) -> Evidence {
     let step = |place: usize| clash.steps[place.min(clash.steps.len() - 1)];
     let record = |place: usize| part.source.record(part.steps[step(place) as usize].index);
@@ -397,7 +405,7 @@ pub(super) fn diagnose(part: &Part<'_>, clash: &GrowthClash) -> Evidence {
         let returned = part.steps[*step as usize].returned;
         (returned != NEVER).then_some(returned)
     };
-    let last = window.iter().copied().max_by_key(returned).expect("something shows it");
+    let last = window.iter().copied().max_by_key(returned).expect("a conflict has at least one step");
     let (reason, sentence) = tell(&clash.fault, &record);
     Evidence {
         reason,
@@ -412,7 +420,7 @@ pub(super) fn diagnose(part: &Part<'_>, clash: &GrowthClash) -> Evidence {
     }
 }
 
-/// The code and the sentence.
+/// Returns the reason code and the description of a conflict.
 fn tell(fault: &Fault, record: &dyn Fn(usize) -> Record) -> (&'static str, String) {
     let (one, two) = (record(0), record(1));
     let (who, from, to) = (one.process, one.began(), one.ended());
@@ -424,7 +432,7 @@ fn tell(fault: &Fault, record: &dyn Fn(usize) -> Record) -> (&'static str, Strin
         ),
         Fault::Twice(value) => (
             "told-twice",
-            format!("{who} ({from}–{to}) and {other} ({began}–{ended}) were both told {value}."),
+            format!("{who} ({from}–{to}) and {other} ({began}–{ended}) both received {value}."),
         ),
         Fault::Missed(value) => (
             "missed-value",
@@ -447,18 +455,17 @@ fn tell(fault: &Fault, record: &dyn Fn(usize) -> Record) -> (&'static str, Strin
         ),
         Fault::Differs(offset) => (
             "two-entries",
-            format!("{who} ({from}–{to}) and {other} were told different entries at {offset}."),
+            format!("{who} ({from}–{to}) and {other} saw different entries at offset {offset}."),
         ),
         Fault::Shorter => (
             "shorter-log",
             format!(
-                "{other}, which began at {began}, was told of a shorter log than {who} had been by \
-                 {to}."
+                "{other}, which began at {began}, saw a shorter log than {who} had seen by {to}."
             ),
         ),
         Fault::Beyond => (
             "unwritten-value",
-            format!("{who} was told of more entries than were ever appended ({to})."),
+            format!("{who} saw more entries than were ever appended ({to})."),
         ),
         Fault::Doubled(value) => (
             "doubled-value",
@@ -474,7 +481,7 @@ fn tell(fault: &Fault, record: &dyn Fn(usize) -> Record) -> (&'static str, Strin
             ),
         ),
         Fault::Misfit => {
-            ("no-order", format!("what {who} saw ({from}–{to}) fits no order of the appends."))
+            ("no-order", format!("no order of the appends explains what {who} saw ({from}–{to})."))
         }
     }
 }

@@ -1,8 +1,9 @@
-//! Logs whose appends are answered without an offset: the reads say which entry stands where, and
-//! what is left to find is who appended it.
+//! Checks logs whose appends do not return an offset. The reads determine the entry at each offset,
+//! so only the append that wrote each entry remains to be found.
 //!
-//! Of the appends of an entry that may take effect next, the one is taken that returns first.
-//! Whatever order has another in its place stays one if the two are swapped, so this is exact.
+//! Among the appends of an entry that could take effect next, the algorithm picks the one that
+//! returns first. This greedy choice is exact, because swapping that append with the one chosen in
+//! any valid order gives another valid order.
 
 use super::{Clash, Fault, Place, Stages, UNSEEN, clash, merge, row};
 use crate::fixed::FixedMap;
@@ -10,8 +11,9 @@ use crate::linear::part::{NEVER, Part};
 use crate::model::Growth;
 use std::collections::VecDeque;
 
-/// An order of all steps. `stages` has those that were told where they stand, `waiting` the other
-/// appends, by entry and in the order of their calls. `None` if nobody saw one of the `places`.
+/// Linearizes all steps. `stages` holds the steps whose position in the log is known. `unassigned`
+/// holds the other appends, grouped by entry in invocation order. Returns `None` if some slot was
+/// never read.
 pub(super) fn settle(
     part: &Part<'_>,
     places: &[Place],
@@ -21,7 +23,8 @@ pub(super) fn settle(
     let step = |id: u32| &part.steps[id as usize];
     let mut stage_of = vec![UNSEEN; part.steps.len()];
     stages.iter().for_each(|&(stage, id)| stage_of[id as usize] = stage);
-    // The first return of a step that has not taken effect: what is called later cannot be next.
+    // The earliest return of a step that has not taken effect. A step invoked after that return
+    // cannot be next.
     let mut due = 0;
     for (offset, place) in (0..).zip(places).filter(|(_, place)| place.by == NEVER) {
         let ((entry, reader), stage) = (place.entry?, 2 * offset + 1);
@@ -51,8 +54,8 @@ pub(super) fn settle(
     })
 }
 
-/// Why two steps contradict each other: `last` comes first, but began only when the other had
-/// ended. If it is an append, `reader` saw its entry.
+/// Classifies the conflict between two log operations, where `last` must take effect first but was
+/// invoked after `ended` completed. If `last` is an append, `reader` is a step that read its entry.
 fn untangle<T>(part: &Part<'_>, [last, ended]: [u32; 2], reader: u32) -> Clash<T> {
     let appended = |id: u32| match part.source.growth(&part.steps[id as usize]) {
         Some(Growth::Entry { entry, .. }) => Some(entry),

@@ -1,23 +1,24 @@
-//! Values that come more than once to a queue.
+//! Handles values that are enqueued more than once.
 //!
-//! Equal values leave in the order in which they came: the first put belongs to the first take, and
-//! so on. Which of several steps is the first is clear unless one began after another and ended
-//! before it. Then either may be; for certain is only that the first of them takes effect once one
-//! has begun, and by the time at which one ends.
+//! Equal values leave a queue in FIFO order, so the first put matches the first take, and so on.
+//! The order of two equal operations is ambiguous only if one interval is nested in the other. In
+//! that case, the only certainty is that the first of them takes effect between the earliest
+//! invocation and the earliest return.
 
 use super::ops::{Lack, Op, supply};
 use super::{Choose, END, Item, Pattern, ShelfClash, item};
 use crate::fixed::{places_by, sort_by_number};
 use std::collections::BTreeMap;
 
-/// Steps that began after another that does the same and ended before it, and whether they are to
-/// take effect before it. If it is not said here, the middles of their times decide.
+/// For each listed step whose interval is nested in that of an equal operation, whether the nested
+/// step takes effect first. Unlisted steps are ordered by the midpoints of their intervals.
 #[derive(Default)]
 pub(super) struct Inner(BTreeMap<u32, bool>);
 
 impl Choose for Inner {
-    /// The first value was put before the other and taken after it. So its put should be later or
-    /// its take sooner, or the reverse for the other value.
+    /// Revises the choices after a FIFO conflict, in which one value was enqueued before another
+    /// but dequeued after it. The fix is to enqueue the first value later or dequeue it sooner, or
+    /// to do the opposite for the second value.
     fn revise(&mut self, clash: &ShelfClash) -> bool {
         let (Pattern::Disorder, [put, take @ .., other_put, other_take]) =
             (clash.pattern, &clash.steps[..])
@@ -25,7 +26,8 @@ impl Choose for Inner {
             return false;
         };
         let before = self.0.len();
-        // Who wants a later place leaves its own to one that can be there sooner.
+        // To move a nested step's value later, order the nested step first, so that the enclosing
+        // step takes the later position.
         let later = [put, other_take].map(|step| (*step, true));
         let sooner = take.iter().chain([other_put]).map(|step| (*step, false));
         for (step, is_first) in later.into_iter().chain(sooner) {
@@ -35,8 +37,8 @@ impl Choose for Inner {
     }
 }
 
-/// A value that comes more than once, as so many values of which each comes once: in the order that
-/// is chosen, or with all the time that they can have in any.
+/// Splits a repeated value into distinct items with one put each. With `choices`, the items follow
+/// the chosen order. Otherwise each item gets the widest intervals that any order allows.
 pub(super) fn items(puts: &[Op], takes: &[Op], inner: Option<&Inner>) -> Result<Vec<Item>, Lack> {
     let mut urgent = takes.to_vec();
     sort_by_number(&mut urgent, &|take| take.to);
@@ -57,8 +59,8 @@ pub(super) fn items(puts: &[Op], takes: &[Op], inner: Option<&Inner>) -> Result<
 }
 
 impl Inner {
-    /// Steps that do the same in the order in which they take effect, each with the time that this
-    /// leaves to it. They are given as they began.
+    /// Sorts equal operations into the order in which they take effect, and narrows their intervals
+    /// to match. `ops` must be in invocation order.
     fn in_turn(&self, ops: &[Op]) -> Vec<Op> {
         let mut middles: Vec<u64> = ops.iter().map(|op| 2 * (op.from + op.to)).collect();
         for (at, op) in ops.iter().enumerate() {

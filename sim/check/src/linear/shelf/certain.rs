@@ -1,4 +1,4 @@
-//! When a value of a priority queue is in, whatever the order.
+//! Computes when a value must be present in a priority queue in every linearization.
 
 use super::ops::Op;
 use super::tree::Tails;
@@ -6,11 +6,11 @@ use super::{END, Item};
 use crate::fixed::sort_by_number;
 use crate::linear::part::NEVER;
 
-/// The times during which one value is in for certain, each from the end of a put to the beginning
-/// of a take: more was put in since some instant than can have been taken since, or more must be
-/// taken until some instant than can be put in until then.
+/// Returns the intervals in which a value is definitely present, each from the end of a put to the
+/// start of a take. A value is present if the puts since some earlier time outnumber the possible
+/// takes, or if the takes until some later time outnumber the possible puts.
 pub(super) fn certain(puts: &[Op], takes: &[Op]) -> Vec<Item> {
-    // The second is the first with time running backwards.
+    // The second condition is the first one with time reversed.
     let back = |op: &Op| Op { from: END - op.to, to: END - op.from, ..*op };
     let returned = |ops: &[Op]| ops.iter().copied().filter(|op| op.to != END).collect::<Vec<Op>>();
     let mut items = surplus(returned(puts), takes);
@@ -27,10 +27,12 @@ pub(super) fn certain(puts: &[Op], takes: &[Op]) -> Vec<Item> {
     items
 }
 
-/// The times at which more has come since some instant than can have gone since.
+/// Returns the intervals in which the arrivals since some earlier time outnumber the possible
+/// departures.
 fn surplus(mut come: Vec<Op>, gone: &[Op]) -> Vec<Item> {
     sort_by_number(&mut come, &|op| op.from);
-    // At one instant, what goes goes first. It may be whatever had begun to come by its end.
+    // At equal times, departures come first. A departure may match any arrival that began before
+    // the departure ended.
     let begun = |op: &Op| come.partition_point(|one| one.from <= op.to);
     let mut turns: Vec<(u64, usize, i64, Op)> =
         gone.iter().map(|op| (op.from, begun(op), -1, *op)).collect();

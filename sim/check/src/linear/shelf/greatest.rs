@@ -1,10 +1,10 @@
-//! Priority queues: what is taken is the greatest that is in.
+//! Checks linearizability of priority queues, where each take returns the greatest value present.
 //!
-//! A value is in the way of lesser ones alone. So the greatest are placed first, each so that it is
-//! in for the shortest time, which is the best for all that are placed later. Where a value comes
-//! more than once, there may be several ways to do that, each the best for other lesser values. An
-//! order may come from any of them; a clash counts only the times at which values are in for
-//! certain.
+//! A value only blocks smaller values. Values are therefore scheduled in descending order, each so
+//! that it is present for the shortest time, which is optimal for all smaller values. A repeated
+//! value may have several such schedules, each best for different smaller values. A linearization
+//! may use any of them, but a conflict may rely only on the intervals in which values are
+//! definitely present.
 
 use super::certain::certain;
 use super::ops::{Lack, Op, Ops, supply};
@@ -14,18 +14,18 @@ use crate::fixed::sort_by_number;
 use crate::linear::part::NEVER;
 use std::collections::BTreeMap;
 
-/// Times during which something is in, by their first instants. Their first and last instant do not
-/// count: what takes effect just then may come before the put or after the take.
+/// The intervals in which the queue is non-empty, as a map from start to end. The endpoints are
+/// excluded, because an operation at that time can be ordered before the put or after the take.
 #[derive(Default)]
 pub(super) struct Busy(BTreeMap<u64, u64>);
 
 impl Busy {
-    /// The first instant from `at` on at which nothing is in.
+    /// Returns the earliest time at or after `at` when the queue is empty.
     pub(super) fn free_from(&self, at: u64) -> u64 {
         self.0.range(..at).next_back().map_or(at, |(_, &end)| end.max(at))
     }
 
-    /// The last instant up to `at` at which nothing is in.
+    /// Returns the latest time at or before `at` when the queue is empty.
     fn free_until(&self, at: u64) -> u64 {
         match self.0.range(..at).next_back() {
             Some((&begin, &end)) if end > at => begin,
@@ -43,7 +43,7 @@ impl Busy {
         self.0.insert(from, to);
     }
 
-    /// Tells who chooses which takes and misses are left no instant.
+    /// Records in `choices` the takes whose whole interval is occupied.
     fn note_stuck(&self, ops: &[Op], choices: Option<&mut Choices>) {
         if let Some(choices) = choices {
             let is_stuck = |op: &&Op| self.free_from(op.from) > op.to;
@@ -52,14 +52,14 @@ impl Busy {
     }
 }
 
-/// When values are in, from the greatest down, and when misses take effect.
+/// The presence interval of each value, in descending value order, and the time of each empty take.
 struct Placed {
     items: Vec<Item>,
     misses: Vec<u64>,
 }
 
-/// An order of the steps, which is left out if nothing is chosen, or steps that contradict one
-/// another.
+/// Returns a linearization or a conflict. Without `choices`, only conflicts are detected and the
+/// returned order is empty.
 pub(super) fn order(ops: &Ops<'_, '_>, choices: Option<&mut Choices>) -> Found {
     let is_chosen = choices.is_some();
     let placed = ops.place(choices)?;
@@ -67,7 +67,8 @@ pub(super) fn order(ops: &Ops<'_, '_>, choices: Option<&mut Choices>) -> Found {
 }
 
 impl Ops<'_, '_> {
-    /// Places each value where that can be chosen, or else where it is for certain.
+    /// Schedules every value according to `choices`. Without `choices`, uses the intervals in which
+    /// each value is definitely present.
     fn place(&self, mut choices: Option<&mut Choices>) -> Result<Placed, ShelfClash> {
         let mut busy = Busy::default();
         let mut items: Vec<Item> = Vec::with_capacity(self.len() / 2 + 1);
@@ -97,8 +98,9 @@ impl Ops<'_, '_> {
         Ok(Placed { items, misses })
     }
 
-    /// The steps in order. At one instant come first the takes of what was in before, the greatest
-    /// first; then what is put and taken at once, and misses; then the puts of what stays in.
+    /// Converts a schedule into a sequence of steps. At equal times, takes of values already
+    /// present come first, greatest first. Next come simultaneous put-take pairs and empty takes,
+    /// and then the remaining puts.
     fn arrange(&self, placed: &Placed) -> Vec<u32> {
         let mut order: Vec<(u64, u8, usize, u32)> = Vec::with_capacity(self.part.steps.len());
         for (place, item) in placed.items.iter().enumerate() {
@@ -116,11 +118,11 @@ impl Ops<'_, '_> {
         order.into_iter().map(|place| place.3).collect()
     }
 
-    /// Why some of the takes find nothing: `greater` values are in from the next put on, or there
-    /// is none.
+    /// Builds the conflict for takes that have no matching put: either `greater` values block them
+    /// after the next put, or no put is available in time.
     fn lack(&self, greater: &[Item], lack: Lack) -> ShelfClash {
         let takes = lack.takes.iter().map(|&take| Op::new(self.part, take));
-        let last = takes.max_by_key(|take| take.to).expect("a take lacks a put");
+        let last = takes.max_by_key(|take| take.to).expect("a shortage has at least one take");
         match lack.next {
             Some(put) if put.from <= last.to => {
                 let during = (last.from.max(put.from), last.to);
@@ -130,7 +132,8 @@ impl Ops<'_, '_> {
         }
     }
 
-    /// The steps `own` with those on values that are in from one instant to another.
+    /// Builds a conflict from the `blocked` steps and the steps of the items that occupy the queue
+    /// throughout `from..=to`.
     fn blocked(
         &self,
         items: &[Item],
@@ -141,7 +144,8 @@ impl Ops<'_, '_> {
         let near = |item: &&Item| item.put_to < to && from < item.take_from;
         let mut items: Vec<Item> = items.iter().filter(near).copied().collect();
         sort_by_number(&mut items, &|item| item.put_to);
-        // A take that had to wait for something greater could have gone without it.
+        // Undo any delay that a greater value imposed on a take, since the conflict may omit that
+        // value.
         let begins = |step: u32| Op::new(self.part, step).from;
         for item in items.iter_mut().filter(|item| item.take != NEVER) {
             item.take_from = begins(item.take).max(begins(item.put));
@@ -152,7 +156,7 @@ impl Ops<'_, '_> {
     }
 }
 
-/// Places a value that was put once; nothing if that need not have happened.
+/// Schedules a value that was put once. Returns `None` if the put need not have taken effect.
 fn once(put: &Op, take: Option<&Op>, busy: &Busy) -> Result<Option<Item>, Lack> {
     let item = stay(put, take, busy);
     match take.filter(|take| item.take_from > take.to) {
@@ -161,7 +165,7 @@ fn once(put: &Op, take: Option<&Op>, busy: &Busy) -> Result<Option<Item>, Lack> 
     }
 }
 
-/// Places a value that was put or taken more than once.
+/// Schedules a value that was put or taken more than once.
 fn often(
     puts: &[Op],
     takes: &[Op],
@@ -188,7 +192,8 @@ fn often(
     })
 }
 
-/// When a value is in if it is put as late and taken as early as it can be.
+/// Returns the interval in which a value is present if its put is as late and its take as early as
+/// possible.
 fn stay(put: &Op, take: Option<&Op>, busy: &Busy) -> Item {
     let taken = take.map_or(END, |take| busy.free_from(take.from.max(put.from)));
     Item {

@@ -1,10 +1,11 @@
-//! Queues, stacks and priority queues: what was put and taken says whether there is an order, in
-//! O(n log n). Where values come more than once it nearly always does, except for stacks.
+//! Checks linearizability of queues, stacks and priority queues in O(n log n), using only the
+//! inserted (put) and removed (taken) values. With repeated values, the check is almost always
+//! conclusive, except for stacks.
 //!
-//! An operation on a value may be moved within its interval, and the interval cut: a put takes
-//! effect before its value is taken, a take after it is put. A value whose put has ended before its
-//! take begins is *held* in between, whatever the order. The invariant: an order that is returned
-//! has been replayed; a clash stays one if all operations on other values are left out.
+//! An operation may take effect anywhere in its interval, provided that a value is put before it is
+//! taken. If a put ends before its take begins, the value is *held* between the two in every order.
+//! Every returned linearization has been verified by replaying it, and every conflict remains a
+//! conflict when all operations on other values are removed.
 
 mod alike;
 mod certain;
@@ -24,25 +25,27 @@ use crate::model::{Shelf, Transfer};
 use ops::{Lack, Op, Ops};
 use std::collections::{BinaryHeap, VecDeque};
 
-/// After everything else.
+/// A time later than every event.
 const END: u64 = u64::MAX;
 
-/// A value with what was done to it. Instants are counted in half returns: `2n` is between returns
-/// `n - 1` and `n`, `2n + 1` is return `n`.
+/// A value's put and take, with the intervals in which they can take effect. Time `2n` lies between
+/// returns `n - 1` and `n`, and time `2n + 1` is return `n`.
 #[derive(Clone, Copy, Debug)]
 struct Item {
     put: u32,
     take: u32,
-    /// When the put could take effect, first and last.
+    /// The earliest and latest times at which the put can take effect.
     put_from: u64,
     put_to: u64,
-    /// When the take could; after everything if there is none.
+    /// The earliest and latest times at which the take can take effect, or the end of time if there
+    /// is no take.
     take_from: u64,
     take_to: u64,
 }
 
 impl Item {
-    /// Whether the value is there from one instant to a later one, for certain.
+    /// Returns true if the put ends before the take begins, so the value is definitely present in
+    /// between.
     fn is_held(&self) -> bool {
         self.put_to < self.take_from
     }
@@ -52,43 +55,39 @@ impl Item {
     }
 }
 
-/// A take that found nothing.
+/// A take that found the container empty.
 #[derive(Clone, Copy, Debug)]
 struct Miss {
     step: u32,
     from: u64,
     to: u64,
-    /// The instant at which it is to take effect.
+    /// The time at which the take is scheduled to take effect.
     at: u64,
 }
 
-/// Everything that was put and taken.
+/// The puts and takes of a partition, matched up by value.
 struct Ledger {
     items: Vec<Item>,
     misses: Vec<Miss>,
 }
 
-/// Steps that contradict one another.
+/// A set of container operations that cannot be linearized.
 #[derive(Clone, Debug)]
 pub(super) struct ShelfClash {
-    /// What they show.
     pub(super) pattern: Pattern,
-    /// The steps.
     pub(super) steps: Vec<u32>,
 }
 
-/// What contradicting steps show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pattern {
-    /// A value was taken that nobody put.
+    /// A value was taken but never put.
     Unwritten,
-    /// A value was taken before it was put.
     Early,
-    /// A value was taken twice.
+    /// A value was taken more often than it was put.
     Twice,
-    /// Nothing was found though there was something all the time.
+    /// A take found the container empty although it was non-empty throughout.
     Missed,
-    /// Values were taken in an order that their puts forbid.
+    /// Values were taken in an order that violates the container's removal order.
     Disorder,
 }
 
@@ -96,10 +95,11 @@ fn clash(pattern: Pattern, steps: impl Into<Vec<u32>>) -> ShelfClash {
     ShelfClash { pattern, steps: steps.into() }
 }
 
-/// An order of steps, or some that contradict one another.
+/// A linearization of the steps, or a conflict that rules one out.
 type Found = Result<Vec<u32>, ShelfClash>;
 
-/// Settles `part` if it is a shelf that was empty at first, and every take is known.
+/// Checks a partition of an initially empty container. Returns `None` if this algorithm does not
+/// apply or is inconclusive, for example when the result of a take is unknown.
 pub(super) fn settle(part: &Part<'_>) -> Option<Found> {
     let shelf = part.source.shelf().filter(|_| part.source.has_own_first())?;
     let ops = Ops::new(part)?;
@@ -115,17 +115,18 @@ pub(super) fn settle(part: &Part<'_>) -> Option<Found> {
     }
 }
 
-/// Which of several orders is tried, where values come more than once.
+/// The choices that select one candidate linearization when values repeat.
 trait Choose: Default {
-    /// Chooses otherwise where that may undo `clash`. False if there is no such choice.
+    /// Changes the choices in a way that may resolve `conflict`. Returns false if no such change
+    /// exists.
     fn revise(&mut self, clash: &ShelfClash) -> bool;
 }
 
-/// How often other choices are tried.
+/// The maximum number of times that the choices are revised.
 const ROUNDS_MAX: usize = 16;
 
-/// What `order` finds if it chooses well. If nothing is chosen, it says what contradicts whatever
-/// that were.
+/// Calls `linearize` with revised choices until it succeeds or `MAX_REVISIONS` is reached. When
+/// called with `None`, `linearize` must report only conflicts that hold for all choices.
 fn choose<C: Choose>(
     ops: &Ops<'_, '_>,
     order: impl Fn(Option<&mut C>) -> Option<Found>,
@@ -147,7 +148,7 @@ fn choose<C: Choose>(
     found.ok().map(Ok)
 }
 
-/// Whether no take is open whose value nobody knows: it could undo any clash.
+/// Returns true if no pending take has an unknown result. Such a take could resolve any conflict.
 fn may_clash(part: &Part<'_>) -> bool {
     part.pending
         .iter()
@@ -155,8 +156,8 @@ fn may_clash(part: &Part<'_>) -> bool {
 }
 
 impl Ledger {
-    /// Nothing if a take that never returned is known to have taken something, or `often` cannot
-    /// say what happened to a value that comes more than once.
+    /// Matches puts with takes. Returns `None` if a pending take is known to have removed a value,
+    /// or if `split_repeated` cannot handle a repeated value.
     fn new(
         ops: &Ops<'_, '_>,
         often: impl Fn(&[Op], &[Op]) -> Result<Option<Vec<Item>>, Lack>,
@@ -183,7 +184,7 @@ impl Ledger {
         is_known.then_some(Ok(Ledger { items, misses }))
     }
 
-    /// Gives every miss an instant at which nothing is held.
+    /// Schedules every empty take at a time when no value is held.
     fn place_misses(&mut self) -> Result<(), ShelfClash> {
         if self.misses.is_empty() {
             return Ok(());
@@ -213,7 +214,7 @@ impl Ledger {
     }
 }
 
-/// A value that was put, and maybe taken.
+/// Builds an item from a put and its take, if any.
 fn item(put: &Op, take: Option<&Op>) -> Item {
     let (take, take_from, take_to) =
         take.map_or((NEVER, END - 1, END), |take| (take.step, take.from, take.to));
@@ -227,8 +228,8 @@ fn item(put: &Op, take: Option<&Op>) -> Item {
     }
 }
 
-/// Few of the values, by the instants at which their puts end, of which at each instant between
-/// `from` and `to` one is held.
+/// Greedily selects items so that at least one is held at every time from `from` to `to`. `held`
+/// must be sorted by the end of each put.
 fn cover(held: &[Item], from: u64, to: u64) -> Vec<Item> {
     let mut chosen: Vec<Item> = Vec::new();
     let (mut now, mut next) = (from, 0);
@@ -251,7 +252,8 @@ fn cover(held: &[Item], from: u64, to: u64) -> Vec<Item> {
     chosen
 }
 
-/// Whether `order` is possible: it agrees with time, and every take finds what it found.
+/// Replays `order`, and returns true if it respects real time and reproduces the result of every
+/// take.
 fn replays(part: &Part<'_>, shelf: Shelf, order: &[u32]) -> bool {
     let (mut held, mut sorted) = (VecDeque::new(), BinaryHeap::new());
     let mut now = 0;
@@ -294,7 +296,7 @@ mod tests {
 
     type Puts = History<ContainerOp, ContainerAnswer>;
 
-    /// Whether there is an order, and the steps that show that there is none.
+    /// Returns whether the history is linearizable, and the conflicting operations if it is not.
     fn settled<M>(history: &Puts) -> Option<(bool, Vec<OperationIndex>)>
     where
         M: Serve<Operation = ContainerOp, Answer = ContainerAnswer>,
@@ -308,8 +310,9 @@ mod tests {
         })
     }
 
-    /// How many of `count` histories, in which `few` values repeat, are left to a search; and how
-    /// often the evidence shows nothing if all else is left out.
+    /// Compares the fast path with the full search on `count` random histories with repeated
+    /// values. Returns the number of inconclusive histories, and the number of conflict windows
+    /// that are linearizable on their own.
     fn compare<M>(count: u64, operations: u32, few: u32) -> [u64; 2]
     where
         M: Serve<Operation = ContainerOp, Answer = ContainerAnswer>,
@@ -323,7 +326,7 @@ mod tests {
             let (values, flaw) = (Values::Few(few), flaws[words.below(3) as usize]);
             let recipe = Recipe { seed, clients, operations, keys: 1, pending, values, flaw };
             let mut history = recipe.make::<M>();
-            // A take that nobody knows about may undo any clash.
+            // A take with an unknown outcome could resolve any conflict.
             history.operations.retain(|one| {
                 one.completion != Completion::Unknown || one.operation != ContainerOp::Take
             });
@@ -340,7 +343,7 @@ mod tests {
                 weak += u64::from(search(&history) == Some(true));
             }
         }
-        assert!(violated > count / 20, "only {violated} were violated");
+        assert!(violated > count / 20, "only {violated} histories had a violation");
         [left, weak]
     }
 
@@ -353,10 +356,11 @@ mod tests {
     #[test]
     fn queues_rarely_need_a_search() {
         let [left, weak] = compare::<Queue>(2000, 14, 3);
-        assert!(left < 50 && weak < 20, "{left} were left, {weak} are weak");
+        assert!(left < 50 && weak < 20, "{left} histories were undecided, {weak} had weak evidence");
     }
 
-    /// Who put or took a 5 when; nobody took anything in the end.
+    /// Builds a history of puts and takes of the value 5 from `(is_take, invoked, completed)`
+    /// tuples.
     fn fives(steps: &[(bool, u64, u64)]) -> Puts {
         let mut history = History::default();
         for &(is_take, from, to) in steps {
@@ -369,7 +373,7 @@ mod tests {
         history
     }
 
-    /// The first take can wait for the second put, the other cannot.
+    /// The first take can wait for the second put, but the second take must match the first put.
     #[test]
     fn what_is_in_is_left_to_a_take_that_must_go() {
         let history = fives(&[(false, 1, 2), (true, 3, 90), (true, 10, 20), (false, 50, 60)]);
@@ -377,8 +381,8 @@ mod tests {
         assert_eq!(settled::<Queue>(&history), Some((true, Vec::new())));
     }
 
-    /// Either the first 5 stays in until 9, or the third is in at 14. That neither may be, none of
-    /// them shows alone.
+    /// Either the first 5 is present until time 9, or the third is present at time 14. Each empty
+    /// take rules out only one case, so the fast path cannot prove the violation.
     #[test]
     fn lesser_values_decide_which_take_waits() {
         let put = |from, to| (false, from, to);

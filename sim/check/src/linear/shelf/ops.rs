@@ -1,12 +1,12 @@
-//! Puts and takes by their values.
+//! Groups the puts and takes of a container by value.
 
 use super::{END, Pattern, ShelfClash, clash};
 use crate::linear::part::{NEVER, Part};
 use crate::model::Transfer;
 use std::collections::VecDeque;
 
-/// A put or a take, with the first and the last instant at which it can take effect. One that never
-/// returned ends at `END`, and need not take effect.
+/// A put or take, with the earliest and latest times at which it can take effect. An operation that
+/// never returned ends at `END` and need not take effect.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Op {
     pub(super) step: u32,
@@ -22,23 +22,23 @@ impl Op {
     }
 }
 
-/// Everything that was put and taken.
+/// All puts and takes of a partition, grouped by value.
 pub(super) struct Ops<'p, 's> {
     pub(super) part: &'p Part<'s>,
-    /// Steps with what their values lack to the greatest number, the least first; of each value the
-    /// puts, then the takes, which have `TAKE` added to their numbers.
+    /// Sorted `(u64::MAX - value, step)` pairs, so the greatest value comes first. Takes have
+    /// `TAKE_FLAG` set in their step id, so they follow the puts of the same value.
     moves: Vec<(u64, u32)>,
-    /// Takes that found nothing.
+    /// Takes that found the container empty.
     pub(super) misses: Vec<Op>,
 }
 
-/// More than the number of any step.
+/// The bit that marks a step id as a take. It is greater than every step id.
 const TAKE: u32 = 1 << 31;
 
 impl<'p, 's> Ops<'p, 's> {
-    /// Nothing if some step does not say what it moves.
+    /// Returns `None` if the model does not describe every step as a put or a take.
     pub(super) fn new(part: &'p Part<'s>) -> Option<Self> {
-        assert!(part.steps.len() < TAKE as usize, "fewer than 2^31 operations fit memory");
+        assert!(part.steps.len() < TAKE as usize, "a partition must have fewer than 2^31 operations");
         let mut moves = Vec::with_capacity(part.steps.len());
         let mut misses = Vec::new();
         for (id, step) in (0..).zip(&part.steps) {
@@ -53,12 +53,13 @@ impl<'p, 's> Ops<'p, 's> {
         Some(Ops { part, moves, misses })
     }
 
-    /// How many puts and takes there are.
+    /// Returns the number of puts and non-empty takes.
     pub(super) fn len(&self) -> usize {
         self.moves.len()
     }
 
-    /// Shows the puts and the takes of each value, from the greatest down, until `see` fails.
+    /// Calls `visit` with the puts and takes of each value, in descending value order. Stops at the
+    /// first error.
     pub(super) fn each<E>(
         &self,
         mut see: impl FnMut(&[Op], &[Op]) -> Result<(), E>,
@@ -73,22 +74,22 @@ impl<'p, 's> Ops<'p, 's> {
         Ok(())
     }
 
-    /// Whether some value was put more than once.
+    /// Returns true if some value was put more than once.
     pub(super) fn repeat(&self) -> bool {
         self.moves.windows(2).any(|two| two[0].0 == two[1].0 && two[1].1 & TAKE == 0)
     }
 }
 
-/// Takes for which there are too few puts.
+/// Takes of one value that outnumber the puts available to them.
 pub(super) struct Lack {
     pub(super) takes: Vec<u32>,
     pub(super) puts: Vec<u32>,
-    /// The first put that begins too late for them.
+    /// The first put that begins too late to match these takes.
     pub(super) next: Option<Op>,
 }
 
 impl Lack {
-    /// A single take, for which there is no other put than the next.
+    /// Creates the shortage for a single take whose only candidate put, if any, is `next_put`.
     pub(super) fn of(take: &Op, next: Option<&Op>) -> Lack {
         Lack { takes: vec![take.step], puts: Vec::new(), next: next.copied() }
     }
@@ -102,8 +103,8 @@ impl Lack {
     }
 }
 
-/// The puts that have taken effect; of those that never returned as few as `takes` need, which are
-/// in the order in which they must go.
+/// Returns the puts that must have taken effect: all completed puts, plus the fewest pending puts
+/// that satisfy `takes`. `takes` must be sorted by deadline.
 pub(super) fn supply(puts: &[Op], takes: &[Op]) -> Result<Vec<Op>, Lack> {
     let mut puts = puts.to_vec();
     let (mut begun, mut ready, mut unsure) = (0, 0, VecDeque::new());

@@ -1,9 +1,10 @@
-//! Which take gets which put, where a value comes more than once to a priority queue.
+//! Matches takes with puts when a value is inserted into a priority queue more than once.
 //!
-//! The value is to be in for a short time: a put takes effect when it must, and a take as soon as
-//! something is in. Where nothing is in for a take that must go, a put comes early for it, or a
-//! take that went early and can wait leaves it what it got. The first keeps the value out sooner,
-//! the second later; which of them lesser values need is known when these are placed.
+//! The goal is to minimize the time that the value is present, so puts take effect as late as
+//! possible and takes as early as possible. If a take reaches its deadline while the value is
+//! absent, either a put is moved earlier, or an earlier take that can still wait gives up its put.
+//! The first option keeps the queue empty earlier and the second keeps it empty later. Which one is
+//! needed only becomes clear when the smaller values are scheduled.
 
 use super::greatest::Busy;
 use super::ops::Op;
@@ -11,15 +12,15 @@ use super::{Choose, END, ShelfClash};
 use crate::fixed::sort_by_number;
 use std::collections::BTreeSet;
 
-/// What is done for takes that must go while nothing is in.
+/// Decides how to satisfy each take that reaches its deadline while the value is absent.
 #[derive(Default)]
 pub(super) struct Choices {
-    /// Takes for which a put came early though another take could have waited, each with the time
-    /// at which something may be in because of that.
+    /// Takes for which a put was moved earlier although another take could have waited, each with
+    /// the interval in which the value may be present as a result.
     early: Vec<(u32, u64, u64)>,
-    /// Takes for which another is to wait.
+    /// Takes that should get their put from another take that can wait.
     waited_for: BTreeSet<u32>,
-    /// Takes and misses that greater values left no instant.
+    /// Takes, including empty takes, that are blocked by greater values for their whole interval.
     pub(super) stuck: Vec<Op>,
 }
 
@@ -35,16 +36,17 @@ impl Choose for Choices {
     }
 }
 
-/// What comes next for a put or a take, by its place; at one instant in this order.
+/// An event in the interval of the put or take with the given index. Simultaneous events are
+/// processed in variant order.
 #[derive(Clone, Copy)]
 enum Turn {
-    /// The put may take effect.
+    /// The earliest time at which the put can take effect.
     Begin(usize),
-    /// The take may.
+    /// The earliest time at which the take can take effect.
     Open(usize),
-    /// The put must.
+    /// The time by which the put must take effect.
     Due(usize),
-    /// The take must.
+    /// The time by which the take must take effect.
     Last(usize),
 }
 
@@ -52,22 +54,22 @@ struct Pairing<'p> {
     puts: &'p [Op],
     takes: &'p [Op],
     choices: &'p mut Choices,
-    /// Puts that may take effect and need not yet, the most urgent first.
+    /// Puts that have started but have not taken effect, earliest deadline first.
     begun: BTreeSet<usize>,
-    /// Puts that have taken effect and are left.
+    /// Puts that have taken effect and are not yet matched with a take.
     held: Vec<usize>,
-    /// Takes that may take effect and for which nothing is in, the most urgent first.
+    /// Takes that have started and are waiting for a put, earliest deadline first.
     open: BTreeSet<usize>,
-    /// The put that each take gets.
+    /// The put that is matched with each take.
     gets: Vec<Option<usize>>,
-    /// The takes as they went.
+    /// The takes in the order in which they took effect.
     went: Vec<usize>,
-    /// The places in `went` of those that may still wait.
+    /// Indices into `take_order` of the takes that could still be postponed.
     early: Vec<usize>,
 }
 
-/// Gives each take a put, and puts that are left none. There are enough, and `takes` are in the
-/// order in which they must go; those that never returned may get none.
+/// Returns every put with its matching take, if any. There must be enough puts, and `takes` must be
+/// sorted by deadline. A take that never returned may remain unmatched.
 pub(super) fn pair(
     mut puts: Vec<Op>,
     takes: &[Op],
@@ -132,8 +134,8 @@ impl Pairing<'_> {
         self.went.push(take);
     }
 
-    /// What `take` gets from one that went early and waits instead, if that is chosen or no put has
-    /// begun.
+    /// Postpones an earlier take and returns its put for `take` to use. Does so only if `choices`
+    /// asks for it or if no other put has started.
     fn left_to(&mut self, take: usize) -> Option<usize> {
         let Op { step, from, to: now, .. } = self.takes[take];
         self.early.retain(|&place| self.takes[self.went[place]].to > now);
@@ -147,7 +149,8 @@ impl Pairing<'_> {
         self.early.pop();
         self.open.insert(self.went[place]);
         let mut left = self.gets[self.went[place]].take()?;
-        // Who had to wait for a put before `take` did gets this one, and leaves that.
+        // A take that has been waiting for a put longer than `take` gets the freed put and releases
+        // its own.
         for &other in &self.went[place + 1..] {
             if let Some(put) = &mut self.gets[other]
                 && self.takes[other].from < from.min(self.puts[*put].to)

@@ -1,8 +1,8 @@
-//! Queues: values leave in the order in which they came.
+//! Checks linearizability of FIFO queues.
 //!
-//! One value is before another if its put has ended before the other's put begins, or its take
-//! before the other's take. The invariant: this relation has a cycle only if two values are each
-//! before the other, since both halves are orders of intervals; any order that extends it will do.
+//! Value A precedes value B if A's put ends before B's put begins, or if A's take ends before B's
+//! take begins. Both relations are interval orders, so their union has a cycle only if it has a
+//! cycle of length two. Any total order that extends the union is valid.
 
 use super::alike::{Inner, items};
 use super::ops::Ops;
@@ -10,7 +10,7 @@ use super::{Found, Item, Ledger, Pattern, ShelfClash, clash};
 use crate::fixed::places_by;
 use crate::linear::part::NEVER;
 
-/// An order of the steps, or steps that contradict one another, if it is one of them.
+/// Returns a linearization or a conflict, or `None` if the result is inconclusive.
 pub(super) fn order(ops: &Ops<'_, '_>, inner: Option<&mut Inner>) -> Option<Found> {
     let inner = inner.as_deref();
     let ledger = Ledger::new(ops, |puts, takes| items(puts, takes, inner).map(Some))?;
@@ -20,10 +20,10 @@ pub(super) fn order(ops: &Ops<'_, '_>, inner: Option<&mut Inner>) -> Option<Foun
     }))
 }
 
-/// The steps in order.
 fn row(ledger: &Ledger) -> Found {
-    // Between two misses the queue begins and ends empty. A value belongs where it is held, or
-    // where it may first have been put and taken at once.
+    // The queue is empty at every empty take, so the segments between them are independent. A value
+    // belongs to the segment in which it is held, or else to the first segment in which its put and
+    // take overlap.
     let home = |item: &Item| {
         let at = item.put_to.min(item.take_from);
         ledger.misses.partition_point(|miss| miss.at < at)
@@ -47,7 +47,7 @@ fn row(ledger: &Ledger) -> Found {
     Ok(order)
 }
 
-/// The values in the order in which they come and leave.
+/// Sorts the values topologically into FIFO order.
 fn line_up(items: &[Item]) -> Result<Vec<Item>, ShelfClash> {
     let sorted = |key: fn(&Item) -> u64| places_by(items.len(), &|id| key(&items[id]));
     let put = [sorted(|item| item.put_from), sorted(|item| item.put_to)];
@@ -71,7 +71,8 @@ fn line_up(items: &[Item]) -> Result<Vec<Item>, ShelfClash> {
         };
         puts.release(|id| items[id as usize].put_from < put_to, &mut free);
         takes.release(|id| items[id as usize].take_from < take_to, &mut free);
-        // Who ends its put first waits for the take of one whose put waits for that one.
+        // If no value is ready, the value whose put ends first and the value whose take ends first
+        // form a cycle.
         let Some((_, next)) = ready.pop_first() else {
             let pair = [first_put, first_take].map(|id| items[id as usize]);
             let steps: Vec<u32> = pair.iter().flat_map(Item::steps).collect();
@@ -83,7 +84,7 @@ fn line_up(items: &[Item]) -> Result<Vec<Item>, ShelfClash> {
     Ok(line)
 }
 
-/// The puts or the takes: by when they begin, and by when they end.
+/// Cursors over either the puts or the takes, sorted once by start time and once by end time.
 struct Half<'s> {
     order: &'s [Vec<u32>; 2],
     next: usize,
@@ -91,7 +92,7 @@ struct Half<'s> {
 }
 
 impl Half<'_> {
-    /// The value that is left whose operation ends first.
+    /// Returns the remaining value whose operation ends first.
     fn first(&mut self, gone: &[bool]) -> u32 {
         while gone[self.order[1][self.least] as usize] {
             self.least += 1;
@@ -99,7 +100,8 @@ impl Half<'_> {
         self.order[1][self.least]
     }
 
-    /// Lets go those that begin before that.
+    /// Advances the start cursor while `begins` holds, and calls `satisfy_constraint` for each
+    /// value that it passes.
     fn release(&mut self, begins: impl Fn(u32) -> bool, free: &mut impl FnMut(u32)) {
         while let Some(&id) = self.order[0].get(self.next).filter(|&&id| begins(id)) {
             free(id);
@@ -108,7 +110,7 @@ impl Half<'_> {
     }
 }
 
-/// Puts and takes as early as they can be.
+/// Appends the puts and takes to `order`, scheduling each as early as possible.
 fn merge(line: &[Item], began: u64, order: &mut Vec<u32>) {
     let (mut put_at, mut take_at) = (began, began);
     let mut takes = Vec::with_capacity(line.len());

@@ -1,8 +1,10 @@
-//! Stacks: the intervals during which values are in are nested or apart.
+//! Checks linearizability of stacks, in which the lifetimes of any two values must be nested or
+//! disjoint.
 //!
-//! A value that is not held for certain can be put and taken at one instant, which disturbs nobody.
-//! Of the others, those that are held without a gap have one that comes before and leaves after all
-//! of them. The invariant: any that can be that one will do, so nothing is ever undone.
+//! A value whose put and take overlap can be pushed and popped at the same time, which affects no
+//! other value. The remaining values form segments in which the stack is never empty. Each segment
+//! needs an outermost value that is pushed before and popped after all the others. Any candidate
+//! for that role works, so no backtracking is needed.
 
 use super::alike::items;
 use super::ops::Ops;
@@ -12,10 +14,10 @@ use crate::fixed::sort_by_number;
 use crate::linear::part::NEVER;
 use std::collections::BTreeSet;
 
-/// A step with the first instant at which it can take effect.
+/// A `(time, step)` pair with the earliest time at which the step can take effect.
 type Placed = (u64, u32);
 
-/// An order of the steps, or steps that contradict one another, if it is one of them.
+/// Returns a linearization or a conflict, or `None` if the result is inconclusive.
 pub(super) fn order(ops: &Ops<'_, '_>) -> Option<Found> {
     let ledger = Ledger::new(ops, |puts, takes| items(puts, takes, None).map(|_| None))?;
     Some(ledger.and_then(|mut ledger| {
@@ -24,7 +26,6 @@ pub(super) fn order(ops: &Ops<'_, '_>) -> Option<Found> {
     }))
 }
 
-/// The steps in order.
 fn row(ledger: &Ledger) -> Found {
     let (mut held, mut brief): (Vec<Item>, Vec<Item>) =
         ledger.items.iter().partition(|item| item.is_held());
@@ -48,7 +49,8 @@ fn row(ledger: &Ledger) -> Found {
     Ok(order)
 }
 
-/// A stretch of time, from one bound to another, at each instant of which something is held.
+/// A time range throughout which the stack is non-empty, given as indices into
+/// `NestingSolver::bounds`.
 #[derive(Clone, Copy)]
 struct Stretch {
     from: usize,
@@ -61,20 +63,22 @@ enum Task {
 }
 
 struct Nesting<'h> {
-    /// The values by the instants at which their puts end.
+    /// The held values, sorted by the end of their put.
     held: &'h [Item],
-    /// All instants at which one begins or ends to be held.
+    /// The sorted times at which some value starts or stops being held.
     bounds: Vec<u64>,
-    /// How many values are held between one bound and the next.
+    /// The number of values held between each pair of adjacent bounds.
     layers: Layers,
-    /// Of values not known to come before all others of their stretch, when they may be put.
+    /// The earliest put time of each value. A value is removed once it is known that it can be
+    /// pushed first in its segment.
     early: Least,
-    /// Of values not known to leave after all others of their stretch, when they may be taken at
-    /// last, the later the less.
+    /// The latest take time of each value, stored as `u64::MAX - time`. A value is removed once it
+    /// is known that it can be popped last in its segment.
     late: Least,
-    /// How many of the two are known, and 3 for values that have been placed.
+    /// The number of conditions that each value meets (can be pushed first, can be popped last), or
+    /// 3 once the value is scheduled.
     marks: Vec<u8>,
-    /// Values that can enclose their stretch.
+    /// Values that can be the outermost value of their segment.
     ready: BTreeSet<u32>,
 }
 
@@ -99,7 +103,8 @@ impl<'h> Nesting<'h> {
         self.bounds.partition_point(|&bound| bound < at)
     }
 
-    /// The steps in an order, with the instants from which they and the misses can take effect.
+    /// Returns all steps, including empty takes, in order, each with the earliest time at which it
+    /// can take effect.
     fn unfold(mut self, ledger: &Ledger) -> Result<Vec<Placed>, ShelfClash> {
         let mut placed = Vec::with_capacity(2 * self.held.len());
         let mut misses = ledger.misses.iter().peekable();
@@ -140,7 +145,7 @@ impl<'h> Nesting<'h> {
         Ok(())
     }
 
-    /// A value that can be put before and taken after all others of a stretch.
+    /// Finds a value that can be pushed before and popped after all other values in `segment`.
     fn outermost(&mut self, stretch: Stretch) -> Result<u32, ShelfClash> {
         let (from, to) = (self.bounds[stretch.from], self.bounds[stretch.to]);
         let first = self.held.partition_point(|item| item.put_to < from);
@@ -163,8 +168,8 @@ impl<'h> Nesting<'h> {
         }
     }
 
-    /// Values that are held one after another, without a gap, from the first put that ends to the
-    /// last take that begins: none of them can be put before that and taken after this.
+    /// Builds the conflict for a segment that has no outermost value. The conflict is a chain of
+    /// values whose held intervals cover the segment without a gap.
     fn tangled(&self, first: usize, last: usize, to: u64) -> ShelfClash {
         let inner: Vec<Item> =
             (first..last).filter(|&id| self.marks[id] < 3).map(|id| self.held[id]).collect();
@@ -174,7 +179,7 @@ impl<'h> Nesting<'h> {
         clash(Pattern::Disorder, steps)
     }
 
-    /// The stretches left of `stretch` when what was held during `own` is so no more.
+    /// Splits `segment` at the gaps that appear when the value held during `removed` is taken out.
     fn split(&mut self, stretch: Stretch, own: Stretch) -> Vec<Stretch> {
         let mut parts = Vec::new();
         let mut from = stretch.from;
@@ -191,7 +196,7 @@ impl<'h> Nesting<'h> {
     }
 }
 
-/// How many values are held between one bound and the next.
+/// Returns the number of values held between each pair of adjacent bounds.
 fn counts(held: &[Item], bounds: &[u64]) -> Vec<u32> {
     let bound = |at: u64| bounds.partition_point(|&bound| bound < at);
     let mut changes = vec![0_i64; bounds.len()];

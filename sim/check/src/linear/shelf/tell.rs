@@ -1,6 +1,6 @@
-//! Why values cannot have been put and taken as they were, in words.
+//! Describes why the puts and takes of a container are not linearizable.
 //!
-//! The window has every step of the values that it is about.
+//! The evidence window contains every step on the values involved in the conflict.
 
 use super::{Pattern, ShelfClash};
 use crate::history::Process;
@@ -10,10 +10,10 @@ use crate::model::{Shelf, Transfer};
 use crate::sentence::Sentence;
 use crate::verdict::{Evidence, OperationIndex};
 
-/// How many values are named.
+/// The maximum number of values listed in a description.
 const NAMED_MAX: usize = 4;
 
-/// How many steps are shown; of more, the last alone.
+/// The maximum number of steps in the evidence window. Larger conflicts show only their last step.
 const SHOWN_MAX: usize = 32;
 
 struct Scene<'d, 's> {
@@ -21,17 +21,17 @@ struct Scene<'d, 's> {
     clash: &'d ShelfClash,
 }
 
-/// The evidence that a clash is.
+/// Builds the evidence for a conflict.
 pub(in crate::linear) fn diagnose(part: &Part<'_>, clash: &ShelfClash) -> Evidence {
     let scene = Scene { part, clash };
-    // Of a value that was taken too often the takes come first.
+    // For a value that was taken too often, the conflict lists the takes before the puts.
     let ends = match clash.pattern {
         Pattern::Twice => &clash.steps[..=clash.steps.len() / 2],
         _ => &clash.steps[..],
     };
     let ends = ends.iter().copied().filter(|&step| scene.record(step).completed.is_some());
     let returned = |step: &u32| part.steps[*step as usize].returned;
-    let last = ends.max_by_key(returned).expect("what never returned contradicts nothing");
+    let last = ends.max_by_key(returned).expect("a conflict includes a completed step");
     let mut window = clash.steps.clone();
     if window.len() > SHOWN_MAX {
         window = vec![last];
@@ -69,7 +69,7 @@ impl Scene<'_, '_> {
         self.record(step).ended()
     }
 
-    /// The values that these steps are about, or the first few of them.
+    /// Formats the values that `steps` put or take, truncating a long list.
     fn listed(&self, steps: &[u32]) -> String {
         let transfer = |&step: &u32| self.part.source.transfer(&self.part.steps[step as usize]);
         let mut values: Vec<u64> = Vec::new();
@@ -83,29 +83,29 @@ impl Scene<'_, '_> {
         format!("{}{more}", named.join(" and "))
     }
 
-    /// That these values were in the way.
+    /// Formats a clause stating that one of the values of `steps` was present throughout.
     fn in_the_way(&self, steps: &[u32]) -> String {
         let listed = self.listed(steps);
         let one = if listed.contains(' ') { "one of " } else { "" };
-        format!("though at each instant of that {one}{listed} was in")
+        format!("although {one}{listed} was present throughout")
     }
 
-    /// The code and the sentence; `last` is the step that ends last.
+    /// Returns the reason code and the description of the conflict. `last` is the step that
+    /// completes last.
     fn tell(&self, last: u32) -> (&'static str, String) {
         let steps = &self.clash.steps;
         let (first, listed) = (steps[0], self.listed(steps));
         let who = self.who(first);
         match self.clash.pattern {
             Pattern::Unwritten => {
-                let sentence = format!("{who} took {listed}, but nothing ever put that in.");
+                let sentence = format!("{who} took {listed}, but it was never inserted.");
                 ("unwritten-value", sentence)
             }
             Pattern::Early => {
                 let (taker, took) = (self.who(steps[1]), self.ended(steps[1]));
                 let put = self.began(first);
                 let sentence = format!(
-                    "{taker} had taken {listed} by {took}, but it began to be put in only at \
-                     {put}."
+                    "{taker} had taken {listed} by {took}, but its put began only at {put}."
                 );
                 ("taken-before-put", sentence)
             }
@@ -114,7 +114,7 @@ impl Scene<'_, '_> {
                 let sentence = match puts {
                     0 | 1 => format!("{who} and {} both took {listed}.", self.who(steps[1])),
                     _ => format!(
-                        "{listed} had been taken {} times by {ended}, but put in only {puts} times.",
+                        "{listed} had been taken {} times by {ended}, but inserted only {puts} times.",
                         puts + 1
                     ),
                 };
@@ -140,8 +140,7 @@ impl Scene<'_, '_> {
                 };
                 let (who, end) = (self.who(last), self.ended(last));
                 let sentence = format!(
-                    "{listed} were put in and taken out at times that no order explains which is \
-                     {turn}; {who}'s operation that ended at {end} is the last of them."
+                    "the puts and takes of {listed} cannot be ordered {turn}; the last of them is {who}'s operation that ended at {end}."
                 );
                 ("out-of-turn", sentence)
             }

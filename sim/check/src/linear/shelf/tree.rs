@@ -1,8 +1,8 @@
-//! Trees over places in a row.
+//! Segment trees used by the container checkers.
 //!
-//! The invariant: every node knows what is asked of its leaves: the least, or the greatest sum.
+//! Every node stores an aggregate of its leaves: either the minimum or the maximum suffix sum.
 
-/// Keys in a row, each of which can be taken once.
+/// A range-minimum tree from which each key can be removed once.
 pub(super) struct Least {
     width: usize,
     least: Vec<u64>,
@@ -21,7 +21,7 @@ impl Least {
         Least { width, least }
     }
 
-    /// Takes a key below `bound` from the places `first` to `last`, and says where it was.
+    /// Removes a key that is less than `bound` from the range `first..last`, and returns its index.
     pub(super) fn take_below(&mut self, first: usize, last: usize, bound: u64) -> Option<u32> {
         let (mut low, mut high) = (self.width + first, self.width + last);
         while low < high {
@@ -49,14 +49,14 @@ impl Least {
     }
 }
 
-/// More than any count: a place that was taken.
+/// The marker for a removed position. It is greater than any real count.
 const TAKEN: u32 = 1 << 30;
 
-/// Counts in a row, which are lowered by stretches.
+/// A range-minimum tree of counts that supports range decrements with lazy propagation.
 pub(super) struct Layers {
     width: usize,
     least: Vec<u32>,
-    /// What was taken off all leaves of a node, and is not yet off its children.
+    /// The decrement that has been applied to each node but not yet pushed down to its children.
     owed: Vec<u32>,
 }
 
@@ -71,7 +71,7 @@ impl Layers {
         Layers { width, least, owed: vec![0; 2 * width] }
     }
 
-    /// Takes one off the counts from `from` to before `to`.
+    /// Decrements every count in `from..to`.
     pub(super) fn lower(&mut self, from: usize, to: usize) {
         self.lower_in(1, (0, self.width), (from, to));
     }
@@ -92,7 +92,7 @@ impl Layers {
         self.least[node] = self.least[2 * node].min(self.least[2 * node + 1]);
     }
 
-    /// Hands on to the children what is owed.
+    /// Applies the node's pending decrement to its children.
     fn settle(&mut self, node: usize) {
         let owed = std::mem::take(&mut self.owed[node]);
         for child in [2 * node, 2 * node + 1] {
@@ -101,7 +101,7 @@ impl Layers {
         }
     }
 
-    /// The first place from `from` to before `to` whose count is 0, which is taken.
+    /// Removes the first position in `from..to` whose count is 0, and returns its index.
     pub(super) fn take_empty(&mut self, from: usize, to: usize) -> Option<usize> {
         self.take_empty_in(1, (0, self.width), (from, to))
     }
@@ -129,21 +129,22 @@ impl Layers {
     }
 }
 
-/// Numbers in a row, of which the greatest sum from some place to the last is known.
+/// A sequence of numbers that tracks its maximum suffix sum.
 pub(super) struct Tails {
     width: usize,
-    /// The sum of all leaves of a node, and the greatest of the last of them or of none.
+    /// The total and the maximum suffix sum of each node's leaves. The suffix may be empty.
     sums: Vec<(i64, i64)>,
 }
 
 impl Tails {
-    /// So many zeros.
+    /// Creates a tree of `len` zeros.
     pub(super) fn new(places: usize) -> Self {
         let width = places.next_power_of_two();
         Tails { width, sums: vec![(0, 0); 2 * width] }
     }
 
-    /// Changes a number, and says the greatest sum, which is at least 0.
+    /// Adds `change` to the element at `index`, and returns the maximum suffix sum, which is at
+    /// least 0.
     pub(super) fn add(&mut self, place: usize, change: i64) -> i64 {
         let mut node = self.width + place;
         let sum = self.sums[node].0 + change;
