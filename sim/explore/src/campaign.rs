@@ -1,7 +1,8 @@
-//! How soon a strategy finds what a scenario is known to show.
+//! Benchmarks how quickly a search strategy finds a scenario's expected violation.
 //!
-//! A campaign learns from nothing but itself, so that what it says depends on its seeds alone,
-//! however many threads there are.
+//! A campaign is a sequence of runs that ends at the first hit, that is, the first run with the
+//! expected violation. Campaigns share no feedback, so results depend only on the seeds and not on
+//! the number of threads.
 
 use crate::Judgement;
 use crate::sweep::{Kind, Lane, Outside, States, Strategy, SweepError, Task};
@@ -9,48 +10,49 @@ use crate::threads::in_order;
 use crate::watch::Watchdog;
 use squall_engine::trace::Reader;
 
-/// What is measured of a strategy in one scenario.
+/// Settings for benchmarking a strategy on one scenario.
 #[derive(Clone, Copy, Debug)]
 pub struct Search {
-    /// How the runs are decided.
+    /// The strategy that generates the plans.
     pub strategy: Kind,
-    /// Of how many runs the share is taken.
+    /// Number of runs over which the hit rate is measured.
     pub seeds: u64,
-    /// How many campaigns there are, each until its first hit.
+    /// Number of campaigns. Each campaign ends at its first hit.
     pub campaigns: u64,
-    /// How many runs a campaign has at most.
+    /// Maximum number of runs per campaign.
     pub cap: u64,
-    /// How many runs go on at once.
+    /// Number of runs to execute concurrently.
     pub jobs: usize,
 }
 
-/// What came of a campaign.
+/// Run and hit counts for a sequence of runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Hits {
-    /// How many runs there were.
+    /// Total number of runs.
     pub runs: u64,
-    /// How many of them showed what is expected.
+    /// Number of runs that produced the expected violation.
     pub hits: u64,
-    /// The number of the first of them, from 1.
+    /// One-based index of the first run that produced the expected violation.
     pub first: Option<u64>,
 }
 
-/// What was measured.
+/// The result of benchmarking a strategy on one scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Measured {
-    /// The runs of which the share is taken.
+    /// Counts for the runs used to measure the hit rate.
     pub share: Hits,
-    /// The campaigns.
+    /// Counts for each campaign.
     pub campaigns: Vec<Hits>,
 }
 
-/// Measures a strategy in one scenario; it ends early if `outside` has had enough.
+/// Benchmarks a strategy on one scenario. Returns early if the sweep environment requests a stop.
 ///
-/// Where runs depend on their seeds alone, one row of them serves for everything: the share is that
-/// of the first, and a campaign begins where the one before it ended.
+/// If the strategy does not learn from earlier runs, a single sequence of seeds is used throughout.
+/// The hit rate is measured over the start of the sequence, and each campaign begins where the
+/// previous campaign ended.
 ///
 /// # Errors
-/// The scenario turned out to be impossible.
+/// Returns an error if a plan cannot be generated from the scenario or cannot be run.
 pub fn measure(
     search: Search,
     lane: &Lane<'_>,
@@ -62,7 +64,7 @@ pub fn measure(
     }
 }
 
-/// How many runs of a row one thread does before it is looked what they came to.
+/// Number of runs that each thread executes before the results are collected.
 const AT_ONCE: u64 = 16;
 
 fn in_a_row(
@@ -107,7 +109,7 @@ fn in_a_row(
     }
 }
 
-/// Whether a run shows what is expected.
+/// Runs seed `number` and returns true if the run produces the expected violation.
 fn hit(
     strategy: &dyn Strategy,
     lane: &Lane<'_>,
@@ -131,8 +133,8 @@ impl Hits {
     }
 }
 
-/// A strategy that learns begins each campaign anew, with seeds of its own; the first is the one
-/// that the share is taken of.
+/// Benchmarks a strategy that learns from earlier runs. Each campaign starts with a fresh strategy
+/// and its own seeds. The hit rate is measured on the first campaign.
 fn learning(
     search: Search,
     lane: &Lane<'_>,
@@ -154,8 +156,8 @@ fn learning(
     Ok(Measured { share, campaigns: all.into_iter().map(|(_, until_hit)| until_hit).collect() })
 }
 
-/// Runs a campaign: at least `until` runs, and until the first hit, but no more than `most`. What
-/// the first `until` came to, and what those until the first hit did.
+/// Runs a campaign until it has made `min_runs` runs and has a hit, or until `max_runs` runs.
+/// Returns the counts for the first `min_runs` runs and the counts up to the first hit.
 fn campaign(
     (kind, first_seed): (Kind, u64),
     (until, most): (u64, u64),
@@ -195,8 +197,8 @@ fn campaign(
     Ok((share, campaign))
 }
 
-/// The bounds within which a share lies with 95 % confidence, when `hits` of `runs` were seen
-/// (Wilson, Journal of the American Statistical Association, 1927).
+/// Returns the 95% confidence interval for the hit rate, given `hits` hits in `runs` runs (Wilson,
+/// Journal of the American Statistical Association, 1927).
 #[must_use]
 pub fn wilson(hits: u64, runs: u64) -> (f64, f64) {
     const Z: f64 = 1.959_963_984_540_054;
@@ -210,8 +212,8 @@ pub fn wilson(hits: u64, runs: u64) -> (f64, f64) {
     ((middle - reach).max(0.0), (middle + reach).min(1.0))
 }
 
-/// The median of the numbers of the first hits, the upper one of two; nothing if that campaign
-/// ended without one.
+/// Returns the median number of runs until the first hit, or `None` if the median campaign had no
+/// hit. With an even number of campaigns, this is the upper median.
 #[must_use]
 pub fn median(campaigns: &[Hits]) -> Option<u64> {
     let mut firsts: Vec<u64> =

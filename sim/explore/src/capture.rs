@@ -1,5 +1,5 @@
-//! Captures everything that a reader can observe of a run, so that readers can see it later, or in
-//! another process, without a second run.
+//! Records everything that a `Reader` can observe in a run, so that the run can be replayed to
+//! readers later, or in another process, without rerunning the plan.
 
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::Digest;
@@ -10,7 +10,7 @@ use squall_engine::trace::{Reader, Scene};
 use squall_engine::view::View;
 use std::collections::BTreeMap;
 
-/// A reader that keeps every event, and the views and partition sides that changed with it.
+/// A reader that records every event, along with any changes to node views and partition sides.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Capture {
     frames: Vec<Frame>,
@@ -33,13 +33,13 @@ struct NodeState {
 }
 
 impl Capture {
-    /// An empty capture.
+    /// Creates an empty capture.
     #[must_use]
     pub fn new() -> Capture {
         Capture { frames: Vec::new(), latest: BTreeMap::new() }
     }
 
-    /// Shows `reader` the captured run, whose nodes are those of `roster`.
+    /// Replays the captured events to `reader`. `roster` supplies the node names.
     pub fn replay(&self, roster: Roster, reader: &mut dyn Reader) {
         let mut scene = CapturedScene { roster, nodes: BTreeMap::new(), digest: Digest::default() };
         for Frame { event, digest, views, sides } in &self.frames {
@@ -64,8 +64,8 @@ impl Default for Capture {
 impl Reader for Capture {
     fn event(&mut self, event: &Event, scene: &dyn Scene) {
         let (mut views, mut sides) = (Vec::new(), Vec::new());
-        // Only a fault changes other nodes than the event's own. Looking at all of them every time
-        // would take quadratic time in a large cluster.
+        // Only fault events affect nodes other than the event's own node. Inspecting every node on
+        // every event would take quadratic time in a large cluster.
         let is_fault = matches!(
             event.kind,
             EventKind::Begin { .. }

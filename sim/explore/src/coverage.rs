@@ -1,7 +1,8 @@
-//! What the runs of one scenario covered together: a test that covered nothing is not a pass.
+//! Tracks what the runs of a scenario covered. A test that covered nothing must not count as a
+//! pass.
 //!
-//! The invariant: this is judged over several seeds, never of a single one; adding runs in any
-//! order, or in parts that are merged, gives the same.
+//! Coverage is evaluated over several seeds, never for a single seed. The result does not depend on
+//! the order in which runs are added or partial results are merged.
 
 use crate::Ran;
 use crate::vacuity::Exercised;
@@ -13,83 +14,83 @@ use squall_engine::sim::Progress;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What has been seen, and of what in how many runs.
+/// Coverage counters accumulated over the runs of one scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Coverage {
-    /// How many runs there were.
+    /// Total number of runs.
     pub runs: u64,
-    /// Points that some run is to reach.
+    /// For each `sometimes` property, the number of runs that reached it.
     pub reached: BTreeMap<String, Seen>,
-    /// Properties that hold always, and in how many runs somebody looked.
+    /// For each `always` property, the number of runs that checked it at least once.
     pub looked: BTreeMap<String, u64>,
-    /// Bounded measures, and how many runs had a sample of each.
+    /// For each bounded measure, the number of runs that recorded a sample.
     pub sampled: BTreeMap<String, u64>,
-    /// Triggers of faults, and how many runs pulled each.
+    /// For each fault with a trigger, the number of runs in which the trigger fired.
     pub triggers: BTreeMap<String, Seen>,
-    /// How often a fault of each kind struck.
+    /// Number of injections for each kind of fault.
     pub kinds: BTreeMap<String, u64>,
-    /// How often each fault struck that all runs have, by name.
+    /// Number of injections for each named fault. Excludes chaos faults generated for a single run.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, u64>,
-    /// Why each kind of fault, and each fault, was skipped, of several reasons the first of the
-    /// alphabet.
+    /// The reason for skipping each fault or kind of fault. If there were several reasons, the
+    /// alphabetically first is stored.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub skipped: BTreeMap<String, String>,
-    /// In how many runs each fault point was reached, and in how many taken.
+    /// For each fault point, the number of runs that reached it and the number that took it.
     pub chances: BTreeMap<String, [u64; 2]>,
-    /// How many operations of clients took effect; absent: there are no clients.
+    /// Number of client operations that succeeded, or `None` if there are no clients.
     pub answered: Option<u64>,
-    /// What the scenario sets out to exercise, and how much of it ran. Absent unless the coverage
-    /// was made by [`Coverage::of`].
+    /// What the scenario is meant to exercise, and how much of it the runs exercised. `None` unless
+    /// the coverage was created by [`Coverage::from_intent`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exercised: Option<Exercised>,
 }
 
-/// In how many runs something was seen, and whether the scenario asks for it.
+/// The number of runs that covered an item, and whether the scenario requires the item.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Seen {
-    /// In how many runs.
+    /// Number of runs that covered the item.
     pub runs: u64,
-    /// Whether the scenario asks for it.
+    /// Whether the scenario requires the item to be covered.
     pub asked: bool,
 }
 
-/// Something that no run has shown.
+/// An item that no run covered.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Missing {
-    /// A point that was not reached.
+    /// A `sometimes` property that was never reached.
     Point(String),
-    /// A property at which nobody looked.
+    /// An `always` property that was never checked.
     Look(String),
-    /// A measure with a bound and no sample.
+    /// A bounded measure that has no samples.
     Sample(String),
-    /// A kind of fault that was planned and never struck, and why if it was skipped.
+    /// A kind of fault that was planned but never injected, with the reason if it was skipped.
     Strike(String, Option<String>),
-    /// A fault that was skipped in every run, and why.
+    /// A fault that was skipped in every run, with the reason.
     Fault(String, String),
-    /// A fault point that was not reached.
+    /// A fault point that was never reached.
     Chance(String),
-    /// A fault point that was reached and not taken.
+    /// A fault point that was reached but never taken.
     Taken(String),
-    /// A trigger that was not pulled.
+    /// A trigger that never fired.
     Trigger(String),
-    /// An operation that took effect.
+    /// No client operation succeeded.
     Operation,
 }
 
 impl Missing {
-    /// What is missing, in a sentence.
+    /// Returns a message that describes the missing coverage.
     #[must_use]
     pub fn sentence(&self) -> String {
         match self {
             Missing::Point(name) => format!("`{name}` was never reached"),
             Missing::Look(name) => format!("`{name}` was never checked"),
             Missing::Sample(name) => format!("`{name}` has a bound but no samples"),
-            Missing::Strike(kind, None) => format!("no {kind} fault struck"),
-            Missing::Strike(kind, Some(why)) => format!("no {kind} fault struck: {why}"),
-            Missing::Fault(name, why) => format!("the fault `{name}` never struck: {why}"),
+            Missing::Strike(kind, None) => format!("no {kind} fault was injected"),
+            Missing::Strike(kind, Some(why)) => format!("no {kind} fault was injected: {why}"),
+            Missing::Fault(name, why) => format!("the fault `{name}` was never injected: {why}"),
             Missing::Chance(name) => format!("the fault point `{name}` was never reached"),
             Missing::Taken(name) => format!("the fault point `{name}` was never taken"),
             Missing::Trigger(name) => format!("`{name}` was never triggered"),
@@ -99,15 +100,15 @@ impl Missing {
 }
 
 impl fmt::Display for Missing {
-    /// What is missing, for a list.
+    /// Formats the item as a short list entry.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Missing::Point(name) => f.write_str(name),
             Missing::Look(name) => write!(f, "{name} checked"),
             Missing::Sample(name) => write!(f, "{name} sampled"),
-            Missing::Strike(kind, None) => write!(f, "{kind} struck"),
-            Missing::Strike(kind, Some(why)) => write!(f, "{kind} struck ({why})"),
-            Missing::Fault(name, why) => write!(f, "{name} struck ({why})"),
+            Missing::Strike(kind, None) => write!(f, "{kind} injected"),
+            Missing::Strike(kind, Some(why)) => write!(f, "{kind} injected ({why})"),
+            Missing::Fault(name, why) => write!(f, "{name} injected ({why})"),
             Missing::Chance(name) => write!(f, "{name} reached"),
             Missing::Taken(name) => write!(f, "{name} taken"),
             Missing::Trigger(name) => write!(f, "{name} triggered"),
@@ -117,13 +118,13 @@ impl fmt::Display for Missing {
 }
 
 impl Coverage {
-    /// No runs yet, of a scenario with this intent.
+    /// Creates empty coverage for a scenario with the given intent.
     #[must_use]
     pub fn of(intent: Intent) -> Coverage {
         Coverage { exercised: Some(Exercised::new(intent)), ..Coverage::default() }
     }
 
-    /// Adds a run.
+    /// Adds a finished run to the counters.
     pub fn add(&mut self, ran: &Ran) {
         let (plan, outcome) = (&ran.plan, &ran.report.outcome);
         self.runs += 1;
@@ -178,19 +179,21 @@ impl Coverage {
     }
 
     fn add_fault(&mut self, fault: &Fault, fired: bool) {
-        // A kind that was planned and never strikes stays at nothing.
+        // Create the entry, so that a kind that is planned but never injected is reported with a
+        // count of zero.
         self.kinds.entry(fault.kind().name().to_string()).or_default();
         if let Some(when) = &fault.when {
             self.triggers.entry(fault.name.clone()).or_default().see(fired, when.required);
         }
     }
 
-    /// Adds the runs of another coverage of the same scenario.
+    /// Merges in the counters from other runs of the same scenario.
     pub fn merge(&mut self, other: &Coverage) {
         self.runs += other.runs;
         match (&mut self.exercised, &other.exercised) {
             (Some(mine), Some(others)) => mine.merge(others),
-            // Runs that an older version counted must not be judged by the counts of the rest.
+            // Older versions did not record `exercised`. Drop it rather than evaluate all runs by
+            // the counts of only some.
             (Some(_), None) if other.runs > 0 => self.exercised = None,
             (None, Some(others)) if self.runs == other.runs => {
                 self.exercised = Some(others.clone())
@@ -228,7 +231,7 @@ impl Coverage {
         }
     }
 
-    /// Everything that could have been seen and that no run has shown.
+    /// Returns every item that no run covered, whether or not the scenario requires it.
     #[must_use]
     pub fn never(&self) -> Vec<Missing> {
         let mut never = self.points(|_| true);
@@ -236,7 +239,7 @@ impl Coverage {
         let kinds: Vec<_> = kinds.map(|(kind, _)| (kind, self.skipped.get(kind))).collect();
         let faults = self.faults.iter().filter(|(_, struck)| **struck == 0);
         let faults = faults.filter_map(|(name, _)| Some((name, self.skipped.get(name)?)));
-        // What is true of a whole kind is said once.
+        // Omit a fault if the same skip reason is already reported for a whole kind of fault.
         let faults = faults.filter(|(_, why)| kinds.iter().all(|(_, told)| *told != Some(*why)));
         never.extend(faults.map(|(name, why)| Missing::Fault(name.clone(), why.clone())));
         never
@@ -253,8 +256,8 @@ impl Coverage {
         never
     }
 
-    /// What the scenario names, and no run has shown; nothing if there was but one run.
-    /// [`Coverage::gaps`] has these and more, without those that are waived.
+    /// Returns the required items that no run covered, or nothing if there were fewer than two
+    /// runs. [`Coverage::gaps`] also reports other gaps, and omits waived ones.
     #[must_use]
     pub fn vacuous(&self) -> Vec<Missing> {
         if self.runs < 2 {
@@ -276,7 +279,8 @@ impl Coverage {
         unseen.map(|(name, _)| Missing::Trigger(name.clone())).collect()
     }
 
-    /// What every scenario asks for.
+    /// Returns the uncovered items that every scenario requires: property checks, measure samples
+    /// and a successful operation.
     fn unseen(&self) -> Vec<Missing> {
         let none = |(name, runs): (&String, &u64)| (*runs == 0).then(|| name.clone());
         let looks = self.looked.iter().filter_map(none).map(Missing::Look);
@@ -286,13 +290,13 @@ impl Coverage {
     }
 }
 
-/// Whether a fault was drawn for its run alone: `chaos-crash-3`.
+/// Returns true if the fault was generated for a single run, such as `chaos-crash-3`.
 fn is_numbered(name: &str) -> bool {
     let number = name.strip_prefix("chaos-").and_then(|name| name.rsplit('-').next());
     number.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Notes why a fault, or one of a kind, was skipped.
+/// Records why a fault or kind of fault was skipped, keeping the alphabetically first reason.
 pub(crate) fn note(skipped: &mut BTreeMap<String, String>, name: &str, why: &str) {
     let known = skipped.entry(name.to_string()).or_insert_with(|| why.to_string());
     if why < known.as_str() {

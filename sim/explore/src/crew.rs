@@ -1,4 +1,4 @@
-//! A crew: plans that run side by side, each on one thread.
+//! A pool of threads that runs plans in parallel.
 
 use crate::threads::{in_order, lock};
 use crate::watch::Watchdog;
@@ -8,17 +8,17 @@ use squall_engine::subject::{PlanError, Subject};
 use std::sync::Mutex;
 use std::time::Duration;
 
-/// Threads that run plans of one protocol.
+/// Runs plans of one protocol in parallel, with one thread per run.
 pub struct Crew<'a> {
     subject: &'a dyn Subject,
     clock: &'a (dyn Fn() -> Duration + Sync),
     threads: usize,
-    /// Those that watch nobody now.
+    /// Watchdogs that are not currently in use.
     watchdogs: Mutex<Vec<Watchdog>>,
 }
 
 impl<'a> Crew<'a> {
-    /// As many threads as there are watchdogs.
+    /// Creates a pool with one thread per watchdog.
     #[must_use]
     pub fn new(
         subject: &'a dyn Subject,
@@ -28,12 +28,13 @@ impl<'a> Crew<'a> {
         Crew { subject, clock, threads: watchdogs.len(), watchdogs: Mutex::new(watchdogs) }
     }
 
-    /// Runs plans and returns what came of each, in order.
+    /// Runs the plans and returns their results in the same order.
     pub fn run(&self, plans: &[Plan]) -> Vec<Result<Ran, PlanError>> {
         self.run_until(plans, &|| false)
     }
 
-    /// As [`Crew::run`], but starts no run once `stop` returns true. The rest give an error.
+    /// Like [`WorkerPool::run`], but starts no more runs once `stop` returns true. Plans that were
+    /// not run yield an error.
     pub fn run_until(
         &self,
         plans: &[Plan],
@@ -44,7 +45,7 @@ impl<'a> Crew<'a> {
                 return Err(PlanError("stopped before the run began".to_string()));
             }
             let watchdog = lock(&self.watchdogs).pop();
-            let mut watchdog = watchdog.expect("there is one for each thread");
+            let mut watchdog = watchdog.expect("each thread has a watchdog");
             let plan = plans[index].clone();
             let ran = Executor::new(self.subject, self.clock, &mut watchdog).search(plan, None);
             lock(&self.watchdogs).push(watchdog);
@@ -55,6 +56,6 @@ impl<'a> Crew<'a> {
 
 impl std::fmt::Debug for Crew<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Crew").field("threads", &self.threads).finish_non_exhaustive()
+        f.debug_struct("WorkerPool").field("threads", &self.threads).finish_non_exhaustive()
     }
 }

@@ -1,4 +1,4 @@
-//! Numbers beyond 2^53 as text, so that every JSON reader keeps them.
+//! Serializes a `u64` as a decimal string, because some JSON parsers lose precision above 2^53.
 
 use serde::{Deserialize, Deserializer, Serializer, de};
 

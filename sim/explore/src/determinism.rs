@@ -1,5 +1,5 @@
-//! Compares two runs of one plan. The command line and the test harness both use this, so they
-//! agree on what a difference is.
+//! Checks determinism by comparing two runs of the same plan. The command line and the test harness
+//! share this code, so they agree on what counts as a difference.
 
 use crate::story::place;
 use crate::text::one_line;
@@ -14,7 +14,7 @@ use squall_engine::subject::PlanError;
 use squall_engine::trace::{Reader, Scene};
 use std::hash::Hasher;
 
-/// Reads a run for an [`Observation`].
+/// A reader that builds an [`Observation`] of a run.
 #[derive(Debug, Default)]
 pub struct Observer {
     events: Vec<u64>,
@@ -23,11 +23,11 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Completes the observation with the result of the run, which must include the history.
+    /// Builds the observation from the finished run, whose report must include the history.
     #[must_use]
     pub fn finish(self, ran: &Ran) -> Observation {
         let result = (&ran.report.outcome, &ran.report.history);
-        let result = hash(&serde_json::to_vec(&result).expect("an outcome is plain data"));
+        let result = hash(&serde_json::to_vec(&result).expect("an outcome is serializable"));
         let Observer { events, description, .. } = self;
         Observation { summary: summary(ran), description, result, events }
     }
@@ -54,26 +54,27 @@ impl Reader for Observer {
     }
 }
 
-/// What is compared of a run: each event with the view of its node, the outcome and the history.
+/// The data used to compare runs: hashes of each event with its node's view, and of the outcome and
+/// history.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Observation {
     /// The verdict, the number of events and the digest, on one line.
     pub summary: String,
-    /// The event that was to be described, on one line. `None` if the run ended before it.
+    /// A one-line description of the requested event, or `None` if the run ended before that event.
     pub description: Option<String>,
     result: u64,
     events: Vec<u64>,
 }
 
 impl Observation {
-    /// The number of events.
+    /// Returns the number of events in the run.
     #[must_use]
     pub fn events(&self) -> u64 {
         self.events.len() as u64
     }
 
-    /// The first event that differs, or that only one of the two runs has.
+    /// Returns the first event that differs between the two runs, or that only one run has.
     #[must_use]
     pub fn first_different_event(&self, other: &Observation) -> Option<EventId> {
         let pairs = self.events.iter().zip(&other.events);
@@ -81,7 +82,7 @@ impl Observation {
         (self.events != other.events).then_some(EventId(equal as u64 + 1))
     }
 
-    /// Whether the outcomes and the histories are equal.
+    /// Returns true if both runs have the same outcome and history.
     #[must_use]
     pub fn has_same_result(&self, other: &Observation) -> bool {
         self.result == other.result
@@ -94,13 +95,13 @@ impl Observation {
 pub struct Difference {
     /// The [summary](Observation::summary) of each of the two runs.
     pub summaries: [String; 2],
-    /// The first event that differs between further runs, as two of them have it. `None` if the
-    /// further runs have the same events.
+    /// The first event that differs when the plan is rerun, with its description from two reruns.
+    /// `None` if the reruns produce identical events.
     pub event: Option<(EventId, [Option<String>; 2])>,
 }
 
 impl Executor<'_> {
-    /// Runs a plan and observes it, with a description of the event `describe`.
+    /// Runs a plan and returns its observation, including a description of the event `describe`.
     ///
     /// # Errors
     /// See [`Executor`].
@@ -114,14 +115,14 @@ impl Executor<'_> {
         Ok(observer.finish(&ran))
     }
 
-    /// Reruns the plan of `first` and compares the results. Only if they differ does it run the
-    /// plan again to find the first event that differs.
+    /// Reruns the plan of `first` and compares the results. If they differ, runs the plan a few
+    /// more times to locate the first differing event.
     ///
     /// # Errors
     /// See [`Executor`].
     pub fn first_difference(&mut self, first: &Ran) -> Result<Option<Difference>, PlanError> {
         let plan = &first.plan;
-        // The first run may have left out its history, and then the second has to as well.
+        // If the first run omitted its history, the second run must omit it too.
         let second = if first.report.history.is_empty() {
             self.search(plan.clone(), None)?
         } else {

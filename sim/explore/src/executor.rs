@@ -1,5 +1,5 @@
-//! Runs plans of one protocol. Every command and the test harness run plans through an
-//! [`Executor`], so all of them get the same watchdog, panic handling and judgement.
+//! Runs plans of one protocol. Every command and the test harness use an [`Executor`], so they all
+//! share the same watchdog, panic handling and verdicts.
 
 use crate::judgement::Judgement;
 use crate::panics::{self, Panicked};
@@ -23,9 +23,10 @@ pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, Plan
 
 /// Runs plans of one protocol on the calling thread.
 ///
-/// Every method that runs a plan returns an error if the plan does not fit the protocol, or if the
-/// protocol panics while a reader formats a node or a message. Neither says anything about the run.
-/// A bug in squall is neither an error nor a violation: it unwinds as a [`panics::InternalError`].
+/// Every method that runs a plan returns an error if the plan is invalid for the protocol, or if
+/// the protocol panics while a reader formats a node or a message. Such an error is not a verdict
+/// on the run. A bug in squall is neither an error nor a violation: it unwinds as a
+/// [`panics::InternalError`].
 pub struct Executor<'a> {
     subject: &'a dyn Subject,
     clock: &'a dyn Fn() -> Duration,
@@ -34,8 +35,8 @@ pub struct Executor<'a> {
 }
 
 impl<'a> Executor<'a> {
-    /// Creates an executor that owns or borrows its watchdog. `clock` measures how long a run
-    /// takes; the run never sees it.
+    /// Creates an executor that owns or borrows its watchdog. `clock` is used only to measure the
+    /// wall time of each run, and is not visible to the simulation.
     pub fn new(
         subject: &'a dyn Subject,
         clock: &'a dyn Fn() -> Duration,
@@ -52,19 +53,21 @@ impl<'a> Executor<'a> {
         Executor::new(subject, &|| Duration::ZERO, watchdog)
     }
 
-    /// The protocol.
+    /// Returns the protocol that this executor runs.
     #[must_use]
     pub fn subject(&self) -> &'a dyn Subject {
         self.subject
     }
 
-    /// Lets the next run of real programs write to the folder that `config.keep` names. No other
-    /// run does, so shrinking, explaining and sweeps cannot overwrite the run that a user kept.
+    /// Allows the next run of real programs to write to the directory named by `config.keep`. All
+    /// other runs ignore that setting, so shrinking, explaining and sweeps cannot overwrite files
+    /// that the user kept.
     pub fn keep_next_run(&mut self) {
         self.keep_next = true;
     }
 
-    /// Runs a plan, without its `config.keep` unless that was asked for. The result never has it.
+    /// Runs a plan, ignoring `config.keep` unless `keep_next_run` was called. The plan in the
+    /// result never contains `config.keep`.
     fn run_plan(
         &mut self,
         mut plan: Plan,
@@ -86,8 +89,8 @@ impl<'a> Executor<'a> {
         Ok(self.run_plan(plan, RunOptions::default().with_reader(reader))?.0)
     }
 
-    /// Runs a plan as one of many: the report of a run that passes has no history, which would
-    /// take about as long to format as the run itself.
+    /// Runs a plan without recording the history if the run passes. Use this for bulk runs, since
+    /// formatting the history takes about as long as the run itself.
     ///
     /// # Errors
     /// See [`Executor`].
@@ -100,15 +103,17 @@ impl<'a> Executor<'a> {
         Ok(self.run_plan(plan, options)?.0)
     }
 
-    /// [`Executor::search`] as the function that shrinking and explaining take.
+    /// Wraps [`Executor::run_without_history`] in a closure that can be passed to `shrink` and
+    /// `explain`.
     pub fn runner(
         &mut self,
     ) -> impl FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, PlanError> + use<'_, 'a> {
         |plan, reader| self.search(plan.clone(), reader)
     }
 
-    /// Runs a plan, and also returns the operations that its clients issued and the fate of each
-    /// message. There are none if the protocol panicked outside its handlers.
+    /// Runs a plan, and also returns the operations that its clients issued and the delivery
+    /// decision for each message. The decisions are `None` if the protocol panicked outside its
+    /// handlers.
     ///
     /// # Errors
     /// See [`Executor`].
@@ -116,7 +121,7 @@ impl<'a> Executor<'a> {
         self.run_plan(plan, RunOptions::default().with_decisions().without_history())
     }
 
-    /// Runs a plan and makes a repro of it.
+    /// Runs a plan and records the result as a repro.
     ///
     /// # Errors
     /// See [`Executor`].
@@ -126,10 +131,11 @@ impl<'a> Executor<'a> {
         })
     }
 
-    /// Runs a plan and writes its trace to `path`. `reader` sees the same run.
+    /// Runs a plan and writes its trace to `path`. `reader` observes the same run.
     ///
     /// # Errors
-    /// The file cannot be written, or the plan cannot be run. No file is left.
+    /// Returns an error if the file cannot be written or the plan cannot be run. No partial file is
+    /// left behind.
     pub fn write_trace(
         &mut self,
         plan: Plan,
@@ -144,7 +150,8 @@ impl<'a> Executor<'a> {
         Ok(ran)
     }
 
-    /// Runs a plan with these options. The executor supplies the pulse.
+    /// Runs a plan with the given options, overriding `options.pulse` with the watchdog's handler
+    /// tracker.
     pub(crate) fn run_with(
         &mut self,
         plan: Plan,
@@ -190,7 +197,8 @@ impl fmt::Debug for Executor<'_> {
     }
 }
 
-/// [`Executor::decisions`] without a watchdog, for a plan whose run has been seen to end.
+/// Reruns a plan and returns its decisions, like [`Executor::run_with_decisions`]. There is no
+/// watchdog, so the plan must be known to terminate.
 pub(crate) fn decisions_of_rerun(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
     let options = RunOptions::default().with_decisions().without_history();
     let mut plan = plan.clone();
@@ -208,12 +216,12 @@ fn remove_keep(subject: &dyn Subject, plan: &mut Plan) {
     }
 }
 
-/// Several readers of one run.
+/// Forwards the events of a run to several readers.
 #[derive(Default)]
 pub struct Readers<'a>(Vec<&'a mut dyn Reader>);
 
 impl<'a> Readers<'a> {
-    /// Adds a reader, if there is one.
+    /// Adds `reader` to the set if it is `Some`.
     #[must_use]
     pub fn and<'r: 'a>(mut self, reader: Option<&'a mut (dyn Reader + 'r)>) -> Readers<'a> {
         if let Some(reader) = reader {
@@ -222,7 +230,8 @@ impl<'a> Readers<'a> {
         self
     }
 
-    /// All of them as one reader. `None` if there are none, because a run without one is faster.
+    /// Returns the set as a single reader, or `None` if it is empty. A run without a reader is
+    /// faster.
     pub fn as_reader(&mut self) -> Option<&mut dyn Reader> {
         if self.0.is_empty() { None } else { Some(self) }
     }
@@ -236,7 +245,7 @@ impl Reader for Readers<'_> {
     }
 }
 
-/// Keeps a panic in a reader from ending the run.
+/// Wraps a reader and catches its panics, so that they do not end the run.
 struct PanicGuard<'a> {
     reader: &'a mut dyn Reader,
     panicked: Option<Panicked>,
@@ -251,8 +260,8 @@ impl Reader for PanicGuard<'_> {
     }
 }
 
-/// The former way to run a plan: see [`Executor`]. The report has the history of a run that passes
-/// only if there is a reader.
+/// Runs a plan. Superseded by [`Executor`]. If the run passes, the report includes the history only
+/// when a reader is given.
 #[doc(hidden)]
 pub fn execute(
     subject: &dyn Subject,

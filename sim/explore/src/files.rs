@@ -1,42 +1,43 @@
-//! Reading and writing files, with errors that say what is wrong.
+//! Helpers for reading and writing files, with readable error messages.
 
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// The text of a file, without the mark that some editors put before it.
+/// Reads a text file, stripping a leading byte order mark.
 ///
 /// # Errors
-/// `cannot read PATH: no such file`.
+/// Returns a message such as `cannot read PATH: no such file` if the file cannot be read.
 pub fn read(path: &Path) -> Result<String, String> {
     let text = fs::read_to_string(path).map_err(|error| cannot_read(path, &error))?;
     Ok(text.strip_prefix(BYTE_ORDER_MARK).map(str::to_string).unwrap_or(text))
 }
 
-/// What some editors put before a text.
+/// The Unicode byte order mark, which some editors put at the start of a file.
 pub const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// Writes a file whole or not at all: it grows beside its place, under another name.
+/// Writes a file atomically, by writing a temporary file in the same directory and renaming it.
 ///
 /// # Errors
-/// `cannot write PATH: no such folder`. What was there is unchanged.
+/// Returns a message such as `cannot write PATH: no such directory` on failure. Any existing file
+/// is left unchanged.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> Result<(), String> {
     let part = unfinished(path);
     let written = fs::write(&part, contents).and_then(|()| fs::rename(&part, path));
     written.map_err(|error| {
-        // If it could not be made, there is nothing to remove.
+        // Ignore errors, since the temporary file may never have been created.
         let _ = fs::remove_file(&part);
         cannot_write(path, &error)
     })
 }
 
-/// The name of a file while it is being written.
+/// Returns the temporary path to use while writing `path`.
 pub(crate) fn unfinished(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!(".{name}.{}.part", std::process::id()))
 }
 
-/// Why a file cannot be read.
+/// Formats the error message for a failed read of `path`.
 #[must_use]
 pub fn cannot_read(path: &Path, error: &io::Error) -> String {
     let reason = match error.kind() {
@@ -46,22 +47,22 @@ pub fn cannot_read(path: &Path, error: &io::Error) -> String {
     format!("cannot read {}: {reason}", path.display())
 }
 
-/// Why a file cannot be written.
+/// Formats the error message for a failed write to `path`.
 #[must_use]
 pub fn cannot_write(path: &Path, error: &io::Error) -> String {
     let reason = match error.kind() {
-        ErrorKind::NotFound => "no such folder".to_string(),
+        ErrorKind::NotFound => "no such directory".to_string(),
         _ => reason(error),
     };
     format!("cannot write {}: {reason}", path.display())
 }
 
-/// What is wrong, in words that follow the name of a file.
+/// Returns a short description of an I/O error, to be printed after a file name.
 pub(crate) fn reason(error: &io::Error) -> String {
     match error.kind() {
-        ErrorKind::NotFound => "no such file or folder".to_string(),
-        ErrorKind::IsADirectory => "it is a folder".to_string(),
-        ErrorKind::NotADirectory | ErrorKind::AlreadyExists => "it is not a folder".to_string(),
+        ErrorKind::NotFound => "no such file or directory".to_string(),
+        ErrorKind::IsADirectory => "is a directory".to_string(),
+        ErrorKind::NotADirectory | ErrorKind::AlreadyExists => "not a directory".to_string(),
         ErrorKind::PermissionDenied => "permission denied".to_string(),
         ErrorKind::InvalidData => "not UTF-8 text".to_string(),
         _ => error.to_string(),

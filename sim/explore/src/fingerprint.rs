@@ -1,7 +1,7 @@
-//! Fingerprints tell apart different bugs that violate the same property.
+//! Fingerprints distinguish different bugs that violate the same property.
 //!
-//! Users keep them in baselines, so the hash and its inputs are a file format. No name of a
-//! participant, no number and none of squall's own wording reaches it.
+//! Users store fingerprints in baselines, so the hash and its inputs are a stable file format. The
+//! inputs exclude participant names, numbers and squall's own message text.
 
 pub(crate) mod legacy;
 
@@ -21,7 +21,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::Hasher;
 
-/// A hash of a violation's signature, the kinds of fault before it, and the step that showed it.
+/// A hash of a violation's signature, the kinds of fault that preceded it, and the step at which it
+/// was detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Fingerprint(pub u64);
@@ -47,10 +48,10 @@ impl TryFrom<String> for Fingerprint {
     }
 }
 
-/// The fingerprint of the violation that a plan's run shows.
+/// Runs `plan` and returns the fingerprint of its violation.
 ///
 /// # Errors
-/// The plan is not one of the protocol.
+/// Returns an error if the plan is invalid for the protocol.
 pub fn fingerprint(
     plan: &Plan,
     violation: &Violation,
@@ -62,10 +63,11 @@ pub fn fingerprint(
 }
 
 impl Fingerprint {
-    /// The fingerprint of a violation in the run of `plan` that `run` has read.
+    /// Computes the fingerprint of a violation from the events of `plan` recorded in `run`.
     ///
-    /// A shrunk run has only the faults that it needs, so their kinds say something about the bug.
-    /// The other steps before the last one differ between runs of the same bug.
+    /// A shrunk run contains only the faults that it needs, so their kinds characterise the bug.
+    /// Other steps before the last one are not hashed, because they vary between runs of the same
+    /// bug.
     #[must_use]
     pub fn of_run(plan: &Plan, violation: &Violation, run: &PastReader) -> Fingerprint {
         let faults: BTreeSet<&str> =
@@ -87,7 +89,8 @@ impl Fingerprint {
         Fingerprint(hasher.finish())
     }
 
-    /// The fingerprint of version 0.1.0, which depends on the wording of the steps.
+    /// Computes a fingerprint in the format of version 0.1.0, which depends on the wording of the
+    /// steps.
     #[doc(hidden)]
     #[must_use]
     pub fn of(violation: &Violation, past: &[Step]) -> Fingerprint {
@@ -95,12 +98,14 @@ impl Fingerprint {
     }
 }
 
-/// Whether time ran out. The step that happened to come last then says nothing about the bug.
+/// Returns true if the violation is a missed deadline, in which case the last step is unrelated to
+/// the bug.
 fn is_missed_deadline(violation: &Violation) -> bool {
     [PROGRESS.name, SERVICE.name, ROLES.name].contains(&violation.property.as_str())
 }
 
-/// The faults that began or changed up to the violation and its witnesses, each with that event.
+/// Returns the faults that began or changed up to the violation or its last witness, each paired
+/// with the corresponding event.
 fn faults_before<'a>(
     plan: &'a Plan,
     violation: &Violation,
@@ -116,14 +121,16 @@ fn faults_before<'a>(
     })
 }
 
-/// These names are hashed and never shown: do not change them.
+/// Returns the label under which an event's kind is hashed. Changing a label invalidates stored
+/// baselines.
 fn step_kind(event: &Event) -> &'static str {
     match event.kind {
         EventKind::Deliver { .. } if event.place.is_some_and(NodeId::is_client) => "answer",
         EventKind::Deliver { .. } => "delivery",
         EventKind::Lost { .. } => "loss",
         EventKind::Timer => "timer",
-        // A handler's later effects, the last of which lets monitors see its state.
+        // These events are a handler's deferred effects. Monitors see the node's state after the
+        // last effect.
         EventKind::Effect | EventKind::Idle => "effect",
         EventKind::Synced => "synced",
         EventKind::Session { .. } => "session",
@@ -139,7 +146,7 @@ fn step_kind(event: &Event) -> &'static str {
     }
 }
 
-/// The name of the variant or type of a message or timer, as the protocol's `Debug` writes it.
+/// Returns the variant or type name of a message or timer, taken from its `Debug` output.
 fn message_kind(event: &Event) -> &str {
     match event.kind {
         EventKind::Deliver { .. } | EventKind::Lost { .. } | EventKind::Timer => {
@@ -153,7 +160,7 @@ fn leading_letters(text: &str) -> &str {
     text.split(|letter: char| !letter.is_alphabetic()).next().unwrap_or_default()
 }
 
-/// A text without the words that contain digits: numbers, and names such as `n3`.
+/// Removes all words that contain digits, such as numbers and node names like `n3`.
 fn without_numbers(text: &str) -> String {
     let words = text.split_whitespace();
     let plain = words.filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit()));

@@ -1,8 +1,8 @@
-//! Protocols whose runs each have a process of their own: for code that keeps state outside its
-//! nodes, or may end the process.
+//! Runs each plan in a separate process, for protocols that keep state outside their nodes or may
+//! exit the process.
 //!
-//! The invariant: whoever runs such a protocol learns what it would learn in this process, and
-//! nothing of one run is left when the next begins.
+//! Callers get the same results as from an in-process run, and no state carries over from one run
+//! to the next.
 
 use crate::capture::Capture;
 use crate::panics::{self, InternalError};
@@ -20,25 +20,25 @@ use squall_engine::trace::Reader;
 use std::process::Command;
 use std::time::Duration;
 
-/// What a process costs that runs a plan, in events.
+/// The cost of starting a worker process, expressed as an equivalent number of events.
 const PROCESS: u64 = 10_000;
 
-/// Makes the command of a worker, or says why it cannot.
+/// Builds the command that starts a worker process.
 type Start = dyn Fn() -> Result<Command, Lost> + Send + Sync;
 
-/// A protocol whose runs each have a process of their own.
+/// Wraps a protocol so that each run executes in a separate process.
 pub struct Isolated {
     subject: &'static dyn Subject,
     start: Box<Start>,
     patience: Duration,
 }
 
-/// What such a process is asked.
+/// A request for a worker process to run a plan.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Asked {
-    /// What it runs.
+    /// The plan to run.
     pub plan: Plan,
-    /// How long a handler may take.
+    /// Maximum wall-clock time that a handler may take.
     pub patience: Duration,
     /// Whether to capture the events for a reader.
     capture: bool,
@@ -46,7 +46,7 @@ pub struct Asked {
     decisions: bool,
 }
 
-/// What it answers.
+/// A worker process's reply to a [`RunRequest`].
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Answer(Result<Response, Failure>);
 
@@ -64,8 +64,8 @@ struct Response {
 }
 
 impl Isolated {
-    /// A protocol whose runs are given to processes that `start` makes the command of. A handler
-    /// may run for as long as `patience`.
+    /// Wraps `subject` so that each run executes in a process built by `make_command`. A handler
+    /// may run for at most `handler_timeout`.
     #[must_use]
     pub fn new(
         subject: &'static dyn Subject,
@@ -76,7 +76,7 @@ impl Isolated {
     }
 }
 
-/// Runs what a process was asked to run.
+/// Handles a run request inside a worker process.
 #[must_use]
 pub fn answered(subject: &dyn Subject, asked: Asked, watchdog: &mut Watchdog) -> Answer {
     Answer(match panics::catch_internal(|| respond(subject, asked, watchdog)) {
@@ -129,8 +129,8 @@ impl Subject for Isolated {
         self.subject.shrinkable_keys()
     }
 
-    /// A process that ends in the middle is a violation, and a handler that does not return leaves
-    /// the run undecided.
+    /// Runs the plan in a worker process. If the worker exits mid-run, the result is a violation.
+    /// If a handler hangs, the run is undecided.
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
         if let Some(pulse) = &options.pulse {
             pulse.leaves();

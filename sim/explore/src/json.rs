@@ -1,7 +1,7 @@
-//! JSON over several lines.
+//! Pretty-prints JSON.
 //!
-//! Serde generates the code that writes a type once for every formatter. A plan has many types, so
-//! everything is written by one formatter, and what people read is indented afterwards.
+//! Serde's serialization code is monomorphized for each formatter, and a plan contains many types.
+//! To avoid compiling that code twice, values are serialized compactly and indented afterwards.
 
 mod path;
 
@@ -9,15 +9,15 @@ pub(crate) use path::{Invalid, JsonPath};
 
 use serde::Serialize;
 
-/// A value as `serde_json::to_string_pretty` writes it.
+/// Serializes a value, producing the same output as `serde_json::to_string_pretty`.
 ///
 /// # Panics
-/// If the value has a form that JSON cannot express, such as a map whose keys are lists.
+/// Panics if the value cannot be represented in JSON, such as a map whose keys are lists.
 pub fn pretty(value: &impl Serialize) -> String {
-    indented(&serde_json::to_string(value).expect("plain data can be written as JSON"))
+    indented(&serde_json::to_string(value).expect("the value is serializable as JSON"))
 }
 
-/// Breaks and indents JSON that stands on one line.
+/// Adds line breaks and indentation to compact JSON.
 fn indented(compact: &str) -> String {
     let mut text = String::with_capacity(compact.len() * 2);
     let (mut depth, mut in_string, mut escaped) = (0, false, false);

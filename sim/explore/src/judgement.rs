@@ -1,31 +1,31 @@
-//! What a run's outcome means, given what its scenario expects.
+//! Classifies a run's outcome against what its scenario expects.
 
 use serde::{Deserialize, Serialize};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 
-/// What came of a run.
+/// The verdict on a run, taking into account any violation that the scenario expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Judgement {
-    /// Every promise held.
+    /// All properties held.
     Passed,
-    /// The promise broke that was expected to.
+    /// The expected property was violated.
     AsExpected,
-    /// A promise broke.
+    /// A property was violated, and no violation was expected.
     Violated,
-    /// Another promise broke than was expected to.
+    /// A property other than the expected one was violated.
     Otherwise,
-    /// A promise was expected to break, and none did.
+    /// A violation was expected, but none occurred.
     NotCome,
     /// A checker ran out of budget.
     Undecided,
-    /// A limit was reached.
+    /// The run reached one of its limits.
     OutOfSteps,
 }
 
 impl Judgement {
-    /// What `outcome` means for `plan`.
+    /// Returns the verdict for `outcome`, given the expectation in `plan`.
     #[must_use]
     pub fn of(outcome: &Outcome, plan: &Plan) -> Judgement {
         match (&outcome.ending, &plan.scenario.expect) {
@@ -41,7 +41,7 @@ impl Judgement {
         }
     }
 
-    /// Whether the run broke a promise that it should have kept, or could not be judged.
+    /// Returns true if the run had an unexpected violation or was inconclusive.
     #[must_use]
     pub fn is_bad(self) -> bool {
         match self {
@@ -54,7 +54,7 @@ impl Judgement {
     }
 }
 
-/// The word for an ending, in JSON.
+/// Returns the name used for an ending in JSON output.
 #[must_use]
 pub fn ending_word(ending: &Ending) -> &'static str {
     match ending {

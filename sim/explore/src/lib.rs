@@ -1,5 +1,5 @@
-//! Running plans and judging the results: one run, many at once, and what can be learnt from a
-//! failing one. Nothing here knows a terminal.
+//! Runs plans and evaluates the results: single runs, sweeps, shrinking and failure explanations.
+//! This crate does not depend on a terminal.
 
 pub mod campaign;
 pub mod capture;

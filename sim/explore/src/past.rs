@@ -1,6 +1,7 @@
-//! The causal past of a violation: every event that led to it, and of those the ones that matter.
+//! Computes the causal history of a violation: the events that led to it, filtered down to the
+//! relevant steps.
 //!
-//! The invariant: a step comes after all of its causes, and every step happened in the run.
+//! Every step is an event from the run, and is listed after all of its causes.
 
 use crate::text::one_line;
 use serde::{Deserialize, Serialize};
@@ -12,19 +13,19 @@ use squall_engine::trace::{Reader, Scene};
 use squall_engine::view::View;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a step is, of all that events are.
+/// The category of a step in a causal history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StepKind {
-    /// A node took a message in hand.
+    /// A node processed a message.
     Delivery,
-    /// A message did not arrive.
+    /// A message was lost.
     Loss,
     /// A timer fired.
     Timer,
-    /// A client asked, or asked again.
+    /// A client invoked or retried an operation.
     Call,
-    /// A client was answered.
+    /// A client received a response.
     Answer,
     /// A fault began.
     Fault,
@@ -36,54 +37,54 @@ pub enum StepKind {
     Crash,
     /// A node was paused.
     Pause,
-    /// A paused node went on.
+    /// A paused node resumed.
     Resume,
-    /// Anything else.
+    /// Any other event.
     Other,
 }
 
-/// A field that a node showed otherwise than before.
+/// A change to one field of a node's view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// Its name.
+    /// The name of the field.
     pub field: String,
-    /// What it showed; nothing if the field is new.
+    /// The previous value, or an empty string if the field is new.
     pub before: String,
-    /// What it shows.
+    /// The new value.
     pub after: String,
 }
 
 /// An event that led to the violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// Its event.
+    /// The id of the event.
     pub event: EventId,
-    /// When, in nanoseconds.
+    /// The simulated time of the event, in nanoseconds.
     pub at: Time,
-    /// Where: a participant, or nothing for the storm.
+    /// The participant at which the event occurred, or `None` for an event of the fault injector.
     pub place: Option<String>,
-    /// The sender of a message, or its addressee if it was lost.
+    /// The sender of a delivered message, or the recipient of a lost message.
     pub peer: Option<String>,
-    /// What it is.
+    /// The category of the step.
     pub kind: StepKind,
-    /// The message, timer, operation or fault in words.
+    /// A description of the message, timer, operation or fault.
     pub text: String,
-    /// The role that the node took with it.
+    /// The node's new role, if the step changed it.
     pub role: Option<String>,
-    /// The term or epoch that its node shows, or 0.
+    /// The term or epoch in the node's view, or 0 if there is none.
     pub term: u64,
-    /// With a role that was taken over a message: its kind, and who sent such ones since the role
-    /// before.
+    /// If a message caused the role change, the kind of that message and the nodes that sent that
+    /// kind since the previous role change.
     pub with: Option<(String, Vec<String>)>,
-    /// What else its node showed otherwise.
+    /// The fields of the node's view that the step changed.
     pub changes: Vec<Change>,
-    /// The steps that led to it and between which and it no other stands.
+    /// The step's immediate causal predecessors among the other steps.
     pub causes: Vec<EventId>,
-    /// The event with which its message was sent, if it is one.
+    /// For a delivered or lost message, the event that sent it.
     pub sent_by: Option<EventId>,
 }
 
-/// Reads a run for the past of its violation.
+/// A reader that records a run's events in order to compute the causal history of a violation.
 #[derive(Debug, Default)]
 pub struct PastReader {
     noted: Vec<Noted>,
@@ -92,18 +93,18 @@ pub struct PastReader {
     names: BTreeMap<NodeId, String>,
 }
 
-/// What is kept of each event.
+/// An event, together with the resulting changes to its node's view.
 #[derive(Debug)]
 struct Noted {
     event: Event,
-    /// The event before it at its place.
+    /// Index of the previous event at the same participant.
     before: Option<usize>,
     changes: Vec<Change>,
     role: Option<String>,
     term: u64,
 }
 
-/// The most causes that a step names.
+/// Maximum number of causes listed for a step.
 const CAUSES_MAX: usize = 8;
 
 impl Reader for PastReader {
@@ -121,13 +122,13 @@ impl Reader for PastReader {
         for id in event.place.into_iter().chain(peer) {
             self.names.entry(id).or_insert_with(|| scene.name(id));
         }
-        // What is lost touches nobody.
+        // A lost message does not affect any participant.
         let touched = event.place.filter(|_| !matches!(event.kind, EventKind::Lost { .. }));
         if let Some(place) = touched {
             before = self.latest.insert(place, index);
             let is_node = !place.is_client() && !matches!(event.kind, EventKind::Crash);
             if let Some(view) = scene.view(place).filter(|_| is_node) {
-                // A node that boots again is compared with what it was before it crashed.
+                // After a restart, the node's view is compared with its view before the crash.
                 let old = self.views.insert(place, view.clone()).unwrap_or_default();
                 changes = differences(&old, &view);
                 let boots = matches!(event.kind, EventKind::Start { .. });
@@ -142,7 +143,7 @@ impl Reader for PastReader {
 
 fn differences(old: &View, new: &View) -> Vec<Change> {
     let before: BTreeMap<&str, &str> = old.fields().collect();
-    // What a program prints and says is told by the event itself.
+    // Skip fields that hold program output, since the event's own text already includes it.
     let is_output = |name: &str| name.starts_with("print") || name == "said so far";
     let changed =
         new.fields().filter(|(name, value)| before.get(name) != Some(value) && !is_output(name));
@@ -155,14 +156,14 @@ fn differences(old: &View, new: &View) -> Vec<Change> {
 }
 
 impl PastReader {
-    /// The steps that led to a violation, in the order in which they happened; the violation and
-    /// its witnesses are among them.
+    /// Returns the steps that led to a violation, in chronological order. The violation and its
+    /// witnesses are always included.
     #[must_use]
     pub fn past(&self, violation: &Violation) -> Vec<Step> {
         self.past_with(violation, &[])
     }
 
-    /// As [`PastReader::past`], and these events are among the steps.
+    /// Like [`CausalHistoryReader::causal_history`], but always includes `events` among the steps.
     #[must_use]
     pub fn past_with(&self, violation: &Violation, events: &[EventId]) -> Vec<Step> {
         let shown: BTreeSet<usize> = std::iter::once(violation.event)
@@ -181,8 +182,8 @@ impl PastReader {
         kept.map(|index| self.step(index, &nearest[index])).collect()
     }
 
-    /// For every node that the sentence of a violation names, the last event before it with which
-    /// that node showed something new.
+    /// For each node named in the violation message, returns the index of the last event that
+    /// changed its view, up to the violation.
     fn told_of(&self, violation: &Violation) -> Vec<usize> {
         let named: BTreeSet<&str> =
             violation.sentence.split(|letter: char| !letter.is_alphanumeric()).collect();
@@ -199,29 +200,31 @@ impl PastReader {
         nodes.filter_map(|(id, _)| latest(*id)).collect()
     }
 
-    /// The line of an event, for people: who, and what.
+    /// Returns the time of an event and a one-line description that includes its participants.
     #[must_use]
     pub fn line(&self, event: EventId) -> Option<(Time, String)> {
         let noted = &self.noted[self.index(event)?];
         Some((noted.event.at, self.words(&noted.event)))
     }
 
-    /// The number and time of every event.
+    /// Returns the id and time of every event.
     pub fn events(&self) -> impl Iterator<Item = (EventId, Time)> {
         self.noted.iter().map(|noted| (noted.event.id, noted.event.at))
     }
 
-    /// Every event, with the role that its node took with it or else `""`.
+    /// Returns every event, paired with its node's new role, or with `""` if the role did not
+    /// change.
     pub(crate) fn events_and_roles(&self) -> impl Iterator<Item = (&Event, &str)> {
         self.noted.iter().map(|noted| (&noted.event, noted.role.as_deref().unwrap_or_default()))
     }
 
-    /// One of [`PastReader::events_and_roles`].
+    /// Returns the entry of [`CausalHistoryReader::events_and_roles`] for the event `id`.
     pub(crate) fn event_and_role(&self, id: EventId) -> Option<(&Event, &str)> {
         self.events_and_roles().nth(self.index(id)?)
     }
 
-    /// The event with which a message arrived that was sent with another one, if it did.
+    /// Returns the event that delivered the message sent from `from` to `to` during the event
+    /// `sent`, if any.
     #[must_use]
     pub fn arrival(&self, sent: EventId, from: NodeId, to: NodeId) -> Option<EventId> {
         let arrives = |noted: &&Noted| {
@@ -241,8 +244,8 @@ impl PastReader {
         self.index(noted.event.cause).into_iter().chain(noted.before)
     }
 
-    /// Which events are before one of these: by a cause, or earlier at the same place (Lamport,
-    /// CACM 1978).
+    /// Marks the `required` events and all events that happened before them, following causes and
+    /// the order of events at each participant (Lamport, CACM 1978).
     fn led_to(&self, shown: &BTreeSet<usize>) -> Vec<bool> {
         let mut led = vec![false; self.noted.len()];
         shown.iter().for_each(|index| led[*index] = true);
@@ -254,8 +257,8 @@ impl PastReader {
         led
     }
 
-    /// Whether an event belongs into the story: what the storm did, what clients asked and were
-    /// told, and what made a node show something new.
+    /// Returns true if an event belongs in the story. Faults, client requests and responses, and
+    /// changes to a node's view are relevant.
     fn matters(&self, index: usize, led: bool) -> bool {
         let noted = &self.noted[index];
         match noted.event.kind {
@@ -282,7 +285,8 @@ impl PastReader {
         }
     }
 
-    /// For every event the kept ones that led to it and between which and it no kept one stands.
+    /// Returns the nearest kept causal ancestors of each event, skipping over events that are not
+    /// kept.
     fn nearest(&self, kept: &[bool]) -> Vec<Vec<usize>> {
         let mut nearest: Vec<Vec<usize>> = Vec::with_capacity(kept.len());
         for index in 0..kept.len() {
@@ -334,12 +338,13 @@ impl PastReader {
         }
     }
 
-    /// The kind of the message over which a role was taken, and who sent such ones since the role
-    /// before.
+    /// If a message caused a role change at `index`, returns the kind of that message and the nodes
+    /// that sent that kind since the previous role change.
     fn with(&self, index: usize) -> Option<(String, Vec<String>)> {
         let noted = &self.noted[index];
         noted.role.as_ref()?;
-        // A role is shown when the last effect of a handler is performed.
+        // A new role becomes visible only with the handler's last effect, so go back to the event
+        // that ran the handler.
         let handler = match noted.event.kind {
             EventKind::Effect | EventKind::Idle => self.index(noted.event.cause)?,
             _ => index,
@@ -405,7 +410,7 @@ pub(crate) fn step_kind(event: &Event) -> StepKind {
 }
 
 impl Step {
-    /// The step as a sentence: `n4 becomes leader, term 4 after Vote from n3, n5`.
+    /// Describes the step, for example `n4 becomes leader, term 4 after Vote from n3, n5`.
     #[must_use]
     pub fn sentence(&self) -> String {
         let place = self.place.as_deref().unwrap_or("the storm");
@@ -415,7 +420,7 @@ impl Step {
             (Some((message, senders)), _) => {
                 format!(" after {message} from {}", senders.join(", "))
             }
-            (None, StepKind::Timer) => format!(" as its {word} timer fires"),
+            (None, StepKind::Timer) => format!(" when its {word} timer fires"),
             (None, _) => String::new(),
         };
         let role = self.role.as_ref().filter(|_| self.kind != StepKind::Boot);
@@ -429,8 +434,8 @@ impl Step {
             StepKind::Delivery => format!("{place} receives {word} from {peer}{changed}"),
             StepKind::Loss => format!("{word} from {place} to {peer} is lost"),
             StepKind::Timer => format!("{place}'s {word} timer fires{changed}"),
-            StepKind::Call => format!("{place} asks {}", self.text),
-            StepKind::Answer => format!("{peer} answers {place}: {}", self.text),
+            StepKind::Call => format!("{place} invokes {}", self.text),
+            StepKind::Answer => format!("{peer} replies to {place}: {}", self.text),
             StepKind::Boot => format!("{place} {}{changed}", self.text),
             StepKind::Crash => format!("{place} crashes"),
             StepKind::Pause => format!("{place} pauses"),
@@ -442,7 +447,8 @@ impl Step {
         }
     }
 
-    /// Whether it is a fault that already says of another step, a crash, that it happens.
+    /// Returns true if this step is a fault whose description already covers the crash step
+    /// `other`.
     #[must_use]
     pub fn tells(&self, other: &Step) -> bool {
         if (self.kind, other.kind) != (StepKind::Fault, StepKind::Crash) || self.at != other.at {
@@ -452,13 +458,13 @@ impl Step {
         words.any(|word| Some(word) == other.place.as_deref())
     }
 
-    /// The first word of its text: the kind of a message, the name of a timer.
+    /// Returns the first word of the step's text, which is the message kind or timer name.
     #[must_use]
     pub fn word(&self) -> &str {
         word(&self.text)
     }
 
-    /// What its node shows otherwise: `: term 3 -> 4, vote n1 -> n4`.
+    /// Formats up to four view changes, for example `: term 3 -> 4, vote n1 -> n4`.
     fn changed(&self) -> String {
         let one = |change: &Change| match change.before.as_str() {
             "" => format!("{} {}", change.field, change.after),
@@ -469,7 +475,6 @@ impl Step {
     }
 }
 
-/// The first word of a text.
 fn word(text: &str) -> &str {
     let end = text.find(|letter: char| !letter.is_alphanumeric() && letter != '_');
     &text[..end.unwrap_or(text.len())]

@@ -1,4 +1,4 @@
-//! One plan, run and judged.
+//! The result of running one plan, including its verdict.
 
 use crate::judgement::Judgement;
 use crate::symptom::Symptom;
@@ -8,23 +8,24 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::sim::{Stats, Violation};
 use squall_engine::subject::Report;
 
-/// A run that has ended.
+/// A finished run: its plan, report and verdict.
 #[derive(Clone, Debug)]
 pub struct Ran {
-    /// What was run.
+    /// The plan that was run.
     pub plan: Plan,
-    /// What came of it.
+    /// The outcome and history of the run.
     pub report: Report,
-    /// How long it took on this machine.
+    /// Wall-clock duration of the run, in nanoseconds.
     pub wall_ns: u64,
-    /// What that means.
+    /// The verdict, given what the scenario expects.
     pub judgement: Judgement,
-    /// Where the protocol's code panicked, if it did.
+    /// The source location of the protocol's panic, if it panicked.
     pub panicked_at: Option<String>,
 }
 
 impl Ran {
-    /// A run of which only the end is known.
+    /// Creates a placeholder for a run whose report is unavailable, so that only its ending is
+    /// known.
     #[must_use]
     pub fn lost(plan: Plan, ending: Ending) -> Ran {
         let aimed = plan.faults.iter().filter(|fault| fault.when.is_some());
@@ -49,7 +50,8 @@ impl Ran {
         Ran { plan, report, wall_ns: 0, judgement, panicked_at: None }
     }
 
-    /// A run whose end nobody saw, because something went wrong outside its events.
+    /// Creates a result for a run that was aborted by a failure outside the simulation, and reports
+    /// that failure as a violation.
     #[must_use]
     pub fn broken_off(plan: Plan, property: &str, reason: &str, sentence: String) -> Ran {
         let violation = Violation {
@@ -63,14 +65,15 @@ impl Ran {
         Ran::lost(plan, Ending::Violated(violation))
     }
 
-    /// What it has in common with runs that went wrong in the same way; absent if every promise
-    /// held.
+    /// Returns the symptom used to group runs that failed in the same way, or `None` if all
+    /// properties held.
     #[must_use]
     pub fn symptom(&self) -> Option<Symptom> {
         Symptom::of_outcome(&self.report.outcome, self.panicked_at.as_deref())
     }
 
-    /// The property that was broken and its reason code, or that nothing was judged.
+    /// Returns the violated property and its reason code, or a signature for an inconclusive run.
+    /// Returns `None` if all properties held.
     #[must_use]
     pub fn signature(&self) -> Option<String> {
         self.symptom().map(|symptom| symptom.signature)

@@ -1,5 +1,5 @@
-//! Repros: a plan in a file with the violation that it showed, to be run again by anybody, after
-//! any change.
+//! Repro files. A repro stores a plan and the violation that it produced, so that anyone can rerun
+//! it, even after the code has changed.
 
 mod validate;
 
@@ -15,83 +15,84 @@ use squall_engine::subject::{PlanError, Report};
 use squall_engine::trace::{Reader, Scene};
 use std::fmt::Write;
 
-/// The version of the format of repros.
+/// The version of the repro file format.
 pub const REPRO_VERSION: u32 = 2;
 
-/// A plan and the violation that it showed.
+/// A plan and the violation that it produced.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Repro {
-    /// [`REPRO_VERSION`].
+    /// The version of the repro file format.
     pub version: u32,
-    /// The version of squall that wrote it.
+    /// The version of squall that wrote the file.
     pub squall: String,
-    /// The property that was violated and its reason code; absent if all held.
+    /// The violated property and its reason code. Absent if all properties held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<String>,
-    /// What was wrong, in a sentence.
+    /// The violation message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentence: Option<String>,
-    /// The digest of the run; absent: nobody has written down how it went.
+    /// The digest of the run. Absent if the run was not recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
-    /// What is decided; a run is a function of this and the protocol.
+    /// The plan to run. The plan and the protocol fully determine the run.
     pub plan: Plan,
-    /// The scenario and seed that the plan was drawn from.
+    /// The scenario and seed from which the plan was generated.
     pub origin: Origin,
-    /// The digests on the way, by which a run that differs is told where.
+    /// Intermediate digests, used to locate the event at which a rerun diverges.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trail: Option<Trail>,
 }
 
-/// Where a plan came from.
+/// The scenario and seed from which a plan was generated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Origin {
-    /// The name of the scenario, or its file.
+    /// The name or file path of the scenario.
     pub scenario: String,
     /// The seed, in decimal.
     pub seed: String,
-    /// What the command line set in the scenario.
+    /// The scenario settings that were overridden on the command line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sets: Vec<String>,
-    /// The full text of the scenario; absent: what is drawn anew is drawn as the plan says.
+    /// The full text of the scenario, used to generate new faults for reseeded runs. If absent,
+    /// reseeded runs use only the plan.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub text: String,
 }
 
-/// The digests of a run after each of its events, or after every so many.
+/// Checkpoints of a run's digest, taken at a fixed interval of events.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Trail {
-    /// After how many events each.
+    /// Number of events between checkpoints.
     pub every: u64,
-    /// The last four hexadecimal digits of each, one after another.
+    /// The last four hexadecimal digits of each digest, concatenated.
     pub digests: String,
 }
 
-/// The most digests that a trail holds.
+/// Maximum number of checkpoints in a digest trail.
 const TRAIL_MAX: usize = 4_096;
-/// How many digits of each digest.
+/// Number of hexadecimal digits stored per checkpoint.
 const DIGITS: usize = 4;
 
-/// Where a run first differs from another.
+/// The point at which a run first differs from a recorded run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Parting {
-    /// At this event.
+    /// The runs diverge at exactly this event.
     At(u64),
-    /// At one of these: the first is after the first number, and none comes after the second.
+    /// The runs diverge after the first event id, and no later than the second.
     Within(u64, u64),
 }
 
-/// Reads the trail of a run.
+/// A reader that records the digest after each event.
 #[derive(Debug, Default)]
 pub struct TrailReader {
     digests: Vec<u16>,
 }
 
 impl TrailReader {
-    /// The trail.
+    /// Returns the recorded digests as a trail, downsampled for long runs.
     #[must_use]
     pub fn trail(&self) -> Trail {
         let every = self.digests.len().div_ceil(TRAIL_MAX).max(1).next_power_of_two();
@@ -102,8 +103,8 @@ impl TrailReader {
         Trail { every: every as u64, digests }
     }
 
-    /// Where the run that was read first differs from that of a trail, if it does as far as the
-    /// trail goes.
+    /// Returns the point at which this run first differs from `trail`, or `None` if the run matches
+    /// it.
     #[must_use]
     pub fn parting(&self, trail: &Trail) -> Option<Parting> {
         let every = trail.every.max(1);
@@ -134,12 +135,12 @@ impl Reader for TrailReader {
     }
 }
 
-/// A file is no repro.
+/// An error from parsing or validating a repro file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReproError {
-    /// Line and column, from 1, if it is about a place.
+    /// The one-based line and column of the error, if known.
     pub place: Option<(usize, usize)>,
-    /// What is wrong.
+    /// A description of the error.
     pub message: String,
 }
 
@@ -151,13 +152,14 @@ impl ReproError {
         ReproError { place, message: format!("{what}: {told}") }
     }
 
-    /// An error about the value at `key`, such as `plan.scenario.protocol`, in a repro's text.
+    /// Creates an error located at the value of `key`, such as `plan.scenario.protocol`, in the
+    /// repro's JSON text.
     #[must_use]
     pub fn at(key: &str, text: &str, message: String) -> ReproError {
         ReproError { place: Some(JsonPath::parse(key).locate(text)), message }
     }
 
-    /// The error in one line that begins with the file.
+    /// Formats the error as one line, prefixed with the file name and position.
     #[must_use]
     pub fn in_file(&self, file: &str) -> String {
         match self.place {
@@ -180,10 +182,11 @@ impl std::fmt::Display for ReproError {
 impl std::error::Error for ReproError {}
 
 impl Repro {
-    /// Runs a plan and writes down what came of it; `run` runs a plan while a reader reads on.
+    /// Runs a plan and records the result as a repro. `run` must execute the plan with the given
+    /// reader attached.
     ///
     /// # Errors
-    /// The plan is not one of the protocol. Nothing was run.
+    /// Returns an error, without running anything, if the plan is invalid for the protocol.
     pub fn record(
         plan: Plan,
         origin: Origin,
@@ -207,7 +210,7 @@ impl Repro {
         })
     }
 
-    /// A repro of a plan of which only the violation is known.
+    /// Creates a repro from a known violation without running the plan. The repro has no digests.
     #[must_use]
     pub fn noted(plan: Plan, origin: Origin, signature: &str, sentence: &str) -> Repro {
         Repro {
@@ -222,10 +225,11 @@ impl Repro {
         }
     }
 
-    /// Reads a repro; whether its plan fits its protocol is another question.
+    /// Parses a repro. Does not validate the plan against its protocol; see [`Repro::check`].
     ///
     /// # Errors
-    /// The text is not JSON, of another version or not a repro; the error says where.
+    /// Returns an error, with its position, if the text is not valid JSON, has an unsupported
+    /// version or is not a valid repro.
     pub fn parse(text: &str) -> Result<Repro, ReproError> {
         let wrong = |message: String| ReproError::at("version", text, message);
         let value: Value =
@@ -249,13 +253,13 @@ impl Repro {
         Ok(repro)
     }
 
-    /// The text of its file.
+    /// Serializes the repro as pretty-printed JSON with a trailing newline.
     #[must_use]
     pub fn text(&self) -> String {
         crate::pretty(self) + "\n"
     }
 
-    /// The JSON schema of repro files.
+    /// Returns the JSON schema for repro files.
     #[must_use]
     pub fn schema() -> Value {
         let generator = SchemaSettings::draft2020_12().into_generator();

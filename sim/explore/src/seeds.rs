@@ -1,11 +1,11 @@
-//! Seeds as a user writes them.
+//! Parses seeds and seed ranges from user input.
 
 use std::ops::RangeInclusive;
 
-/// A seed, decimal or 0x….
+/// Parses a seed in decimal, or in hexadecimal with a `0x` prefix.
 ///
 /// # Errors
-/// In words, why it is none.
+/// Returns an error message if `text` is not a number or does not fit in a `u64`.
 pub fn seed(text: &str) -> Result<u64, String> {
     let hex = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X"));
     let (digits, radix) = hex.map_or((text, 10), |hex| (hex, 16));
@@ -18,10 +18,10 @@ pub fn seed(text: &str) -> Result<u64, String> {
         .map_err(|_| format!("seed `{text}` is too large; the maximum is {most}"))
 }
 
-/// `N` for `0..N`, `A..B` without `B`, `A..=B` with it.
+/// Parses a seed range: `N` (short for `0..N`), `A..B` (exclusive) or `A..=B` (inclusive).
 ///
 /// # Errors
-/// In words, why it is none.
+/// Returns an error message if a bound is invalid, or if the range is empty or reversed.
 pub fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
     let backwards = || "the range ends before it starts".to_string();
     let empty = || "the range is empty".to_string();

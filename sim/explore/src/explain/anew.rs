@@ -1,7 +1,7 @@
-//! When a violation became inevitable: a run is kept up to an event, and all after it is drawn
-//! anew many times.
+//! Finds when a violation became inevitable, by replaying the run up to an event and continuing
+//! from there with many different seeds.
 //!
-//! The invariant: up to its event every such run is the one that is explained.
+//! Every reseeded run must be identical to the original run up to the reseeding event.
 
 use super::Explaining;
 use serde::{Deserialize, Serialize};
@@ -13,44 +13,46 @@ use squall_engine::scenario::fault::Fault;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::{Span, SpanRange};
 
-/// How often all after an event is drawn anew, and where each run takes seconds.
+/// Number of reseeded runs per event. The smaller count is for protocols whose runs take seconds.
 const DRAWS: u64 = 64;
 const FEW_DRAWS: u64 = 8;
-/// How many events are looked at to begin with, and at most.
+/// Initial and maximum number of events to sample.
 const FIRST: u64 = 8;
 const MOMENTS_MAX: usize = 48;
-/// The most events that all of these runs together may take, or nearly.
+/// Approximate limit on the total number of events in all reseeded runs.
 const EVENTS_MAX: u64 = 24_000_000;
-/// How many more of the draws have to fail for a jump, or for another look between two events.
+/// Minimum change in the number of failing runs that counts as a jump and triggers further
+/// bisection.
 const JUMP: u32 = 10;
 
-/// An event, and how many of the runs fail that are drawn anew after it.
+/// The failure rate of runs that are reseeded after a given event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
-    /// The event; 0 for the beginning.
+    /// The last event before reseeding, or 0 for the start of the run.
     pub event: EventId,
-    /// When it happened.
+    /// The simulated time of the event.
     pub at: Time,
-    /// How many fail with the same signature.
+    /// Number of reseeded runs that fail with the same signature.
     pub failing: u32,
-    /// Of how many.
+    /// Total number of reseeded runs.
     pub runs: u32,
 }
 
-/// An event with which a violation becomes much more, or much less, likely.
+/// An event that makes the violation much more or much less likely.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Jump {
-    /// The moment before it, and the one after it; the event of the latter is the one that
-    /// counts, if there is none between the two.
+    /// The sample before the jump. If the two samples are at consecutive events, the later event
+    /// caused the jump.
     pub before: Moment,
-    /// The moment after it.
+    /// The sample after the jump.
     pub after: Moment,
-    /// The event in words.
+    /// A description of the event at `after`.
     pub what: String,
 }
 
 impl Explaining<'_, '_> {
-    /// Looks at events along the run, and again between those where much changes.
+    /// Samples the failure rate at evenly spaced events, then bisects the intervals in which the
+    /// rate changes sharply.
     pub(super) fn moments(&mut self, planner: Option<&Planner<'_>>) -> Vec<Moment> {
         let last = self.violation.event.0;
         let storms = storms(planner);
@@ -60,7 +62,7 @@ impl Explaining<'_, '_> {
         let mut wanted: Vec<u64> = (0..FIRST).map(|part| last * part / (FIRST - 1)).collect();
         wanted.dedup();
         while let Some(event) = wanted.pop() {
-            (self.progress)("drawing anew", moments.len() as u64, most as u64);
+            (self.progress)("reseeding", moments.len() as u64, most as u64);
             let Some(moment) = self.moment(event, &storms) else { break };
             let place = moments.partition_point(|moment| moment.event.0 < event);
             moments.insert(place, moment);
@@ -71,7 +73,7 @@ impl Explaining<'_, '_> {
         moments
     }
 
-    /// The moments between which no other lies, or could be looked at, and much changes.
+    /// Returns the pairs of adjacent samples between which the failure rate changes sharply.
     pub(super) fn jumps(&self, moments: &[Moment]) -> Vec<Jump> {
         let pairs = moments.windows(2).filter(|pair| changes(pair) >= JUMP);
         let jump = |pair: &[Moment]| {
@@ -81,7 +83,8 @@ impl Explaining<'_, '_> {
         pairs.map(jump).collect()
     }
 
-    /// How many draws fail after an event; nothing if none could be run.
+    /// Measures the failure rate of runs reseeded after `event`. Returns `None` if no run could be
+    /// executed.
     fn moment(&mut self, event: u64, storms: &[Vec<Fault>]) -> Option<Moment> {
         let at = self.past.line(EventId(event)).map_or(Time::ZERO, |(at, _)| at);
         let outcome = &self.report.outcome;
@@ -103,8 +106,9 @@ impl Explaining<'_, '_> {
     }
 }
 
-/// The plan of which all after an event is drawn anew: in the place of faults that have not begun
-/// those of `storm`, of another seed, that begin later. `outcome` is what came of the plan.
+/// Returns a copy of `old` that is reseeded after `event`. If `storm` (the faults generated from
+/// another seed) is given, its later faults replace the faults that have not started yet. `outcome`
+/// is the outcome of running `old`.
 pub(crate) fn drawn_anew(
     subject: &dyn Subject,
     old: &Plan,
@@ -131,7 +135,8 @@ pub(crate) fn drawn_anew(
         fault.words().all(|word| !numbered(word) || roster.find(word).is_some())
     };
     let now = at.since(Time::ZERO);
-    // One that begins before a step, or that a node triggers, might do so before the event.
+    // Use only timed faults. A fault tied to a step or fired by a node might start before the
+    // reseeding event.
     let by_time = |fault: &Fault| fault.at.is_some() || fault.after.is_some();
     for fault in storm.iter().filter(|fault| known(fault) && by_time(fault)) {
         let later = fault.at.is_none_or(|range| range.high > now);
@@ -142,7 +147,8 @@ pub(crate) fn drawn_anew(
             if taken {
                 fault.name.push_str("-anew");
             }
-            // Not at the instant of the event either: it would come before it.
+            // Start strictly after the event. A fault at the same simulated time would be ordered
+            // before the event.
             let least = now + Span::nanos(1);
             fault.at = fault.at.map(|at| SpanRange::new(at.low.max(least), at.high));
             plan.faults.push(fault);
@@ -154,37 +160,37 @@ pub(crate) fn drawn_anew(
     }
 }
 
-/// The faults of the scenario under as many seeds as are drawn.
+/// Generates the scenario's faults for each of the `RESEEDS` seeds.
 fn storms(planner: Option<&Planner<'_>>) -> Vec<Vec<Fault>> {
     planner.map(|planner| (0..DRAWS).map(|seed| storm(planner, seed)).collect()).unwrap_or_default()
 }
 
-/// The faults of the scenario as one draw has them.
+/// Generates the scenario's faults for one seed.
 pub(crate) fn storm(planner: &Planner<'_>, seed: u64) -> Vec<Fault> {
     planner.plan(hashed(seed)).map(|plan| plan.faults).unwrap_or_default()
 }
 
-/// Seeds that nobody types: those of the runs that people look at are left alone.
+/// Hashes a seed, so that reseeded runs do not reuse the small seeds that users run by hand.
 fn hashed(seed: u64) -> u64 {
     let words =
         squall_engine::stream::hashed([seed as u32, (seed >> 32) as u32, 0, 0], 0x616e_6577);
     u64::from(words[0]) | u64::from(words[1]) << 32
 }
 
-/// Whether a word of a fault is a name such as `n3`, and no role.
+/// Returns true if a fault's selector is a node name such as `n3`, rather than a role.
 fn is_numbered(word: &str) -> bool {
     let digits = word.trim_start_matches(|letter: char| letter.is_alphabetic());
     let all = digits.bytes().all(|digit| digit.is_ascii_digit());
     digits.len() < word.len() && !digits.is_empty() && all
 }
 
-/// How many more or fewer of [`DRAWS`] fail after the second of two events.
+/// Returns the absolute difference in failure rate between two samples, scaled to [`RESEEDS`] runs.
 fn changes(pair: &[Moment]) -> u32 {
     let share = |moment: &Moment| moment.failing * DRAWS as u32 / moment.runs.max(1);
     share(&pair[0]).abs_diff(share(&pair[1]))
 }
 
-/// Events in the middle between two where much changes.
+/// Returns the midpoint of each interval in which the failure rate changes sharply.
 fn between(moments: &[Moment]) -> Vec<u64> {
     let wide = moments
         .windows(2)

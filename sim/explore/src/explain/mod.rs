@@ -1,5 +1,5 @@
-//! Explaining: how a violation came about, what of it was needed, when it became inevitable, and
-//! the nearest run that passes.
+//! Explains a violation: the events that led to it, which faults, operations and messages it needs,
+//! when it became inevitable, and the nearest passing run.
 
 pub(crate) mod anew;
 mod nearest;
@@ -25,72 +25,74 @@ use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-/// The version of the format of explanations.
+/// The version of the explanation format.
 pub const EXPLANATION_VERSION: u32 = 1;
-/// The most steps of a story.
+/// Maximum number of steps in a story.
 const STEPS_MAX: usize = 30;
 
-/// Why a run broke its promise.
+/// An analysis of why a run violated a property.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// [`EXPLANATION_VERSION`].
+    /// The format version. See [`EXPLANATION_VERSION`].
     pub version: u32,
-    /// The property and its reason code.
+    /// The violated property and its reason code.
     pub signature: String,
-    /// What broke.
+    /// The violation being explained.
     pub violation: Violation,
-    /// The shape of how it came about.
+    /// The fingerprint that identifies the underlying bug.
     pub fingerprint: Fingerprint,
-    /// Nodes, then clients, in order.
+    /// The names of all nodes, followed by the names of all clients.
     pub participants: Vec<String>,
-    /// The causal past of the violation, cut to what matters.
+    /// The most relevant steps in the causal history of the violation.
     pub story: Vec<Step>,
-    /// How many steps that matter less were cut.
+    /// Number of less relevant steps omitted from the story.
     pub cut: u64,
-    /// Faults, operations and deliveries, and what comes of the run without each.
+    /// Faults, operations and deliveries, each with the result of rerunning without it.
     pub ingredients: Vec<Ingredient>,
-    /// For some events the share of runs that still fail if all after it is drawn anew.
+    /// The failure rate of runs reseeded after selected events.
     pub moments: Vec<Moment>,
-    /// The events with which that share jumps.
+    /// The events at which the failure rate changes sharply.
     pub jumps: Vec<Jump>,
-    /// A run that differs in one decision and passes.
+    /// A passing run that differs from the failing run in one decision.
     pub nearest: Option<Nearest>,
 }
 
-/// How much is to be found out.
+/// How much analysis an explanation includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The story, and what of it was needed: somebody waits for it.
+    /// The story, and which of its steps are needed. Fast enough for interactive use.
     Story,
-    /// That, and when it became inevitable.
+    /// Everything in `Story`, plus when the violation became inevitable.
     Curve,
-    /// Everything that was needed, and the nearest run that passes.
+    /// Everything in `Curve`, plus a necessity test for every fault and operation, and the nearest
+    /// passing run.
     Whole,
 }
 
-/// How an explanation is made.
+/// Options for [`explain_with`].
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub struct Options<'a> {
-    /// How much is to be found out.
+    /// How much analysis to perform.
     pub scope: Scope,
-    /// Once this returns true no further run starts, and the explanation is incomplete.
+    /// Once this callback returns true, no more runs start and the explanation is incomplete.
     pub stop: &'a dyn Fn() -> bool,
-    /// Runs independent plans in parallel. The explanation is the same without it.
+    /// Runs independent plans in parallel. Does not affect the resulting explanation.
     pub many: Option<&'a RunMany<'a>>,
 }
 
 impl From<Scope> for Options<'_> {
-    /// One run at a time, without a time limit.
+    /// Creates options for sequential runs with no time limit.
     fn from(scope: Scope) -> Self {
         Options { scope, stop: &|| false, many: None }
     }
 }
 
-/// Tells of progress: what is being done, and how far that is.
+/// A progress callback. Receives the name of the current phase, the steps completed and the total
+/// steps.
 pub type Progress<'a> = dyn FnMut(&str, u64, u64) + 'a;
 
-/// Everything that an explanation is made from.
+/// The working state used to build an explanation.
 struct Explaining<'a, 'b> {
     subject: &'a dyn Subject,
     plan: &'a Plan,
@@ -99,17 +101,17 @@ struct Explaining<'a, 'b> {
     symptom: Symptom,
     past: PastReader,
     options: Options<'a>,
-    /// Those of the plan, recorded when first needed.
+    /// The decisions made in the plan's run, recorded on first use.
     decisions: OnceCell<Option<Decisions>>,
     run: &'a mut Run<'b>,
     progress: &'a mut Progress<'b>,
 }
 
-/// Explains the violation that a plan's run shows. With a planner of the scenario that it came
-/// from, faults are drawn anew as well.
+/// Explains the violation that running `plan` produces. If `planner` is given for the plan's
+/// scenario, reseeded runs also get newly generated faults.
 ///
 /// # Errors
-/// The plan is not one of the protocol, or its run breaks no promise.
+/// Returns an error if the plan is invalid for the protocol, or if its run violates no property.
 pub fn explain<'b>(
     subject: &dyn Subject,
     plan: &Plan,
@@ -121,10 +123,10 @@ pub fn explain<'b>(
     explain_with(subject, plan, planner, scope.into(), run, progress)
 }
 
-/// As [`explain`], in parallel or with a time limit.
+/// Like [`explain`], but supports parallel runs and a time limit.
 ///
 /// # Errors
-/// As [`explain`].
+/// See [`explain`].
 pub fn explain_with<'b>(
     subject: &dyn Subject,
     plan: &Plan,
@@ -200,7 +202,8 @@ impl Explaining<'_, '_> {
         (self.options.stop)()
     }
 
-    /// Runs independent plans. `None` for one that was not run or does not fit the protocol.
+    /// Runs independent plans. A result is `None` if the plan was skipped or is invalid for the
+    /// protocol.
     fn run_all(&mut self, plans: &[Plan]) -> Vec<Option<Ran>> {
         match self.options.many {
             Some(many) if !self.is_stopped() => many(plans).into_iter().map(Result::ok).collect(),
@@ -213,17 +216,21 @@ impl Explaining<'_, '_> {
     }
 
     fn decisions(&self) -> Option<&Decisions> {
-        // They name what was not tried, which is worth one more run unless that takes seconds.
+        // Even after a stop, the decisions are needed to list the untried ingredients. That
+        // justifies one more run, unless a run takes seconds.
         let is_skipped = || self.subject.starts_programs() && self.is_stopped();
         let record =
             || if is_skipped() { None } else { decisions_of_rerun(self.subject, self.plan) };
         self.decisions.get_or_init(record).as_ref()
     }
 
-    /// The steps that matter most, and how many others there are: the violation and its witnesses,
-    /// the events with which it became likely and the messages that the plan holds back; then what
-    /// the storm did, the operations that the violation speaks of and the roles that nodes kept;
-    /// then roles on the way to others; then all else.
+    /// Returns the most relevant steps and the number of steps omitted. In order of priority:
+    ///
+    /// 1. The violation, its witnesses, events that made it likely, and messages that the plan
+    ///    delays.
+    /// 2. Faults, operations mentioned in the violation, and lasting role changes.
+    /// 3. Transient role changes, fault ends and lost messages.
+    /// 4. All other steps.
     fn story(&self, jumps: &[Jump]) -> (Vec<Step>, u64) {
         let violation = &self.violation;
         let next = |jump: &&Jump| jump.after.event.0 == jump.before.event.0 + 1;
@@ -245,7 +252,8 @@ impl Explaining<'_, '_> {
         (past, cut)
     }
 
-    /// The arrivals of the messages whose time the plan says.
+    /// Returns the delivery events, before the violation, of messages whose latency the plan
+    /// overrides.
     fn late(&self) -> Vec<EventId> {
         let (plan, subject) = (self.plan, self.subject);
         let late = |one: &Override| matches!(one.fate, NamedFate::After(_));
@@ -266,11 +274,11 @@ impl Explaining<'_, '_> {
     }
 }
 
-/// How much a step matters; 0 is most.
+/// Returns the priority of a step in the story, where 0 is the highest.
 fn rank(past: &[Step], index: usize, shown: &BTreeSet<EventId>, sentence: &str) -> u32 {
     let step = &past[index];
     let of_it = |other: &&Step| other.place == step.place;
-    // A role that its node leaves for another before it goes down is one on the way.
+    // A role is transient if the node changes to another role before it next crashes.
     let later = past[index + 1..].iter().filter(of_it);
     let mut later = later.filter(|one| one.role.is_some() || one.kind == StepKind::Crash);
     let passing = later.next().is_some_and(|one| one.role.is_some() && one.kind != StepKind::Boot);

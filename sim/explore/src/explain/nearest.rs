@@ -1,4 +1,5 @@
-//! The nearest run that passes: it differs in one decision, and stays with the failing one longest.
+//! Finds the nearest passing run: the run that differs from the failing run in one decision and
+//! diverges from it latest.
 
 use super::Explaining;
 use crate::past::PastReader;
@@ -6,40 +7,40 @@ use serde::{Deserialize, Serialize};
 use squall_engine::ids::{EventId, Time};
 use squall_engine::plan::Plan;
 
-/// How many events are shown before the two part, and of each after that.
+/// Number of events to show before and after the two runs diverge.
 const BEFORE: u64 = 2;
 const AFTER: u64 = 6;
 
-/// An event in words.
+/// An event formatted for display.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
-    /// Its number.
+    /// The id of the event.
     pub event: EventId,
-    /// When it happened.
+    /// The simulated time of the event.
     pub at: Time,
-    /// Who, and what.
+    /// The participants in the event, followed by its description.
     pub text: String,
 }
 
-/// A run that differs in one decision and passes.
+/// A passing run that differs from the failing run in one decision.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Nearest {
-    /// In what it differs.
+    /// A description of the changed decision.
     pub change: String,
-    /// The first event that differs.
+    /// The first event that differs between the two runs.
     pub parting: EventId,
-    /// The last events that both have.
+    /// The last events that the two runs have in common.
     pub common: Vec<Line>,
-    /// What then happens in the run that fails.
+    /// The events that follow in the failing run.
     pub fails: Vec<Line>,
-    /// What happens in the one that passes.
+    /// The events that follow in the passing run.
     pub passes: Vec<Line>,
-    /// The plan that passes.
+    /// The plan of the passing run.
     pub plan: Plan,
 }
 
 impl Explaining<'_, '_> {
-    /// Of the plans that pass the one that is like the failing one for longest.
+    /// Selects the passing plan whose run diverges latest from the failing run.
     pub(super) fn nearest(&mut self, passing: Vec<(String, Plan)>) -> Option<Nearest> {
         let mut best: Option<(u64, String, Plan, PastReader)> = None;
         let total = passing.len() as u64;
@@ -75,7 +76,7 @@ impl Explaining<'_, '_> {
         })
     }
 
-    /// The first event that differs from that of another run.
+    /// Returns the id of the first event that differs between the failing run and `other`.
     fn parting(&self, other: &PastReader) -> u64 {
         let here = self.past.events().map(|(id, _)| id);
         here.take_while(|id| self.past.line(*id) == other.line(*id)).count() as u64 + 1

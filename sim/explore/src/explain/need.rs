@@ -1,7 +1,8 @@
-//! What of a run is needed: each fault, operation and delivery is left out in turn.
+//! Finds which faults, operations and deliveries a violation needs, by removing each in turn and
+//! rerunning the plan.
 //!
-//! Every stream stays as it is, so that what comes of a run without something comes of that alone;
-//! whether nothing but times hangs on an operation is asked apart.
+//! The random streams are left unchanged, so any difference in the result is due to the removal. A
+//! separate check determines whether an operation matters only for its effect on timing.
 
 use super::{Explaining, Scope};
 use crate::Ran;
@@ -15,63 +16,65 @@ use squall_engine::scenario::Roster;
 use squall_engine::sim::Sent;
 use squall_engine::subject::Decisions;
 
-/// The most events that the runs for a story may take, or nearly: somebody waits for it.
+/// Approximate limit on the total events simulated for a story, so that it is fast enough for
+/// interactive use.
 const EVENTS_MAX: u64 = 8_000_000;
 
-/// Under how many other draws a run without an operation is tried: to leave one out shifts all that
-/// its client sends later, and a violation that hangs on times is easily missed by that.
+/// Number of extra network seeds to try after removing an operation. The removal shifts all later
+/// messages from that client, which can easily hide a timing-dependent violation.
 const OTHER_DRAWS: u64 = 4;
 
-/// How many plans are run in parallel between two reports of progress.
+/// Number of plans to run in parallel between progress reports.
 const BATCH: usize = 64;
 
-/// What can be left out of a run.
+/// The kinds of element that can be removed from a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum IngredientKind {
-    /// A fault.
+    /// An injected fault.
     Fault,
-    /// An operation of a client.
+    /// A client operation.
     Operation,
-    /// The arrival of a message.
+    /// The delivery of a message.
     Delivery,
-    /// What the plan says of one message.
+    /// A plan entry that drops or delays one message.
     Override,
 }
 
-/// What comes of a run without something.
+/// The result of rerunning a plan with one ingredient removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Without {
-    /// The same violation: it is not needed.
+    /// The same violation occurs, so the ingredient is not needed.
     Same,
-    /// The same violation if messages take other times: nothing but the times hangs on it.
+    /// The same violation occurs with other message latencies, so the ingredient only affects
+    /// timing.
     SameAtOtherTimes,
-    /// Another violation, with this signature.
+    /// A different violation occurs, with the given signature.
     Other(String),
-    /// No violation.
+    /// No violation occurs.
     Passes,
-    /// The run could not be judged.
+    /// The run ended without a verdict.
     Undecided,
-    /// It was not run: there was no time, or the plan makes no sense without it.
+    /// The plan was not run, because time ran out or the plan is invalid without the ingredient.
     Untried,
 }
 
-/// Something that can be left out of a run.
+/// A fault, operation, delivery or override that can be removed from a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ingredient {
-    /// What it is.
+    /// The kind of ingredient.
     pub kind: IngredientKind,
-    /// It, in words.
+    /// A description of the ingredient.
     pub what: String,
-    /// With which event it begins, if it does.
+    /// The event at which the ingredient begins, if any.
     pub event: Option<EventId>,
-    /// What comes of the run without it.
+    /// The result of rerunning the plan without the ingredient.
     pub without: Without,
 }
 
 impl Ingredient {
-    /// Whether the violation vanishes without it, all else being as it was.
+    /// Returns true unless the same violation was seen with only this ingredient removed.
     #[must_use]
     pub fn is_needed(&self) -> bool {
         self.without != Without::Same
@@ -79,7 +82,8 @@ impl Ingredient {
 }
 
 impl Explaining<'_, '_> {
-    /// Every ingredient with what comes of the run without it, and those plans that pass.
+    /// Reruns the plan without each ingredient in turn. Returns the ingredients with their results,
+    /// and the modified plans that pass.
     pub(super) fn ingredients(
         &mut self,
         story: &[Step],
@@ -108,7 +112,7 @@ impl Explaining<'_, '_> {
         let (ingredients, plans): (Vec<Ingredient>, Vec<Plan>) = tried.into_iter().unzip();
         let mut results = Vec::new();
         for batch in plans.chunks(BATCH) {
-            (self.progress)("leaving out", results.len() as u64, plans.len() as u64);
+            (self.progress)("testing removals", results.len() as u64, plans.len() as u64);
             let runs = self.run_all(batch);
             results.extend(runs.into_iter().map(|ran| self.comes_of(ran)));
         }
@@ -120,20 +124,22 @@ impl Explaining<'_, '_> {
             }
             if ingredient.without == Without::Passes {
                 let change = match ingredient.kind {
-                    IngredientKind::Override => format!("not so that {}", ingredient.what),
+                    IngredientKind::Override => format!("without the override `{}`", ingredient.what),
                     _ => format!("without {}", ingredient.what),
                 };
                 passing.push((self.is_way_out(&ingredient, story), change, plan));
             }
             found.push(ingredient);
         }
-        // That nobody asks, or is told what is wrong, is no way out, unless there is no other.
+        // Removing a request, or the response that reveals the violation, only hides the bug. Keep
+        // such plans only if no other plan passes.
         let any = passing.iter().any(|(way_out, ..)| *way_out);
         passing.retain(|(way_out, ..)| *way_out || !any);
         (found, passing.into_iter().map(|(_, change, plan)| (change, plan)).collect())
     }
 
-    /// Whether a run without it differs in what the nodes and the storm do.
+    /// Returns true if removing the ingredient changes the behaviour of nodes or faults, rather
+    /// than only what clients observe.
     fn is_way_out(&self, ingredient: &Ingredient, story: &[Step]) -> bool {
         let answers =
             |step: &Step| Some(step.event) == ingredient.event && step.kind == StepKind::Answer;
@@ -146,7 +152,7 @@ impl Explaining<'_, '_> {
         }
     }
 
-    /// How a run compares with the one that is explained.
+    /// Compares a rerun with the original failing run.
     fn comes_of(&self, ran: Option<Ran>) -> Without {
         let Some(ran) = ran else { return Without::Untried };
         let is_same = ran.symptom().as_ref() == Some(&self.symptom);
@@ -158,7 +164,7 @@ impl Explaining<'_, '_> {
         }
     }
 
-    /// Whether a plan shows the violation if the fates of messages are drawn otherwise.
+    /// Returns true if the plan produces the same violation under a different network seed.
     fn fails_otherwise(&mut self, plan: &Plan) -> bool {
         if is_constant(plan) {
             return false;
@@ -183,7 +189,9 @@ impl Explaining<'_, '_> {
         struck.map(without).collect()
     }
 
-    /// The plan with the operations that its run drew, so that single ones can be left out.
+    /// Returns a copy of the plan that lists the generated operations explicitly, so that they can
+    /// be removed individually. Returns `None` if they are already listed or if listing them
+    /// changes the run.
     fn listed(&mut self) -> Option<Plan> {
         if self.plan.operations.is_some() {
             return None;
@@ -249,7 +257,8 @@ impl Explaining<'_, '_> {
     }
 }
 
-/// A plan in which a message that was sent has another fate, and what the message is called.
+/// Returns a copy of the plan that overrides the delivery of `sent`, and a description of that
+/// message.
 pub(crate) fn with_fate(
     plan: &Plan,
     sent: &Sent,
@@ -275,7 +284,7 @@ fn ingredient(kind: IngredientKind, what: String, event: Option<EventId>) -> Ing
     Ingredient { kind, what, event, without: Without::Same }
 }
 
-/// Whether a step is the arrival of a message.
+/// Returns true if `step` could be the delivery of the message `sent`.
 fn is_of(sent: &Sent, step: &Step, roster: &Roster) -> bool {
     let names = (step.peer.as_deref(), step.place.as_deref());
     Some(sent.event) == step.sent_by
@@ -283,7 +292,7 @@ fn is_of(sent: &Sent, step: &Step, roster: &Roster) -> bool {
         && arrival(sent) <= step.at
 }
 
-/// When a message arrives; at the end of time, if it does not.
+/// Returns the arrival time of a message, or the maximum time if the message is lost.
 pub(crate) fn arrival(sent: &Sent) -> Time {
     Time::from_nanos(sent.at.as_nanos().saturating_add(sent.arrival.unwrap_or(u64::MAX)))
 }

@@ -1,15 +1,14 @@
-//! Matches the fingerprints that version 0.1.0 wrote into baselines.
+//! Matches failures against the fingerprints that version 0.1.0 wrote into baselines.
 //!
-//! They hash the wording of that version, which is frozen here, and they describe the run that its
-//! shrinker arrived at. Today's shrinker may arrive at another run of the same failure, so a
-//! failure matches every fingerprint that differs from its own only in what the shrinker decides:
+//! Legacy fingerprints hash that version's wording, which is frozen here, and describe the run that
+//! its shrinker produced. The current shrinker may produce a different run for the same failure, so
+//! a failure matches any fingerprint that differs only in choices made by the shrinker:
 //!
-//! * The last step may be that of any run on the way from the original to the shrunk one. If the
-//!   violation was found after the run ended, or is a missed deadline, the last step is
-//!   arbitrary, and any step will do.
-//! * Beside a fault of another kind, a partition may be present or not: it only loses messages.
+//! * The last step may come from any intermediate run between the original and the shrunk run. If
+//!   the violation was found after the run ended, or is a missed deadline, any step matches.
+//! * If there is a fault of another kind, a partition is optional, since it only drops messages.
 //!
-//! All other kinds of fault, the signature and the panic message have to be the same.
+//! All other kinds of fault, the signature and the panic message must be identical.
 
 use super::{
     Fingerprint, faults_before, is_missed_deadline, leading_letters, message_kind, without_numbers,
@@ -25,14 +24,14 @@ use std::collections::BTreeSet;
 use std::hash::Hasher;
 
 const PARTITION: &str = "partition";
-/// A partition that changes its shape.
+/// The label of a partition change.
 const TURNS: &str = "turns:";
-/// The first words of effects.
+/// The possible first words of an effect's description in version 0.1.0.
 const EFFECTS: &[&str] = &[
     "", "begins", "believes", "cancels", "claim", "could", "reports", "sends", "sets", "synced",
     "writes",
 ];
-/// What stood before the message of a panic, without the names that have digits.
+/// The prefixes of panic messages in version 0.1.0, with node names removed.
 const PANICS: &[&str] = &[
     "a handler of panicked:",
     "the protocol's side of panicked:",
@@ -41,17 +40,17 @@ const PANICS: &[&str] = &[
     "the protocol panicked outside its handlers:",
 ];
 
-/// A step as it was hashed: its kind, and `WORD ROLE`.
+/// A step as version 0.1.0 hashed it: its kind and the string `WORD ROLE`.
 type Label = (StepKind, String);
 
-/// What runs of one failure have shown.
+/// Collects the possible last steps of one failure across several runs.
 #[derive(Debug, Default)]
 pub(crate) struct Variants {
     last_steps: BTreeSet<Option<Label>>,
 }
 
 impl Variants {
-    /// Adds a run that shows the failure.
+    /// Records the possible last steps of a run that reproduces the failure.
     pub(crate) fn add(&mut self, plan: &Plan, outcome: &Outcome, run: &PastReader) {
         let Ending::Violated(violation) = &outcome.ending else { return };
         match run.event_and_role(violation.event) {
@@ -73,7 +72,8 @@ impl Variants {
         self.last_steps.extend(words(plan, event).into_iter().map(label));
     }
 
-    /// The fingerprints that the failure may have had, given its shrunk run.
+    /// Returns every fingerprint that version 0.1.0 might have given the failure, based on its
+    /// shrunk run.
     pub(crate) fn fingerprints(
         &self,
         plan: &Plan,
@@ -99,7 +99,7 @@ impl Variants {
     }
 }
 
-/// The labels of the faults of a run, and the same with and without a partition.
+/// Returns the run's set of fault labels, plus variants of that set with and without a partition.
 fn fault_sets(plan: &Plan, violation: &Violation, run: &PastReader) -> Vec<BTreeSet<Label>> {
     let label = |word: &str| (StepKind::Fault, format!("{word} "));
     let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
@@ -123,10 +123,11 @@ fn fault_sets(plan: &Plan, violation: &Violation, run: &PastReader) -> Vec<BTree
     sets
 }
 
-/// The words that an event may have been labelled with.
+/// Returns the words that version 0.1.0 might have used to label an event.
 fn words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
     let fault = |index: u32| plan.faults.get(index as usize);
-    // The second word of `NAME KIND …`, which is part of the name if that has a space.
+    // Version 0.1.0 took the second word of `NAME KIND …`, which is part of the name if the name
+    // contains a space.
     let after_name = |index: u32, word: &'a str| {
         fault(index).and_then(|fault| fault.name.split(' ').nth(1)).unwrap_or(word)
     };
@@ -158,7 +159,7 @@ fn words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
     }
 }
 
-/// The fingerprint of steps as they are worded.
+/// Computes the legacy fingerprint from the text of the steps.
 pub(super) fn of_steps(violation: &Violation, past: &[Step]) -> Fingerprint {
     let label = |step: &Step| {
         let word = match step.kind {
@@ -193,7 +194,7 @@ fn hash(
     Fingerprint(hasher.finish())
 }
 
-/// The discriminant that a kind had.
+/// Returns the discriminant that `kind` had in version 0.1.0.
 fn number(kind: StepKind) -> u64 {
     match kind {
         StepKind::Delivery => 0,

@@ -1,4 +1,5 @@
-//! What reaches a fingerprint, and which fingerprints of version 0.1.0 a failure matches.
+//! Tests which inputs affect a fingerprint, and which fingerprints from version 0.1.0 a failure
+//! matches.
 
 use super::legacy::Variants;
 use super::*;
@@ -12,13 +13,13 @@ use squall_engine::view::View;
 
 const FAULTS: [&str; 3] = ["partition", "crash", "pause"];
 
-/// A run of some faults and one more event, which shows the violation.
+/// A mock run: some faults, followed by the event at which the violation is detected.
 #[derive(Clone)]
 struct Example {
     signature: &'static str,
     sentence: &'static str,
     faults: Vec<&'static str>,
-    /// Stands for squall's description of a fault; by default it is that of version 0.1.0.
+    /// Overrides the description of each fault. `None` uses the wording of version 0.1.0.
     fault_text: Option<&'static str>,
     node: u32,
     last: (EventKind, &'static str),
@@ -83,14 +84,14 @@ fn plan() -> Plan {
                 [[faults]]\nat = \"1ms\"\nnodes = \"n1\"\ncrash = { down = \"1ms\" }\n\
                 [[faults]]\nat = \"1ms\"\nnodes = \"n1\"\npause = {}\n";
     let scenario = Document::parse("p.toml", text).and_then(|document| document.scenario());
-    let scenario = scenario.expect("it is a scenario");
+    let scenario = scenario.expect("the scenario is valid");
     Plan::new("p", 1, scenario, serde_json::Value::Null, Vec::new(), Vec::new())
 }
 
 impl Example {
     fn run(&self) -> (Violation, PastReader) {
         let faults = self.faults.iter().map(|kind| {
-            let fault = FAULTS.iter().position(|one| one == kind).expect("it is planned") as u32;
+            let fault = FAULTS.iter().position(|one| one == kind).expect("the fault is in the plan") as u32;
             let text = self.fault_text.map_or(format!("f {kind} n1"), str::to_string);
             (None, EventKind::Begin { fault }, text)
         });
@@ -100,7 +101,7 @@ impl Example {
             let (id, at, cause) = (EventId(id), Time::ZERO, EventId::BEGINNING);
             reader.event(&Event { id, at, place, kind, cause, text: Some(text.into()) }, self);
         }
-        let (property, reason) = self.signature.split_once('/').expect("two words");
+        let (property, reason) = self.signature.split_once('/').expect("the signature is property/reason");
         let violation = Violation {
             property: property.to_string(),
             reason: reason.to_string(),
@@ -117,8 +118,8 @@ impl Example {
         Fingerprint::of_run(&plan(), &violation, &reader)
     }
 
-    /// Whether it matches the fingerprint of version 0.1.0 of `old`, as the end of a shrinking that
-    /// went through `earlier`.
+    /// Returns true if this run matches the legacy fingerprint of `old`. `earlier` holds the
+    /// intermediate runs from shrinking.
     fn matches(&self, earlier: &[Example], old: &Example) -> bool {
         let mut variants = Variants::default();
         for example in earlier.iter().chain([self]) {

@@ -1,14 +1,14 @@
-//! Paths to values in a JSON text, so that an error found after parsing can name its line.
+//! Paths to values in a JSON document, used to report line numbers for errors found after parsing.
 
 use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::fmt;
 
-/// The keys and list indices that lead to a value. Printed `groups[0].stem`.
+/// The keys and array indices that lead to a value, formatted like `groups[0].stem`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JsonPath(Vec<String>);
 
 impl JsonPath {
-    /// Reads a printed path whose keys contain no dots or brackets.
+    /// Parses a formatted path. Keys must not contain dots or brackets.
     pub(crate) fn parse(text: &str) -> JsonPath {
         let segments = text.split(['.', '[', ']']).filter(|segment| !segment.is_empty());
         JsonPath(segments.map(str::to_string).collect())
@@ -22,11 +22,13 @@ impl JsonPath {
         &self.0
     }
 
-    /// Line and column of the value in `text`, or of the nearest enclosing value if it is absent.
+    /// Returns the line and column of the value in `text`. If the value is absent, returns the
+    /// position of the nearest enclosing value.
     pub(crate) fn locate(&self, text: &str) -> (usize, usize) {
         for length in (1..=self.0.len()).rev() {
             let mut reader = serde_json::Deserializer::from_str(text);
-            // serde_json reports positions only in errors, so the search fails at its target.
+            // serde_json reports positions only in errors, so the search deliberately fails when it
+            // reaches its target.
             if let Err(error) = Search(&self.0[..length]).deserialize(&mut reader)
                 && error.is_data()
             {
@@ -50,7 +52,7 @@ impl fmt::Display for JsonPath {
     }
 }
 
-/// A value that is well-typed but impossible.
+/// A validation error for a JSON value that has the correct type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Invalid {
     pub(crate) path: JsonPath,
@@ -67,7 +69,8 @@ impl Invalid {
     }
 }
 
-/// The rest of a path.
+/// A deserializer visitor that follows the remaining path segments and returns an error at the
+/// target value.
 struct Search<'a>(&'a [String]);
 
 impl<'de> DeserializeSeed<'de> for Search<'_> {
@@ -84,7 +87,8 @@ impl<'de> DeserializeSeed<'de> for Search<'_> {
 impl<'de> Visitor<'de> for Search<'_> {
     type Value = ();
 
-    // A scalar on the way is an error too, and is the nearest enclosing value.
+    // Reaching a scalar before the end of the path also fails, which reports the scalar as the
+    // nearest enclosing value.
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object or a list")
     }

@@ -1,4 +1,5 @@
-//! Bugs in squall. They unwind, so that no caller can mistake one for the result of a run.
+//! Reports bugs in squall itself. Internal errors propagate by unwinding, so that callers cannot
+//! mistake them for the result of a run.
 
 use super::{OUTSIDE, listen};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 thread_local! {
     /// Whether [`catch_internal`] is on the stack.
     static CATCHING: Cell<bool> = const { Cell::new(false) };
-    /// The run that this thread started last.
+    /// The most recent run started on this thread.
     static LAST_RUN: Cell<Option<RunName>> = const { Cell::new(None) };
 }
 
@@ -42,7 +43,8 @@ impl InternalError {
     /// Unwinds to the nearest [`catch_internal`].
     ///
     /// # Panics
-    /// If there is none, as in a test: with this error as the message.
+    /// Panics with this error as the message if there is no enclosing [`catch_internal`], as in
+    /// tests.
     pub fn raise(self) -> ! {
         if CATCHING.get() {
             resume_unwind(Box::new(self));
@@ -64,15 +66,16 @@ impl fmt::Display for InternalError {
 
 impl std::error::Error for InternalError {}
 
-/// Remembers a run for a panic that comes later, such as while its result is printed.
+/// Records the current run, so that a later panic (for example while printing the result) can be
+/// attributed to it.
 pub(super) fn note_run(plan: &Plan) {
     LAST_RUN.set(Some(RunName::of(plan)));
 }
 
-/// Runs `work`, and catches the bugs of squall. Any other panic goes on.
+/// Runs `work` and catches panics that originate in squall. Other panics continue to unwind.
 ///
 /// # Errors
-/// Squall's own code panicked.
+/// Returns an error if squall's own code panicked.
 pub fn catch_internal<T>(work: impl FnOnce() -> T) -> Result<T, InternalError> {
     listen();
     OUTSIDE.set(None);
@@ -96,8 +99,8 @@ pub fn catch_internal<T>(work: impl FnOnce() -> T) -> Result<T, InternalError> {
     }
 }
 
-/// Runs `work`, which derives further runs from `plan`. A bug of squall in it names the scenario
-/// and the seed of `plan`, with which the user can repeat it.
+/// Runs `work`, attributing any internal error to the scenario and seed of `plan`. Use this when
+/// `work` derives other runs from `plan`, so that the user can reproduce the error.
 pub fn with_context<T>(plan: &Plan, work: impl FnOnce() -> T) -> T {
     catch_internal(work)
         .unwrap_or_else(|error| InternalError { run: Some(RunName::of(plan)), ..error }.raise())

@@ -1,7 +1,7 @@
-//! Panics, and whose they are.
+//! Catches panics and attributes them to either the protocol or squall.
 //!
-//! A panic of the protocol during a run is a violation; it is recorded here, with its location, and
-//! not printed. A panic in squall's own source files is an [`InternalError`], unless it reports a
+//! A protocol panic during a run is a violation. It is recorded with its location and is not
+//! printed. A panic in squall's own source files is an [`InternalError`], unless it reports a
 //! misuse of squall's API. A panic outside a run is printed as usual.
 
 mod internal;
@@ -18,14 +18,14 @@ use std::panic::{
 };
 use std::sync::Once;
 
-/// What the standard library says before it ends a process whose destructors panic one upon
-/// another.
+/// The message that the standard library panics with before it aborts because a destructor panicked
+/// during unwinding.
 const LAST_WORDS: &str = "panic in a destructor during cleanup";
 
 thread_local! {
-    /// The panics of the run on this thread, while there is one.
+    /// The panics recorded during this thread's current run, or `None` outside a run.
     static RUNNING: RefCell<Option<RunPanics>> = const { RefCell::new(None) };
-    /// The last panic outside a run.
+    /// The most recent panic that occurred outside a run.
     static OUTSIDE: Cell<Option<Seen>> = const { Cell::new(None) };
 }
 
@@ -35,12 +35,12 @@ struct RunPanics {
     last: Option<Seen>,
 }
 
-/// A panic as the hook saw it.
+/// A panic recorded by the panic hook.
 #[derive(Clone)]
 struct Seen {
     panic: Panicked,
     is_internal: bool,
-    /// Whether the message has the scenario and the seed.
+    /// Whether the panic message already includes the scenario and seed.
     names_its_run: bool,
 }
 
@@ -58,17 +58,17 @@ impl Seen {
     }
 }
 
-/// A panic.
+/// The location and message of a caught panic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Panicked {
-    /// Where it came from: `protocols/src/raft/log.rs:41:9`.
+    /// The source location of the panic, such as `protocols/src/raft/log.rs:41:9`.
     pub place: String,
-    /// What it said.
+    /// The panic message.
     pub words: String,
 }
 
 impl Panicked {
-    /// Whether it comes from the sources of squall itself, and not from those of a protocol.
+    /// Returns true if the panic originated in squall's source code rather than a protocol's.
     #[must_use]
     pub fn is_of_squall(&self) -> bool {
         sources::is_of_squall(&self.place)
@@ -89,10 +89,10 @@ fn listen() {
     });
 }
 
-/// Runs a whole program. If a panic ends it, that has been printed.
+/// Runs a whole program and catches any panic that ends it. The panic is still printed as usual.
 ///
 /// # Errors
-/// The panic that ended it.
+/// Returns the panic if `program` panicked.
 pub fn caught<T>(program: impl FnOnce() -> T) -> Result<T, Panicked> {
     listen();
     let done = catch_unwind(AssertUnwindSafe(program));
@@ -102,8 +102,8 @@ pub fn caught<T>(program: impl FnOnce() -> T) -> Result<T, Panicked> {
     })
 }
 
-/// Runs the code of a protocol without a word of its panics. Returns what it returned, or nothing
-/// if a panic ended it, and the last panic on the way.
+/// Runs protocol code without printing its panics. Returns the result (`None` if `run` panicked)
+/// and the last panic that occurred, if any.
 pub fn quietly<T>(run: impl FnOnce() -> T) -> (Option<T>, Option<Panicked>) {
     let (done, panics) = record_panics(run);
     (done.ok(), panics.last.map(|seen| seen.panic))
@@ -116,7 +116,7 @@ fn record_panics<T>(run: impl FnOnce() -> T) -> (std::thread::Result<T>, RunPani
     (done, RUNNING.take().unwrap_or_default())
 }
 
-/// As [`quietly`] for the run of `plan`, but a bug of squall is an error.
+/// Like [`catch_silently`] for a run of `plan`, but returns an error if squall itself panicked.
 pub(crate) fn guard_run<T>(
     plan: &Plan,
     run: impl FnOnce() -> T,
@@ -128,7 +128,8 @@ pub(crate) fn guard_run<T>(
         Err(Ok(error)) => return Err(*error),
         Err(Err(_)) => None,
     };
-    // A panic that follows one of the protocol, and that the run survives, is likely its result.
+    // Ignore a non-fatal internal panic that follows a protocol panic, since the protocol panic
+    // probably caused it.
     let fatal = if done.is_none() { last.clone() } else { None };
     if let Some(Seen { panic, .. }) = first.into_iter().chain(fatal).find(|seen| seen.is_internal) {
         return Err(InternalError::new(plan, panic.place, panic.words));
@@ -136,7 +137,7 @@ pub(crate) fn guard_run<T>(
     Ok((done, last.map(|seen| seen.panic)))
 }
 
-/// The protocol panicked in the process to which the run of this thread was given.
+/// Records a protocol panic that occurred in the worker process executing this thread's run.
 pub(crate) fn note(place: String) {
     keep(&Seen {
         panic: Panicked { place, words: String::new() },
@@ -145,7 +146,7 @@ pub(crate) fn note(place: String) {
     });
 }
 
-/// Squall panicked in the process to which the run of this thread was given.
+/// Rethrows an internal error from the worker process executing this thread's run.
 pub(crate) fn forward(error: InternalError) -> ! {
     if RUNNING.with_borrow(Option::is_some) {
         resume_unwind(Box::new(error));
@@ -153,12 +154,12 @@ pub(crate) fn forward(error: InternalError) -> ! {
     error.raise()
 }
 
-/// The last panic of the run that goes on in this thread.
+/// Returns the most recent panic in this thread's current run.
 pub(crate) fn last() -> Option<Panicked> {
     RUNNING.with_borrow(|running| Some(running.as_ref()?.last.clone()?.panic))
 }
 
-/// What a panic said.
+/// Extracts the message from a panic payload.
 #[must_use]
 pub fn words(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<String>().map(String::as_str);
@@ -166,7 +167,7 @@ pub fn words(payload: &(dyn Any + Send)) -> String {
     text.unwrap_or("no message").to_string()
 }
 
-/// Keeps a panic; false if it does not come from a run.
+/// Records a panic for the current run. Returns false if no run is in progress.
 fn keep(seen: &Seen) -> bool {
     if seen.panic.words == LAST_WORDS {
         return end_process();
@@ -179,12 +180,12 @@ fn keep(seen: &Seen) -> bool {
     })
 }
 
-/// Says what the process ends of, which nothing can prevent; false if no run goes on.
+/// Prints the protocol panic that is about to abort the process. Returns false if no run is in
+/// progress.
 fn end_process() -> bool {
     let Some(Panicked { place, words }) = last() else { return false };
     eprintln!(
-        "squall: the protocol panicked at {place} while a panic was being handled: {words}\n\
-         squall: Rust ends a process whose destructors do that"
+        "squall: the protocol panicked at {place} while a panic was being handled: {words}\nsquall: Rust aborts when a destructor panics during unwinding"
     );
     true
 }

@@ -1,11 +1,12 @@
-//! Which source files are squall's own.
+//! Determines whether a source file belongs to squall.
 
 use std::path::Path;
 
-/// The crates of squall, by their folders in `sim`.
+/// The directory names of squall's crates under `sim`.
 const CRATES: [&str; 7] = ["check", "cli", "engine", "explore", "programs", "replay", "squall"];
 
-/// Whether a source location, with or without line and column, is in a crate of squall.
+/// Returns true if a source location (with or without line and column) is in one of squall's
+/// crates.
 pub(super) fn is_of_squall(location: &str) -> bool {
     // In a workspace, rustc records relative paths, but absolute ones for generic code that another
     // crate instantiates.
@@ -14,8 +15,8 @@ pub(super) fn is_of_squall(location: &str) -> bool {
     folders.into_iter().flatten().any(|folder| is_beside(folder, location))
 }
 
-/// `explore` is the folder of this crate: `explore` in a checkout, `squall-explore-1.2.3` from a
-/// registry.
+/// Returns true if `location` is in a squall crate next to `explore_dir`, this crate's directory.
+/// That directory is named `explore` in a checkout, and like `squall-explore-1.2.3` in a registry.
 fn is_beside(explore: &Path, location: &str) -> bool {
     let folder = explore.file_name().unwrap_or_default().to_string_lossy();
     CRATES.into_iter().any(|name| {
@@ -25,7 +26,7 @@ fn is_beside(explore: &Path, location: &str) -> bool {
         else {
             return false;
         };
-        // The protocol of the documentation is a protocol like any other.
+        // The example protocol used in the documentation counts as user code.
         !(name == "squall" && file.to_string_lossy().starts_with("example.rs"))
     })
 }

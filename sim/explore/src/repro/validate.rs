@@ -1,4 +1,4 @@
-//! Checks a parsed repro, and finds the line of what is wrong with it.
+//! Validates a parsed repro and locates errors in its source text.
 
 use super::{DIGITS, Repro};
 use crate::json::{Invalid, JsonPath};
@@ -7,10 +7,10 @@ use squall_engine::plan::PLAN_VERSION;
 use squall_engine::scenario::{Position, ScenarioError};
 use squall_engine::subject::Subject;
 
-/// The largest interval of a trail, far beyond any run.
+/// Maximum checkpoint interval of a digest trail. Far larger than any real run needs.
 const TRAIL_INTERVAL_MAX: u64 = 1 << 40;
 
-/// Checks what does not depend on the protocol.
+/// Validates the fields that do not depend on the protocol.
 pub(super) fn fields(repro: &Repro) -> Result<(), Invalid> {
     let invalid = |key: &str, expected: &str, found: &str| {
         Err(Invalid::new(JsonPath::parse(key), expected, crate::text::cut(found, 40)))
@@ -24,7 +24,7 @@ pub(super) fn fields(repro: &Repro) -> Result<(), Invalid> {
     {
         return invalid("digest", "16 hexadecimal digits", &format!("`{digest}`"));
     }
-    // A plan that was not drawn from a scenario has an empty origin.
+    // The origin is empty if the plan was not generated from a scenario.
     let seed = &repro.origin.seed;
     if !seed.is_empty() && seed.parse::<u64>().is_err() {
         return invalid("origin.seed", "a seed in decimal", &format!("`{seed}`"));
@@ -42,10 +42,11 @@ pub(super) fn fields(repro: &Repro) -> Result<(), Invalid> {
 }
 
 impl Repro {
-    /// Checks the plan against its protocol. `file` and `text` are what the repro was parsed from.
+    /// Validates the plan against its protocol. `file` and `text` are the name and contents of the
+    /// repro file.
     ///
     /// # Errors
-    /// The plan is not valid; the error has its position in `text`.
+    /// Returns an error, with its position in `text`, if the plan is invalid.
     pub fn check(
         &self,
         subject: &dyn Subject,
@@ -61,7 +62,8 @@ impl Repro {
     }
 }
 
-/// The value that an error is about. By convention, errors of plans begin `plan.KEY: `.
+/// Returns the JSON path of the value that an error refers to. By convention, plan errors start
+/// with `plan.KEY: `.
 fn path_of(error: &ScenarioError, text: &str) -> JsonPath {
     let key = error.message.split_once(": ").map(|(key, _)| key);
     let path = JsonPath::parse(key.filter(|key| key.starts_with("plan.")).unwrap_or("plan"));
@@ -74,7 +76,8 @@ fn path_of(error: &ScenarioError, text: &str) -> JsonPath {
     path
 }
 
-/// The index of a client's `nth` operation, if the file has one list for all clients.
+/// Returns the index of a client's `nth` operation, if the file stores all clients' operations in
+/// one list.
 fn flat_index(text: &str, client: &str, nth: &str) -> Option<usize> {
     let name = format!("c{}", client.parse::<usize>().ok()? + 1);
     let repro: Value = serde_json::from_str(text).ok()?;

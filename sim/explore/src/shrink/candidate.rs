@@ -1,6 +1,6 @@
-//! A plan that is ready to be tried, and the key by which it is recognised later.
+//! Candidate plans for shrinking, and the keys used to avoid running a candidate twice.
 //!
-//! The invariant: two plans that differ have different keys, but for one chance in 2^64.
+//! Different plans have different keys, except for hash collisions (probability 2^-64).
 
 use super::network::is_constant;
 use squall_engine::digest::FixedHasher;
@@ -8,8 +8,8 @@ use squall_engine::plan::Plan;
 use std::hash::{Hash, Hasher};
 use std::{io, mem};
 
-/// What tells plans apart. Most candidates differ in their seeds alone, so the rest is hashed once
-/// for all of them.
+/// Identifies a candidate plan. Most candidates differ only in their seeds, so the seeds are stored
+/// separately and the rest of the plan is hashed once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key {
     rest: u64,
@@ -17,7 +17,7 @@ pub(super) struct Key {
     network_seed: Option<u64>,
 }
 
-/// A plan with its key.
+/// A plan to try, together with its deduplication key.
 #[derive(Clone)]
 pub(super) struct Candidate {
     pub(super) plan: Plan,
@@ -27,17 +27,18 @@ pub(super) struct Candidate {
 impl Candidate {
     pub(super) fn new(mut plan: Plan) -> Candidate {
         let (seed, network_seed) = (mem::take(&mut plan.seed), plan.network_seed.take());
-        // Writing operations as a file has them takes about as long as running them.
+        // Hash the operations directly, because serializing them takes about as long as running
+        // them.
         let operations = plan.operations.take();
         let mut hashed = Hashed(FixedHasher::new());
-        serde_json::to_writer(&mut hashed, &plan).expect("a plan is plain data");
+        serde_json::to_writer(&mut hashed, &plan).expect("a plan is serializable");
         operations.hash(&mut hashed.0);
         let key = Key { rest: hashed.0.finish(), seed, network_seed };
         Candidate { plan: Plan { seed, network_seed, operations, ..plan }, key }
     }
 
-    /// The same plan under the `number`th other seed. Odd numbers change the fates of messages,
-    /// even ones everything else.
+    /// Returns the same plan with its `number`th alternative seed. Odd numbers change only the
+    /// network seed, and even numbers change only the main seed.
     pub(super) fn reseeded(&self, number: u64) -> Candidate {
         let Key { seed, network_seed, rest } = self.key;
         let fates = network_seed.unwrap_or(seed);
@@ -51,7 +52,7 @@ impl Candidate {
     }
 }
 
-/// Hashes what is written.
+/// An `io::Write` adapter that feeds all bytes to a hasher.
 struct Hashed(FixedHasher);
 
 impl io::Write for Hashed {

@@ -1,4 +1,4 @@
-//! The settings in which a shrunk plan differs from its input.
+//! Lists the settings that differ between a shrunk plan and the original plan.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -11,16 +11,16 @@ use std::fmt;
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SettingChange {
-    /// The key as `--set` takes it, such as `config.snapshot_every`.
+    /// The setting's key in `--set` syntax, such as `config.snapshot_every`.
     pub key: String,
-    /// The value in the input; null if it was not set.
+    /// The value in the original plan, or null if it was not set.
     pub before: Value,
-    /// The value in the shrunk plan; null if it is not set.
+    /// The value in the shrunk plan, or null if it is not set.
     pub after: Value,
 }
 
 impl fmt::Display for SettingChange {
-    /// `scenario.calm 2s -> 0s`.
+    /// Formats the change like `scenario.calm 2s -> 0s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} -> {}", self.key, text(&self.before), text(&self.after))
     }
@@ -38,15 +38,15 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// Every setting that differs, sorted by key.
+/// Returns every setting that differs between the two plans, sorted by key.
 pub(super) fn between(before: &Plan, after: &Plan) -> Vec<SettingChange> {
     let mut changes = Vec::new();
     compare("", &settings(before), &settings(after), &mut changes);
     changes
 }
 
-/// All of a plan but its seeds and its lists of faults, operations and messages. Phases are left
-/// out too: they only follow the length of the run.
+/// Returns the plan's settings as JSON, without its seeds, faults, operations and message
+/// overrides. Workload phases are also omitted, because they change only with the run's duration.
 fn settings(plan: &Plan) -> Value {
     let mut workload = plan.workload.clone();
     workload.phases.clear();
@@ -66,8 +66,8 @@ fn settings(plan: &Plan) -> Value {
 }
 
 fn compare(key: &str, before: &Value, after: &Value, changes: &mut Vec<SettingChange>) {
-    // Tables without a common key are two forms of one setting, such as a uniform and a constant
-    // latency.
+    // Two tables with no key in common are alternative forms of one setting, such as a uniform and
+    // a constant latency, and are reported as a single change.
     if let (Value::Object(old), Value::Object(new)) = (before, after)
         && (old.is_empty() || new.is_empty() || old.keys().any(|name| new.contains_key(name)))
     {

@@ -1,8 +1,8 @@
-//! The class of a violation, which decides what shrinking may take away.
+//! Classifies a violation to determine what shrinking may remove.
 //!
-//! A candidate can show the right symptom for the wrong reason: with too little time or load, a
-//! correct protocol breaks a liveness property or a bound too. Such a repro would go on failing
-//! after the bug is fixed.
+//! A candidate can produce the right symptom for the wrong reason. Given too little time or load,
+//! even a correct protocol violates a liveness property or a bound, and such a repro would keep
+//! failing after the bug is fixed.
 
 use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
@@ -13,16 +13,17 @@ use squall_engine::sim::Violation;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
-    /// Something happened that no later event can undo. The run may end at the violation.
+    /// A violation that no later event can undo. The run may be truncated at the violation.
     Safety,
-    /// Something did not happen in time. The run keeps all the time that it was given.
+    /// A required event did not happen in time. Shrinking must not reduce the time allowed for it.
     Liveness,
-    /// A rate, ratio or latency is out of bounds. The run keeps its length and its workload.
+    /// A rate, ratio or latency is out of bounds. Shrinking must preserve the run's duration and
+    /// workload.
     Load,
 }
 
 impl Class {
-    /// `simulated` is when the run ended.
+    /// Classifies a violation. `simulated` is the simulated time at which the run ended.
     pub(super) fn of(violation: &Violation, simulated: Time, plan: &Plan, facts: &Facts) -> Class {
         let property = violation.property.as_str();
         if let Some(bounds) = plan.measures.get(property) {
@@ -37,8 +38,9 @@ impl Class {
         if property == ISOLATION.name || property == PANIC.name {
             return Class::Safety;
         }
-        // One lost message keeps a lone client waiting for its whole timeout. If that is enough to
-        // break `served_within`, only the other operations stand between the run and a violation.
+        // One lost message makes a lone client wait for its full timeout. If that alone exceeds
+        // `served_within`, removing other operations would cause a violation even in a correct
+        // protocol.
         let is_tight = plan.checks.served_within.is_some_and(|it| it <= plan.workload.timeout);
         if property == SERVICE.name && is_tight {
             return Class::Load;
@@ -46,8 +48,8 @@ impl Class {
         if property == SERVICE.name || property == ROLES.name {
             return Class::Liveness;
         }
-        // A monitor stops the run. Any other check looks at the end of the run, and may well say
-        // that something is missing by then: "every record was delivered".
+        // A monitor violation stops the run early. Other checks run at the end and may be liveness
+        // checks, such as "every record was delivered".
         if simulated < Time::ZERO + plan.scenario.duration {
             Class::Safety
         } else {
@@ -56,8 +58,8 @@ impl Class {
     }
 }
 
-/// Whether less load or a shorter run can break these bounds. Only an upper bound on a plain count
-/// or number is immune.
+/// Returns true if reducing the load or the run's duration could violate these bounds. Only an
+/// upper bound on a raw count or number is unaffected.
 pub(super) fn depends_on_load(name: &str, bounds: &Bounds, facts: &Facts) -> bool {
     let Bounds { min, max, p50, p90, p99, p999, .. } = bounds;
     let is_derived = facts.all_measures().iter().any(|fact| fact.name == name && fact.derived);

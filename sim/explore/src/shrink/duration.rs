@@ -1,8 +1,9 @@
-//! Shorter runs.
+//! Shrinks the duration of a run.
 //!
-//! The invariant: a liveness check gets all of its time or is not due at all. After a safety
-//! violation the run ends, without a calm. For a liveness violation only the storm gets shorter,
-//! and it ends no sooner after the last fault and the last operation than it did in the input.
+//! A liveness check must either get its full time allowance or not run at all. For a safety
+//! violation, the run is truncated after the violation and has no calm phase. For a liveness
+//! violation, only the storm is shortened, and the time from the last fault and the last operation
+//! to the end of the storm is never less than in the original plan.
 
 use super::Shrinking;
 use super::class::Class;
@@ -12,11 +13,11 @@ use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::subject::Report;
 use squall_engine::units::{Span, SpanRange};
 
-/// The fractions of the run, or of its storm, that are tried.
+/// The divisors tried when shortening the run or its storm.
 const PARTS: [u64; 3] = [8, 4, 2];
 
-/// How long before the end of the storm the last fault ended, and the last operation of the storm
-/// began. The start of the run counts as both.
+/// The time from the end of the last fault, and from the start of the storm's last operation, to
+/// the end of the storm. Measured from the start of the run if there is no fault or no operation.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Slack {
     faults: Span,
@@ -41,15 +42,15 @@ impl Slack {
 }
 
 impl Shrinking<'_, '_> {
-    /// Makes the slack of the best plan the least that a candidate must have.
+    /// Records the best plan's slack as the minimum that every candidate must have.
     pub(super) fn keep_slack(&mut self) {
         let (plan, outcome) = (&self.best, &self.report.outcome);
-        // A check that stopped the run has a time limit of its own.
+        // A check that stopped the run early has its own deadline, so no slack is needed.
         if outcome.simulated < Time::ZERO + plan.scenario.duration {
             return;
         }
         let mut slack = Slack::of(plan, &self.report);
-        // Without faults, what the check waits for follows from the operations.
+        // In a run without faults, only the time since the last operation matters, and vice versa.
         let has_faults = outcome.strikes.iter().any(|strike| strike.skipped.is_none());
         let has_operations = !self.report.history.is_empty();
         if has_operations && !has_faults {
@@ -61,7 +62,7 @@ impl Shrinking<'_, '_> {
         self.least_slack = Some(slack);
     }
 
-    /// Makes the run as short as its class allows.
+    /// Shortens the run as far as the violation class allows.
     pub(super) fn shorten(&mut self) {
         self.what = "duration";
         match self.class {
@@ -78,7 +79,8 @@ impl Shrinking<'_, '_> {
         if end < self.best.scenario.duration && self.take_as_is(self.truncated(end)) {
             return;
         }
-        // The violation shows at the end of the run, or in the final reads after it.
+        // The violation may be detected only at the end of the run or in the final reads, so try
+        // ending just after the last fault or operation.
         let faults = self.report.outcome.strikes.iter().map(|it| it.at.since(Time::ZERO));
         let starts = self.best.operations.iter().flatten().flatten().map(operations::start);
         let end = just_after(faults.chain(starts).max().unwrap_or_default());
@@ -91,12 +93,12 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// The best plan up to `end`, without a calm.
+    /// Returns the best plan truncated at `end`, with no calm phase.
     fn truncated(&self, end: Span) -> Plan {
         let mut plan = self.best.clone();
         let calm_begins = storm_end(&plan);
         if calm_begins < end {
-            // The calm ended these faults, and nothing else would now.
+            // The calm phase used to end these faults, so they now need an explicit duration.
             end_faults_at(&mut plan, &self.report, calm_begins);
         }
         remove_faults_from(&mut plan, end);
@@ -107,7 +109,8 @@ impl Shrinking<'_, '_> {
     }
 
     fn shorten_storm(&mut self) {
-        // Operations that are drawn would be cut off, or drawn closer to the end.
+        // If the operations are generated rather than listed, a shorter storm would cut them off or
+        // move them closer to its end.
         if self.best.operations.is_none() && !self.report.history.is_empty() {
             return;
         }
@@ -127,8 +130,8 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// The best plan with the part of the storm after `end` cut out. The calm follows at once, with
-    /// its phases and operations.
+    /// Returns the best plan with its storm cut short at `end`. The calm follows immediately, and
+    /// its workload phases and operations move with it.
     fn with_storm_until(&self, end: Span, least: Slack) -> Plan {
         let mut plan = self.best.clone();
         let old_end = storm_end(&plan);
@@ -149,7 +152,7 @@ impl Shrinking<'_, '_> {
     }
 }
 
-/// When the storm ends and the calm begins.
+/// Returns the time at which the storm ends and the calm begins.
 pub(super) fn storm_end(plan: &Plan) -> Span {
     plan.scenario.duration.saturating_sub(plan.scenario.calm)
 }
@@ -158,7 +161,8 @@ fn whole_millis(span: Span) -> Span {
     Span::millis(span.as_nanos() / 1_000_000)
 }
 
-/// Moves both ends of every phase, and removes those of which nothing is left.
+/// Maps the start and end of every workload phase through `moved`, and removes phases that become
+/// empty.
 fn move_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
     plan.workload.phases.retain_mut(|phase| {
         let end = moved(phase.at + phase.lasts);
@@ -168,7 +172,7 @@ fn move_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
     });
 }
 
-/// Ends at `end` the faults that were in force then in the run of `report`.
+/// Makes every fault that was active at `end` in the reported run stop at `end`.
 fn end_faults_at(plan: &mut Plan, report: &Report, end: Span) {
     let end = Time::ZERO + end;
     for fault in plan.faults.iter_mut().filter(|fault| !fault.through_calm) {
@@ -182,7 +186,7 @@ fn end_faults_at(plan: &mut Plan, report: &Report, end: Span) {
     }
 }
 
-/// Removes the faults that may begin at `from` or later, and those that wait for them.
+/// Removes the faults that may start at or after `from`, and any faults scheduled to follow them.
 fn remove_faults_from(plan: &mut Plan, from: Span) {
     let mut gone: Vec<String> = Vec::new();
     while let Some(index) = plan.faults.iter().position(|fault| {

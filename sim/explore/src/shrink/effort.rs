@@ -1,44 +1,45 @@
-//! How much may be tried, and how it ended.
+//! Limits on how much work shrinking may do, and the reasons why it can end.
 //!
-//! But for who stops it, what is found does not depend on the machine.
+//! Unless the `stop` callback interrupts shrinking, the result does not depend on the machine.
 
 use crate::Ran;
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
 
-/// Runs plans side by side; returns what came of each, in order.
+/// A function that runs plans in parallel and returns their results in the same order.
 pub type RunMany<'a> = dyn Fn(&[Plan]) -> Vec<Result<Ran, PlanError>> + 'a;
 
-/// How much may be tried.
+/// Limits on the work that shrinking may do.
 #[derive(Clone, Copy)]
 pub struct Effort<'a> {
-    /// The most candidates.
+    /// Maximum number of candidates to run.
     pub runs: u64,
-    /// The most events that all candidates together may take.
+    /// Maximum total number of events across all candidate runs.
     pub events: u64,
-    /// Whether no more is to be tried: what is found then depends on the machine.
+    /// Returns true to stop shrinking early, which makes the result depend on the machine's speed.
     pub stop: &'a dyn Fn() -> bool,
-    /// Who runs candidates that do not depend on each other; without it they run one by one. The
-    /// first that shows the symptom counts, so that the same is found.
+    /// Runs independent candidates in parallel. If `None`, candidates run sequentially. The result
+    /// is the same either way, because the first candidate in order that reproduces the symptom is
+    /// accepted.
     pub many: Option<&'a RunMany<'a>>,
 }
 
 impl Effort<'static> {
-    /// As much as is of use.
+    /// Limits for a thorough shrink. Higher limits rarely help.
     pub const FULL: Effort<'static> =
         Effort { runs: 40_000, events: 20_000_000, stop: &|| false, many: None };
-    /// As much as one of many runs is worth.
+    /// Lower limits, for shrinking one failure among many.
     pub const SHORT: Effort<'static> =
         Effort { runs: 10_000, events: 5_000_000, stop: &|| false, many: None };
 }
 
-/// How a shrinking ended.
+/// The reason why shrinking ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// Nothing more can be left out.
+    /// Nothing more can be removed from the plan.
     Complete,
-    /// More could have been tried.
+    /// A limit was reached before all candidates were tried.
     Spent,
-    /// Somebody stopped it.
+    /// The `stop` callback interrupted shrinking.
     Stopped,
 }

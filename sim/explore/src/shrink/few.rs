@@ -1,44 +1,45 @@
-//! Few operations, found from below: a handful of those that are listed, under many streams.
+//! Searches bottom-up for a small subset of the operations that still fails, trying many seeds.
 //!
-//! Leaving operations out one by one gets stuck: each that goes shifts what its senders draw
-//! later, and most candidates fail by chance. A run with a handful of operations is so short that
-//! hundreds can be tried. How many operations a bug needs is not known, so every number gets a few
-//! runs before any gets many.
+//! Removing operations one at a time gets stuck: each removal shifts the random values that senders
+//! use later, so most candidates miss the violation by chance. Runs with few operations are short
+//! enough to try hundreds. The number of operations that a bug needs is unknown, so every subset
+//! size gets a few runs before any size gets many.
 
 use super::candidate::Candidate;
 use super::pool::Pool;
 use super::{FEW, List, PIECES, Shrinking};
 
-/// How many operations are tried, from below.
+/// The numbers of operations to try, in ascending order.
 const LADDER: [usize; 13] = [0, 1, 2, 3, 4, 5, 8, 16, 32, 64, 128, 256, 512];
-/// How many runs each of these numbers gets in the first round. Each round triples that.
+/// Number of runs per subset size in the first round. The number triples in each later round.
 const TRIALS: u64 = 9;
-/// Which part of all events each of those runs may take, on average.
+/// On average, each trial may use the total event limit divided by this value.
 const PART: u64 = 20_000;
-/// After how many rounds without success the search ends.
+/// Number of consecutive unsuccessful rounds after which the search ends.
 pub(super) const ROUNDS: u32 = 4;
-/// The same where there is little left to find.
+/// The round limit used when little further reduction is likely.
 pub(super) const ROUNDS_SHORT: u32 = 2;
-/// How many operations are a handful.
+/// Maximum number of remaining operations for a top-down removal to be accepted.
 const HANDFUL: usize = 16;
 
 impl Shrinking<'_, '_> {
-    /// Looks for runs with fewer operations, until so many rounds in a row have found none.
+    /// Searches for failing runs with fewer operations, until about `rounds` consecutive rounds
+    /// find none.
     pub(super) fn few_operations(&mut self, rounds: u32) {
         let first = self.pool();
         let (mut round, mut first_round) = (0, 0);
         while !self.is_spent() {
             let patience = match List::Operations.len(&self.best) {
                 ..=FEW => ROUNDS_SHORT,
-                // With so many, every later step would be slow.
+                // Search longer, because this many operations would slow down every later pass.
                 many if many > PIECES => rounds + 1,
                 _ => rounds,
             };
             if round >= patience {
                 return;
             }
-            // A lucky run may have lost the operations with which the bug shows most easily, so
-            // the first pool gets each of the cheaper rounds too, once.
+            // An accepted candidate may have dropped the operations that trigger the bug most
+            // easily, so each cheap round is also tried once on the original pool.
             let is_due = round == first_round && round <= ROUNDS_SHORT;
             first_round += u32::from(is_due);
             let pool = self.pool();
@@ -54,8 +55,9 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Leaves out large pieces, which finds what needs its own seed. Whether that left a handful.
-    /// If not, all are put back: what only just fails is a poor pool to choose from.
+    /// Removes large chunks of operations, which works for bugs that need the original seed.
+    /// Returns true if the count dropped to a small number. If many operations remain, restores the
+    /// previous plan, because a plan that barely fails is a poor pool to sample from.
     fn descend(&mut self, round: u32) -> bool {
         let (before, report) = (self.best.clone(), self.report.clone());
         self.fewer_operations(2 << round.min(3));
@@ -67,12 +69,13 @@ impl Shrinking<'_, '_> {
         left < List::Operations.len(&before)
     }
 
-    /// Goes up the ladder once. Whether a run was found.
+    /// Tries each subset size in ascending order. Returns true if a smaller failing plan was found.
     fn climb(&mut self, pool: &Pool, round: u32) -> bool {
-        self.what = "few operations";
+        self.what = "operation subsets";
         let trials = TRIALS * 3_u64.pow(round);
         let events = trials * (self.effort.events / PART);
-        // The costly rounds believe a violation that speaks of several operations.
+        // In the expensive rounds, assume that the bug needs as many operations as the violation
+        // mentions, up to three.
         let least = if round < ROUNDS_SHORT { 0 } else { pool.told().min(3) };
         let now = pool.len().min(List::Operations.len(&self.best));
         let mut counts = LADDER.into_iter().filter(|count| *count >= least && count * 5 < now * 4);

@@ -1,18 +1,18 @@
-//! Leaving out parts of a plan's lists: halves, quarters, and so on to single items (delta
-//! debugging: Zeller and Hildebrandt, TSE 2002).
+//! Removes chunks from a plan's lists: first halves, then quarters, and so on down to single items
+//! (delta debugging: Zeller and Hildebrandt, TSE 2002).
 
 use super::Shrinking;
 use super::operations;
 use squall_engine::plan::Plan;
 use std::ops::Range;
 
-/// A list of a plan.
+/// Selects one of the lists in a plan.
 #[derive(Clone, Copy)]
 pub(super) enum List {
     Faults,
-    /// Those of the first client, then those of the second, and so on.
+    /// The operations of all clients, concatenated in client order.
     Operations,
-    /// Those that the plan names.
+    /// The plan's per-message overrides.
     Messages,
 }
 
@@ -27,7 +27,7 @@ impl List {
         }
     }
 
-    /// The plan without some items of this list.
+    /// Returns a copy of the plan without the items of this list at the indices in `removed`.
     fn without(self, plan: &Plan, gone: Range<usize>) -> Plan {
         let mut candidate = plan.clone();
         let mut places = 0..;
@@ -57,7 +57,8 @@ impl Shrinking<'_, '_> {
         self.minimise(List::Messages, usize::MAX);
     }
 
-    /// Leaves out as much of a list as it can, cutting it into at most `pieces_max` pieces.
+    /// Removes as many items from a list as possible, splitting it into at most `max_chunks`
+    /// chunks.
     fn minimise(&mut self, list: List, pieces_max: usize) {
         let mut size = list.len(&self.best);
         while size > 0 && !self.is_spent() {
@@ -80,7 +81,7 @@ impl Shrinking<'_, '_> {
         }
     }
 
-    /// Leaves out single items of a list, the streams being as they are.
+    /// Tries removing each item of a list individually, without changing the seeds.
     pub(super) fn minimise_single(&mut self, list: List) {
         let mut at = 0;
         while at < list.len(&self.best) && !self.is_spent() {

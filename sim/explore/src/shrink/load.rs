@@ -1,7 +1,7 @@
-//! Bounds of measures: what breaks them is an amount, which has to stay one.
+//! Shrinks violations of a measure's bounds while preserving the size of the violation.
 //!
-//! Of a run whose bound speaks of the load, such as goodput, the storm alone becomes smaller; where
-//! a count is much too high, it stays at least half as high.
+//! If the bound depends on the load, as goodput does, only the faults are shrunk. If a count far
+//! exceeds its bound, the count stays at least half as high as in the original run.
 
 use super::{List, Shrinking};
 use squall_engine::plan::Plan;
@@ -9,8 +9,9 @@ use squall_engine::scenario::bound::{Bound, Number};
 use squall_engine::subject::PlanError;
 
 impl Shrinking<'_, '_> {
-    /// Doubles a bound on a count for as long as it is broken: that there were 160 elections where
-    /// 3 were allowed is something else than that there were 4. Returns the bound as it was.
+    /// Repeatedly doubles the upper bound on a count while the run still violates it, and returns
+    /// the original bound. This prevents shrinking from turning 160 elections, with 3 allowed, into
+    /// 4 elections, which is a different problem.
     pub(super) fn tighten(&mut self) -> Option<(String, Bound)> {
         let name = self.violation()?.property.clone();
         let Some(Bound::Number(old)) = self.best.measures.get(&name)?.max else { return None };
@@ -26,7 +27,7 @@ impl Shrinking<'_, '_> {
         Some((name, Bound::Number(old)))
     }
 
-    /// Gives a bound back what it was.
+    /// Restores the bound that `raise_violated_bound` changed, rerunning the plan if necessary.
     pub(super) fn loosen(&mut self, (name, old): (String, Bound)) -> Result<(), PlanError> {
         let mut plan = self.best.clone();
         set_max(&mut plan, &name, old);
@@ -37,7 +38,7 @@ impl Shrinking<'_, '_> {
         Ok(())
     }
 
-    /// The storm alone, under the load as it is.
+    /// Shrinks the faults and leaves the workload unchanged.
     pub(super) fn storm_alone(&mut self) {
         self.settle_times();
         self.fewer_faults();

@@ -1,8 +1,8 @@
-//! Shrinking: the smallest plan that still breaks the same promise in the same way.
+//! Shrinks a failing plan to a minimal plan that violates the same property in the same way.
 //!
-//! The invariant: every plan on the way is valid and shows the symptom that the first one showed,
-//! the last is no larger than the first, and what is tried depends on the plan and the protocol
-//! alone, never on how fast this machine is.
+//! Every accepted plan is valid and reproduces the original symptom, and the final plan is no
+//! larger than the original. The candidates tried depend only on the plan and the protocol, never
+//! on the speed of the machine.
 
 mod candidate;
 mod changes;
@@ -43,75 +43,77 @@ use squall_engine::subject::{PlanError, Report, Subject};
 use squall_engine::units::SpanRange;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// With how many other seeds a candidate is tried at most.
+/// Maximum number of alternative seeds to try for a candidate.
 const RETRIES: u64 = 48;
-/// The same once every step has been made: more would seldom find anything.
+/// Maximum number of alternative seeds after every pass has run once. More retries rarely help at
+/// that point.
 const RETRIES_LATER: u64 = 12;
-/// How many operations are few.
+/// The largest number of operations that counts as already small.
 const FEW: usize = 5;
-/// Into how many pieces the operations are cut at most, until all other steps have had their turn.
+/// Maximum number of chunks to split the operations into, until all other passes have run.
 const PIECES: usize = 64;
-/// How many runs and events are kept for leaving out single items at the end.
+/// The runs and events reserved for the final pass, which removes single items.
 const SETTLING: (u64, u64) = (2_000, 2_000_000);
 
-/// How large a plan and its run are.
+/// The size of a plan and of its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Size {
-    /// Events of the run.
+    /// Number of events in the run.
     pub events: u64,
-    /// Faults that struck.
+    /// Number of faults that were injected.
     pub faults: u64,
-    /// Operations that began.
+    /// Number of operations that were invoked.
     pub operations: u64,
-    /// Nodes.
+    /// Number of nodes, including spares.
     pub nodes: u64,
-    /// Clients.
+    /// Number of clients.
     pub clients: u64,
-    /// Messages that the plan names.
+    /// Number of per-message overrides in the plan.
     pub messages: u64,
-    /// Simulated nanoseconds until the violation.
+    /// Simulated time until the violation, in nanoseconds.
     pub simulated_ns: u64,
 }
 
-/// What shrinking came to.
+/// The result of shrinking a plan.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
     /// The smallest plan that was found.
     pub plan: Plan,
-    /// What both runs show.
+    /// The violation signature shared by the original and the shrunk run.
     pub signature: String,
-    /// The plan that was given, and the one that was found.
+    /// The size of the original plan.
     pub before: Size,
-    /// The size of what was found.
+    /// The size of the shrunk plan.
     pub after: Size,
-    /// The shape of how it came about, first and last.
+    /// The fingerprints of the original and the shrunk run.
     pub fingerprints: (Fingerprint, Fingerprint),
-    /// How many candidates were run.
+    /// Number of candidates that were run.
     pub runs: u64,
-    /// What is wrong with the smallest, in a sentence.
+    /// The violation message of the shrunk run.
     pub sentence: String,
-    /// Whether everything was tried.
+    /// The reason why shrinking ended.
     pub ended: Ended,
-    /// The settings in which the plan differs from the one that was given.
+    /// The settings that differ between the original and the shrunk plan.
     pub changed: Vec<SettingChange>,
 }
 
-/// Why nothing was shrunk.
+/// The reason why a plan could not be shrunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShrinkError {
-    /// The plan is not one of the protocol.
+    /// The plan is invalid for the protocol.
     Plan(PlanError),
-    /// Its run breaks no promise; this is how it ended.
+    /// The run violates no property. Contains the name of the run's ending.
     Nothing(String),
 }
 
-/// Tells of progress: what is being tried, after how many runs, and the size so far.
+/// A progress callback. Receives the name of the current pass, the number of runs so far and the
+/// best plan so far.
 pub type Progress<'a> = dyn FnMut(&str, u64, &Plan) + 'a;
 
-/// Makes a plan smaller while its run shows the same symptom.
+/// Shrinks a plan as far as possible while its run still produces the same symptom.
 ///
 /// # Errors
-/// The plan is not one of the protocol, or its run breaks no promise.
+/// Returns an error if the plan is invalid for the protocol, or if its run violates no property.
 pub fn shrink(
     subject: &dyn Subject,
     plan: &Plan,
@@ -145,7 +147,7 @@ pub fn shrink(
 }
 
 impl Size {
-    /// The size of a plan that was run.
+    /// Computes the size of a plan from the report of its run.
     #[must_use]
     pub fn of(plan: &Plan, report: &Report) -> Size {
         let outcome = &report.outcome;
@@ -167,8 +169,8 @@ impl Size {
         }
     }
 
-    /// Whether it is larger in any respect. Named messages do not count: they replace random losses
-    /// and latencies.
+    /// Returns true if `self` is larger than `other` in any dimension. Message overrides are
+    /// ignored, because they replace random losses and latencies.
     fn exceeds(&self, other: &Size) -> bool {
         self.events > other.events
             || self.faults > other.faults
@@ -179,7 +181,7 @@ impl Size {
     }
 }
 
-/// A shrinking under way.
+/// The state of a shrink in progress.
 struct Shrinking<'a, 'b> {
     subject: &'a dyn Subject,
     effort: Effort<'a>,
@@ -187,39 +189,43 @@ struct Shrinking<'a, 'b> {
     progress: &'a mut Progress<'b>,
     symptom: Symptom,
     best: Plan,
-    /// What came of the best plan.
+    /// The report from running the best plan.
     report: Report,
-    /// The most events of a candidate.
+    /// Maximum number of events in a candidate's run.
     events_max: u64,
     runs: u64,
     events: u64,
-    /// Whether more could have been tried.
+    /// Whether a limit was reached before all candidates were tried.
     spent: bool,
     what: &'static str,
-    /// When the messages were sent that the best plan names, if somebody asked.
+    /// The send time of each message that the best plan overrides, computed on demand.
     sent_at: Option<BTreeMap<Name, Time>>,
-    /// The keys of what was run in vain: many steps come to the same candidates.
+    /// The keys of rejected candidates, cached because different passes often generate the same
+    /// candidate.
     tried: BTreeSet<Key>,
-    /// With how many other seeds a candidate is tried at most.
+    /// Maximum number of alternative seeds to try for a candidate.
     retries_max: u64,
     class: Class,
-    /// For a liveness violation, the least slack of a candidate.
+    /// The minimum slack that a candidate must have. Only set for liveness violations.
     least_slack: Option<Slack>,
-    /// The size of the input.
+    /// The size of the original plan.
     before: Size,
-    /// The last plan that was no larger than the input. Later ones may be, for a while.
+    /// The last accepted plan that was no larger than the original. The best plan may temporarily
+    /// be larger.
     fallback: (Plan, Report),
-    /// Whether a candidate that is larger than the input is rejected.
+    /// Whether to reject candidates that are larger than the original plan.
     rejects_larger: bool,
-    /// Whether the input meets the rules for scenarios. An edited or older repro may not, and then
-    /// no candidate would.
+    /// Whether the original plan passes scenario validation. An edited or older repro may not, in
+    /// which case no candidate would pass either.
     is_scenario: bool,
-    /// Whether the input loses messages, so that a candidate may lose some in place of a crash.
+    /// Whether the original plan loses messages. If so, a candidate may replace a crash with
+    /// message losses.
     loses_messages: bool,
 }
 
 impl<'a, 'b> Shrinking<'a, 'b> {
-    /// Runs the plan that is given, which has to break a promise.
+    /// Runs the original plan and creates a shrinker for it. Returns an error if the run violates
+    /// no property.
     fn new(
         subject: &'a dyn Subject,
         plan: &Plan,
@@ -261,16 +267,17 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         })
     }
 
-    /// The fingerprint and the sentence of the best plan's violation.
+    /// Returns the fingerprint and message of the best plan's violation.
     fn describe(&mut self) -> Result<(Fingerprint, String), ShrinkError> {
         let Ending::Violated(violation) = &self.report.outcome.ending else {
-            unreachable!("only runs that show the symptom are taken")
+            unreachable!("only failing candidates are accepted")
         };
         let found = fingerprint(&self.best, violation, self.run).map_err(ShrinkError::Plan)?;
         Ok((found, violation.sentence.clone()))
     }
 
-    /// Searches freely, and again among the smaller plans if that ended in a larger one.
+    /// Runs all passes. If the result is larger than the original plan, repeats them from the
+    /// fallback plan and rejects larger candidates.
     fn search(&mut self) {
         let effort = self.effort;
         self.whole();
@@ -281,7 +288,8 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         }
     }
 
-    /// Everything, in the order in which it helps most: what makes runs short comes first.
+    /// Runs every shrinking pass. Passes that shorten the run come first, since they speed up the
+    /// rest.
     fn whole(&mut self) {
         if self.class == Class::Load {
             return self.storm_alone();
@@ -297,7 +305,8 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         self.few_operations(few::ROUNDS);
         self.fewer_faults();
         self.fewer_operations(PIECES);
-        // While faults aim at roles, they hit the right node under any seed.
+        // Run these passes before pinning the faults. A fault that targets a role hits the right
+        // node under any seed.
         self.shorten();
         self.calm_network();
         self.fewer_participants();
@@ -340,10 +349,10 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         self.settle();
     }
 
-    /// Leaves out single items, with the streams as they now are, until nothing can be left out:
-    /// for that there are runs to spare, however many were tried before.
+    /// Removes single items, without changing the seeds, until nothing more can be removed. This
+    /// pass has its own budget, so it runs even if earlier passes reached the limits.
     fn settle(&mut self) {
-        self.what = "settling";
+        self.what = "final pass";
         self.spent = self.is_spent();
         self.effort.runs = self.runs + SETTLING.0;
         self.effort.events = self.events + SETTLING.1;
@@ -357,7 +366,7 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         self.spent = true;
     }
 
-    /// Whether no more may be tried.
+    /// Returns true if a limit was reached or a stop was requested.
     fn is_spent(&self) -> bool {
         self.runs >= self.effort.runs || self.events >= self.effort.events || (self.effort.stop)()
     }
@@ -372,7 +381,7 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         }
     }
 
-    /// The violation of the best plan.
+    /// Returns the violation produced by the best plan.
     fn violation(&self) -> Option<&Violation> {
         match &self.report.outcome.ending {
             Ending::Violated(violation) => Some(violation),
@@ -380,16 +389,17 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         }
     }
 
-    /// Writes into the plan what its run decides: the faults as they struck, and the operations.
+    /// Pins the decisions of the run in the plan: the faults as they were injected, and the
+    /// operations.
     fn write_out(&mut self) {
-        self.what = "writing out";
+        self.what = "pinning";
         let pinned = self.best.pinned(self.report.faults.clone());
         self.take_as_is(pinned);
         self.list_operations();
         self.times_of_faults();
     }
 
-    /// Faults that begin within a range of times begin at the one that was drawn, and last as long.
+    /// Replaces each fault's random start time and duration with the values from the best run.
     fn settle_times(&mut self) {
         self.what = "times";
         let mut candidate = self.best.clone();
@@ -406,9 +416,9 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         self.take_as_is(candidate);
     }
 
-    /// Lists the operations that were drawn.
+    /// Stores the generated operations in the plan as an explicit list.
     fn list_operations(&mut self) {
-        self.what = "writing out";
+        self.what = "pinning";
         if self.best.operations.is_none()
             && let Some(decisions) = self.decisions(&self.best.clone())
         {
@@ -417,8 +427,8 @@ impl<'a, 'b> Shrinking<'a, 'b> {
         }
     }
 
-    /// Faults that begin when a certain event has happened begin at its instant instead: the
-    /// numbers of events change with whatever is left out.
+    /// Converts faults that start at a given event into faults that start at that event's time,
+    /// because event ids shift whenever something is removed.
     fn times_of_faults(&mut self) {
         let at = |fault: &Fault, report: &Report| {
             let strike = report.outcome.strikes.iter().find(|strike| strike.fault == fault.name)?;
