@@ -1,7 +1,7 @@
-//! Elections: pre-vote (§9.6), votes (§3.4, §3.6.1), leases against disruption (§4.2.3), and the
-//! end of a leader who has lost its majority (§6.2).
+//! Leader election: pre-vote (§9.6), voting (§3.4, §3.6.1), protection against disruptive servers
+//! (§4.2.3) and check-quorum (§6.2).
 //!
-//! The invariant: a server votes once in a term, and its vote is durable before anyone hears of it.
+//! Invariant: a server votes at most once per term, and persists its vote before sending it.
 
 use super::config::Bug;
 use super::leadership::Leadership;
@@ -13,7 +13,7 @@ use super::service::Service;
 use squall::prelude::*;
 use std::fmt;
 
-/// Who said yes to a candidate, itself included.
+/// The servers that voted for a candidate, including the candidate itself.
 #[derive(Debug)]
 pub(super) struct Votes(Vec<NodeId>);
 
@@ -28,7 +28,8 @@ impl Votes {
         }
     }
 
-    /// Whether these are a majority of the members. Others do not count, be it the candidate.
+    /// Returns true if a majority of the members voted. Non-members do not count, even the
+    /// candidate.
     fn suffice(&self, configuration: &Configuration) -> bool {
         let members = self.0.iter().filter(|voter| configuration.has(**voter));
         members.count() >= configuration.majority()
@@ -36,7 +37,7 @@ impl Votes {
 }
 
 impl fmt::Display for Votes {
-    /// All but the candidate's own.
+    /// Lists the voters, omitting the candidate.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (place, voter) in self.0.iter().skip(1).enumerate() {
             write!(f, "{}{voter}", if place > 0 { ", " } else { "" })?;
@@ -46,8 +47,7 @@ impl fmt::Display for Votes {
 }
 
 impl<S: Service> Replica<S> {
-    /// Its leader is silent, or its last campaign failed: it asks whether it would be elected,
-    /// without touching anybody's term.
+    /// Starts a pre-vote after an election timeout. A pre-vote does not change any server's term.
     pub(super) fn campaign(&mut self, cx: &mut Cx<'_, S>) {
         if self.is_out() {
             return self.arm_election(cx);
@@ -65,7 +65,7 @@ impl<S: Service> Replica<S> {
         self.count_pre_votes(cx);
     }
 
-    /// A pre-vote binds nobody: it is granted if the vote would be.
+    /// Grants a pre-vote if the real vote would be granted. Pre-votes are not binding.
     pub(super) fn on_pre_vote(&mut self, cx: &mut Cx<'_, S>, from: NodeId, ballot: Ballot) {
         if ballot.term >= self.term() && self.hears_leader(cx.now()) {
             return cx.mark("vote-withheld");
@@ -102,14 +102,14 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// It enters the next term as a candidate with its own vote, and asks the others for theirs.
+    /// Increments the term, votes for this server and requests votes from the other members.
     fn stand(&mut self, cx: &mut Cx<'_, S>) {
         self.role = Role::Candidate(Votes::of(self.id));
         self.enter(cx, self.term().next(), Some(self.id));
         self.arm_election(cx);
         cx.count("elections", 1);
         let ballot = Ballot { term: self.term(), last: self.log().last() };
-        cx.note(format_args!("stands for term {} with its log to {:?}", ballot.term, ballot.last));
+        cx.note(format_args!("stands for election in term {} with last entry {:?}", ballot.term, ballot.last));
         self.storage.flush(cx);
         self.ask_all(cx, &Message::RequestVote(ballot));
         self.count_votes(cx);
@@ -143,13 +143,13 @@ impl<S: Service> Replica<S> {
     fn count_votes(&mut self, cx: &mut Cx<'_, S>) {
         let Role::Candidate(votes) = &self.role else { return };
         if votes.suffice(self.storage.configuration()) {
-            cx.note(format_args!("wins term {} with votes of {votes}", self.term()));
+            cx.note(format_args!("wins term {} with votes from {votes}", self.term()));
             self.lead(cx);
         }
     }
 
-    /// It leads: it shows itself to all with a no-op, whose commitment will tell it what else is
-    /// committed (§6.4). Its own disk is written while the message travels (§10.2.1).
+    /// Becomes leader and appends a no-op, whose commit also commits all earlier entries (§6.4).
+    /// The local disk write runs in parallel with replication (§10.2.1).
     fn lead(&mut self, cx: &mut Cx<'_, S>) {
         let next = self.log().last().index.next();
         let members = self.storage.configuration().members();
@@ -165,8 +165,9 @@ impl<S: Service> Replica<S> {
         self.flush_own(cx);
     }
 
-    /// Whether a leader may be alive that counts on it: then a vote could only disturb (§4.2.3),
-    /// and would break a lease for reads (§6.4.1). No later term and no restart ends that earlier.
+    /// Returns true if a leader may still be active. A vote would then be disruptive (§4.2.3) and
+    /// could invalidate a read lease (§6.4.1). Neither a higher term nor a restart shortens this
+    /// period.
     fn hears_leader(&self, now: LocalTime) -> bool {
         let fresh = now.since(self.heard) < self.config.election_timeout.low;
         (self.is_leader() || fresh) && !self.has(Bug::NoPrevoteNoCheckquorum)
@@ -177,7 +178,7 @@ impl<S: Service> Replica<S> {
         term == self.term() && vote.is_none_or(|vote| vote == candidate)
     }
 
-    /// A message shows a term: a later one is entered, as a follower (§3.3).
+    /// Adopts `term` and becomes a follower if `term` is higher than the current term (§3.3).
     pub(super) fn meet_term(&mut self, cx: &mut Cx<'_, S>, term: Term) {
         if term > self.term() {
             self.enter(cx, term, None);
@@ -185,13 +186,13 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// It enters a term: what it owed to the leader of an earlier one is of no use any more.
+    /// Advances to `term` and discards any pending acknowledgement to the previous leader.
     pub(super) fn enter(&mut self, cx: &mut Cx<'_, S>, term: Term, vote: Option<NodeId>) {
         self.storage.enter(cx, term, vote);
         self.owed = None;
     }
 
-    /// It follows the leader of this term, which has just spoken.
+    /// Becomes a follower of `leader` after a message from it, and resets the election timer.
     pub(super) fn follow(&mut self, cx: &mut Cx<'_, S>, term: Term, leader: NodeId) {
         self.meet_term(cx, term);
         self.step_back(cx, Some(leader));
@@ -199,7 +200,7 @@ impl<S: Service> Replica<S> {
         self.arm_election(cx);
     }
 
-    /// It becomes a follower in its term; its vote in it stays.
+    /// Becomes a follower, keeping the current term and vote.
     pub(super) fn step_back(&mut self, cx: &mut Cx<'_, S>, leader: Option<NodeId>) {
         self.leader = leader;
         let before = std::mem::replace(&mut self.role, Role::Follower);
@@ -213,8 +214,8 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// A leader that has heard from no majority since the last check steps down (§6.2), and so does
-    /// one whose disk hangs: while its heartbeats keep the others quiet, nothing is committed.
+    /// Steps down if no majority has responded since the last check (§6.2). A leader with a stalled
+    /// disk also steps down, because its heartbeats prevent an election while it commits nothing.
     pub(super) fn on_quorum_check(&mut self, cx: &mut Cx<'_, S>) {
         let (majority, long) = (self.majority(), self.config.election_timeout.high);
         let stalled = self.storage.writing_since().is_some_and(|at| cx.now().since(at) >= long);

@@ -1,7 +1,8 @@
-//! Replication as a follower does it (§3.5, figure 3.1), snapshots included (§5, figure 5.3).
+//! The follower side of log replication (§3.5, figure 3.1) and snapshot installation (§5, figure
+//! 5.3).
 //!
-//! The invariant: what a follower says it has is durable, and only entries that conflict with the
-//! leader's are removed, none of them committed.
+//! Invariant: a follower acknowledges only durable entries, and removes only uncommitted entries
+//! that conflict with the leader's log.
 
 use super::config::Bug;
 use super::log::{Entry, Index, Position, Term};
@@ -10,12 +11,12 @@ use super::replica::{Cx, Replica};
 use super::service::Service;
 use squall::prelude::*;
 
-/// An acknowledgement that waits until the log is durable, to the leader of the present term.
+/// An acknowledgement to the current leader that is deferred until the log is durable.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Owed {
     to: NodeId,
     round: Round,
-    /// Up to here its log agrees with the leader's.
+    /// The last index at which the follower's log matches the leader's.
     matched: Index,
 }
 
@@ -57,15 +58,15 @@ impl<S: Service> Replica<S> {
         self.apply_committed(cx);
     }
 
-    /// Tells a leader of an earlier term that it is over. Its round is of that term: the same node
-    /// may lead again and must not count it.
+    /// Rejects a request from an earlier term. The reply omits the heartbeat round, because the
+    /// sender may be re-elected and must not count the old round in its new term.
     fn refuse(&self, cx: &mut Cx<'_, S>, from: NodeId, round: Round) {
         let round = if self.has(Bug::CountStaleAcks) { round } else { Round::default() };
         self.acknowledge(cx, from, round, Outcome::Outdated);
     }
 
-    /// Acknowledges what is durable, and the rest when it is. A leader that shows itself without
-    /// entries is answered at once.
+    /// Acknowledges the entries now if they are durable, and otherwise defers the acknowledgement.
+    /// With `immediately` (used for heartbeats), the durable prefix is always acknowledged now.
     fn accept(&mut self, cx: &mut Cx<'_, S>, owed: Owed, at_once: bool) {
         let durable = self.storage.durable();
         if owed.matched > durable {
@@ -78,14 +79,14 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Acknowledges what has become durable.
+    /// Acknowledges the entries that have become durable.
     pub(super) fn settle(&mut self, cx: &mut Cx<'_, S>) {
         if let Some(owed) = self.owed.take() {
             self.accept(cx, owed, true);
         }
     }
 
-    /// Whether a heartbeat of a later term is heard by a leader during a write.
+    /// Returns true if this server is leader and receives a higher-term heartbeat during a write.
     fn bumps_term(&self, term: Term, entries: &[Entry<S::Operation>]) -> bool {
         let heartbeat = term > self.term() && entries.is_empty();
         heartbeat && self.is_leader() && self.storage.is_writing()
@@ -103,7 +104,7 @@ impl<S: Service> Replica<S> {
         let matched = snapshot.last.index;
         if matched > self.commit {
             cx.mark("snapshot-installed");
-            cx.note(format_args!("installs a snapshot of the log to {:?}", snapshot.last));
+            cx.note(format_args!("installs a snapshot up to {:?}", snapshot.last));
             self.install(&snapshot);
             let goes_on = self.log().last().index > matched;
             if self.has(Bug::InstallSnapshotKeepsConflictingLog) && goes_on {
@@ -121,8 +122,8 @@ impl<S: Service> Replica<S> {
         cx.send(to, Message::AppendReply(appended));
     }
 
-    /// Makes the log agree with the leader's as far as `entries` go. What agrees already stays,
-    /// and so does what follows it: the message may be an old one.
+    /// Appends `entries`, truncating the log at the first conflict. Without a conflict, later
+    /// entries are kept, because the message may be stale.
     fn take_in(&mut self, cx: &mut Cx<'_, S>, previous: Position, entries: &[Entry<S::Operation>]) {
         if self.has(Bug::TruncateOnOldAppend) && !entries.is_empty() {
             self.remove(cx, previous.index.max(self.log().base().index).next());

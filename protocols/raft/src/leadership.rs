@@ -1,6 +1,6 @@
-//! What a server knows while it leads: of its followers, and of what it has to answer.
+//! Leader state: the replication progress of each follower, and the pending requests.
 //!
-//! The invariant: only members count for a majority, and the leader itself only if it is one.
+//! Invariant: only members count towards a majority. This also applies to the leader itself.
 
 use super::log::{Conflict, Index, Term};
 use super::membership::{Joining, Pending};
@@ -11,48 +11,49 @@ use super::service::Service;
 use squall::prelude::*;
 use std::collections::VecDeque;
 
-/// What a server remembers while it leads.
+/// The volatile state of a leader.
 #[derive(Debug)]
 pub(super) struct Leadership<S: Service> {
-    /// The term that it was elected in.
+    /// The term in which this leader was elected.
     pub(super) term: Term,
-    /// What is known of each follower, in the order of their ids.
+    /// The replication progress of each follower, sorted by id.
     pub(super) followers: Vec<Progress>,
-    /// Whether the leader itself is a member.
     counts: bool,
-    /// Commands that wait for the write of the log that is under way.
+    /// Commands that are queued until the current log write completes.
     pub(super) batch: VecDeque<Asked<S>>,
-    /// Requests whose entries are not applied yet, by index.
+    /// Requests whose entries have not been applied yet, in log order.
     pub(super) proposals: VecDeque<Proposal<S>>,
-    /// The server that is brought up to date to become a member.
+    /// The server that is catching up before it becomes a member.
     pub(super) joining: Option<Joining>,
-    /// The change that is in the log.
+    /// The membership change that is in the log but not yet committed.
     pub(super) pending: Option<Pending>,
     pub(super) reads: PendingReads<S>,
     pub(super) lease: Lease,
-    /// Room to sort in.
+    /// A reusable buffer for sorting.
     scratch: Vec<u64>,
 }
 
-/// What a leader knows of a follower.
+/// The leader's view of a follower's replication progress.
 #[derive(Debug)]
 pub(super) struct Progress {
     pub(super) id: NodeId,
-    /// Whether it is a member: else it is only brought up to date (§4.2.1).
+    /// Whether the follower is a voting member, rather than a new server that is catching up
+    /// (§4.2.1).
     counts: bool,
-    /// The last entry known to be durable there.
+    /// The highest index known to be durable on the follower.
     matched: Index,
-    /// The next entry to send.
+    /// The index of the next entry to send.
     pub(super) next: Index,
-    /// Whether `next` is a guess: then nothing is sent on before an answer, or a heartbeat, comes.
+    /// Whether `next` is only a guess. If so, the leader sends no more entries until the next reply
+    /// or heartbeat.
     pub(super) probing: bool,
-    /// Whether it was heard since the last quorum check.
+    /// Whether the follower has responded since the last quorum check.
     active: bool,
-    /// The last round of heartbeats that it answered.
+    /// The latest heartbeat round that the follower acknowledged.
     round: Round,
 }
 
-/// A command whose entry is not applied yet.
+/// A client command whose log entry has not been applied yet.
 #[derive(Debug)]
 pub(super) struct Proposal<S: Service> {
     pub(super) index: Index,
@@ -61,7 +62,7 @@ pub(super) struct Proposal<S: Service> {
 }
 
 impl<S: Service> Leadership<S> {
-    /// A leader that sends on from `next`.
+    /// Creates the state of a new leader, with `next` as the next index of every follower.
     pub(super) fn new(term: Term, own: NodeId, members: &[NodeId], next: Index) -> Leadership<S> {
         let mut lead = Leadership {
             term,
@@ -79,7 +80,7 @@ impl<S: Service> Leadership<S> {
         lead
     }
 
-    /// The members are others now.
+    /// Updates the list of followers after a membership change.
     pub(super) fn regroup(&mut self, members: &[NodeId], own: NodeId, next: Index) {
         self.counts = members.contains(&own);
         self.followers.retain(|follower| members.contains(&follower.id));
@@ -89,7 +90,8 @@ impl<S: Service> Leadership<S> {
         }
     }
 
-    /// The place of a follower, who is no member if it is new.
+    /// Returns the position of a follower in `followers`, inserting it as a non-member if
+    /// necessary.
     pub(super) fn learn_of(&mut self, id: NodeId, next: Index) -> usize {
         self.place(id).unwrap_or_else(|place| {
             self.followers.insert(place, Progress::new(id, next));
@@ -97,22 +99,22 @@ impl<S: Service> Leadership<S> {
         })
     }
 
-    /// Where a follower is, or would be.
+    /// Binary-searches `followers` for `id`.
     pub(super) fn place(&self, id: NodeId) -> Result<usize, usize> {
         self.followers.binary_search_by_key(&id, |follower| follower.id)
     }
 
-    /// A server is not brought up to date any more.
+    /// Stops replicating to a server, unless it is a member.
     pub(super) fn forget(&mut self, id: NodeId) {
         self.followers.retain(|follower| follower.counts || follower.id != id);
     }
 
-    /// Whether a follower was heard since the last quorum check.
+    /// Returns true if the follower has responded since the last quorum check.
     pub(super) fn hears(&self, id: NodeId) -> bool {
         self.place(id).is_ok_and(|place| self.followers[place].active)
     }
 
-    /// How many members are there: followers heard since the last time this was asked, and itself.
+    /// Counts the members that have responded since the last call, including the leader.
     pub(super) fn count_active(&mut self) -> usize {
         let followers = self.followers.iter_mut();
         let active = followers
@@ -120,13 +122,14 @@ impl<S: Service> Leadership<S> {
         usize::from(self.counts) + active.filter(|counts| *counts).count()
     }
 
-    /// Whether a majority has more than `commit`: counting is faster than finding out how much.
+    /// Returns true if a majority has entries beyond `commit`. This is cheaper than
+    /// `majority_index`.
     pub(super) fn agrees_beyond(&self, commit: Index, durable: Index, majority: usize) -> bool {
         let beyond = self.followers.iter().filter(|it| it.counts & (it.matched > commit));
         beyond.count() + usize::from(self.counts && durable > commit) >= majority
     }
 
-    /// The last entry that a majority has.
+    /// Returns the highest index that is durable on a majority.
     pub(super) fn agreed_index(&mut self, durable: Index, majority: usize) -> Index {
         let own = self.counts.then_some(durable.count());
         let members = self.followers.iter().filter(|follower| follower.counts);
@@ -134,7 +137,7 @@ impl<S: Service> Leadership<S> {
         Index::ZERO + reached(&mut self.scratch, others.chain(own), majority)
     }
 
-    /// The last round that a majority has answered.
+    /// Returns the latest heartbeat round that a majority has acknowledged.
     pub(super) fn agreed_round(&mut self, majority: usize) -> Round {
         let own = self.counts.then_some(self.reads.round.0);
         let members = self.followers.iter().filter(|follower| follower.counts);
@@ -143,7 +146,7 @@ impl<S: Service> Leadership<S> {
     }
 }
 
-/// The greatest number that at least `majority` of these have reached.
+/// Returns the largest value that at least `majority` of `numbers` have reached.
 fn reached(scratch: &mut Vec<u64>, numbers: impl Iterator<Item = u64>, majority: usize) -> u64 {
     scratch.clear();
     scratch.extend(numbers);
@@ -164,14 +167,14 @@ impl Progress {
         }
     }
 
-    /// The follower has answered.
+    /// Marks the follower as active and records the heartbeat round that it acknowledged.
     pub(super) fn answered(&mut self, round: Round) {
         self.active = true;
         self.round = self.round.max(round);
     }
 
-    /// The follower agrees up to `matched`. Whether that is news: an old or doubled answer says
-    /// nothing, and to answer it would let doubled messages breed.
+    /// Records that the follower's log matches up to `matched`. Returns false for a stale or
+    /// duplicate reply, which must be ignored so that duplicated messages do not multiply.
     pub(super) fn accept(&mut self, matched: Index) -> bool {
         let found = self.probing && matched == self.next.previous();
         if matched <= self.matched && !found {
@@ -183,8 +186,8 @@ impl Progress {
         true
     }
 
-    /// Whether a rejection of what follows `previous` is news: an old one answers something that
-    /// has been matched or sent again since, or comes from a log that has grown since.
+    /// Returns false if a rejection is stale: the entries after `previous` have since been matched
+    /// or resent, or the follower's log has grown.
     pub(super) fn is_news(&self, previous: Index, conflict: Conflict) -> bool {
         let grown = conflict.term.is_none() && conflict.first <= self.matched;
         let open = match self.probing {
@@ -194,8 +197,8 @@ impl Progress {
         open && !grown
     }
 
-    /// The follower lacks what comes before: go back, but not behind what it is known to have.
-    /// Whether that leads anywhere: if not, there is nothing to send before the next heartbeat.
+    /// Moves `next` back after a rejection, but never below `matched + 1`. Returns false if `next`
+    /// did not change, in which case there is nothing to send until the next heartbeat.
     pub(super) fn back_off(&mut self, to: Index, previous: Index) -> bool {
         let next = to.min(previous).max(self.matched.next());
         let moved = next != self.next;

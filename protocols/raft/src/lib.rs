@@ -1,6 +1,6 @@
 //! Raft: consensus on a replicated log, serving a key-value store.
 //!
-//! The invariant: figure 3.2 of the dissertation, which the properties in `monitors` watch.
+//! The monitors in `monitors` check the safety properties in figure 3.2 of the dissertation.
 //!
 #![doc = include_str!("../page.md")]
 
@@ -40,11 +40,11 @@ pub use tikv::TikvRaft;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
-/// Raft.
+/// The Raft protocol.
 #[derive(Debug)]
 pub struct Raft;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Raft>::new() }
@@ -78,7 +78,7 @@ impl Protocol for Raft {
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "elections",
-            about: "How often a server stood for election.",
+            about: "How many elections were started.",
             unit: Unit::Number,
         },
         Measure {
@@ -88,7 +88,7 @@ impl Protocol for Raft {
         },
         Measure {
             name: "commit-latency",
-            about: "How long the leader took to apply a command, from its arrival in the log.",
+            about: "The time from appending a command to the leader's log until the leader applies it.",
             unit: Unit::Span,
         },
     ];

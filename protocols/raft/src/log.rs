@@ -1,33 +1,33 @@
-//! The log in memory: terms, indexes, entries, and the questions that the protocol asks of them.
+//! The in-memory Raft log, with its terms, indices and entries.
 //!
-//! The invariant: entries are numbered from 1 without gaps; [`Log::cut`] alone removes any at the
-//! end, [`Log::compact`] those that a snapshot holds.
+//! Invariant: entries are numbered from 1 without gaps. Only [`Log::truncate`] removes a suffix,
+//! and only [`Log::compact`] removes the prefix that a snapshot covers.
 
 use super::message::words;
 use squall::prelude::*;
 use std::fmt;
 use std::ops::{Add, AddAssign};
 
-/// The number of a term, from 1; 0 before the first.
+/// A Raft term. The first term is 1; 0 means that no term has started.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Term(u64);
 
 impl Term {
-    /// The term of this number.
+    /// Creates a term from its number.
     #[must_use]
     pub const fn of(number: u64) -> Term {
         Term(number)
     }
 
-    /// Its number.
+    /// Returns the term number.
     #[must_use]
     pub const fn number(self) -> u64 {
         self.0
     }
 
-    /// The term after this one.
+    /// Returns the next term.
     #[must_use]
     pub const fn next(self) -> Term {
         Term(self.0 + 1)
@@ -40,29 +40,29 @@ impl fmt::Display for Term {
     }
 }
 
-/// The number of an entry, from 1; 0 for the place before the first.
+/// A log index. The first entry has index 1.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Index(u64);
 
 impl Index {
-    /// The place before the first entry.
+    /// The index before the first entry.
     pub const ZERO: Index = Index(0);
 
-    /// The index after this one.
+    /// Returns the next index.
     #[must_use]
     pub const fn next(self) -> Index {
         Index(self.0 + 1)
     }
 
-    /// The index before this one, or zero.
+    /// Returns the previous index, saturating at zero.
     #[must_use]
     pub const fn previous(self) -> Index {
         Index(self.0.saturating_sub(1))
     }
 
-    /// How many entries a log up to this index has.
+    /// Returns the number of entries up to and including this index.
     #[must_use]
     pub const fn count(self) -> u64 {
         self.0
@@ -88,29 +88,29 @@ impl fmt::Display for Index {
     }
 }
 
-/// Where a log stands: the term and index of an entry. The order is that of §3.6.1: of two logs
-/// the one that ends at the greater position is more up-to-date.
+/// The term and index of a log entry. Positions are ordered as in §3.6.1: the log with the greater
+/// last position is more up-to-date.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {
     /// The term of the entry.
     pub term: Term,
-    /// Its index.
+    /// The index of the entry.
     pub index: Index,
 }
 
 impl fmt::Debug for Position {
-    /// Index and term, `12@3`.
+    /// Formats the position as `index@term`, such as `12@3`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.index, self.term)
     }
 }
 
-/// An entry of the log. Its index is its place.
+/// A log entry. The index is implied by its position in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry<O = KvOp> {
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: Term,
-    /// What it says.
+    /// The command to apply.
     pub command: Command<O>,
 }
 
@@ -120,21 +120,21 @@ impl<O: fmt::Display> fmt::Debug for Entry<O> {
     }
 }
 
-/// What an entry says to the state machine.
+/// A command for the state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command<O = KvOp> {
-    /// Nothing: the first entry of every leader (§6.4).
+    /// A no-op, which every new leader appends first (§6.4).
     Noop,
-    /// An operation of a client's session (§6.3).
+    /// An operation from a client session (§6.3).
     Operate {
-        /// The session.
+        /// The client session that sent the operation.
         session: Process,
-        /// The number of the operation in its session.
+        /// The sequence number of the operation within its session.
         number: u64,
-        /// The operation.
+        /// The operation to apply.
         operation: O,
     },
-    /// A change of the cluster (§4.1).
+    /// A membership change (§4.1).
     Change(Change),
 }
 
@@ -148,19 +148,19 @@ impl<O: fmt::Display> fmt::Display for Command<O> {
     }
 }
 
-/// Why a log does not take what follows a position, so that the leader finds back fast (§3.5).
+/// A hint in a rejected AppendEntries that lets the leader backtrack quickly (§3.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Conflict {
-    /// The term of the entry that stands in the way; `None` if the log is too short.
+    /// The term of the conflicting entry, or `None` if the follower's log is too short.
     pub term: Option<Term>,
-    /// The first entry of that term, or the first that is missing.
+    /// The first index of the conflicting term, or the first missing index.
     pub first: Index,
 }
 
-/// A log in memory: what a snapshot does not hold.
+/// The in-memory log, without the entries that have been compacted.
 #[derive(Debug)]
 pub struct Log<O: fmt::Display = KvOp> {
-    /// The last entry that is gone because a snapshot holds it (§5.1).
+    /// The position of the last compacted entry (§5.1).
     base: Position,
     entries: Vec<Entry<O>>,
     cuts: u64,
@@ -174,32 +174,33 @@ impl<O: fmt::Display> Default for Log<O> {
 }
 
 impl<O: fmt::Display> Log<O> {
-    /// A log of these entries, which follow `base`.
+    /// Creates a log whose `entries` follow `base`.
     #[must_use]
     pub fn of(base: Position, entries: Vec<Entry<O>>) -> Log<O> {
         Log { base, entries, cuts: 0, last_cut: Index::ZERO }
     }
 
-    /// The position of the last entry that was compacted away; zero if none was.
+    /// Returns the position of the last compacted entry, or zero if nothing has been compacted.
     #[must_use]
     pub fn base(&self) -> Position {
         self.base
     }
 
-    /// The position of the last entry.
+    /// Returns the position of the last entry.
     #[must_use]
     pub fn last(&self) -> Position {
         self.position(self.base.index + self.entries.len() as u64)
     }
 
-    /// An entry, if the log has it.
+    /// Returns the entry at `index`, if the log contains it.
     #[must_use]
     pub fn entry(&self, index: Index) -> Option<&Entry<O>> {
         let place = index.0.checked_sub(self.base.index.0 + 1)?;
         self.entries.get(usize::try_from(place).ok()?)
     }
 
-    /// The term of an entry, or of the last one that was compacted; that of index zero is zero.
+    /// Returns the term at `index`, which may also be the last compacted entry. Index zero has term
+    /// zero.
     #[must_use]
     pub fn term(&self, index: Index) -> Option<Term> {
         match index {
@@ -208,17 +209,17 @@ impl<O: fmt::Display> Log<O> {
         }
     }
 
-    /// The position of an entry that the log has.
+    /// Returns the position of the entry at `index`.
     ///
     /// # Panics
-    /// If the log does not have it.
+    /// Panics if the log does not contain `index`.
     #[must_use]
     pub fn position(&self, index: Index) -> Position {
         let term = self.term(index).expect("a position is asked for within the log");
         Position { term, index }
     }
 
-    /// At most `limit` entries from `first` on, or from the first that the log still has.
+    /// Returns up to `limit` entries, starting at `first` or at the oldest retained entry.
     #[must_use]
     pub fn from(&self, first: Index, limit: u64) -> &[Entry<O>] {
         let length = self.entries.len() as u64;
@@ -227,8 +228,8 @@ impl<O: fmt::Display> Log<O> {
         &self.entries[start as usize..end as usize]
     }
 
-    /// Why entries that follow `previous` cannot be appended here; `None` if they can. What was
-    /// compacted is committed, so every leader has the same.
+    /// Returns the conflict that prevents appending entries after `previous`, if any. Compacted
+    /// entries are committed, so they never conflict with a leader's log.
     #[must_use]
     pub fn conflict(&self, previous: Position) -> Option<Conflict> {
         if previous.index < self.base.index {
@@ -242,8 +243,8 @@ impl<O: fmt::Display> Log<O> {
         (term != previous.term).then(|| Conflict { term: Some(term), first: first() })
     }
 
-    /// Where a leader with this log goes on after a follower's conflict: behind its own last entry
-    /// of the conflicting term, or where the follower's term begins.
+    /// Returns the next index to send after a follower reports `conflict`: the index after this
+    /// log's last entry of the conflicting term, or `conflict.first` if there is no such entry.
     #[must_use]
     pub fn after(&self, conflict: Conflict) -> Index {
         let Some(term) = conflict.term else { return conflict.first };
@@ -252,20 +253,19 @@ impl<O: fmt::Display> Log<O> {
         if self.term(end) == Some(term) { end.next() } else { conflict.first }
     }
 
-    /// Adds an entry at the end.
     pub(super) fn push(&mut self, entry: Entry<O>) {
         self.entries.push(entry);
     }
 
-    /// Removes all entries from `first` on.
+    /// Removes the entry at `first` and all later entries.
     pub(super) fn cut(&mut self, first: Index) {
         self.entries.truncate(first.0.saturating_sub(self.base.index.0 + 1) as usize);
         self.cuts += 1;
         self.last_cut = first;
     }
 
-    /// Removes what a snapshot up to `last` holds. Entries that follow stay if they follow that
-    /// entry; else all go (figure 5.3, rules 6 and 7).
+    /// Removes the entries covered by a snapshot that ends at `last`. If the log does not contain
+    /// `last`, the whole log is discarded (figure 5.3, rules 6 and 7).
     pub(super) fn compact(&mut self, last: Position) {
         if self.term(last.index) == Some(last.term) {
             self.entries.drain(..(last.index.0 - self.base.index.0) as usize);
@@ -275,7 +275,7 @@ impl<O: fmt::Display> Log<O> {
         self.base = last;
     }
 
-    /// How often entries were removed since boot, and from which on the last time.
+    /// Returns the number of truncations since boot, and the first index removed by the latest one.
     #[must_use]
     pub fn cuts(&self) -> (u64, Index) {
         (self.cuts, self.last_cut)
@@ -286,7 +286,7 @@ impl<O: fmt::Display> Log<O> {
 mod tests {
     use super::*;
 
-    /// A log whose entries have these terms.
+    /// Builds a log of no-op entries with the given terms.
     fn log(terms: &[u64]) -> Log {
         let entry = |term: &u64| Entry { term: Term(*term), command: Command::Noop };
         Log::of(Position::default(), terms.iter().map(entry).collect())
@@ -314,7 +314,7 @@ mod tests {
         assert_eq!(log.conflict(position(2, 2)), Some(other));
     }
 
-    /// Figure 7 of the Raft paper: the leader, and followers a to f.
+    /// Uses the logs of the leader and of followers a to f from figure 7 of the Raft paper.
     #[test]
     fn a_leader_finds_back_with_one_rejection_per_conflicting_term() {
         let leader = log(&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6]);

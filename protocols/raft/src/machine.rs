@@ -1,7 +1,6 @@
-//! The state machine: a service, and the sessions of its clients.
+//! The replicated state machine, which consists of a service and the client sessions.
 //!
-//! The invariant: its state is a function of the entries applied, so equal logs make equal
-//! machines.
+//! Invariant: the state depends only on the applied entries, so equal logs give equal states.
 
 use super::log::Command;
 use super::service::Service;
@@ -11,18 +10,17 @@ use squall::engine::digest::FixedHasher;
 use squall::prelude::*;
 use std::hash::{Hash, Hasher};
 
-/// What became of an entry that was applied.
+/// The result of applying a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Applied<A> {
-    /// It did what it says, with this answer.
+    /// The command was executed and returned this result.
     Done(A),
-    /// It had been applied before, with this answer.
+    /// The command is a duplicate. Contains the cached result.
     Again(A),
-    /// There is nobody to tell: a no-op, or a command older than its session's last.
+    /// No reply is needed: the entry is a no-op, a membership change or an outdated command.
     Nothing,
 }
 
-/// The replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub(super) struct Machine<S: Service = Store> {
@@ -37,7 +35,8 @@ impl<S: Service> Default for Machine<S> {
 }
 
 impl<S: Service> Machine<S> {
-    /// Applies the next entry, or only notes that its session has had it.
+    /// Applies the next command. If `deduplicate` is set, commands that the session has already
+    /// executed are skipped.
     pub(super) fn apply(
         &mut self,
         command: &Command<S::Operation>,
@@ -59,7 +58,7 @@ impl<S: Service> Machine<S> {
         Applied::Done(answer)
     }
 
-    /// A hash of the state.
+    /// Returns a hash of the state.
     pub(super) fn fingerprint(&self) -> u64 {
         let mut hasher = FixedHasher::new();
         self.hash(&mut hasher);
@@ -76,7 +75,7 @@ mod tests {
         Command::Operate { session: Process::of_client(1), number, operation }
     }
 
-    /// What the store has under the only key.
+    /// Reads key 0, the only key that these tests use.
     fn value(machine: &Machine) -> KvAnswer {
         machine.service.read(&KvOp::Read { key: Key(0) })
     }

@@ -1,9 +1,9 @@
-//! Changes of the cluster, one server at a time (§4).
+//! Single-server membership changes (§4).
 //!
-//! The invariant: a server uses the latest configuration in its log, committed or not (§4.1), so
-//! two that follow each other differ by one server and their majorities meet; a leader begins no
-//! change before the one before is committed, and none before it has committed an entry of its own
-//! term (Ongaro, "bug in single-server membership changes", raft-dev 2015).
+//! A server uses the latest configuration in its log, even if it is uncommitted (§4.1). Consecutive
+//! configurations differ by one server, so their majorities overlap. A leader starts a change only
+//! after the previous change and an entry of its own term are committed (Ongaro, "bug in
+//! single-server membership changes", raft-dev 2015).
 
 use super::log::{Command, Entry, Index};
 use super::message::Message;
@@ -12,48 +12,47 @@ use super::service::Service;
 use squall::prelude::*;
 use std::borrow::Cow;
 
-/// How many rounds a new server has to catch up in before the leader gives up (§4.2.1: "for
+/// The number of catch-up rounds after which the leader gives up on a new server (§4.2.1: "for
 /// example, 10").
 const ROUNDS: u32 = 10;
 
-/// Who is in the cluster by a server's log.
+/// The cluster membership according to a server's log.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Configuration {
-    /// The members at the base of the log, in order.
+    /// The sorted members as of the start of the log.
     base: Vec<NodeId>,
-    /// The changes that the log has.
+    /// The membership changes in the log.
     changes: Vec<(Index, Change)>,
-    /// The members after all of them, in order.
+    /// The sorted members after all changes.
     members: Vec<NodeId>,
 }
 
 impl Configuration {
-    /// These members, in order, before any change.
+    /// Creates a configuration with no changes. `base` must be sorted.
     pub(super) fn new(base: Vec<NodeId>) -> Configuration {
         Configuration { members: base.clone(), base, changes: Vec::new() }
     }
 
-    /// The latest members.
+    /// Returns the latest members, including uncommitted changes.
     pub(super) fn members(&self) -> &[NodeId] {
         &self.members
     }
 
-    /// Whether a server is one of them.
     pub(super) fn has(&self, server: NodeId) -> bool {
         self.members.binary_search(&server).is_ok()
     }
 
-    /// How many of them are a majority.
+    /// Returns the number of members that form a majority.
     pub(super) fn majority(&self) -> usize {
         self.members.len() / 2 + 1
     }
 
-    /// The last change that the log has; zero if it has none.
+    /// Returns the index of the last change in the log, or zero if there is none.
     pub(super) fn latest(&self) -> Index {
         self.changes.last().map_or(Index::ZERO, |(index, _)| *index)
     }
 
-    /// The members as they were after an entry.
+    /// Returns the members as of the entry at `index`.
     pub(super) fn at(&self, index: Index) -> Cow<'_, [NodeId]> {
         if self.latest() <= index {
             return Cow::Borrowed(&self.members);
@@ -64,19 +63,19 @@ impl Configuration {
         Cow::Owned(members)
     }
 
-    /// The log got a change.
+    /// Records a change that was appended to the log at `index`.
     pub(super) fn push(&mut self, index: Index, change: Change) {
         self.changes.push((index, change));
         apply(&mut self.members, change);
     }
 
-    /// The log lost all entries from `first` on.
+    /// Reverts the changes at `first` and later, after the log was truncated.
     pub(super) fn cut(&mut self, first: Index) {
         self.changes.retain(|(index, _)| *index < first);
         self.recount();
     }
 
-    /// The log lost all entries up to `last`, after which these were the members.
+    /// Drops the changes up to `last` after log compaction. `members` is the membership at `last`.
     pub(super) fn compact(&mut self, last: Index, members: &[NodeId]) {
         members.clone_into(&mut self.base);
         self.changes.retain(|(index, _)| *index > last);
@@ -99,19 +98,19 @@ fn apply(members: &mut Vec<NodeId>, change: Change) {
     }
 }
 
-/// A server that the leader brings up to date before it becomes a member (§4.2.1).
+/// A new server that is catching up with the leader before it becomes a member (§4.2.1).
 #[derive(Debug)]
 pub(super) struct Joining {
     pub(super) server: NodeId,
     operator: NodeId,
-    /// The number of the round, from 1.
+    /// The current catch-up round, starting at 1.
     round: u32,
-    /// Where the round ends: where the log ended when it began.
+    /// The index that completes the round: the leader's last index when the round started.
     until: Index,
     pub(super) since: LocalTime,
 }
 
-/// A change that is in the log, and who waits for it.
+/// An uncommitted membership change, and the operator that requested it.
 #[derive(Debug)]
 pub(super) struct Pending {
     index: Index,
@@ -120,14 +119,14 @@ pub(super) struct Pending {
 }
 
 impl<S: Service> Replica<S> {
-    /// An operator asks for a change.
+    /// Handles an operator's request for a membership change.
     pub(super) fn on_reconfigure(&mut self, cx: &mut Cx<'_, S>, operator: NodeId, change: Change) {
         if let Some(told) = self.reconfigure(cx, operator, change) {
             cx.send(operator, Message::Reconfigured(told));
         }
     }
 
-    /// Begins a change, or says at once what becomes of it.
+    /// Starts a membership change. Returns a response if the result is known immediately.
     fn reconfigure(
         &mut self,
         cx: &mut Cx<'_, S>,
@@ -164,8 +163,8 @@ impl<S: Service> Replica<S> {
         None
     }
 
-    /// A follower agrees up to `matched`: a server that joins may be at the end of a round. It is
-    /// in time if the next would be short enough not to hold up the cluster for an election.
+    /// Advances the catch-up of a joining server whose log matches up to `matched`. The server is
+    /// added once a round takes less than the minimum election timeout.
     pub(super) fn watch_joining(&mut self, cx: &mut Cx<'_, S>, server: NodeId, matched: Index) {
         let (now, last) = (cx.now(), self.log().last().index);
         let short = self.config.election_timeout.low;
@@ -186,7 +185,7 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// A server that joins is too slow, or not there.
+    /// Rejects the addition of a server that is too slow or unreachable.
     pub(super) fn give_up_joining(&mut self, cx: &mut Cx<'_, S>) {
         let Role::Leader(lead) = &mut self.role else { return };
         let Some(Joining { server, operator, .. }) = lead.joining.take() else { return };
@@ -196,7 +195,7 @@ impl<S: Service> Replica<S> {
         cx.send(operator, Message::Reconfigured(refused));
     }
 
-    /// Puts a change into the log, from where it holds at once.
+    /// Appends a membership change to the log. The change takes effect immediately.
     fn append_change(&mut self, cx: &mut Cx<'_, S>, operator: NodeId, change: Change) {
         self.storage.append(cx, Entry { term: self.term(), command: Command::Change(change) });
         let index = self.log().last().index;
@@ -208,7 +207,8 @@ impl<S: Service> Replica<S> {
         self.flush_own(cx);
     }
 
-    /// A change that is committed is done; a leader that is no member any more steps down (§4.2.2).
+    /// Notifies the operator once the change is committed. A removed leader then steps down
+    /// (§4.2.2).
     pub(super) fn finish_change(&mut self, cx: &mut Cx<'_, S>) {
         let commit = self.commit;
         let Role::Leader(lead) = &mut self.role else { return };
@@ -226,8 +226,8 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Whether it is not a member and knows that for certain. Until then it may be needed: it
-    /// leads and campaigns, but does not count itself (§4.2.2).
+    /// Returns true if the committed configuration excludes this server and no change is pending.
+    /// Until then the server may still lead and campaign, but does not count itself (§4.2.2).
     pub(super) fn is_out(&self) -> bool {
         let configuration = self.storage.configuration();
         !configuration.has(self.id) && configuration.latest() <= self.commit
@@ -277,7 +277,8 @@ mod tests {
         assert_eq!(configuration.members(), nodes(&[0, 1, 2]));
     }
 
-    /// What the operator was told, and how many followers the change was sent to.
+    /// Requests a change. Returns the responses to the operator, and the number of followers that
+    /// were sent the change.
     fn asks(leader: &mut Harness<Raft>, change: Change) -> (Vec<Reconfigured>, usize) {
         leader.deliver(NodeId::client(9), Message::Reconfigure(change));
         let wanted = Command::Change(change);
@@ -297,7 +298,7 @@ mod tests {
         let mut server: Harness<Raft> =
             Harness::new(Config::default(), Nodes::Count(3), NodeId::node(0), 1);
         server.crash(Unsynced::Drop);
-        assert!(server.node().is_some(), "a crash alone is no loss");
+        assert!(server.node().is_some(), "a crash must not lose the disk");
         server.wipe();
         assert!(server.node().is_none() && server.sent().is_empty());
     }
@@ -307,15 +308,15 @@ mod tests {
         let (own, friend) = (NodeId::node(0), NodeId::node(1));
         let mut leader: Harness<Raft> = Harness::new(Config::default(), Nodes::Count(3), own, 1);
         leader.fire(Timer::Election);
-        // For the pre-vote and for the vote in the same term, which it enters between them.
-        let term = leader.node().expect("it is up").term().next();
+        // The pre-vote and the vote both refer to the next term.
+        let term = leader.node().expect("the node is up").term().next();
         leader.deliver(friend, Message::PreVoteReply(Vote { term, granted: true }));
         leader.deliver(friend, Message::VoteReply(Vote { term, granted: true }));
         assert!(leader.marks().contains(&"leader-elected"));
         let change = Change::Remove(NodeId::node(2));
         assert_eq!(asks(&mut leader, change), (vec![Reconfigured::Refused(change)], 0));
-        // Its no-op is on a majority of disks: now it may.
-        let node = leader.node().expect("it is up");
+        // Once the leader's no-op is durable on a majority, the change is allowed.
+        let node = leader.node().expect("the node is up");
         let (term, matched) = (node.term(), node.log().last().index);
         let outcome = Outcome::Accepted { matched };
         leader.deliver(friend, Message::AppendReply(Appended { term, round: Round(0), outcome }));

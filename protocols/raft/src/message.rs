@@ -1,7 +1,7 @@
-//! What nodes and clients say to each other.
+//! The messages that Raft servers and clients exchange.
 //!
-//! The invariant: every message between nodes carries its sender's term, a pre-vote the term that
-//! its sender would campaign in.
+//! Every message between servers carries the sender's term, except that a pre-vote carries the term
+//! in which the sender would campaign.
 
 use super::log::{Conflict, Entry, Index, Position, Term};
 use super::service::Service;
@@ -11,114 +11,114 @@ use squall::prelude::*;
 use std::fmt;
 use std::rc::Rc;
 
-/// The number of a round of heartbeats in its term; a reply says which one it answers.
+/// The sequence number of a heartbeat round within a term. Replies echo the round of the request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Round(pub u64);
 
-/// A message.
+/// A Raft message.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message<S: Service = Store> {
-    /// A client asks.
+    /// A request from a client.
     Request(RequestOf<S::Operation>),
-    /// A client is told.
+    /// A reply to a client.
     Reply(ReplyOf<S::Answer>),
-    /// An operator asks (§4.1).
+    /// An operator's request for a membership change (§4.1).
     Reconfigure(Change),
-    /// An operator is told.
+    /// The reply to a membership change request.
     Reconfigured(Reconfigured),
-    /// A node asks whether it would be elected (§9.6).
+    /// Asks whether the sender could win an election (§9.6).
     PreVote(Ballot),
-    /// The answer to a pre-vote.
+    /// The reply to `PreVote`.
     PreVoteReply(Vote),
-    /// A candidate asks for a vote (§3.4).
+    /// A candidate's request for a vote (§3.4).
     RequestVote(Ballot),
-    /// The answer to a candidate.
+    /// The reply to `RequestVote`.
     VoteReply(Vote),
-    /// A leader replicates entries, or just shows that it is there (§3.5).
+    /// Log entries from the leader, or a heartbeat if there are none (§3.5).
     AppendEntries(Append<S::Operation>),
-    /// A leader sends a snapshot, because it no longer has the entries (§5.1).
+    /// A snapshot from the leader, sent when the required entries have been compacted (§5.1).
     InstallSnapshot(Install<S>),
-    /// The answer to a leader.
+    /// The reply to `AppendEntries` or `InstallSnapshot`.
     AppendReply(Appended),
 }
 
-/// What a candidate says of itself.
+/// The arguments of a vote or pre-vote request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Ballot {
-    /// The term it campaigns in.
+    /// The term of the election.
     pub term: Term,
-    /// Where its log ends.
+    /// The position of the candidate's last log entry.
     pub last: Position,
 }
 
-/// What a voter answers.
+/// The reply to a vote or pre-vote request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Vote {
-    /// The voter's term; in a granted pre-vote the term that was asked for.
+    /// The voter's term, or the requested term if a pre-vote is granted.
     pub term: Term,
-    /// Whether the candidate has its vote.
+    /// Whether the vote was granted.
     pub granted: bool,
 }
 
-/// What a leader sends to one follower.
+/// The arguments of an AppendEntries request.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Append<O = KvOp> {
     /// The leader's term.
     pub term: Term,
-    /// What stands before the entries in the leader's log.
+    /// The position of the entry that precedes `entries` in the leader's log.
     pub previous: Position,
-    /// The entries; none in a heartbeat.
+    /// The entries to append. Empty in a heartbeat.
     pub entries: Vec<Entry<O>>,
     /// The leader's commit index.
     pub commit: Index,
-    /// The leader's latest round of heartbeats.
+    /// The leader's latest heartbeat round.
     pub round: Round,
 }
 
-/// What a leader sends to a follower that lacks what was compacted. A snapshot here is small, so
-/// it goes as a whole, not in chunks as in figure 5.3.
+/// The arguments of an InstallSnapshot request. Snapshots are small here, so they are not split
+/// into chunks as in figure 5.3.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Install<S: Service = Store> {
     /// The leader's term.
     pub term: Term,
     /// The leader's snapshot.
     pub snapshot: Rc<Snapshot<S>>,
-    /// The leader's latest round of heartbeats.
+    /// The leader's latest heartbeat round.
     pub round: Round,
 }
 
-/// What a follower answers, to entries and snapshots alike.
+/// A follower's reply to AppendEntries or InstallSnapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Appended {
     /// The follower's term.
     pub term: Term,
-    /// The round of what it answers; zero if that is not of the follower's term.
+    /// The heartbeat round of the request, or zero if the request was from an earlier term.
     pub round: Round,
-    /// What it says.
+    /// Whether the request was accepted.
     pub outcome: Outcome,
 }
 
-/// What became of an AppendEntries or InstallSnapshot.
+/// The result of an AppendEntries or InstallSnapshot request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// The follower's log agrees with the leader's up to here, durably.
+    /// The follower's log durably matches the leader's up to `matched`.
     Accepted {
-        /// The last entry known to agree.
+        /// The highest index known to match.
         matched: Index,
     },
-    /// The follower's log does not have what stands before the entries.
+    /// The follower's log does not contain the entry that precedes the new entries.
     Rejected {
-        /// The index of what stands before them.
+        /// The index of the preceding entry in the rejected request.
         previous: Index,
-        /// What the follower has there.
+        /// A hint that tells the leader how far to backtrack.
         conflict: Conflict,
     },
-    /// The leader's term is over.
+    /// The request came from an earlier term.
     Outdated,
 }
 
 impl<S: Service> Message<S> {
-    /// What kind of message it is.
+    /// Returns the name of the message type.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -139,7 +139,7 @@ impl<S: Service> Message<S> {
 }
 
 impl<S: Service> fmt::Debug for Message<S> {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for traces and stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {
@@ -171,7 +171,7 @@ impl<S: Service> fmt::Debug for Message<S> {
     }
 }
 
-/// A change in words.
+/// Formats a membership change, such as `add n4`.
 pub(super) fn words(change: Change) -> String {
     match change {
         Change::Add(node) => format!("add {node}"),

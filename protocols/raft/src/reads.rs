@@ -1,8 +1,7 @@
-//! Linearizable reads without the log: ReadIndex and leases (§6.4).
+//! Linearizable reads that bypass the log, using ReadIndex or leases (§6.4).
 //!
-//! The invariant: a read is answered from a state that holds everything committed when the read
-//! arrived, shown by a majority that followed this leader after that, or that had promised not to
-//! vote yet.
+//! Invariant: a read reflects every entry that was committed when the read arrived. The leader
+//! ensures this with a later heartbeat round that a majority acknowledges, or with a lease.
 
 use super::config::{Bug, Reads};
 use super::leadership::Leadership;
@@ -13,14 +12,14 @@ use super::service::Service;
 use squall::prelude::*;
 use std::collections::VecDeque;
 
-/// The reads that a leader has not answered yet.
+/// The reads that a leader has not served yet.
 #[derive(Debug, Default)]
 pub(super) struct PendingReads<S: Service> {
-    /// The latest round of heartbeats.
+    /// The latest heartbeat round.
     pub(super) round: Round,
-    /// Reads that came before an entry of the leader's own term was committed.
+    /// Reads that arrived before the leader committed an entry in its own term.
     early: Vec<Asked<S>>,
-    /// Reads that wait for a round to be answered, in order.
+    /// Reads that are waiting for a majority to acknowledge their round, oldest first.
     waiting: VecDeque<Waiting<S>>,
 }
 
@@ -32,18 +31,18 @@ struct Waiting<S: Service> {
     asked: Asked<S>,
 }
 
-/// For how long a leader knows that no other was elected: while a majority that has heard it may
-/// not vote (§6.4.1).
+/// A leader's read lease. No other leader can be elected during the lease, because the majority
+/// that acknowledged a heartbeat will not vote (§6.4.1).
 #[derive(Debug, Default)]
 pub(super) struct Lease {
-    /// The rounds of heartbeats that no majority has answered yet, and when each began.
+    /// The heartbeat rounds that a majority has not acknowledged yet, with their start times.
     begun: VecDeque<(Round, LocalTime)>,
-    /// When the last round began that a majority has answered.
+    /// The start time of the latest round that a majority acknowledged.
     since: Option<LocalTime>,
 }
 
 impl Lease {
-    /// A majority has answered all rounds to `agreed`.
+    /// Extends the lease after a majority has acknowledged all rounds up to `confirmed`.
     fn renew(&mut self, agreed: Round) {
         while let Some((_, began)) = self.begun.pop_front_if(|(round, _)| *round <= agreed) {
             self.since = Some(began);
@@ -52,7 +51,7 @@ impl Lease {
 }
 
 impl<S: Service> Leadership<S> {
-    /// Sends clients elsewhere when the leader steps down: what they asked has taken no effect.
+    /// Redirects waiting clients when the leader steps down. Their requests have had no effect.
     pub(super) fn refer_clients(self, cx: &mut Cx<'_, S>, leader: Option<NodeId>) {
         let waiting = self.reads.waiting.into_iter().map(|waiting| waiting.asked);
         for Asked { client, request } in waiting.chain(self.reads.early).chain(self.batch) {
@@ -71,7 +70,7 @@ impl<S: Service> Replica<S> {
         self.begin_reads(cx);
     }
 
-    /// A round of heartbeats begins, from which a lease may come.
+    /// Starts a heartbeat round that renews the lease once a majority acknowledges it.
     pub(super) fn begin_lease(&mut self, cx: &mut Cx<'_, S>) {
         let Role::Leader(lead) = &mut self.role else { return };
         if self.config.reads == Reads::Lease {
@@ -80,8 +79,8 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Whether it knows by its clock that no other leads. The followers that it counts on wait by
-    /// clocks that may be as fast as its own is slow.
+    /// Returns true if the lease is still valid. The lease assumes the worst drift: a slow clock on
+    /// the leader and fast clocks on the followers.
     fn holds_lease(&mut self, now: LocalTime) -> bool {
         const WHOLE: u64 = 1_000_000;
         let drift = match self.config.bug {
@@ -96,9 +95,8 @@ impl<S: Service> Replica<S> {
         lead.lease.since.is_some_and(|since| now.since(since) < span)
     }
 
-    /// Notes the commit index for the reads that have come and starts a round of heartbeats for
-    /// them, once the commit index is known to be no older than they are. With a lease they need
-    /// no round.
+    /// Assigns the commit index to newly arrived reads and starts a heartbeat round for them. This
+    /// requires a committed entry in the current term. With a valid lease, no round is needed.
     pub(super) fn begin_reads(&mut self, cx: &mut Cx<'_, S>) {
         let own = self.log().term(self.commit) == Some(self.term());
         let ready = own || self.has(Bug::ReadIndexBeforeOwnCommit);
@@ -123,7 +121,7 @@ impl<S: Service> Replica<S> {
         self.serve_reads(cx);
     }
 
-    /// Answers the reads whose round a majority has answered.
+    /// Serves the reads whose heartbeat round a majority has acknowledged.
     pub(super) fn serve_reads(&mut self, cx: &mut Cx<'_, S>) {
         let (majority, applied) = (self.majority(), self.applied);
         let Role::Leader(lead) = &mut self.role else { return };

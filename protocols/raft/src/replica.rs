@@ -1,8 +1,8 @@
-//! One server: what it remembers, and which message or timer goes where.
+//! The state of a Raft server, and the dispatch of its messages and timers.
 //!
-//! The invariant: a handler ends with nothing unflushed but what is on its way, so a server at rest
-//! has on disk what it has said; commit and applied index are volatile and only grow between two
-//! boots.
+//! Invariant: every handler ends by flushing its writes or starting to, so everything that a server
+//! has acknowledged is on disk. The commit and applied indices are volatile, and decrease only on
+//! restart.
 
 use super::config::{Bug, Config, Reads};
 use super::election::Votes;
@@ -21,28 +21,29 @@ use std::fmt;
 
 pub(super) type Cx<'a, S> = Context<'a, Replica<S>>;
 
-/// How long it takes to apply what the storm slows down.
+/// The time that applying entries takes when the `apply-slowly` fault point fires.
 const SLOWLY: Span = Span::millis(20);
 
-/// A server.
+/// A Raft server.
 #[derive(Debug)]
 pub struct Replica<S: Service = Store> {
     pub(super) id: NodeId,
     pub(super) config: Config,
     pub(super) storage: Storage<S>,
     pub(super) role: Role<S>,
-    /// Who leads the present term, as far as known.
+    /// The leader of the current term, if known.
     pub(super) leader: Option<NodeId>,
-    /// When it last heard from a leader of its term; at boot it may just have done so.
+    /// The time of the last message from a leader. Initialised to the boot time, because a message
+    /// may have arrived just before a restart.
     pub(super) heard: LocalTime,
-    /// What it has to tell its leader once its log is durable.
+    /// The acknowledgement to send to the leader once the log is durable.
     pub(super) owed: Option<Owed>,
     pub(super) commit: Index,
     pub(super) applied: Index,
     pub(super) machine: Machine<S>,
 }
 
-/// What a server is in its term.
+/// A server's role in the current term.
 #[derive(Debug)]
 pub(super) enum Role<S: Service> {
     Follower,
@@ -54,17 +55,17 @@ pub(super) enum Role<S: Service> {
 /// A server's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A follower or candidate campaigns.
+    /// The election timeout of a follower or candidate.
     Election,
-    /// A leader speaks to its followers.
+    /// Triggers the leader's next heartbeat.
     Heartbeat,
-    /// A leader asks itself whether it still hears a majority.
+    /// Triggers the leader's check that a majority is still reachable.
     Quorum,
-    /// A server takes a snapshot.
+    /// Triggers a snapshot.
     Compact,
 }
 
-/// A client's request, and where its answer goes.
+/// A request, and the client to reply to.
 #[derive(Debug)]
 pub(super) struct Asked<S: Service> {
     pub(super) client: NodeId,
@@ -72,7 +73,7 @@ pub(super) struct Asked<S: Service> {
 }
 
 impl<S: Service> Replica<S> {
-    /// A server that boots, in a cluster that has nodes of no other kind.
+    /// Creates a server for a cluster in which all nodes are Raft servers.
     #[must_use]
     pub fn new(config: &Config, boot: &Boot) -> Replica<S> {
         let mut founders: Vec<NodeId> = boot.peers().collect();
@@ -83,14 +84,14 @@ impl<S: Service> Replica<S> {
         Replica::among(founders, config, boot)
     }
 
-    /// A server that boots, where these servers have founded the cluster.
+    /// Creates a server for a cluster with the given initial members.
     #[must_use]
     pub fn among(founders: Vec<NodeId>, config: &Config, boot: &Boot) -> Replica<S> {
         let fresh = Replica::of(config, boot.id, founders);
         Replica { storage: fresh.storage.of(boot), ..fresh }
     }
 
-    /// A server without peers, for tests of who looks at it.
+    /// Creates a server without peers, for testing monitors.
     #[cfg(test)]
     pub(super) fn alone(id: NodeId) -> Replica<S> {
         Replica::of(&Config::default(), id, vec![id])
@@ -111,60 +112,60 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Its term.
+    /// Returns the current term.
     #[must_use]
     pub fn term(&self) -> Term {
         self.storage.term()
     }
 
-    /// Whether it leads its term.
+    /// Returns true if this server is the leader of its current term.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// Who leads its term, as far as it knows.
+    /// Returns the leader of the current term, if known.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.leader
     }
 
-    /// The replicated service, as far as this server has applied.
+    /// Returns the replicated service, with the entries applied so far.
     #[must_use]
     pub fn service(&self) -> &S {
         &self.machine.service
     }
 
-    /// Its log.
+    /// Returns the log.
     pub fn log(&self) -> &Log<S::Operation> {
         self.storage.log()
     }
 
-    /// The last entry that it knows to be committed.
+    /// Returns the commit index.
     #[must_use]
     pub fn commit(&self) -> Index {
         self.commit
     }
 
-    /// The last entry that it has applied.
+    /// Returns the index of the last applied entry.
     #[must_use]
     pub fn applied(&self) -> Index {
         self.applied
     }
 
-    /// Who is in the cluster, by what it knows to be committed.
+    /// Returns the members according to the committed entries.
     #[must_use]
     pub fn members(&self) -> Vec<NodeId> {
         self.storage.configuration().at(self.commit).into_owned()
     }
 
-    /// Who is in the cluster by its log, committed or not.
+    /// Returns the members according to the whole log, including uncommitted entries.
     #[must_use]
     pub fn latest_members(&self) -> &[NodeId] {
         self.storage.configuration().members()
     }
 
-    /// A hash of the applied state.
+    /// Returns a hash of the applied state.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.machine.fingerprint()
@@ -174,7 +175,7 @@ impl<S: Service> Replica<S> {
         self.config.bug == bug
     }
 
-    /// How many servers are a majority.
+    /// Returns the number of servers that form a majority.
     pub(super) fn majority(&self) -> usize {
         self.storage.configuration().majority()
     }
@@ -196,7 +197,7 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Applies what is committed and durable here, and tells the clients who wait for it.
+    /// Applies the entries that are committed and locally durable, and replies to waiting clients.
     #[inline]
     pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S>) {
         let until = self.commit.min(self.storage.durable());
@@ -331,7 +332,7 @@ impl<S: Service> Node for Replica<S> {
     }
 }
 
-/// Servers by name, `n1 n3`, or `none`.
+/// Displays a list of servers as `n1 n3`, or as `none` if it is empty.
 struct Names<'a>(&'a [NodeId]);
 
 impl fmt::Display for Names<'_> {

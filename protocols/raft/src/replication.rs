@@ -1,8 +1,9 @@
-//! Replication as the leader does it: proposals, what each follower has, and commitment (§3.5,
-//! §3.6.2), with a snapshot where the log is gone (§5).
+//! The leader side of log replication: proposals, follower progress, commitment (§3.5, §3.6.2) and
+//! sending snapshots (§5).
 //!
-//! The invariant: a leader never removes an entry of its log, and commits only up to an entry of
-//! its own term that a majority has made durable, itself counted only after its own flush.
+//! Invariant: a leader never removes its own entries, and advances the commit index only to an
+//! entry of its own term that is durable on a majority. The leader counts itself only after its own
+//! flush.
 
 use super::config::Bug;
 use super::leadership::{Progress, Proposal};
@@ -14,7 +15,7 @@ use super::service::Service;
 use squall::prelude::*;
 
 impl<S: Service> Replica<S> {
-    /// Takes a client's command into the log, at once or after the write that is under way.
+    /// Appends a client's command to the log, or queues it if a log write is in progress.
     pub(super) fn propose(&mut self, cx: &mut Cx<'_, S>, asked: Asked<S>) {
         let Role::Leader(lead) = &mut self.role else { return };
         lead.batch.push_back(asked);
@@ -23,7 +24,7 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Takes the commands that have come into the log and sends them on.
+    /// Appends the queued commands to the log and replicates them.
     fn write_batch(&mut self, cx: &mut Cx<'_, S>) {
         let Role::Leader(lead) = &mut self.role else { return };
         if lead.batch.is_empty() {
@@ -38,7 +39,7 @@ impl<S: Service> Replica<S> {
         self.flush_own(cx);
     }
 
-    /// Sends what is new to the followers that are known to have what comes before.
+    /// Sends new entries to all followers that are not being probed.
     pub(super) fn send_entries(&mut self, cx: &mut Cx<'_, S>) {
         for place in 0..self.followers() {
             if self.follower(place).is_some_and(|follower| !follower.probing) {
@@ -47,8 +48,8 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Makes a client's command an entry, and is done with it when it is applied. A leader that
-    /// steps down says nothing of it: it may still be committed.
+    /// Appends a client's command and tracks it until it is applied. A leader that steps down does
+    /// not reply, because the entry may still be committed.
     fn append_command(&mut self, cx: &mut Cx<'_, S>, asked: Asked<S>) {
         let command = Command::Operate {
             session: asked.request.process,
@@ -61,13 +62,13 @@ impl<S: Service> Replica<S> {
         lead.proposals.push_back(Proposal { index, asked, since: cx.now() });
     }
 
-    /// Makes the leader's own log durable; only then does the leader count itself.
+    /// Flushes the leader's log. The leader counts towards a majority only for durable entries.
     pub(super) fn flush_own(&mut self, cx: &mut Cx<'_, S>) {
         self.storage.flush(cx);
         self.advance_commit(cx);
     }
 
-    /// A write of the leader's own log is complete, and the next may begin.
+    /// Advances the commit index and starts the next batch after a log write completes.
     pub(super) fn on_own_written(&mut self, cx: &mut Cx<'_, S>) {
         self.advance_commit(cx);
         self.write_batch(cx);
@@ -88,14 +89,14 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Shows all followers the present round, and nothing more.
+    /// Sends an empty AppendEntries with the current heartbeat round to every follower.
     pub(super) fn send_round(&mut self, cx: &mut Cx<'_, S>) {
         for place in 0..self.followers() {
             self.send_append(cx, place, 0);
         }
     }
 
-    /// Sends a follower what it lacks, as far as known and at most `limit` entries.
+    /// Sends a follower up to `limit` entries, starting at its next index.
     pub(super) fn send_append(&mut self, cx: &mut Cx<'_, S>, place: usize, limit: u64) {
         let (term, commit, base) = (self.term(), self.commit, self.log().base().index);
         let Role::Leader(lead) = &mut self.role else { return };
@@ -120,8 +121,8 @@ impl<S: Service> Replica<S> {
         cx.send(follower.id, Message::AppendEntries(append));
     }
 
-    /// Sends a follower the snapshot, and guesses that it will take it: if not, it will reject
-    /// what comes after, and be sent the snapshot again.
+    /// Sends the snapshot and optimistically advances the follower's next index. If the follower
+    /// does not install it, the next append is rejected and the snapshot is resent.
     fn send_snapshot(&mut self, cx: &mut Cx<'_, S>, place: usize) {
         let (term, snapshot) = (self.term(), self.storage.snapshot().clone());
         let Role::Leader(lead) = &mut self.role else { return };
@@ -179,8 +180,8 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Commits what a majority has, if that ends in the leader's own term: an entry of an earlier
-    /// term is committed by what follows it, never by its own replicas (§3.6.2, figure 3.7).
+    /// Advances the commit index to the highest index on a majority, if that entry is from the
+    /// current term. Entries from earlier terms are only committed indirectly (§3.6.2, figure 3.7).
     fn advance_commit(&mut self, cx: &mut Cx<'_, S>) {
         let (majority, durable) = (self.majority(), self.storage.durable());
         let Role::Leader(lead) = &mut self.role else { return };
@@ -191,14 +192,14 @@ impl<S: Service> Replica<S> {
         let own = self.log().term(agreed) == Some(self.term());
         if own || self.has(Bug::CommitPriorTerm) {
             self.commit = agreed;
-            cx.note(format_args!("commits to {:?}", self.log().position(agreed)));
+            cx.note(format_args!("commits up to {:?}", self.log().position(agreed)));
             self.apply_committed(cx);
             self.begin_reads(cx);
             self.finish_change(cx);
         }
     }
 
-    /// Tells the client whose command was applied, if it asked here.
+    /// Replies to the client if this server proposed the applied entry.
     pub(super) fn answer_proposal(
         &mut self,
         cx: &mut Cx<'_, S>,

@@ -1,4 +1,4 @@
-//! A server as a part of a larger node: whichever server is asked, the leader answers.
+//! A Raft server that is embedded in a larger node and forwards requests to the leader.
 
 use super::config::Config;
 use super::message::Message;
@@ -7,21 +7,22 @@ use super::service::Service;
 use squall::prelude::*;
 use std::ops::Deref;
 
-/// A node that has a [`Server`] of the service `S`, and how it wraps what that says.
+/// A node that embeds a [`Server`] for the service `S`. The constants wrap Raft's messages and
+/// timers in the node's own types.
 pub trait Host<S: Service>: Node {
-    /// Somebody asks.
+    /// Wraps a client request.
     const ASK: fn(RequestOf<S::Operation>) -> Self::Message;
-    /// Somebody is told.
+    /// Wraps a reply to a client.
     const TELL: fn(ReplyOf<S::Answer>) -> Self::Message;
-    /// A server hands a question on to the leader, which answers whoever has asked.
+    /// Wraps a request that is forwarded to the leader, which replies directly to the caller.
     const FORWARD: fn(NodeId, RequestOf<S::Operation>) -> Self::Message;
-    /// Between the servers.
+    /// Wraps a message between Raft servers.
     const RAFT: fn(Box<Message<S>>) -> Self::Message;
-    /// A timer of the consensus.
+    /// Wraps a Raft timer.
     const TIMER: fn(Timer) -> Self::Timer;
 }
 
-/// A [`Replica`], and the questions that wait until somebody leads. It can be read like the
+/// A [`Replica`] with a queue of requests that are waiting for a leader. Dereferences to the
 /// replica.
 #[derive(Debug)]
 pub struct Server<S: Service> {
@@ -30,15 +31,15 @@ pub struct Server<S: Service> {
 }
 
 impl<S: Service> Server<S> {
-    /// A server that boots, where these servers have founded the cluster.
+    /// Creates a server for a cluster with the given initial members.
     #[must_use]
     pub fn among(founders: &[NodeId], config: &Config, boot: &Boot) -> Server<S> {
         let replica = Replica::among(founders.to_vec(), config, boot);
         Server { replica, waiting: Vec::new() }
     }
 
-    /// The same server, which shortens its log only when it can drop `keep_entries` at once.
-    /// For services that take snapshots much more often than that.
+    /// Makes the server compact its log only when it can drop `keep_entries` entries at a time.
+    /// This suits services that take snapshots much more often than that.
     #[must_use]
     pub fn dropping_in_batches(mut self) -> Server<S> {
         self.replica.storage.drops_in_batches = true;
@@ -54,8 +55,8 @@ impl<S: Service> Server<S> {
         cx.part(wrap::<S, H>, H::TIMER, |cx| handle(replica, cx));
     }
 
-    /// Hands a question on to the leader, or keeps it until there is one. Returns it if this server
-    /// leads.
+    /// Forwards a request to the leader, or queues it if no leader is known. Returns the request if
+    /// this server is the leader.
     pub fn route<H: Host<S>>(
         &mut self,
         cx: &mut Context<'_, H>,
@@ -70,8 +71,8 @@ impl<S: Service> Server<S> {
         None
     }
 
-    /// The questions that have waited for a leader, with who has asked, once there is one: they are
-    /// to be routed again.
+    /// Removes and returns the queued requests and their callers, if a leader is known. Pass each
+    /// of them to `route` again.
     #[must_use]
     pub fn take_waiting(&mut self) -> Vec<(NodeId, RequestOf<S::Operation>)> {
         match self.replica.leader() {
@@ -80,7 +81,7 @@ impl<S: Service> Server<S> {
         }
     }
 
-    /// Has an operation carried out, whose answer goes to `caller`.
+    /// Submits a request to the replica, which sends the reply to `caller`.
     pub fn serve<H: Host<S>>(
         &mut self,
         cx: &mut Context<'_, H>,
@@ -90,12 +91,12 @@ impl<S: Service> Server<S> {
         self.part(cx, |replica, cx| replica.on_message(cx, caller, Message::Request(request)));
     }
 
-    /// The node has booted.
+    /// Starts the replica when the node boots.
     pub fn on_start<H: Host<S>>(&mut self, cx: &mut Context<'_, H>) {
         self.part(cx, |replica, cx| replica.on_start(cx));
     }
 
-    /// Another server speaks.
+    /// Handles a message from another Raft server.
     pub fn on_message<H: Host<S>>(
         &mut self,
         cx: &mut Context<'_, H>,
@@ -105,12 +106,12 @@ impl<S: Service> Server<S> {
         self.part(cx, |replica, cx| replica.on_message(cx, from, message));
     }
 
-    /// A timer of the consensus has fired.
+    /// Handles a Raft timer.
     pub fn on_timer<H: Host<S>>(&mut self, cx: &mut Context<'_, H>, timer: Timer) {
         self.part(cx, |replica, cx| replica.on_timer(cx, timer));
     }
 
-    /// A sync is complete.
+    /// Handles the completion of a disk sync.
     pub fn on_disk<H: Host<S>>(
         &mut self,
         cx: &mut Context<'_, H>,
@@ -129,7 +130,8 @@ impl<S: Service> Deref for Server<S> {
     }
 }
 
-/// The requests and answers of the consensus are those of the whole protocol.
+/// Converts a Raft message to the host's message type. Client requests and replies map to the
+/// host's own variants.
 fn wrap<S: Service, H: Host<S>>(message: Message<S>) -> H::Message {
     match message {
         Message::Request(request) => H::ASK(request),

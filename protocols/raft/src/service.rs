@@ -1,39 +1,39 @@
-//! What Raft replicates: any state machine that is a function of the operations applied to it.
+//! The interface for deterministic state machines that Raft replicates.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
 
-/// A replicated service: its state, and what may be asked of it.
+/// A deterministic state machine that Raft replicates.
 ///
-/// A [`Replica`](crate::Replica) of it takes requests as that of [`Store`](crate::Store) does. To
-/// add what is not replicated, such as timers of the leader, make a [`Server`](crate::Server) a
-/// part of a larger node, and look after each of its handlers at what has changed in
-/// [`Replica::service`](crate::Replica::service).
+/// A [`Replica`](crate::Replica) handles requests for any service in the same way as for
+/// [`Store`](crate::Store). To add unreplicated behaviour, such as timers on the leader, embed a
+/// [`Server`](crate::Server) in a larger node and check
+/// [`Replica::service`](crate::Replica::service) for changes after each handler.
 pub trait Service:
     Clone + Debug + Default + Eq + Hash + Serialize + DeserializeOwned + 'static
 {
-    /// What is asked, and what an entry of the log says.
+    /// The operation type, used in requests and log entries.
     type Operation: Clone + Debug + Display + Eq + Hash + Serialize + DeserializeOwned + 'static;
-    /// What is answered.
+    /// The result of an operation.
     type Answer: Clone + Debug + Display + Eq + Hash + Serialize + DeserializeOwned + 'static;
 
-    /// Whether an operation leaves every state as it is, so that it needs no entry.
+    /// Returns true if the operation never changes the state, and so needs no log entry.
     fn is_read(operation: &Self::Operation) -> bool;
 
-    /// The answer to an operation that only reads.
+    /// Executes a read-only operation.
     fn read(&self, operation: &Self::Operation) -> Self::Answer;
 
-    /// Carries out an operation that is committed.
+    /// Applies a committed operation.
     fn apply(&mut self, operation: &Self::Operation) -> Self::Answer;
 }
 
-/// Two lists in one: what a protocol declares of its own, after what a replica that is a part of
-/// its nodes needs of [`Raft`](crate::Raft), such as its marks and measures.
+/// Concatenates two slices at compile time. A protocol that embeds a replica uses this to combine
+/// its own marks and measures with those of [`Raft`](crate::Raft).
 ///
 /// # Panics
-/// If the two together are not `N` long.
+/// Panics if the combined length is not `N`.
 #[must_use]
 pub const fn joined<T: Copy, const N: usize>(one: &[T], other: &[T]) -> [T; N] {
     assert!(one.len() + other.len() == N);

@@ -1,19 +1,20 @@
-//! Client sessions: the number and answer of each client's last command (§6.3).
+//! Client sessions, which store the sequence number and result of each client's last command
+//! (§6.3).
 //!
-//! The invariant: the numbers of a session only grow, so a command that comes again is known by
-//! its number. Sessions are part of the replicated state; they never expire here.
+//! Sequence numbers only increase, so they identify duplicate commands. Sessions are part of the
+//! replicated state, and never expire in this implementation.
 
 use super::table::Table;
 use squall::prelude::*;
 
-/// Whether a session has had a command.
+/// Whether a session has already executed a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Seen<A> {
-    /// It is new.
+    /// The command has not been executed.
     Now,
-    /// It was the last one, and had this answer.
+    /// The command is the session's latest. Contains the cached result.
     Before(A),
-    /// Its client has gone on: nobody waits for it, and it must not take effect any more.
+    /// The client has since sent a later command, so this command must not take effect.
     Passed,
 }
 
@@ -24,12 +25,10 @@ pub(super) struct Sessions<A> {
 }
 
 impl<A: Clone> Sessions<A> {
-    /// No sessions yet.
     pub(super) fn none() -> Sessions<A> {
         Sessions { last: Table::default() }
     }
 
-    /// Whether the session has had its command of this number.
     pub(super) fn seen(&self, session: Process, number: u64) -> Seen<A> {
         match self.last.get(&session) {
             Some((last, answer)) if *last == number => Seen::Before(answer.clone()),
@@ -38,7 +37,7 @@ impl<A: Clone> Sessions<A> {
         }
     }
 
-    /// Notes the last command of a session.
+    /// Records the latest command of a session and its result.
     pub(super) fn remember(&mut self, session: Process, number: u64, answer: A) {
         self.last.insert(session, (number, answer));
     }

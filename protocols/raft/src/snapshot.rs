@@ -1,6 +1,6 @@
-//! Snapshots: the state machine as it was after some entry, in place of the log up to there (§5).
+//! Snapshots of the state machine, which replace a prefix of the log (§5).
 //!
-//! The invariant: a snapshot holds committed entries alone, and all that they left behind.
+//! Invariant: a snapshot contains the complete effects of a committed prefix of the log.
 
 use super::log::Position;
 use super::machine::Machine;
@@ -11,20 +11,20 @@ use serde::{Deserialize, Serialize};
 use squall::prelude::{NodeId, Span};
 use std::rc::Rc;
 
-/// What a snapshot holds: the replicated state, sessions included, and where it stands (§5.1).
+/// A snapshot of the replicated state, including the client sessions (§5.1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Snapshot<S: Service = Store> {
-    /// The last entry that it holds.
+    /// The position of the last entry that the snapshot includes.
     pub last: Position,
     pub(super) machine: Machine<S>,
-    /// The members of the cluster there (§5.1).
+    /// The cluster members as of `last` (§5.1).
     pub(super) members: Vec<NodeId>,
 }
 
 impl<S: Service> Replica<S> {
-    /// Asks for a snapshot once enough was applied since the last (§5.1.2). It is taken by a step
-    /// of its own, as a real server would take it beside its other work.
+    /// Schedules a snapshot once enough entries have been applied since the last one (§5.1.2). The
+    /// snapshot runs in a separate handler, as a real server would take it in the background.
     pub(super) fn watch_log(&self, cx: &mut Cx<'_, S>) {
         let held = self.storage.snapshot().last.index.count();
         if self.applied().count() - held >= self.config.snapshot_every.get() {
@@ -32,7 +32,7 @@ impl<S: Service> Replica<S> {
         }
     }
 
-    /// Takes a snapshot of what is applied, and drops the beginning of the log.
+    /// Takes a snapshot of the applied state and compacts the log.
     pub(super) fn take_snapshot(&mut self, cx: &mut Cx<'_, S>) {
         if self.applied() <= self.storage.snapshot().last.index {
             return;
@@ -41,18 +41,19 @@ impl<S: Service> Replica<S> {
         let members = self.storage.configuration().at(last.index).into_owned();
         let snapshot = Snapshot { last, machine: self.machine.clone(), members };
         cx.mark("snapshot-taken");
-        cx.note(format_args!("takes a snapshot of its log to {last:?}"));
+        cx.note(format_args!("takes a snapshot up to {last:?}"));
         self.storage.compact(cx, Rc::new(snapshot));
     }
 
-    /// Takes its state from a snapshot that goes further than its own.
+    /// Replaces the state with a more recent snapshot.
     pub(super) fn install(&mut self, snapshot: &Snapshot<S>) {
         self.machine = snapshot.machine.clone();
         let Position { index, .. } = snapshot.last;
         (self.commit, self.applied) = (index, index);
     }
 
-    /// Takes its state from disk at boot: from the snapshot, or from what was kept later.
+    /// Restores the state at boot from the snapshot, or from the persisted applied state if that is
+    /// newer.
     pub(super) fn restore(&mut self, cx: &mut Cx<'_, S>) {
         let snapshot = self.storage.snapshot().clone();
         self.install(&snapshot);

@@ -1,8 +1,8 @@
-//! What a node keeps on disk: its term, its vote, its log (§3.8), and the snapshot before it (§5).
+//! A server's persistent state: term, vote, log (§3.8) and snapshot (§5).
 //!
-//! The invariant: memory and disk agree. What is on disk is durable after [`Storage::flush`], or
-//! when [`Storage::durable`] says so, and nothing that depends on it may be sent before. The log
-//! drops entries only once a snapshot that holds them is durable.
+//! Every change is made both in memory and on disk. A change is durable after [`Storage::flush`],
+//! or once [`Storage::durable_index`] covers it; messages that depend on it must wait until then.
+//! The log is compacted only after the snapshot is durable.
 
 use super::config::{Applied, Bug, Config, LogWrites};
 use super::log::{Command, Entry, Index, Log, Position, Term};
@@ -17,68 +17,66 @@ use std::borrow::Borrow;
 use std::fmt::Display;
 use std::rc::Rc;
 
-/// The file of the log.
 const LOG: &str = "log";
-/// The file of the snapshot.
 const SNAPSHOT: &str = "snapshot";
-/// The file of term and vote.
+/// The file that stores the term and vote.
 const VOTE: &str = "vote";
-/// The file of the applied state.
+/// The file that stores the applied state.
 const STATE: &str = "state";
 
-/// Term and vote: what no restart may forget.
+/// The term and vote, which must survive a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct HardState {
     term: Term,
     vote: Option<NodeId>,
 }
 
-/// What the file of the log consists of.
+/// A record in the log file.
 #[derive(Serialize, Deserialize)]
 enum Record<O> {
-    /// The log begins behind this entry: the first record of a compacted log, and no other.
+    /// The position of the last compacted entry. Appears only as the first record of the file.
     Base(Position),
-    /// The next entry.
+    /// A log entry.
     Entry(Entry<O>),
 }
 
-/// Term, vote, snapshot and log, in memory and on disk.
+/// The term, vote, snapshot and log, stored on disk and cached in memory.
 #[derive(Debug)]
 pub(super) struct Storage<S: Service = Store> {
     hard: HardState,
     snapshot: Rc<Snapshot<S>>,
     log: Log<S::Operation>,
     configuration: Configuration,
-    /// Whether term or vote were written and not flushed.
+    /// Whether the term or vote has unflushed changes.
     hard_dirty: bool,
-    /// Whether the log was written and not flushed.
+    /// Whether the log has unflushed changes.
     log_dirty: bool,
-    /// The last entry that is durable with all before it.
+    /// The index up to which the log is durable.
     durable: Index,
-    /// The write of the log that is in progress.
+    /// The log sync in progress, if any.
     writing: Option<Writing>,
     log_writes: LogWrites,
-    /// How many entries before the snapshot stay in the log.
+    /// The number of entries to retain before the snapshot.
     keep_entries: u64,
-    /// Whether a snapshot leaves the log alone until `keep_entries` entries can be dropped at once.
+    /// Whether compaction is deferred until `keep_entries` entries can be dropped at a time.
     pub(super) drops_in_batches: bool,
     applied: Applied,
     bug: Bug,
-    /// Whether the server has lost its disk, and with it what it had voted for and acknowledged.
+    /// Whether the server has lost its disk, including its vote and acknowledged entries.
     disk_lost: bool,
 }
 
-/// A write of the log that is in progress.
+/// A log sync in progress.
 #[derive(Clone, Copy, Debug)]
 struct Writing {
     ticket: Ticket,
-    /// The last entry that it makes durable.
+    /// The last index that the sync makes durable.
     last: Index,
     since: LocalTime,
 }
 
 impl<S: Service> Storage<S> {
-    /// Nothing, before the disk is read.
+    /// Creates empty storage. Call `load` to read the disk.
     pub(super) fn new(config: &Config, founders: Vec<NodeId>) -> Storage<S> {
         let configuration = Configuration::new(founders.clone());
         let snapshot = Snapshot { members: founders, ..Snapshot::default() };
@@ -100,16 +98,16 @@ impl<S: Service> Storage<S> {
         }
     }
 
-    /// The storage of a server that boots.
+    /// Records whether the disk was lost before this boot.
     pub(super) fn of(self, boot: &Boot) -> Storage<S> {
         Storage { disk_lost: boot.disk_lost, ..self }
     }
 
-    /// Reads what the disk has. A log that survived a crash may be ahead of the term beside it:
-    /// the node has heard of that term, and has not voted in it. It may be behind the snapshot
-    /// beside it as well, if the crash came before it gave up what that holds.
+    /// Loads the state from disk. After a crash, the log may have a higher term than the hard
+    /// state, in which case the server has not voted in that term. The log may also still contain
+    /// entries that the snapshot covers.
     ///
-    /// A server whose disk was lost ends its process: it may have promised what it does not know.
+    /// A server that lost its disk halts, because it may have forgotten votes and acknowledgements.
     pub(super) fn load(&mut self, cx: &mut Context<'_, impl Node>) {
         if self.disk_lost && self.bug != Bug::RejoinsWithEmptyDisk {
             cx.halt("it has lost its disk: another server has to take its place");
@@ -155,7 +153,7 @@ impl<S: Service> Storage<S> {
         &self.log
     }
 
-    /// Who is in the cluster by the log.
+    /// Returns the cluster membership according to the log.
     pub(super) fn configuration(&self) -> &Configuration {
         &self.configuration
     }
@@ -164,22 +162,22 @@ impl<S: Service> Storage<S> {
         &self.snapshot
     }
 
-    /// The last entry that is durable with all before it.
+    /// Returns the index up to which the log is durable.
     pub(super) fn durable(&self) -> Index {
         self.durable
     }
 
-    /// Whether a write of the log is in progress.
+    /// Returns true if a log sync is in progress.
     pub(super) fn is_writing(&self) -> bool {
         self.writing.is_some()
     }
 
-    /// Since when it is.
+    /// Returns the start time of the log sync in progress.
     pub(super) fn writing_since(&self) -> Option<LocalTime> {
         self.writing.map(|writing| writing.since)
     }
 
-    /// Enters a later term, with a vote in it or none yet.
+    /// Advances to a higher term, optionally with a vote in that term.
     pub(super) fn enter(
         &mut self,
         cx: &mut Context<'_, impl Node>,
@@ -190,7 +188,7 @@ impl<S: Service> Storage<S> {
         self.set(cx, HardState { term, vote });
     }
 
-    /// Votes in the present term.
+    /// Records a vote in the current term.
     pub(super) fn cast(&mut self, cx: &mut Context<'_, impl Node>, vote: NodeId) {
         if self.hard.vote != Some(vote) {
             self.set(cx, HardState { vote: Some(vote), ..self.hard });
@@ -206,7 +204,6 @@ impl<S: Service> Storage<S> {
         self.hard_dirty = true;
     }
 
-    /// Adds an entry at the end of the log.
     pub(super) fn append(&mut self, cx: &mut Context<'_, impl Node>, entry: Entry<S::Operation>) {
         cx.disk().log(LOG).append(&Record::Entry(entry.clone()));
         if let Command::Change(change) = entry.command {
@@ -216,7 +213,7 @@ impl<S: Service> Storage<S> {
         self.log_dirty = true;
     }
 
-    /// Removes all entries from `first` on.
+    /// Removes the entry at `first` and all later entries.
     pub(super) fn cut(&mut self, cx: &mut Context<'_, impl Node>, first: Index) {
         let base = self.log.base().index;
         let entries = first.previous().count() - base.count();
@@ -231,8 +228,7 @@ impl<S: Service> Storage<S> {
         }
     }
 
-    /// Makes a snapshot durable, drops what it replaces from the log, and blocks until both are
-    /// done.
+    /// Persists a snapshot and compacts the log. Blocks until both are durable.
     pub(super) fn compact(&mut self, cx: &mut Context<'_, impl Node>, snapshot: Rc<Snapshot<S>>) {
         self.save(cx, snapshot);
         let dropped = self.drop_beginning();
@@ -244,14 +240,16 @@ impl<S: Service> Storage<S> {
         }
     }
 
-    /// Drops from the log in memory what the snapshot holds, but for the last `keep_entries`; or
-    /// everything, if the log lacks the snapshot's last entry. Returns whether that was anything.
+    /// Drops the in-memory entries that the snapshot covers, except for the last `keep_entries`.
+    /// Drops all entries if the log lacks the snapshot's last entry. Returns true if the log
+    /// changed.
     fn drop_beginning(&mut self) -> bool {
         let (last, base) = (self.snapshot.last, self.log.base());
         let mut to = last;
         if self.log.term(last.index) == Some(last.term) {
             let first_kept = last.index.count().saturating_sub(self.keep_entries);
-            // Dropping rewrites all that is kept, so small drops cost far more than the appends.
+            // Compaction rewrites all retained entries, so frequent small compactions cost far more
+            // than the appends.
             if self.drops_in_batches && first_kept < base.index.count() + self.keep_entries {
                 return false;
             }
@@ -263,15 +261,15 @@ impl<S: Service> Storage<S> {
         to != base
     }
 
-    /// Makes a snapshot durable, and leaves the log as it is.
+    /// Persists a snapshot without compacting the log.
     pub(super) fn save(&mut self, cx: &mut Context<'_, impl Node>, snapshot: Rc<Snapshot<S>>) {
         replace::<Snapshot<S>>(cx, (SNAPSHOT, "snapshot.new"), [&*snapshot]);
         self.sync(cx);
         self.snapshot = snapshot;
     }
 
-    /// Keeps the applied state, in one write with its index. It need not be durable: the log can
-    /// do it again.
+    /// Writes the applied state atomically with its index. No sync is needed, because the log can
+    /// be replayed.
     pub(super) fn keep(
         &mut self,
         cx: &mut Context<'_, impl Node>,
@@ -288,7 +286,7 @@ impl<S: Service> Storage<S> {
         }
     }
 
-    /// The applied state that the disk has kept.
+    /// Reads the applied state and its index from disk.
     pub(super) fn kept(&self, cx: &mut Context<'_, impl Node>) -> Option<(Index, Machine<S>)> {
         match self.applied {
             Applied::Memory => None,
@@ -299,7 +297,7 @@ impl<S: Service> Storage<S> {
         }
     }
 
-    /// Writes the whole log anew.
+    /// Rewrites the whole log file.
     fn rewrite(&mut self, cx: &mut Context<'_, impl Node>) {
         let base = self.log.base();
         let entries = self.log.from(Index::ZERO, u64::MAX).iter();
@@ -309,8 +307,8 @@ impl<S: Service> Storage<S> {
         self.log_dirty = true;
     }
 
-    /// Makes everything durable, and blocks until it is; or only begins to, if nothing but the log
-    /// has changed and its writes are not waited for.
+    /// Syncs all changes to disk. Blocks, unless only the log has changed and log writes are
+    /// asynchronous.
     #[inline]
     pub(super) fn flush(&mut self, cx: &mut Context<'_, impl Node>) {
         let waits = self.log_dirty && self.log_writes == LogWrites::Blocking;
@@ -335,8 +333,8 @@ impl<S: Service> Storage<S> {
         self.durable = self.log.last().index;
     }
 
-    /// A write of the log is complete. One that failed may have lost anything, so the process ends
-    /// and starts again from what is durable, as etcd does (`Fatal` in its write-ahead log).
+    /// Handles the completion of a log sync. A failed sync may have lost any data, so the process
+    /// exits and recovers from the durable state, as etcd does (`Fatal` in its write-ahead log).
     pub(super) fn written(
         &mut self,
         cx: &mut Context<'_, impl Node>,
@@ -353,8 +351,8 @@ impl<S: Service> Storage<S> {
     }
 }
 
-/// Writes values into a new file, and once they are durable gives it the name of the old one, so
-/// that a crash leaves the one or the other. The renaming is durable after the next sync.
+/// Replaces a file atomically by writing, syncing and renaming a temporary file. The rename is
+/// durable after the next sync.
 fn replace<T: Serialize + DeserializeOwned>(
     cx: &mut Context<'_, impl Node>,
     (file, new): (&'static str, &'static str),
@@ -379,7 +377,7 @@ fn log_of<O: Display>(records: Vec<Record<O>>) -> Log<O> {
     Log::of(base, entries)
 }
 
-/// What survives any crash of a disk: the log behind the snapshot.
+/// Returns the durable log entries after the snapshot, which survive any crash.
 pub(super) fn durable_log(disk: &Disk) -> Log {
     let mut log = log_of(disk.durable_log(LOG));
     if let Some(snapshot) = disk.durable_log::<Snapshot>(SNAPSHOT).pop() {

@@ -1,4 +1,4 @@
-//! The service of Raft's own scenarios: numbers under keys.
+//! The key-value store that Raft's own scenarios replicate.
 
 use super::service::Service;
 use super::table::Table;

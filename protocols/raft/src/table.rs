@@ -1,9 +1,9 @@
-//! A small map in one sorted list. Replicated state is hashed, copied and written to disk as a
-//! whole far more often than it gets a new key, and a list does all three faster than a tree.
+//! A small map backed by a sorted `Vec`. Replicated state is hashed, cloned and serialized far more
+//! often than it gains a key, and a `Vec` does all three faster than a tree.
 
 use serde::{Deserialize, Serialize};
 
-/// Values under keys.
+/// A map stored as a `Vec` sorted by key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Table<K, V>(Vec<(K, V)>);
 

@@ -1,8 +1,7 @@
-//! The cluster bus: who is reached, who is known to fail, and who owns which slots
-//! (src/cluster_legacy.c).
+//! The cluster bus: pings, failure detection and slot ownership (src/cluster_legacy.c).
 //!
-//! The invariant: a node is known to fail once a majority of the masters that own slots have not
-//! reached it lately.
+//! Invariant: a node is marked FAIL once a majority of the masters that own slots have recently
+//! reported it as unreachable.
 
 use super::conf::Shard;
 use super::config::Bug;
@@ -13,39 +12,40 @@ use super::slots::{Epoch, Slot, SlotSet};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// Of how many nodes, drawn each second, the one that was heard longest ago is pinged.
+/// The number of peers sampled each second. The one that has been silent the longest is pinged.
 const DRAWN: usize = 5;
-/// For how many times `node_timeout` what a master says of another node counts, and after as many a
-/// failure of a master that nobody replaced is undone.
+/// How long a failure report stays valid, in multiples of `node_timeout`. The FAIL flag of a master
+/// that was not replaced can be cleared after the same time.
 const VALIDITY: u64 = 2;
-/// How long a node waits before it serves again that had no majority: `node_timeout` within these.
+/// The bounds on the delay before a node serves again after losing the majority. The delay is
+/// `node_timeout`, clamped to this range.
 const REJOIN: (Span, Span) = (Span::millis(500), Span::secs(5));
 
-/// Another node.
+/// The state that a node tracks for each of its peers.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
     pub(super) heard_at: LocalTime,
-    /// Since when a ping has had no answer, and when the last one was sent.
+    /// The send time of the oldest unanswered ping. `sent_at` is the time of the latest ping.
     pinged_at: Option<LocalTime>,
     sent_at: LocalTime,
-    /// Whether this node has not reached it for too long: PFAIL.
+    /// Whether a ping to the peer has timed out (the PFAIL flag).
     pub(super) is_silent: bool,
-    /// Since when it is known to fail: FAIL.
+    /// The time at which the peer was marked FAIL.
     pub(super) failed_at: Option<LocalTime>,
-    /// Which masters have not reached it, and when they said so last.
+    /// The masters that reported the peer as unreachable, with the time of their latest report.
     reports: BTreeMap<NodeId, LocalTime>,
     pub(super) master: Option<NodeId>,
-    /// Its shard; `None` until it has said so.
+    /// The peer's shard, or `None` until the peer has announced it.
     pub(super) shard: Option<Shard>,
-    /// The epoch of its claims.
+    /// The peer's config epoch.
     pub(super) config: Epoch,
     pub(super) offset: Offset,
-    /// When this node last voted for a replica of it.
+    /// The time at which this node last voted for one of the peer's replicas.
     pub(super) voted_at: Option<LocalTime>,
 }
 
 impl Server {
-    /// Ten times a second: pings, and looks for nodes that do not answer.
+    /// Sends pings and detects unresponsive peers. Runs ten times per second.
     pub(super) fn look_after_peers(&mut self, cx: &mut Cx<'_>) {
         let (now, timeout) = (cx.now(), self.config.node_timeout);
         let mut due: Vec<NodeId> = Vec::new();
@@ -57,7 +57,7 @@ impl Server {
             due.extend(drawn.into_iter().min_by_key(|id| self.peers[id].heard_at));
         }
         for (id, peer) in &mut self.peers {
-            // A connection that is silent is made anew, and begins with a ping.
+            // Redis re-establishes a silent connection, and the new connection starts with a ping.
             let last = if peer.pinged_at.is_none() { peer.heard_at } else { peer.sent_at };
             if now.since(last) > timeout / 2 {
                 due.push(*id);
@@ -76,12 +76,12 @@ impl Server {
         self.look_for_majority(now);
     }
 
-    /// How many of the masters that own slots are a majority.
+    /// Returns the number of slot-owning masters that form a majority.
     pub(super) fn majority(&self) -> usize {
         self.conf.slots.owners().len() / 2 + 1
     }
 
-    /// Nodes that a majority has not reached are known to fail from now on.
+    /// Marks the nodes that a majority cannot reach as FAIL.
     fn look_for_failures(&mut self, cx: &mut Cx<'_>) {
         let (now, valid) = (cx.now(), self.config.node_timeout * VALIDITY);
         let (majority, owners) = (self.majority(), self.conf.slots.owners());
@@ -99,7 +99,7 @@ impl Server {
         }
     }
 
-    /// A node is known to fail.
+    /// Marks a node as FAIL.
     pub(super) fn on_fail(&mut self, cx: &mut Cx<'_>, node: NodeId) {
         let now = cx.now();
         if let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.failed_at.is_none()) {
@@ -115,7 +115,7 @@ impl Server {
         self.save(cx);
     }
 
-    /// A master that does not reach a majority serves nobody until a while after it does again.
+    /// Suspends service while a majority is unreachable, and for the rejoin delay afterwards.
     fn look_for_majority(&mut self, now: LocalTime) {
         let owners = self.conf.slots.owners().into_iter();
         let reached = owners.filter(|owner| self.peers.get(owner).is_none_or(|one| !one.is_silent));
@@ -125,7 +125,6 @@ impl Server {
         }
     }
 
-    /// A ping was answered.
     pub(super) fn on_pong(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.pinged_at = None;
@@ -133,7 +132,7 @@ impl Server {
         }
     }
 
-    /// What another node says of itself and of others.
+    /// Processes the header of a bus message: the sender's state and its gossip about other nodes.
     pub(super) fn on_header(&mut self, cx: &mut Cx<'_>, from: NodeId, header: &Header) {
         let (now, valid) = (cx.now(), self.config.node_timeout * VALIDITY);
         for (id, peer) in &mut self.peers {
@@ -166,20 +165,21 @@ impl Server {
             self.part_epochs(cx, from, header.config);
             self.on_claim(cx, from, header.config, header.slots);
         } else if self.conf.master == Some(from) {
-            // Its master follows another one now.
+            // This node's master has become a replica, so follow the new master.
             header.master.into_iter().for_each(|master| self.follow(cx, master));
         }
         self.correct(cx, from, header);
     }
 
-    /// Slots that their owner no longer claims are for whoever does: `owner_not_claiming_slot`.
+    /// Lets any master claim the slots that their owner no longer claims
+    /// (`owner_not_claiming_slot`).
     fn free_slots(&mut self, owner: NodeId, claimed: SlotSet) {
         for slot in self.conf.slots.of(owner).iter().filter(|slot| !claimed.has(*slot)) {
             self.conf.slots.set(slot, owner, Epoch::default());
         }
     }
 
-    /// Two masters with one epoch: the one with the smaller id takes the next.
+    /// Resolves a config epoch collision: the master with the smaller id takes a new epoch.
     fn part_epochs(&mut self, cx: &mut Cx<'_>, other: NodeId, epoch: Epoch) {
         if self.conf.master.is_none() && self.conf.config == epoch && self.id < other {
             cx.mark("epoch-collision");
@@ -188,7 +188,7 @@ impl Server {
         }
     }
 
-    /// Claims slots in an epoch, with all that it has.
+    /// Claims `slots`, and the slots that this node already owns, in `epoch`.
     pub(super) fn claim(&mut self, cx: &mut Cx<'_>, epoch: Epoch, slots: SlotSet) {
         self.conf.config = epoch;
         let own = self.conf.slots.of(self.id);
@@ -198,7 +198,7 @@ impl Server {
         self.save(cx);
     }
 
-    /// A master claims slots: whoever hears of a greater epoch believes it.
+    /// Processes a master's claim to slots. The claim with the higher epoch wins.
     pub(super) fn on_claim(
         &mut self,
         cx: &mut Cx<'_>,
@@ -232,7 +232,7 @@ impl Server {
         }
     }
 
-    /// Tells a node that claims slots, for itself or its master, who has claimed them since.
+    /// Sends UPDATE messages to a node whose slot claims, or whose master's claims, are outdated.
     fn correct(&self, cx: &mut Cx<'_>, from: NodeId, header: &Header) {
         let leader = header.master.unwrap_or(from);
         let mut better = BTreeMap::<NodeId, (Epoch, Vec<Slot>)>::new();

@@ -1,4 +1,4 @@
-//! What a node remembers of the cluster: its nodes.conf.
+//! The cluster state that a node persists, equivalent to Redis's nodes.conf.
 
 use super::config::Config;
 use super::slots::{Epoch, Slot, SlotTable};
@@ -6,42 +6,42 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A master and its replicas, by the first master.
+/// A master and its replicas, identified by the original master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Shard(pub NodeId);
 
-/// Where a slot on its way goes. It names shards, not nodes, so it stays true after a failover.
+/// The direction of a slot migration. It refers to shards, not nodes, so it survives a failover.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Move {
-    /// To this shard: MIGRATING.
+    /// The slot is MIGRATING to the given shard.
     To(Shard),
-    /// From this shard: IMPORTING.
+    /// The slot is IMPORTING from the given shard.
     From(Shard),
 }
 
-/// The slots on their way.
+/// The slot migrations in progress.
 pub type Moves = BTreeMap<Slot, Move>;
 
-/// What a node remembers.
+/// A node's persistent cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Conf {
-    /// The latest epoch that it knows.
+    /// The highest epoch that the node has seen (`currentEpoch`).
     pub(super) current: Epoch,
-    /// The epoch of its own claims.
+    /// The epoch of the node's own slot claims (`configEpoch`).
     pub(super) config: Epoch,
-    /// The last epoch in which it voted.
+    /// The last epoch in which the node voted (`lastVoteEpoch`).
     pub(super) voted: Epoch,
     pub(super) slots: SlotTable,
     pub(super) master: Option<NodeId>,
     pub(super) shard: Shard,
     pub(super) moves: Moves,
-    /// Who is known to fail.
+    /// The nodes that are marked FAIL.
     pub(super) failed: Vec<NodeId>,
 }
 
 impl Conf {
-    /// As the cluster is created: the first nodes are masters and share the slots, the others
-    /// follow them in turn.
+    /// Returns the state of a new cluster. The first nodes are masters and share the slots; the
+    /// other nodes are assigned to them as replicas, round-robin.
     pub(super) fn created(config: &Config, boot: &Boot) -> Conf {
         let masters = config.masters.get().min(boot.peers().count() as u32 + 1);
         let epoch = |master: u32| Epoch(u64::from(master) + 1);

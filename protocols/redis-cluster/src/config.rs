@@ -1,35 +1,37 @@
-//! The `[config]` of a scenario. The defaults are those of `redis.conf`; only `bug` breaks a rule.
+//! The `[config]` table of a scenario. The defaults match `redis.conf`; only `bug` deviates from
+//! the protocol.
 
 use squall::prelude::*;
 use std::num::NonZeroU32;
 
-/// The `[config]` of a Redis Cluster scenario. Names and defaults are those of `redis.conf`, unless
-/// a line says otherwise.
+/// The `[config]` table of a Redis Cluster scenario. Names and defaults follow `redis.conf` unless
+/// noted otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How many of the nodes are masters at first; the others are assigned to them as replicas, in
-    /// turn. Not a setting of Redis, but an argument of `redis-cli --cluster create`. At most the
-    /// number of nodes.
+    /// The initial number of masters, at most the number of nodes. The other nodes are assigned to
+    /// them as replicas, round-robin. This corresponds to an argument of `redis-cli --cluster
+    /// create`, not to a Redis setting.
     #[schemars(range(max = 1000))]
     pub masters: NonZeroU32,
-    /// How long a node may be silent before it counts as failing: `cluster-node-timeout`.
+    /// How long a node may be unreachable before it is considered failing (`cluster-node-timeout`).
     pub node_timeout: Span,
-    /// A replica whose link to its master was down for longer than this many times `node_timeout`
-    /// does not stand for election: `cluster-replica-validity-factor`. 0: no limit.
+    /// A replica does not start a failover if it has been disconnected from its master for longer
+    /// than this multiple of `node_timeout` (`cluster-replica-validity-factor`). 0 means no limit.
     #[schemars(range(max = 1_000_000))]
     pub replica_validity_factor: u32,
-    /// Whether all requests are refused while a slot has no owner: `cluster-require-full-coverage`.
+    /// Whether all requests are refused while any slot has no owner
+    /// (`cluster-require-full-coverage`).
     pub require_full_coverage: bool,
-    /// How often an operator moves a slot from each master to another one: `redis-cli --cluster
-    /// reshard`. Default: never.
+    /// How often an operator moves a slot from each master to another, as with `redis-cli --cluster
+    /// reshard`. The default is never.
     pub reshard_every: Option<Span>,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Validates the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let every = self.reshard_every.unwrap_or(Span::secs(1));
         let spans = [("node_timeout", self.node_timeout), ("reshard_every", every)];
@@ -53,21 +55,21 @@ impl Default for Config {
     }
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug. Each variant omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// Replicas do not know which slots are being moved, so that one which takes over in the middle
-    /// splits the keys of a slot between two masters: Redis, and Valkey before 8 (redis#6339,
+    /// Slot migrations are not replicated, so a failover during a migration splits the slot's keys
+    /// between two masters. This affects Redis, and Valkey before version 8 (redis#6339,
     /// valkey#445).
     MigrationNotReplicated,
-    /// A master that was given a slot keeps its epoch, and the others keep an owner that no longer
-    /// claims the slot: they never agree (redis#2969).
+    /// A master that receives a slot does not bump its epoch, and the other nodes keep the previous
+    /// owner, so the nodes never agree on the owner (redis#2969).
     SetslotSameEpoch,
-    /// A master votes for every replica that asks: no comparison with `lastVoteEpoch` and
-    /// `voted_time` in `clusterSendFailoverAuthIfNeeded` (src/cluster_legacy.c).
+    /// A master grants every vote request, omitting the checks of `lastVoteEpoch` and `voted_time`
+    /// in `clusterSendFailoverAuthIfNeeded` (src/cluster_legacy.c).
     VotesTwice,
 }

@@ -1,6 +1,6 @@
-//! The keys that a node holds, and how far it is with them.
+//! The keys that a node stores, and its replication offset.
 //!
-//! The invariant: a replica at the offset of its master has what the master has.
+//! Invariant: a replica at the same offset as its master has the same data.
 
 use super::slots::Slot;
 use squall::engine::disk::Replay;
@@ -8,26 +8,26 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How many changes a master has made, and its masters before it.
+/// A replication offset: the number of changes made by a master and its predecessors.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Offset(pub u64);
 
-/// A change that replicas follow.
+/// A change that a master replicates.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
-    /// A key has this number.
+    /// Sets a key to a value.
     Set(Key, u64),
-    /// A key is gone: it was moved.
+    /// Deletes a key that has been migrated.
     Delete(Key),
 }
 
-/// The keys.
+/// A node's keys and values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Data(BTreeMap<Key, u64>);
 
-/// What the append-only file adds up to.
+/// The state recovered by replaying the append-only file.
 #[derive(Clone, Default, PartialEq)]
 pub(super) struct Loaded {
     pub(super) data: Data,
@@ -44,7 +44,7 @@ impl Replay for Loaded {
 }
 
 impl Data {
-    /// Makes a change.
+    /// Applies a change.
     pub fn apply(&mut self, change: Change) {
         match change {
             Change::Set(key, value) => self.0.insert(key, value),
@@ -52,18 +52,18 @@ impl Data {
         };
     }
 
-    /// What a key has.
+    /// Returns the value of a key.
     #[must_use]
     pub fn get(&self, key: Key) -> Option<u64> {
         self.0.get(&key).copied()
     }
 
-    /// All keys, with what they have.
+    /// Iterates over all keys and their values.
     pub fn iter(&self) -> impl Iterator<Item = (Key, u64)> {
         self.0.iter().map(|(key, value)| (*key, *value))
     }
 
-    /// The next key of a slot.
+    /// Returns the smallest key in `slot`, with its value.
     #[must_use]
     pub fn first_of(&self, slot: Slot) -> Option<(Key, u64)> {
         self.iter().find(|(key, _)| Slot::of(*key) == slot)

@@ -1,7 +1,7 @@
-//! How a replica takes the place of a master that is known to fail
-//! (`clusterHandleSlaveFailover`, `clusterSendFailoverAuthIfNeeded`).
+//! Failover elections, in which a replica replaces a failed master (`clusterHandleSlaveFailover`,
+//! `clusterSendFailoverAuthIfNeeded`).
 //!
-//! The invariant: a master votes once in an epoch, so at most one replica wins in it.
+//! Invariant: a master votes once per epoch, so each epoch has at most one winner.
 
 use super::config::Bug;
 use super::message::{Header, Message};
@@ -10,28 +10,29 @@ use super::slots::Epoch;
 use squall::prelude::*;
 use std::collections::BTreeSet;
 
-/// How long a replica waits before it stands, so that all know of the failure; as much again is
-/// drawn.
+/// The delay before a replica starts an election, which lets the FAIL message propagate. A random
+/// delay of up to the same length is added.
 const DELAY: Span = Span::millis(500);
-/// How much longer for each fellow replica that has more data.
+/// The additional election delay for each sibling replica with a higher replication offset.
 const RANK: Span = Span::secs(1);
-/// How often a master pings its replicas: `repl-ping-replica-period`.
+/// How often a master pings its replicas (`repl-ping-replica-period`).
 const REPL_PING: Span = Span::secs(10);
 
-/// An attempt of a replica to take its master's place.
+/// A replica's attempt to replace its master.
 #[derive(Debug)]
 pub(super) struct Candidacy {
-    /// When it asks for votes.
+    /// The time at which the replica requests votes.
     asks_at: LocalTime,
-    /// When it may try again.
+    /// The time after which the replica may start a new attempt.
     over_at: LocalTime,
-    /// In which epoch it has asked.
+    /// The election epoch, once votes have been requested.
     epoch: Option<Epoch>,
     votes: BTreeSet<NodeId>,
 }
 
 impl Server {
-    /// Ten times a second: stands for election if its master fails.
+    /// Starts or advances an election if this replica's master has failed. Runs ten times per
+    /// second.
     pub(super) fn stand(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         let Some(master) = self.conf.master else { return };
@@ -67,7 +68,7 @@ impl Server {
         }
     }
 
-    /// A replica asks for a vote.
+    /// Handles a replica's vote request.
     pub(super) fn on_ask_vote(&mut self, cx: &mut Cx<'_>, candidate: NodeId, header: &Header) {
         let (now, epoch) = (cx.now(), header.current);
         self.on_header(cx, candidate, header);
@@ -93,7 +94,7 @@ impl Server {
         cx.send(candidate, Message::Vote(epoch));
     }
 
-    /// A master has voted for this replica. With a majority it takes over.
+    /// Counts a master's vote, and promotes this replica once it has a majority.
     pub(super) fn on_vote(&mut self, cx: &mut Cx<'_>, voter: NodeId, epoch: Epoch) {
         let majority = self.majority();
         let Some(one) = self.candidacy.as_mut().filter(|one| one.epoch == Some(epoch)) else {

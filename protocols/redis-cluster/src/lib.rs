@@ -1,4 +1,4 @@
-//! Redis Cluster: slots that are shared by masters, and replicas that take over by vote.
+//! Redis Cluster: hash slots sharded across masters, with failover by replica election.
 #![doc = include_str!("../page.md")]
 
 mod bus;
@@ -23,14 +23,14 @@ use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
-/// The measure of what was lost.
+/// The name of the measure that counts lost writes.
 const LOST: &str = "lost-acknowledged-writes";
 
-/// Redis Cluster.
+/// The Redis Cluster protocol.
 #[derive(Debug)]
 pub struct RedisCluster;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<RedisCluster>::new() }
@@ -39,16 +39,15 @@ pub fn subject() -> &'static dyn Subject {
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// It looks at what is due.
+    /// Runs the periodic tasks (`clusterCron`).
     Cron,
-    /// An operator moves a slot.
+    /// Starts a slot migration, as an operator would.
     Reshard,
 }
 
 impl Protocol for RedisCluster {
     const NAME: &'static str = "redis-cluster";
-    const ABOUT: &'static str = "Redis Cluster as in Valkey 8: slots that move, gossip, and \
-                                 failover by vote";
+    const ABOUT: &'static str = "Redis Cluster as in Valkey 8: slot migration, gossip, and failover by election";
     const PAGE: &'static str = include_str!("../page.md");
     const ROLES: &'static [&'static str] = &["master", "replica"];
     const MARKS: &'static [&'static str] = &[

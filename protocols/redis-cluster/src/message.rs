@@ -1,4 +1,4 @@
-//! What clients and nodes say to each other.
+//! The messages that Redis Cluster nodes and clients exchange.
 
 use super::conf::{Move, Moves, Shard};
 use super::data::{Change, Data, Offset};
@@ -7,74 +7,76 @@ use squall::prelude::*;
 use std::fmt;
 use std::rc::Rc;
 
-/// What a node says of itself with every ping and pong.
+/// The sender's state, included in every ping and pong.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Header {
-    /// The latest epoch that it knows.
+    /// The highest epoch that the sender has seen.
     pub current: Epoch,
-    /// The epoch in which its slots, or those of its master, were claimed.
+    /// The config epoch of the sender, or of its master if the sender is a replica.
     pub config: Epoch,
-    /// Its slots, or those of its master.
+    /// The slots of the sender, or of its master if the sender is a replica.
     pub slots: SlotSet,
-    /// Whom it follows; nobody if it is a master.
+    /// The sender's master, or `None` if the sender is a master.
     pub master: Option<NodeId>,
-    /// The master and replicas that it is one of.
+    /// The shard that the sender belongs to.
     pub shard: Shard,
-    /// How far its data are.
+    /// The sender's replication offset.
     pub offset: Offset,
-    /// The nodes that it has not reached for too long, or that are known to fail.
+    /// The nodes that the sender has flagged PFAIL or FAIL.
     pub failing: Vec<NodeId>,
 }
 
-/// A message.
+/// A Redis Cluster message.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a node.
+    /// A request from a client.
     Ask(Request<Kv>),
-    /// A client is told.
+    /// A reply to a client.
     Tell(Reply<Kv>),
-    /// A node that is moving a slot away hands a request on, whose key is not there any more: ASK.
+    /// A client request forwarded to the importing master because its key has been migrated (ASK).
     Asking(NodeId, Request<Kv>),
-    /// A node asks whether another is there.
+    /// A liveness probe on the cluster bus.
     Ping(Header),
-    /// It is.
+    /// The reply to a ping. Also broadcast to announce a configuration change.
     Pong(Header),
-    /// A majority of masters has not reached this node: FAIL.
+    /// Announces that a majority of masters cannot reach the given node (FAIL).
     Fail(NodeId),
-    /// Slots have another owner than the receiver claims: UPDATE.
+    /// Corrects the receiver's outdated claim with the current owner and epoch of the slots
+    /// (UPDATE).
     Update(NodeId, Epoch, SlotSet),
-    /// A replica stands for election: FAILOVER_AUTH_REQUEST.
+    /// A replica's request for a vote (FAILOVER_AUTH_REQUEST).
     AskVote(Header),
-    /// It has this master's vote: FAILOVER_AUTH_ACK.
+    /// A master's vote for the receiver (FAILOVER_AUTH_ACK).
     Vote(Epoch),
-    /// A replica wants all data: PSYNC.
+    /// A replica's request for a full resynchronisation (PSYNC).
     Sync,
-    /// These, and the slots on their way: FULLRESYNC.
+    /// The master's offset, data and slot migrations in progress (FULLRESYNC).
     Full(Offset, Rc<Data>, Moves),
-    /// The next change.
+    /// The next change in the replication stream.
     Feed(Offset, Change),
-    /// A replica is to do first what its master will do: to move a slot, or to see it as the
-    /// master's own from now on: CLUSTER SETSLOT.
+    /// Replicates a slot state change before the master applies it (CLUSTER SETSLOT). `Some` starts
+    /// a migration; `None` assigns the slot to the master.
     SetSlot(Slot, Option<Move>),
-    /// It has: REPLCONF ACK.
+    /// A replica's acknowledgement of `SetSlot` (REPLCONF ACK).
     SlotSet(Slot),
-    /// A slot is to be moved to the receiver: CLUSTER SETSLOT IMPORTING.
+    /// Asks the receiver to import a slot (CLUSTER SETSLOT IMPORTING).
     Import(Slot),
-    /// It is ready.
+    /// Confirms that the sender is ready to import the slot.
     Importing(Slot),
-    /// A key of a slot that is being moved: MIGRATE.
+    /// Transfers one key of a migrating slot (MIGRATE).
     Migrate(Slot, Key, u64),
-    /// The receiver has it, with this number.
+    /// Confirms that the sender has stored the key with the given value.
     Migrated(Slot, Key, u64),
-    /// All keys are moved: CLUSTER SETSLOT NODE. The sender had claimed the slot in this epoch.
+    /// Assigns a slot to the receiver after all its keys have been migrated (CLUSTER SETSLOT NODE).
+    /// The epoch is that of the sender's claim.
     Own(Slot, Epoch),
-    /// The slot is the sender's, by a claim of this epoch: CLUSTER SETSLOT NODE for the one that
-    /// had it.
+    /// Tells the previous owner that the sender has claimed the slot in the given epoch (CLUSTER
+    /// SETSLOT NODE).
     Owned(Slot, Epoch),
 }
 
 impl Message {
-    /// What kind of message it is.
+    /// Returns the name of the message type.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -103,7 +105,7 @@ impl Message {
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for traces and stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {

@@ -1,4 +1,4 @@
-//! What Redis Cluster promises over all its nodes, and what it loses.
+//! Monitors for Redis Cluster's cluster-wide properties, and the measure of lost writes.
 
 use super::data::Offset;
 use super::slots::{Epoch, Slot};
@@ -16,11 +16,11 @@ pub(super) fn properties() -> Properties<RedisCluster> {
             "A master votes for at most one replica in an epoch.",
             move |world, moment| votes.watch(world, moment),
         )
-        .eventually("owners-agree", "All nodes know the same owner of each slot.", |world, _| {
+        .eventually("owners-agree", "All nodes agree on the owner of each slot.", |world, _| {
             disagreeing(world).is_none()
         })
         .hindered_by(|world| {
-            disagreeing(world).unwrap_or_else(|| "some slot was always on its way".to_string())
+            disagreeing(world).unwrap_or_else(|| "a slot migration was always in progress".to_string())
         })
         .eventually(
             "slots-whole",
@@ -28,12 +28,12 @@ pub(super) fn properties() -> Properties<RedisCluster> {
             |world, _| stray(world).is_none(),
         )
         .hindered_by(|world| {
-            stray(world).unwrap_or_else(|| "some slot was always on its way".to_string())
+            stray(world).unwrap_or_else(|| "a slot migration was always in progress".to_string())
         })
         .measured(move |world, moment, gauge| gauge.count(LOST, writes.watch(world, moment)))
 }
 
-/// For whom each master voted in each epoch, and at which event.
+/// Checks that each master votes once per epoch. Stores the candidate and event of each vote.
 #[derive(Default)]
 struct Votes(BTreeMap<(NodeId, Epoch), (NodeId, EventId)>);
 
@@ -52,14 +52,14 @@ impl Votes {
     }
 }
 
-/// All nodes that are up; or, in words, one of them that is not at rest.
+/// Returns all running nodes, or a message that names a busy node if they are not all idle.
 fn all_up(world: Cluster<'_>) -> Result<Vec<(NodeId, &Server)>, String> {
     let up = (0..world.size()).map(NodeId::node).filter(|id| world.is_up(*id));
-    let show = |id| format!("{} is at work", world.name(id));
+    let show = |id| format!("{} is busy", world.name(id));
     up.map(|id| world.node(id).map(|node| (id, node)).ok_or_else(|| show(id))).collect()
 }
 
-/// A slot of which two nodes know different owners, in words.
+/// Describes a slot whose owner two nodes disagree on, if there is such a slot.
 fn disagreeing(world: Cluster<'_>) -> Option<String> {
     let nodes = match all_up(world) {
         Ok(nodes) => nodes,
@@ -70,9 +70,9 @@ fn disagreeing(world: Cluster<'_>) -> Option<String> {
         let owner = reference.conf.slots.owner(slot);
         let (other, server) =
             nodes.iter().find(|(_, server)| server.conf.slots.owner(slot) != owner)?;
-        let show = |owner: Option<NodeId>| owner.map_or("nobody".to_string(), |it| world.name(it));
+        let show = |owner: Option<NodeId>| owner.map_or("no node".to_string(), |it| world.name(it));
         Some(format!(
-            "{slot} is {}'s for {}, and {}'s for {}",
+            "{slot} belongs to {} according to {}, but to {} according to {}",
             show(owner),
             world.name(*first),
             show(server.conf.slots.owner(slot)),
@@ -81,7 +81,7 @@ fn disagreeing(world: Cluster<'_>) -> Option<String> {
     })
 }
 
-/// A key that the owner of its slot lacks, and another master holds, in words.
+/// Describes a key that is stored on a master but missing from its slot's owner, if there is one.
 fn stray(world: Cluster<'_>) -> Option<String> {
     let nodes = match all_up(world) {
         Ok(nodes) => nodes,
@@ -96,16 +96,16 @@ fn stray(world: Cluster<'_>) -> Option<String> {
         };
         let key = server.data.iter().map(|(key, _)| key).find(lacks)?;
         let slot = Slot::of(key);
-        let owner = server.conf.slots.owner(slot).map_or("nobody".to_string(), |it| world.name(it));
+        let owner = server.conf.slots.owner(slot).map_or("no node".to_string(), |it| world.name(it));
         Some(format!(
-            "{} holds {key} of {slot}, and {owner}, whose slot it is, does not",
+            "{} has {key} of {slot}, but the slot's owner ({owner}) does not",
             world.name(id)
         ))
     })
 }
 
-/// Writes that were confirmed by a master and not yet known to be kept, and how far the replicas
-/// were that took the place of masters.
+/// Counts lost writes. Stores the offsets that each master acknowledged and, for each replaced
+/// master, the offset of its successor at promotion.
 #[derive(Default)]
 struct Writes {
     confirmed: BTreeMap<NodeId, Vec<Offset>>,
@@ -113,7 +113,7 @@ struct Writes {
 }
 
 impl Writes {
-    /// How many more confirmed writes are lost.
+    /// Returns the number of newly lost acknowledged writes.
     fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> u64 {
         let Some((id, server)) = moment.rested(world) else { return 0 };
         let mut lost = 0;
@@ -124,7 +124,7 @@ impl Writes {
             self.replaced.remove(&id);
         }
         if self.replaced.contains_key(&id) {
-            // Nobody will ever see what it still confirms.
+            // Every write that a replaced master acknowledges is lost.
             return lost + server.seen.confirmed.len() as u64;
         }
         if !server.seen.confirmed.is_empty() {

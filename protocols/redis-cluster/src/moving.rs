@@ -1,8 +1,8 @@
-//! How slots are moved from one master to another, key by key, as `redis-cli --cluster reshard`
-//! does it. Here the master that gives a slot away leads the move.
+//! Key-by-key slot migration between masters, as in `redis-cli --cluster reshard`. In this
+//! implementation the source master drives the migration.
 //!
-//! The invariant: what becomes of a slot the replicas of a master know before it does
-//! (`clusterCommandSetSlot` of Valkey 8), so that one which takes its place goes on with the move.
+//! Invariant: replicas apply a slot state change before their master does (`clusterCommandSetSlot`
+//! in Valkey 8), so a promoted replica can continue the migration.
 
 use super::Timer;
 use super::conf::{Move, Shard};
@@ -13,13 +13,13 @@ use super::node::{Cx, Server};
 use super::slots::{Epoch, Slot};
 use squall::prelude::*;
 
-/// How long a master waits for its replicas: `CLUSTER_OPERATION_TIMEOUT`.
+/// How long a master waits for its replicas to acknowledge SETSLOT (`CLUSTER_OPERATION_TIMEOUT`).
 const PATIENCE: Span = Span::secs(2);
 
-/// A CLUSTER SETSLOT that waits until the replicas have carried it out.
+/// A CLUSTER SETSLOT command that is blocked until the replicas have applied it.
 #[derive(Debug)]
 pub(super) struct Blocked {
-    /// The slot is on its way, or is this master's from now on.
+    /// The migration to start, or `None` to assign the slot to this master.
     moving: Option<Move>,
     asked_by: NodeId,
     waits_for: Vec<NodeId>,
@@ -27,7 +27,7 @@ pub(super) struct Blocked {
 }
 
 impl Server {
-    /// An operator moves one of the node's slots to another master.
+    /// Starts migrating a random slot to another master, as an operator would.
     pub(super) fn reshard(&mut self, cx: &mut Cx<'_>) {
         if let Some(every) = self.config.reshard_every {
             cx.set_timer(Timer::Reshard, every);
@@ -43,7 +43,7 @@ impl Server {
         }
     }
 
-    /// Another master speaks of a slot that is moved.
+    /// Handles a slot migration message from another master.
     pub(super) fn on_moving(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         let Some(shard) = self.shard_of(from).filter(|_| self.conf.master.is_none()) else {
             return;
@@ -61,7 +61,7 @@ impl Server {
                 cx.send(from, Message::Migrated(slot, key, value));
             }
             Message::Migrated(slot, key, value) => {
-                // A client may have changed it meanwhile: then it is sent again.
+                // If a client changed the value in the meantime, keep the key and send it again.
                 if self.owns(slot) && self.data.get(key) == Some(value) {
                     self.change(cx, Change::Delete(key));
                 }
@@ -91,14 +91,14 @@ impl Server {
         matches!(self.conf.moves.get(&slot), Some(Move::From(_)))
     }
 
-    /// A slot is to be moved here.
+    /// Starts importing a slot, unless this node already owns it.
     fn import(&mut self, cx: &mut Cx<'_>, from: NodeId, shard: Shard, slot: Slot) {
         if !self.owns(slot) {
             self.set_slot(cx, from, slot, Some(Move::From(shard)));
         }
     }
 
-    /// CLUSTER SETSLOT: the replicas that are there carry it out first.
+    /// Executes CLUSTER SETSLOT after the connected replicas have applied it.
     fn set_slot(&mut self, cx: &mut Cx<'_>, asked_by: NodeId, slot: Slot, moving: Option<Move>) {
         if self.blocked.get(&slot).is_some_and(|blocked| blocked.moving == moving) {
             return;
@@ -115,7 +115,7 @@ impl Server {
         self.unblock(cx);
     }
 
-    /// Tells a replica that has just been given all data what is about to change.
+    /// Sends the blocked SETSLOT commands to a replica after its full resynchronisation.
     pub(super) fn tell_blocked(&self, cx: &mut Cx<'_>, replica: NodeId) {
         if !self.has(Bug::MigrationNotReplicated) {
             for (slot, blocked) in &self.blocked {
@@ -124,7 +124,7 @@ impl Server {
         }
     }
 
-    /// What its master is about to do with a slot, a replica does.
+    /// Applies the master's SETSLOT command on a replica, and acknowledges it.
     pub(super) fn on_set_slot(
         &mut self,
         cx: &mut Cx<'_>,
@@ -143,7 +143,7 @@ impl Server {
         cx.send(master, Message::SlotSet(slot));
     }
 
-    /// A replica has done it, or is gone.
+    /// Stops waiting for a replica that has acknowledged `slot`, or has disconnected (`None`).
     pub(super) fn on_slot_set(&mut self, cx: &mut Cx<'_>, replica: NodeId, slot: Option<Slot>) {
         for (blocked_slot, blocked) in &mut self.blocked {
             if slot.is_none_or(|slot| slot == *blocked_slot) {
@@ -153,7 +153,7 @@ impl Server {
         self.unblock(cx);
     }
 
-    /// Carries out what all replicas have carried out.
+    /// Executes the blocked SETSLOT commands that all replicas have acknowledged.
     fn unblock(&mut self, cx: &mut Cx<'_>) {
         let is_ready = |blocked: &Blocked| blocked.waits_for.is_empty();
         while let Some(slot) =
@@ -173,7 +173,7 @@ impl Server {
         }
     }
 
-    /// The slot is this node's now, by a claim that nobody voted for.
+    /// Takes ownership of an imported slot in a new epoch, without an election.
     fn take_over(&mut self, cx: &mut Cx<'_>, from: NodeId, slot: Slot) {
         self.conf.moves.remove(&slot);
         if !self.has(Bug::SetslotSameEpoch) {
@@ -185,8 +185,8 @@ impl Server {
         cx.broadcast(Message::Pong(self.header()));
     }
 
-    /// A slot is another master's now, unless this one has claimed it since: then the other one has
-    /// to claim it again.
+    /// Hands a migrated slot over to its new owner. If this node's own claim is newer, the other
+    /// master must claim the slot again.
     fn give(&mut self, cx: &mut Cx<'_>, to: NodeId, slot: Slot, epoch: Epoch) {
         let is_newest = epoch > self.conf.slots.epoch(slot) || self.has(Bug::SetslotSameEpoch);
         let is_moving = matches!(self.conf.moves.get(&slot), Some(Move::To(_)));
@@ -201,7 +201,7 @@ impl Server {
         }
     }
 
-    /// Moves the next key of a slot, or the slot itself if none is left.
+    /// Migrates the next key of a slot, or transfers ownership if no keys are left.
     fn move_next(&mut self, cx: &mut Cx<'_>, slot: Slot) {
         let Some(Move::To(shard)) = self.conf.moves.get(&slot) else { return };
         let Some(to) = self.leader_of(*shard) else { return };
@@ -212,7 +212,7 @@ impl Server {
         cx.send(to, next);
     }
 
-    /// Once a second: goes on with moves whose last answer has not come.
+    /// Expires blocked SETSLOT commands and retries unfinished migrations. Runs once per second.
     pub(super) fn go_on_moving(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         self.blocked.retain(|_, blocked| now < blocked.until);
@@ -223,8 +223,8 @@ impl Server {
         }
     }
 
-    /// A master that has lost slots deletes what it still has of them, but for those that it
-    /// imports (`delKeysInSlot`).
+    /// Deletes the keys in slots that this master has lost, unless it is importing them
+    /// (`delKeysInSlot`).
     pub(super) fn delete_keys(&mut self, cx: &mut Cx<'_>, lost: &[Slot]) {
         for slot in
             lost.iter().filter(|slot| !self.is_importing(**slot)).copied().collect::<Vec<_>>()
@@ -235,8 +235,8 @@ impl Server {
         }
     }
 
-    /// These slots are this shard's now: whoever gave them away or wanted them from another one is
-    /// done with them.
+    /// Clears the migration state of slots that the shard `owner` has claimed, unless `owner` is
+    /// the source of the migration.
     pub(super) fn forget_moves(&mut self, cx: &mut Cx<'_>, owner: Shard, slots: &[Slot]) {
         for slot in slots {
             let stays = match self.conf.moves.get(slot) {

@@ -1,7 +1,6 @@
-//! A node: a master with slots, or a replica of one. It answers clients and keeps its replicas up
-//! to date.
+//! A cluster node, either master or replica, which serves clients and replicates writes.
 //!
-//! The invariant: what a node says of epochs and slots is in its nodes.conf first.
+//! Invariant: a node saves epochs and slot ownership to nodes.conf before it announces them.
 
 use super::Timer;
 use super::bus::Peer;
@@ -19,16 +18,16 @@ use std::rc::Rc;
 
 pub(super) type Cx<'a> = Context<'a, Server>;
 
-/// How often a node looks after everything: `clusterCron`, ten times a second.
+/// The interval of the periodic tasks (`clusterCron`).
 const CRON: Span = Span::millis(100);
-/// The file of what the cluster has agreed on.
+/// The file that stores the cluster configuration.
 const CONF: &str = "nodes.conf";
-/// The file of the changes.
+/// The append-only file.
 const APPENDONLY: &str = "appendonly.aof";
-/// How long a master that has restarted accepts nothing: `CLUSTER_WRITABLE_DELAY`.
+/// How long a restarted master rejects requests (`CLUSTER_WRITABLE_DELAY`).
 const WRITABLE_DELAY: Span = Span::secs(2);
 
-/// A node.
+/// A Redis Cluster node.
 #[derive(Debug)]
 pub struct Server {
     pub(super) config: Config,
@@ -38,26 +37,27 @@ pub struct Server {
     pub(super) offset: Offset,
     pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) candidacy: Option<Candidacy>,
-    /// As a replica: since when it has not followed its master; `None` while it does.
+    /// The time at which this replica's link to its master went down, or `None` while the link is
+    /// up.
     pub(super) unlinked_since: Option<LocalTime>,
-    /// As a master: who follows it.
+    /// The replicas that are connected to this master.
     pub(super) followers: Vec<NodeId>,
-    /// As a master: what waits for them.
+    /// The SETSLOT commands that are waiting for acknowledgements from replicas.
     pub(super) blocked: BTreeMap<Slot, Blocked>,
-    /// When it may accept requests: not before.
+    /// The earliest time at which the node accepts requests.
     pub(super) ready_at: LocalTime,
     pub(super) crons: u64,
     pub(super) seen: Seen,
 }
 
-/// What the last handler did, for monitors.
+/// The actions of the last handler, recorded for the monitors.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
-    /// The changes that were confirmed to clients.
+    /// The offsets of the writes that were acknowledged to clients.
     pub(super) confirmed: Vec<Offset>,
-    /// Whom it voted for, and in which epoch.
+    /// The candidate and epoch of the vote that was cast.
     pub(super) voted: Option<(NodeId, Epoch)>,
-    /// The master in whose place it was elected.
+    /// The master that this node replaced by winning an election.
     pub(super) replaced: Option<NodeId>,
 }
 
@@ -85,7 +85,7 @@ impl Server {
         self.config.bug == bug
     }
 
-    /// Whose slots it speaks of: its own, or its master's.
+    /// Builds the header for bus messages. A replica reports its master's slots.
     pub(super) fn header(&self) -> Header {
         let leader = self.conf.master.unwrap_or(self.id);
         let slots = self.conf.slots.of(leader);
@@ -106,13 +106,13 @@ impl Server {
         }
     }
 
-    /// Writes down what it has to remember.
+    /// Writes nodes.conf and syncs it.
     pub(super) fn save(&self, cx: &mut Cx<'_>) {
         cx.disk().slot(CONF).write(&self.conf);
         cx.disk().sync_file(CONF);
     }
 
-    /// Makes a change as a master, and tells those who follow.
+    /// Applies a change on a master and sends it to the replicas.
     pub(super) fn change(&mut self, cx: &mut Cx<'_>, change: Change) {
         self.apply(cx, change);
         for follower in &self.followers {
@@ -126,7 +126,7 @@ impl Server {
         cx.disk().log(APPENDONLY).append(&(self.offset, change));
     }
 
-    /// Why it cannot serve anybody, if it cannot.
+    /// Returns the reason why the node cannot serve requests, if any.
     fn refusal(&self, now: LocalTime) -> Option<&'static str> {
         let is_covered = Slot::all().all(|slot| {
             let owner = self.conf.slots.owner(slot);
@@ -192,19 +192,19 @@ impl Server {
         cx.send(client, Message::Tell(request.reply(answer)));
     }
 
-    /// The shard of another node, once it has said so.
+    /// Returns the shard of a peer, if the peer has announced it.
     pub(super) fn shard_of(&self, node: NodeId) -> Option<Shard> {
         self.peers.get(&node)?.shard
     }
 
-    /// The master of another shard: the one whose claims are the latest.
+    /// Returns the master of another shard. If there are several, the highest config epoch wins.
     pub(super) fn leader_of(&self, shard: Shard) -> Option<NodeId> {
         let masters = self.peers.iter().filter(|(_, peer)| peer.master.is_none());
         let masters = masters.filter(|(_, peer)| peer.shard == Some(shard));
         masters.max_by_key(|(_, peer)| peer.config).map(|(id, _)| *id)
     }
 
-    /// Follows another master, and asks it for all data.
+    /// Becomes a replica of `master` and requests a full resynchronisation.
     pub(super) fn follow(&mut self, cx: &mut Cx<'_>, master: NodeId) {
         cx.mark("follows");
         self.conf.master = Some(master);
@@ -217,7 +217,7 @@ impl Server {
         cx.send(master, Message::Sync);
     }
 
-    /// A replica's link to its master.
+    /// Handles a message on the replication link between a master and a replica.
     fn on_stream(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Sync if self.conf.master.is_none() => {
@@ -292,11 +292,11 @@ impl Node for Server {
             }
         }
         self.unlinked_since = self.conf.master.map(|_| now);
-        // A new connection begins with a ping.
+        // Every new connection starts with a ping.
         cx.broadcast(Message::Ping(self.header()));
         cx.set_timer(Timer::Cron, CRON);
         if let Some(every) = self.config.reshard_every {
-            // The operator turns to one master after another.
+            // Stagger the timers, because the operator reshards one master at a time.
             let turn = every * self.id.index() as u64 / u64::from(self.config.masters.get());
             cx.set_timer(Timer::Reshard, every + turn);
         }

@@ -1,18 +1,18 @@
-//! Slots, who owns them, and in which epoch that was claimed.
+//! Hash slots, their owners, and the epochs in which they were claimed.
 //!
-//! The invariant: of two claims for a slot the one with the greater epoch stays.
+//! Of two claims to a slot, the claim with the higher epoch wins.
 
 use squall::prelude::*;
 use std::fmt;
 
-/// How many slots there are; Redis has 16384.
+/// The number of hash slots. Real Redis has 16384.
 pub(super) const SLOTS: usize = 16;
 
-/// A part of the keys.
+/// A hash slot, the unit in which keys are sharded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Slot(pub u8);
 
-/// The number of a configuration.
+/// A configuration epoch, which orders slot claims and elections.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -22,24 +22,24 @@ pub struct Epoch(pub u64);
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SlotSet(u16);
 
-/// Who owns each slot, and by a claim of which epoch.
+/// The owner of each slot, and the epoch of its claim.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SlotTable([Option<(NodeId, Epoch)>; SLOTS]);
 
 impl Slot {
-    /// The slot of a key, as CLUSTER KEYSLOT says.
+    /// Returns the slot of a key, like CLUSTER KEYSLOT.
     #[must_use]
     pub fn of(key: Key) -> Slot {
         Slot((crc16(key.to_string().as_bytes()) as usize % SLOTS) as u8)
     }
 
-    /// All slots.
+    /// Iterates over all slots.
     pub fn all() -> impl Iterator<Item = Slot> {
         (0..SLOTS as u8).map(Slot)
     }
 }
 
-/// CRC16 as XMODEM has it.
+/// Computes the CRC-16/XMODEM checksum.
 fn crc16(bytes: &[u8]) -> u16 {
     bytes.iter().fold(0, |crc, byte| {
         (0..8).fold(crc ^ u16::from(*byte) << 8, |crc, _| {
@@ -49,19 +49,19 @@ fn crc16(bytes: &[u8]) -> u16 {
 }
 
 impl SlotSet {
-    /// Whether a slot is in it.
+    /// Returns true if the set contains `slot`.
     #[must_use]
     pub fn has(self, slot: Slot) -> bool {
         self.0 & 1 << slot.0 != 0
     }
 
-    /// Whether none is.
+    /// Returns true if the set is empty.
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// The slots in it.
+    /// Iterates over the slots in the set.
     pub fn iter(self) -> impl Iterator<Item = Slot> {
         Slot::all().filter(move |slot| self.has(*slot))
     }
@@ -74,30 +74,30 @@ impl FromIterator<Slot> for SlotSet {
 }
 
 impl SlotTable {
-    /// The owner of a slot.
+    /// Returns the owner of a slot.
     #[must_use]
     pub fn owner(&self, slot: Slot) -> Option<NodeId> {
         self.0[slot.0 as usize].map(|(owner, _)| owner)
     }
 
-    /// The epoch in which its owner claimed it.
+    /// Returns the epoch in which the slot's owner claimed it.
     #[must_use]
     pub fn epoch(&self, slot: Slot) -> Epoch {
         self.0[slot.0 as usize].map_or(Epoch::default(), |(_, epoch)| epoch)
     }
 
-    /// The slots of a node.
+    /// Returns the slots that `node` owns.
     #[must_use]
     pub fn of(&self, node: NodeId) -> SlotSet {
         Slot::all().filter(|slot| self.owner(*slot) == Some(node)).collect()
     }
 
-    /// Gives a slot to a node, whatever others claim.
+    /// Assigns a slot to a node, overwriting any existing claim.
     pub fn set(&mut self, slot: Slot, owner: NodeId, epoch: Epoch) {
         self.0[slot.0 as usize] = Some((owner, epoch));
     }
 
-    /// The nodes that own slots, in order.
+    /// Returns the nodes that own slots, sorted by id.
     #[must_use]
     pub fn owners(&self) -> Vec<NodeId> {
         let mut owners: Vec<NodeId> = self.0.iter().flatten().map(|(owner, _)| *owner).collect();

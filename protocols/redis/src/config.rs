@@ -1,68 +1,68 @@
-//! The `[config]` of a scenario. The defaults are those of `redis.conf` and `sentinel.conf`; only
-//! `bug` breaks a rule.
+//! The `[config]` table of a scenario. The defaults match `redis.conf` and `sentinel.conf`; only
+//! `bug` deviates from the protocol.
 
 use squall::prelude::*;
 use std::num::{NonZeroU32, NonZeroU64};
 
-/// The `[config]` of a Redis scenario. Names and defaults are those of `redis.conf`, from
-/// `down_after` on those of `sentinel.conf`, unless a line says otherwise.
+/// The `[config]` table of a Redis scenario. Unless noted otherwise, names and defaults follow
+/// `redis.conf`, or `sentinel.conf` for `down_after` and the keys after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// A primary with fewer replicas than this refuses writes: `min-replicas-to-write`. At most
-    /// the number of replicas.
+    /// A primary with fewer replicas than this refuses writes (`min-replicas-to-write`). Must not
+    /// exceed the number of replicas.
     #[schemars(range(max = 1000))]
     pub min_replicas_to_write: u32,
-    /// A replica that has been silent for longer does not count for `min_replicas_to_write`:
-    /// `min-replicas-max-lag`.
+    /// A replica that has been silent for longer than this does not count towards
+    /// `min_replicas_to_write` (`min-replicas-max-lag`).
     pub min_replicas_max_lag: Span,
-    /// How many replicas a client waits for after each write, with the command WAIT. If fewer have
-    /// the write in time, its outcome is unknown. At most the number of replicas; 0: none.
+    /// The number of replicas that a client waits for after each write, using WAIT. If too few
+    /// acknowledge in time, the outcome of the write is unknown. Must not exceed the number of
+    /// replicas; 0 disables WAIT.
     #[schemars(range(max = 1000))]
     pub wait_replicas: u32,
-    /// How long WAIT waits.
+    /// The timeout of the WAIT command.
     pub wait_timeout: Span,
-    /// How many bytes of its stream a server keeps for replicas that reconnect:
-    /// `repl-backlog-size`.
+    /// The size in bytes of the replication backlog, from which reconnecting replicas catch up
+    /// (`repl-backlog-size`).
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub repl_backlog_size: NonZeroU64,
-    /// How long a primary without replicas keeps these bytes: `repl-backlog-ttl`.
+    /// How long a primary without replicas retains its backlog (`repl-backlog-ttl`).
     pub repl_backlog_ttl: Span,
-    /// How often a primary pings its replicas: `repl-ping-replica-period`.
+    /// How often a primary pings its replicas (`repl-ping-replica-period`).
     pub repl_ping: Span,
-    /// How long a primary and a replica may be silent before they drop their connection:
-    /// `repl-timeout`.
+    /// How long a replication connection may be silent before it is closed (`repl-timeout`).
     pub repl_timeout: Span,
-    /// Whether every command is written to disk: `appendonly`. Without it, a restart loads the last
+    /// Whether every command is logged to disk (`appendonly`). If not, a restart loads the last
     /// snapshot.
     pub append_only: bool,
-    /// When the commands are synced: `appendfsync`.
+    /// When the append-only file is synced (`appendfsync`).
     pub append_fsync: Fsync,
-    /// When a server without `append_only` writes a snapshot: `save`.
+    /// The conditions under which a server without `append_only` writes a snapshot (`save`).
     pub save: Vec<SavePoint>,
-    /// Whether a primary refuses writes after a snapshot has failed:
-    /// `stop-writes-on-bgsave-error`.
+    /// Whether a primary refuses writes after a failed snapshot (`stop-writes-on-bgsave-error`).
     pub stop_writes_on_bgsave_error: bool,
-    /// After how long without an answer a Sentinel considers an instance down:
-    /// `down-after-milliseconds`.
+    /// How long an instance may be unresponsive before a Sentinel considers it down
+    /// (`down-after-milliseconds`).
     pub down_after: Span,
-    /// How many Sentinels must agree that the primary is down: the last argument of `sentinel
-    /// monitor`. A failover also needs the votes of a majority of all Sentinels. At most the
-    /// number of Sentinels.
+    /// The number of Sentinels that must agree that the primary is down (the last argument of
+    /// `sentinel monitor`). A failover also needs votes from a majority of all Sentinels. Must not
+    /// exceed the number of Sentinels.
     #[schemars(range(max = 1000))]
     pub quorum: NonZeroU32,
-    /// How long a failover may take. After a failed one, the next starts when twice this time has
-    /// passed since the start of the first: `failover-timeout`.
+    /// The time limit for a failover (`failover-timeout`). A failed attempt is retried after twice
+    /// this time, measured from its start.
     pub failover_timeout: Span,
-    /// How many replicas are pointed to the new primary at a time: `parallel-syncs`.
+    /// The number of replicas that are reconfigured concurrently after a failover
+    /// (`parallel-syncs`).
     #[schemars(range(max = 1000))]
     pub parallel_syncs: NonZeroU32,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Validates the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let mut spans = vec![
             ("down_after", self.down_after),
@@ -108,14 +108,13 @@ impl Default for Config {
     }
 }
 
-/// A snapshot is written if at least this much time has passed since the last one, and at least
-/// this many keys have changed.
+/// A condition for writing a snapshot. Both thresholds must be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SavePoint {
-    /// The time.
+    /// The minimum time since the last snapshot.
     pub after: Span,
-    /// The changes.
+    /// The minimum number of changes since the last snapshot.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub changes: u64,
 }
@@ -124,33 +123,33 @@ pub struct SavePoint {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fsync {
-    /// Before each answer.
+    /// Sync before every reply.
     Always,
-    /// Once a second, in the background.
+    /// Sync once per second, in the background.
     #[default]
     Everysec,
-    /// When the operating system decides to: here never.
+    /// Leave syncing to the operating system. In the simulation, the file is never synced.
     No,
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug. Each variant omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// A Sentinel promotes a replica however long its link to the primary has been down: no
-    /// `max_master_down_time` in `sentinelSelectSlave` (src/sentinel.c).
+    /// A Sentinel promotes a replica regardless of how long it has been disconnected from the
+    /// primary. Omits the `max_master_down_time` check in `sentinelSelectSlave` (src/sentinel.c).
     StaleReplicaPromoted,
-    /// A Sentinel votes for every candidate, even if it has already voted in that epoch: no
-    /// comparison with `leader_epoch` in `sentinelVoteLeader` (src/sentinel.c).
+    /// A Sentinel votes for every candidate, even if it has already voted in that epoch. Omits the
+    /// `leader_epoch` check in `sentinelVoteLeader` (src/sentinel.c).
     VotesTwice,
-    /// A primary grants a partial resynchronisation to a replica that is past the point where their
-    /// histories diverged: no `second_replid_offset` in `masterTryPartialResync`
+    /// A primary allows a partial resynchronisation from an offset after the point where the
+    /// histories diverged. Omits the `second_replid_offset` check in `masterTryPartialResync`
     /// (src/replication.c).
     ResyncPastDivergence,
-    /// A primary that comes back after a failover is not made a replica: no such conversion in
-    /// `sentinelRefreshInstanceInfo` (src/sentinel.c).
+    /// An old primary that returns after a failover is not demoted to a replica. Omits the
+    /// conversion in `sentinelRefreshInstanceInfo` (src/sentinel.c).
     OldPrimaryLeftAlone,
 }

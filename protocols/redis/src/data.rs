@@ -1,81 +1,81 @@
-//! What a server holds: its data, the commands that made it, and whose history that is.
+//! A server's data set, replication history and backlog.
 //!
-//! The invariant: equal positions mean equal data, since a position names the history as well as
-//! the place in it.
+//! Invariant: equal positions imply equal data, because a position includes both the replication id
+//! and the offset.
 
 use super::store::StoreOp;
 use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
-/// The name of a history: a primary makes a new one when it boots or is promoted.
+/// Identifies a replication history. A primary generates a new id when it boots or is promoted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicationId(pub u64);
 
-/// A place in a history, in bytes of the stream of commands.
+/// A byte offset in the replication stream.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Offset(pub u64);
 
-/// A place in a certain history.
+/// An offset within a specific replication history.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {
-    /// Whose history.
+    /// The replication id of the history.
     pub id: ReplicationId,
-    /// Where in it.
+    /// The offset within the history.
     pub offset: Offset,
 }
 
-/// A key of the data.
+/// A key in the data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Name {
-    /// A key that stays.
+    /// An ordinary key, which never expires.
     Key(Key),
-    /// A client's session.
+    /// The key of a client's session.
     Session(u32),
 }
 
-/// What a key holds.
+/// A value and its optional expiry time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Held {
-    /// The number.
+    /// The stored number.
     pub value: u64,
-    /// When it expires, by the wall clock.
+    /// The wall-clock time at which the key expires.
     pub until: Option<WallTime>,
 }
 
-/// A command of the stream.
+/// A command in the replication stream.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
-    /// SET, or SET PXAT: expiry is told as an instant.
+    /// SET, or SET PXAT if the key expires. Expiry is replicated as an absolute time.
     Set(Name, Held),
-    /// DEL of a key that the primary saw expire.
+    /// DEL of a key that expired on the primary.
     Delete(Name),
-    /// PING, by which replicas know that their primary lives.
+    /// PING, which tells replicas that their primary is alive.
     Ping,
 }
 
-/// All keys with what they hold.
+/// All keys and their values.
 pub type Data = BTreeMap<Name, Held>;
 
-/// A server's data with its history.
+/// A server's data set and its position in the replication history.
 #[derive(Clone, Debug)]
 pub(super) struct History {
     pub(super) data: Data,
     pub(super) id: ReplicationId,
     pub(super) offset: Offset,
-    /// The history before this one, and how far the two are the same: `replid2` and
-    /// `second_replid_offset`.
+    /// The previous history, and the offset up to which it matches this one (`replid2` and
+    /// `second_replid_offset`).
     pub(super) previous: Option<Position>,
-    /// Where this history began, for those who compare histories: Redis does not know.
+    /// The position from which this history forked. Used only by monitors; Redis does not track it.
     pub(super) parent: Option<Position>,
-    /// A hash of all commands, for those who compare data: Redis has none.
+    /// A hash of all applied commands. Used only by monitors; Redis has no equivalent.
     pub(super) print: u64,
 }
 
 impl History {
-    /// A history of its own that begins with what another one left, or with nothing.
+    /// Starts a new history, either empty or forked from `parent`.
     pub(super) fn begin(id: ReplicationId, data: Data, parent: Option<Position>) -> History {
         let offset = parent.map_or(Offset::default(), |parent| parent.offset);
         History { data, id, offset, previous: None, parent, print: id.0 }
@@ -85,7 +85,7 @@ impl History {
         Position { id: self.id, offset: self.offset }
     }
 
-    /// Goes on under a new name: a replica becomes a primary, or follows one that was a replica.
+    /// Continues under a new replication id, after this server or its primary has been promoted.
     pub(super) fn rename(&mut self, id: ReplicationId) {
         let before = self.position();
         self.previous = Some(before);
@@ -93,7 +93,7 @@ impl History {
         self.id = id;
     }
 
-    /// Does a command, and says where the stream ends with it.
+    /// Applies a command and returns the new replication offset.
     pub(super) fn apply(&mut self, command: Command) -> Offset {
         match command {
             Command::Set(name, held) => {
@@ -109,7 +109,7 @@ impl History {
         self.offset
     }
 
-    /// What a client finds under a key, by a clock: what has expired is not there.
+    /// Returns the value of a key, or `None` if the key is missing or has expired at `now`.
     pub(super) fn find(&self, name: Name, now: WallTime) -> Option<u64> {
         let held = self.data.get(&name)?;
         held.until.is_none_or(|until| now < until).then_some(held.value)
@@ -117,7 +117,7 @@ impl History {
 }
 
 impl Command {
-    /// About as many bytes as it takes in the stream.
+    /// Returns the approximate size of the command in the replication stream, in bytes.
     pub(super) fn bytes(self) -> u64 {
         match self {
             Command::Set(_, Held { until: None, .. }) => 35,
@@ -127,7 +127,7 @@ impl Command {
         }
     }
 
-    /// A number that another command hardly has.
+    /// Returns a hash of the command.
     fn print(self) -> u64 {
         let name = |name| match name {
             Name::Key(key) => u64::from(key.0),
@@ -141,7 +141,7 @@ impl Command {
         mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
 
-    /// What an operation that writes does; nothing for one that reads.
+    /// Converts a write operation to a command. Returns `None` for reads.
     pub(super) fn of(operation: StoreOp, now: WallTime) -> Option<Command> {
         match operation {
             StoreOp::Set { key, value } => {
@@ -156,13 +156,13 @@ impl Command {
     }
 }
 
-/// The end of the stream of commands, for replicas that come back.
+/// The most recent commands of the replication stream, retained for reconnecting replicas.
 #[derive(Debug)]
 pub(super) struct Backlog {
     limit: u64,
-    /// Where it begins.
+    /// The offset at which the backlog starts.
     start: Offset,
-    /// Each command with where it ends.
+    /// The commands, each with its end offset.
     commands: VecDeque<(Offset, Command)>,
 }
 
@@ -171,7 +171,7 @@ impl Backlog {
         Backlog { limit, start, commands: VecDeque::new() }
     }
 
-    /// Forgets everything: the stream goes on at another place.
+    /// Clears the backlog and restarts it at offset `start`.
     pub(super) fn restart(&mut self, start: Offset) {
         self.start = start;
         self.commands.clear();
@@ -185,7 +185,8 @@ impl Backlog {
         }
     }
 
-    /// What follows a place in the stream, if that is still known and not in the future.
+    /// Returns the commands after offset `from`, or `None` if the backlog does not cover that
+    /// offset.
     pub(super) fn since(&self, from: Offset) -> Option<Vec<Command>> {
         let end = self.commands.back().map_or(self.start, |(end, _)| *end);
         let known = (self.start..=end).contains(&from);

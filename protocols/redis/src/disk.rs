@@ -1,7 +1,7 @@
-//! What a server keeps on disk: which primary it follows, and its commands or a snapshot.
+//! A server's persistent state: its replication configuration, and an append-only file or snapshot.
 //!
-//! The invariant: a change of primary is durable before it takes effect, as by `CONFIG REWRITE`;
-//! commands are as durable as `append_fsync` says.
+//! A change of primary is durable before it takes effect, as with `CONFIG REWRITE`. The durability
+//! of commands depends on `append_fsync`.
 
 use super::config::{Config, Fsync, SavePoint};
 use super::data::{Command, Data, Held, History, Name, Position, ReplicationId};
@@ -10,42 +10,37 @@ use super::server::Cx;
 use squall::prelude::*;
 use std::collections::VecDeque;
 
-/// The file of the commands.
 const COMMANDS: &str = "appendonly.aof";
-/// The file of the last snapshot.
 const SNAPSHOT: &str = "dump.rdb";
-/// The file of the configuration.
 const CONFIGURATION: &str = "redis.conf";
 
-/// What Sentinel writes into a server's configuration.
+/// The replication settings that Sentinel writes to a server's configuration file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Following {
     pub(super) primary: Option<NodeId>,
     pub(super) epoch: Epoch,
 }
 
-/// What the file of the commands consists of. The positions, which Redis does not write there, are
-/// for whoever compares histories.
+/// A record in the append-only file. The positions are stored only for monitors; Redis omits them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Record {
-    /// Data to begin with, in place of all before.
+    /// A complete data set, which replaces all earlier records.
     Base(Vec<(Name, Held)>, Position),
-    /// The next command.
+    /// A command to apply.
     Command(Command, Position),
 }
 
-/// The append-only file.
 #[derive(Debug)]
 pub(super) struct AppendOnly {
     on: bool,
     fsync: Fsync,
-    /// Whether there is something that is not durable.
+    /// Whether the file has unsynced changes.
     dirty: bool,
-    /// The sync that is under way.
+    /// The sync in progress, if any.
     syncing: Option<Ticket>,
-    /// Whether the last one failed.
+    /// Whether the last sync failed.
     sync_failed: bool,
-    /// What a primary has done and could not write yet.
+    /// Commands that a primary has executed but could not write to disk yet.
     unwritten: VecDeque<Record>,
 }
 
@@ -56,7 +51,7 @@ impl AppendOnly {
         AppendOnly { on, fsync, dirty, syncing, sync_failed, unwritten: VecDeque::new() }
     }
 
-    /// The data of the last boot, as far as they are on disk, as the beginning of a new history.
+    /// Replays the append-only file and returns its data as the start of a new history.
     pub(super) fn load(&self, cx: &mut Cx<'_>, id: ReplicationId) -> History {
         let mut loaded = History::begin(id, Data::new(), None);
         if !self.on {
@@ -79,8 +74,8 @@ impl AppendOnly {
         loaded
     }
 
-    /// Writes a command that was just done. If the disk refuses it, the process ends, but for a
-    /// primary that need not sync it before it answers: that one writes it later.
+    /// Appends an executed command. A write error terminates the process, except on a primary
+    /// without `append_fsync = "always"`, which retries later.
     pub(super) fn append(
         &mut self,
         cx: &mut Cx<'_>,
@@ -101,7 +96,7 @@ impl AppendOnly {
         }
     }
 
-    /// Writes what is not written yet, as far as the disk takes it.
+    /// Writes the buffered records, stopping at the first error.
     fn write(&mut self, cx: &mut Cx<'_>) {
         while let Some(record) = self.unwritten.front()
             && cx.disk().log(COMMANDS).try_append(record).is_ok()
@@ -110,12 +105,12 @@ impl AppendOnly {
         }
     }
 
-    /// Whether commands do not reach the disk.
+    /// Returns true if writes or syncs are currently failing.
     pub(super) fn fails(&self) -> bool {
         self.sync_failed || !self.unwritten.is_empty()
     }
 
-    /// Begins the file anew with the data of a full resynchronisation.
+    /// Replaces the file's contents with the data from a full resynchronisation.
     pub(super) fn rewrite(&mut self, cx: &mut Cx<'_>, history: &History) {
         if self.on {
             let data = history.data.iter().map(|(name, held)| (*name, *held)).collect();
@@ -127,7 +122,7 @@ impl AppendOnly {
         }
     }
 
-    /// Before a server answers: with `always`, what it did has to be durable.
+    /// Syncs the file before a reply if `append_fsync` is `always`.
     pub(super) fn before_answer(&mut self, cx: &mut Cx<'_>) {
         if self.dirty && self.fsync == Fsync::Always {
             cx.disk().sync();
@@ -135,7 +130,7 @@ impl AppendOnly {
         }
     }
 
-    /// Once a second: with `everysec`, a sync begins beside other work.
+    /// Retries failed writes and, with `everysec`, starts a background sync. Runs once per second.
     pub(super) fn every_second(&mut self, cx: &mut Cx<'_>) {
         self.write(cx);
         if self.dirty && self.fsync == Fsync::Everysec && self.syncing.is_none() {
@@ -144,7 +139,7 @@ impl AppendOnly {
         }
     }
 
-    /// A sync is complete; one that failed is tried again, as Redis does.
+    /// Handles the completion of a sync. A failed sync is retried, as in Redis.
     pub(super) fn on_disk(&mut self, ticket: Ticket, result: Result<(), DiskError>) {
         if self.syncing == Some(ticket) {
             self.syncing = None;
@@ -154,28 +149,28 @@ impl AppendOnly {
     }
 }
 
-/// A snapshot: the data, and where in its history it was taken.
+/// An RDB snapshot: the data set and its replication position.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Dump {
     data: Vec<(Name, Held)>,
     at: Position,
-    /// The hash of all commands up to there, for who compares histories.
+    /// The hash of all commands up to `at`. Used only by monitors.
     print: u64,
 }
 
-/// Snapshots, for a server without an append-only file.
+/// Writes periodic snapshots for a server without an append-only file.
 #[derive(Debug)]
 pub(super) struct Snapshots {
     on: bool,
     points: Vec<SavePoint>,
-    /// How many changes were made since the last one.
+    /// The number of changes since the last snapshot.
     changes: u64,
     saved_at: LocalTime,
-    /// When the last one failed, if it did.
+    /// The time of the last snapshot attempt, if it failed.
     failed_at: Option<LocalTime>,
 }
 
-/// How long a primary waits after a snapshot that failed: `CONFIG_BGSAVE_RETRY_DELAY`.
+/// How long a primary waits before it retries a failed snapshot (`CONFIG_BGSAVE_RETRY_DELAY`).
 const RETRY: Span = Span::secs(5);
 
 impl Snapshots {
@@ -184,13 +179,13 @@ impl Snapshots {
         Snapshots { on, points, changes: 0, saved_at: LocalTime::ZERO, failed_at: None }
     }
 
-    /// Whether the last one failed.
+    /// Returns true if the last snapshot failed.
     pub(super) fn fail(&self) -> bool {
         self.failed_at.is_some()
     }
 
-    /// Continues from the last snapshot, if there is one. A replica goes on in the history that it
-    /// had; a primary begins a new one, and remembers the old.
+    /// Loads the last snapshot, if any. A replica keeps its replication id. A primary starts a new
+    /// history and remembers the previous id.
     pub(super) fn load(&mut self, cx: &mut Cx<'_>, history: &mut History, is_primary: bool) {
         self.saved_at = cx.now();
         if !self.on {
@@ -206,13 +201,12 @@ impl Snapshots {
         }
     }
 
-    /// A key has changed.
     pub(super) fn changed(&mut self) {
         self.changes += 1;
     }
 
-    /// Once a second: writes a snapshot if one is due. If that fails, a primary goes on without it,
-    /// and the process of a replica ends.
+    /// Writes a snapshot if one is due. Runs once per second. After a failure, a primary keeps
+    /// running but a replica exits.
     pub(super) fn every_second(&mut self, cx: &mut Cx<'_>, history: &History, is_primary: bool) {
         let (now, changes) = (cx.now(), self.changes);
         let age = now.since(self.saved_at);
@@ -226,7 +220,7 @@ impl Snapshots {
         }
     }
 
-    /// Writes a snapshot; a process that cannot ends.
+    /// Writes a snapshot, and terminates the process on failure.
     pub(super) fn write(&mut self, cx: &mut Cx<'_>, history: &History) {
         if self.on
             && let Err(error) = self.try_write(cx, history)
@@ -245,12 +239,12 @@ impl Snapshots {
     }
 }
 
-/// Which primary the server follows by its configuration; `None` if it was never told.
+/// Reads the replication settings. Returns `None` if they have never been written.
 pub(super) fn following(cx: &mut Cx<'_>) -> Option<Following> {
     cx.disk().slot(CONFIGURATION).read()
 }
 
-/// Rewrites the configuration, durably.
+/// Writes the replication settings and syncs them.
 pub(super) fn follow(cx: &mut Cx<'_>, following: Following) {
     cx.disk().slot(CONFIGURATION).write(&following);
     cx.disk().sync();

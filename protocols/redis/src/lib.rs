@@ -24,44 +24,44 @@ use squall::prelude::*;
 use std::borrow::Cow;
 use std::convert::identity;
 
-/// The kind of servers.
+/// The node kind of Redis servers.
 const REDIS: &str = "redis";
-/// The kind of Sentinels.
+/// The node kind of Sentinels.
 const SENTINEL: &str = "sentinel";
-/// The measure of what was lost.
+/// The name of the measure that counts lost writes.
 const LOST: &str = "lost-acknowledged-writes";
 
-/// Redis with Sentinel.
+/// The Redis with Sentinel protocol.
 #[derive(Debug)]
 pub struct Redis;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Redis>::new() }
 }
 
-/// A node of either kind.
+/// A node, which is either a Redis server or a Sentinel.
 #[derive(Debug)]
 pub enum Member {
-    /// Holds data.
+    /// A Redis server, which stores data.
     Server(Box<Server>),
-    /// Watches servers.
+    /// A Sentinel, which monitors the servers.
     Sentinel(Box<Sentinel>),
 }
 
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A server looks at what is due.
+    /// Runs a server's periodic tasks.
     Cron,
-    /// A client has waited long enough for replicas.
+    /// The timeout of the WAIT command with the given id.
     Wait(u64),
-    /// A Sentinel looks at what is due.
+    /// Runs a Sentinel's periodic tasks.
     Tick,
 }
 
-/// Runs a handler of whichever kind the node is.
+/// Dispatches a handler call to the server or the Sentinel.
 macro_rules! either {
     ($member:expr, $cx:expr, $handler:ident $(, $argument:expr)*) => {
         match $member {
@@ -148,8 +148,7 @@ impl Protocol for Redis {
     ];
     const MEASURES: &'static [Measure] = &[Measure {
         name: LOST,
-        about: "How many acknowledged writes the primary does not have, counted when the Sentinels \
-                agree on another primary, or on one that has restarted.",
+        about: "How many acknowledged writes the primary is missing, counted when the Sentinels agree on a new or restarted primary.",
         unit: Unit::Number,
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;

@@ -1,7 +1,7 @@
-//! What clients, servers and Sentinels say to each other.
+//! The messages that clients, Redis servers and Sentinels exchange.
 //!
-//! The invariant: whatever belongs to a connection between a replica and its primary carries the
-//! number of that connection, so that nothing of an old one counts in a later one.
+//! Every replication message carries its connection id, so that messages from an old connection are
+//! ignored.
 
 use super::data::{Command, Data, Offset, Position, ReplicationId};
 use super::store::Store;
@@ -9,125 +9,127 @@ use squall::prelude::*;
 use std::fmt;
 use std::rc::Rc;
 
-/// The number of a connection from a replica to its primary, as the replica counts them.
+/// The id of a replica's connection to its primary, assigned sequentially by the replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Connection(pub u32);
 
-/// The number of a configuration; each failover attempt takes the next.
+/// A configuration epoch. Each failover attempt increments the epoch.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Epoch(pub u64);
 
-/// A message.
+/// A message between clients, servers and Sentinels.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a server, or a Sentinel for one.
+    /// A client request. A Sentinel responds by redirecting the client to the primary.
     Ask(Request<Store>),
-    /// A client is told.
+    /// A reply to a client.
     Tell(Reply<Store>),
-    /// Between a replica and its primary.
+    /// A message on the replication link between a replica and its primary.
     Link(Connection, Link),
-    /// REPLICAOF: follow this server, or nobody. The epoch, which Redis does not send along, is for
-    /// whoever watches.
+    /// REPLICAOF: replicate the given server, or become a primary if `None`. The epoch is included
+    /// only for monitors; Redis does not send it.
     ReplicaOf(Option<NodeId>, Epoch),
-    /// A Sentinel asks whether somebody is there.
+    /// A Sentinel's liveness probe.
     Ping,
-    /// It is.
+    /// The reply to a ping.
     Pong,
-    /// A Sentinel asks a server what it is.
+    /// A Sentinel's INFO request to a server.
     AskInfo,
-    /// INFO: what a server says of itself.
+    /// A server's reply to INFO.
     Info(Info),
-    /// What a Sentinel publishes of itself and its configuration; servers hand it on.
+    /// A Sentinel's announcement of itself and its configuration. Servers relay it to other
+    /// Sentinels.
     Hello(Hello),
-    /// SENTINEL IS-MASTER-DOWN-BY-ADDR: a Sentinel asks another, perhaps for its vote.
+    /// SENTINEL IS-MASTER-DOWN-BY-ADDR: asks whether the primary is down, and may request a vote.
     AskDown(Inquiry),
-    /// The answer.
+    /// The reply to `AskDown`.
     Down(Opinion),
-    /// The answer to a ping of a server that cannot write to its disk: `-MISCONF`. A Sentinel does
-    /// not count it.
+    /// The `-MISCONF` reply to a ping, from a server that cannot write to disk. Sentinels do not
+    /// count it as a valid reply.
     Misconf,
 }
 
-/// What a replica and its primary say to each other.
+/// A replication message between a replica and its primary.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Link {
-    /// PSYNC: the replica has this and wants the rest.
+    /// PSYNC: requests the replication stream from the given position.
     Sync(Position),
-    /// FULLRESYNC: the replica begins with these data.
+    /// FULLRESYNC: the primary's position, complete data set and command hash.
     Full(Position, Rc<Data>, u64),
-    /// CONTINUE: the replica's history is this one, and goes on with these commands.
+    /// CONTINUE: a partial resynchronisation, with the current replication id and the missed
+    /// commands.
     Continue(ReplicationId, Vec<Command>),
-    /// The stream goes on, from this place.
+    /// The next commands in the replication stream, starting at the given offset.
     Stream(Offset, Vec<Command>),
-    /// REPLCONF GETACK: how far is the replica?
+    /// REPLCONF GETACK: requests the replica's offset.
     AskAck,
-    /// REPLCONF ACK: this far.
+    /// REPLCONF ACK: reports the replica's offset.
     Ack(Offset),
-    /// The connection is over, or refused.
+    /// Closes or refuses the connection.
     End,
 }
 
-/// What a server says of itself.
+/// A server's reply to INFO.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Info {
-    /// Whom it follows; nobody if it is a primary.
+    /// The server's primary, or `None` if the server is itself a primary.
     pub primary: Option<NodeId>,
-    /// How far its history goes.
+    /// The server's replication offset.
     pub offset: Offset,
-    /// For how long its link to the primary has been down; `None` if it is up.
+    /// How long the link to the primary has been down, or `None` if it is up.
     pub link_down_for: Option<Span>,
-    /// A number that it drew when it booted.
+    /// The run id, generated randomly at boot.
     pub run: u64,
 }
 
-/// What a Sentinel publishes.
+/// The hello message that a Sentinel publishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Hello {
-    /// Which Sentinel.
+    /// The Sentinel that published the message.
     pub sentinel: NodeId,
-    /// The latest epoch that it knows.
+    /// The highest epoch that the Sentinel has seen.
     pub epoch: Epoch,
-    /// Who is the primary.
+    /// The primary according to the Sentinel.
     pub primary: NodeId,
-    /// By the configuration of this epoch.
+    /// The epoch of the configuration that names `primary`.
     pub config_epoch: Epoch,
 }
 
-/// What a Sentinel asks another.
+/// The arguments of SENTINEL IS-MASTER-DOWN-BY-ADDR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Inquiry {
-    /// Is this primary down?
+    /// The primary that the sender considers down.
     pub primary: NodeId,
-    /// In this epoch.
+    /// The epoch of the sender or of its failover attempt.
     pub epoch: Epoch,
-    /// And do you vote for me?
+    /// The Sentinel to vote for, if a vote is requested.
     pub candidate: Option<NodeId>,
 }
 
-/// A vote.
+/// A Sentinel's vote for a failover leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// For whom.
+    /// The Sentinel that receives the vote.
     pub leader: NodeId,
-    /// To lead which epoch.
+    /// The epoch in which the vote is cast.
     pub epoch: Epoch,
 }
 
-/// What a Sentinel answers another.
+/// The reply to SENTINEL IS-MASTER-DOWN-BY-ADDR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Opinion {
-    /// The primary that was asked about.
+    /// The primary named in the query.
     pub primary: NodeId,
-    /// Whether this Sentinel takes it for down.
+    /// Whether the sender considers the primary down.
     pub down: bool,
-    /// Its latest vote, if it was asked for one.
+    /// The sender's latest vote, if a vote was requested.
     pub vote: Option<Vote>,
 }
 
 impl Message {
-    /// What kind of message it is.
+    /// Returns the name of the message type.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -152,7 +154,7 @@ impl Message {
         }
     }
 
-    /// About how many bytes it takes.
+    /// Returns the approximate size of the message in bytes.
     pub(super) fn size(&self) -> u64 {
         let bytes = |commands: &[Command]| commands.iter().map(|command| command.bytes()).sum();
         match self {
@@ -167,7 +169,7 @@ impl Message {
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for traces and stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {

@@ -1,4 +1,4 @@
-//! What Redis with Sentinel promises over all its nodes, and what it loses.
+//! Monitors for the cluster-wide properties of Redis with Sentinel, and the measure of lost writes.
 
 use super::data::{Position, ReplicationId};
 use super::message::Epoch;
@@ -24,13 +24,12 @@ pub(super) fn properties() -> Properties<Redis> {
         )
         .always(
             "one-primary-per-epoch",
-            "All Sentinels with the configuration of one epoch have the same primary.",
+            "Sentinels with the same configuration epoch agree on the primary.",
             move |world, moment| primaries.watch(world, moment),
         )
         .always(
             "fresh-replica-promoted",
-            "No replica is promoted whose link to the primary had been down for longer than ten \
-             times `down_after`, on top of the time that the primary has been down.",
+            "A promoted replica was disconnected from the primary for at most ten times `down_after`, plus the time that the primary has been down.",
             move |world, moment| links.watch(world, moment),
         )
         .always(
@@ -62,7 +61,7 @@ fn sentinel<'a>(world: Cluster<'a>, moment: Moment) -> Option<(NodeId, &'a Senti
     }
 }
 
-/// Which Sentinel led which epoch, and the event at which that was seen.
+/// Checks that each epoch has one failover leader. Stores the first leader observed and its event.
 #[derive(Default)]
 struct Leaders(BTreeMap<Epoch, (NodeId, EventId)>);
 
@@ -80,8 +79,8 @@ impl Leaders {
     }
 }
 
-/// The primary in the configuration of each epoch, the first Sentinel that had it, and at which
-/// event.
+/// Checks that Sentinels agree on the primary of each epoch. Stores the primary, the first Sentinel
+/// that reported it, and the event.
 #[derive(Default)]
 struct Primaries(BTreeMap<Epoch, (NodeId, NodeId, EventId)>);
 
@@ -96,19 +95,19 @@ impl Primaries {
         let (one, other) = (world.name(by), world.name(id));
         let (first, second) = (world.name(first), world.name(primary));
         let sentence =
-            format!("In epoch {epoch} the primary is {first} for {one}, but {second} for {other}.");
+            format!("In epoch {epoch}, {one} has {first} as primary, but {other} has {second}.");
         Err(Breach::new("two-primaries", sentence).witnessed([event]))
     }
 }
 
-/// What a Sentinel knows of a link may be as old as this.
+/// The maximum age of a Sentinel's information about a replica's link.
 const REPORT: Span = Span::secs(6);
 
-/// Since when, and since which event, the link of each replica has been down.
+/// Checks that Sentinels do not promote a replica that has been disconnected for too long.
 #[derive(Default)]
 struct Links {
     down_since: BTreeMap<NodeId, (Time, EventId)>,
-    /// Choices that were judged.
+    /// The replica selections that have already been checked.
     judged: BTreeMap<(NodeId, Epoch), NodeId>,
 }
 
@@ -135,7 +134,7 @@ impl Links {
         }
     }
 
-    /// Looks at the replica that a Sentinel has chosen.
+    /// Checks the replica that a Sentinel has selected for promotion.
     fn judge(&mut self, world: Cluster<'_>, id: NodeId, sentinel: &Sentinel) -> Verdict {
         let Some((epoch, Some(chosen), limit)) = sentinel.leads() else { return Ok(()) };
         if self.judged.insert((id, epoch), chosen).is_some() {
@@ -155,8 +154,8 @@ impl Links {
     }
 }
 
-/// A hash of the commands up to each position that a server was seen at, and by which server and at
-/// which event it was first seen.
+/// Checks that servers at the same position have applied the same commands. Stores the first
+/// command hash observed at each position, with its server and event.
 #[derive(Default)]
 struct Prints(BTreeMap<Position, (u64, NodeId, EventId)>);
 
@@ -175,7 +174,7 @@ impl Prints {
     }
 }
 
-/// Whether all that are up agree on one primary and have what it has.
+/// Returns true if all running nodes agree on one primary and all replicas have its data.
 fn converged(world: Cluster<'_>, _: Moment) -> bool {
     let mut all = (0..world.size()).map(NodeId::node);
     if all.any(|id| world.is_up(id) && world.node(id).is_none()) {
@@ -203,17 +202,17 @@ fn converged(world: Cluster<'_>, _: Moment) -> bool {
     })
 }
 
-/// Which acknowledged writes the primary still has, by where each history began.
+/// Counts the acknowledged writes that the primary has lost, using the fork point of each history.
 #[derive(Default)]
 struct Writes {
     parents: BTreeMap<ReplicationId, Option<Position>>,
-    /// The latest configuration of any Sentinel: its epoch, and the primary.
+    /// The epoch and primary of the newest configuration on any Sentinel.
     configured: Option<(Epoch, NodeId)>,
-    /// The servers that are primaries, each with the epoch of its promotion and its history.
+    /// The servers that act as primaries, each with its promotion epoch and replication id.
     primaries: BTreeMap<NodeId, (Epoch, ReplicationId)>,
-    /// The history of the configured primary.
+    /// The replication id of the configured primary.
     leading: Option<ReplicationId>,
-    /// The positions of the acknowledged writes that are not lost.
+    /// The positions of the acknowledged writes that have not been lost.
     acknowledged: BTreeMap<ReplicationId, Vec<Position>>,
     /// Shared with the property `write-lost`.
     has_lost: Rc<Cell<bool>>,
@@ -255,14 +254,14 @@ impl Writes {
         }
     }
 
-    /// Whether a history is that of a server which was promoted by a failover that is not over: its
-    /// writes may yet be kept.
+    /// Returns true if `history` belongs to a server promoted by an unfinished failover, so that
+    /// its writes may still survive.
     fn is_pending(&self, history: ReplicationId) -> bool {
         let latest = self.configured.map_or(Epoch::default(), |(epoch, _)| epoch);
         self.primaries.values().any(|(epoch, own)| *own == history && *epoch > latest)
     }
 
-    /// Removes the writes that the history of the primary does not have, and returns how many.
+    /// Removes the writes that are missing from the primary's history, and returns their number.
     fn drop_lost(&mut self) -> u64 {
         let kept = self.kept();
         let pending: Vec<ReplicationId> =
@@ -281,7 +280,8 @@ impl Writes {
         lost
     }
 
-    /// Up to where the primary's history includes each of those before it; its own has no end.
+    /// Returns the position up to which the primary has inherited each ancestor history. The
+    /// primary's own history maps to `None`.
     fn kept(&self) -> BTreeMap<ReplicationId, Option<Position>> {
         let mut kept = BTreeMap::new();
         let mut next = self.leading.map(|history| (history, None));
@@ -292,7 +292,7 @@ impl Writes {
             kept.insert(history, end);
             let parent = self.parents.get(&history).copied().flatten();
             next = parent.map(|parent| {
-                // A history goes back only as far as those after it do.
+                // An ancestor is inherited only up to the lowest fork offset of its descendants.
                 let end = end.map_or(parent.offset, |end: Position| end.offset.min(parent.offset));
                 (parent.id, Some(Position { offset: end, ..parent }))
             });

@@ -1,8 +1,8 @@
-//! Replication: how a replica connects and catches up, in part or in full, and how the stream goes
-//! on (src/replication.c).
+//! Replication: connecting to the primary, partial and full resynchronisation, and the command
+//! stream (src/replication.c).
 //!
-//! The invariant: a replica's history is, up to its offset, that of the primary whose connection is
-//! up; a partial resynchronisation is granted only where that is known to hold.
+//! Invariant: a connected replica's history is a prefix of its primary's. A partial
+//! resynchronisation is allowed only if this is known to hold.
 
 use super::config::Bug;
 use super::data::{Command, History, Offset, Position, ReplicationId};
@@ -19,18 +19,18 @@ pub(super) struct Upstream {
     connection: Connection,
     state: State,
     heard_at: LocalTime,
-    /// Since when the connection has not been up.
+    /// The time at which the connection went down.
     down_since: LocalTime,
 }
 
-/// How far a connection is.
+/// The state of a replica's connection to its primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// There is none.
+    /// The replica is not connected.
     Down,
-    /// PSYNC was sent.
+    /// The replica has sent PSYNC and is waiting for the reply.
     Asked,
-    /// The stream comes.
+    /// The replica is receiving the replication stream.
     Up,
 }
 
@@ -38,14 +38,14 @@ enum State {
 #[derive(Debug)]
 pub(super) struct Downstream {
     connection: Connection,
-    /// How far it is, as it said last.
+    /// The latest offset that the replica acknowledged.
     pub(super) acked: Option<Offset>,
-    /// When it said so.
+    /// The time of the last message from the replica.
     heard_at: LocalTime,
 }
 
 impl Upstream {
-    /// A primary that is to be followed.
+    /// Creates a link to `primary` that is initially down.
     pub(super) fn new(primary: NodeId, now: LocalTime) -> Upstream {
         let (connection, state) = (Connection::default(), State::Down);
         Upstream { primary, connection, state, heard_at: now, down_since: now }
@@ -55,7 +55,7 @@ impl Upstream {
         self.state == State::Up
     }
 
-    /// For how long the connection has not been up; `None` if it is.
+    /// Returns how long the connection has been down, or `None` if it is up.
     pub(super) fn down_for(&self, now: LocalTime) -> Option<Span> {
         (!self.is_up()).then(|| now.since(self.down_since))
     }
@@ -69,7 +69,7 @@ impl Upstream {
 }
 
 impl Server {
-    /// A replica asks its primary for what it lacks.
+    /// Opens a new connection to the primary and sends PSYNC.
     pub(super) fn connect(&mut self, cx: &mut Cx<'_>) {
         self.connections += 1;
         let connection = Connection(self.connections);
@@ -103,7 +103,7 @@ impl Server {
         }
     }
 
-    /// What the primary says on the present connection.
+    /// Handles a message from the primary on the current connection.
     fn follow_stream(&mut self, cx: &mut Cx<'_>, from: NodeId, connection: Connection, link: Link) {
         let (now, is_up) = (cx.now(), self.upstream.as_ref().is_some_and(Upstream::is_up));
         match link {
@@ -141,7 +141,7 @@ impl Server {
         }
     }
 
-    /// The connection is up, and the primary is told how far the replica is.
+    /// Marks the connection as up and sends the replica's offset to the primary.
     fn rise(&mut self, cx: &mut Cx<'_>) {
         let Some(upstream) = &mut self.upstream else { return };
         upstream.state = State::Up;
@@ -149,7 +149,7 @@ impl Server {
         self.reply(cx, primary, connection, Link::Ack(self.history.offset));
     }
 
-    /// A replica asks for the stream. Only a primary gives it: chains of replicas are left out.
+    /// Handles PSYNC. Only a primary accepts it, because chained replication is not modelled.
     fn on_sync(
         &mut self,
         cx: &mut Cx<'_>,
@@ -172,8 +172,9 @@ impl Server {
         self.reply(cx, from, connection, answer);
     }
 
-    /// What a replica at a position lacks; `None` if it has to begin anew: its history is another
-    /// one, or parted from this one before that position, or the backlog no longer reaches back.
+    /// Returns the commands that a replica at `position` is missing. Returns `None` if a full
+    /// resynchronisation is needed: the history is unknown, it diverged before `position`, or the
+    /// backlog is too short.
     fn missing(&self, position: Position) -> Option<Vec<Command>> {
         let shared = |previous: Position| {
             let before = position.offset <= previous.offset;
@@ -195,21 +196,21 @@ impl Server {
         self.answer_waiting(cx);
     }
 
-    /// Says something to all replicas.
     pub(super) fn tell_replicas(&self, cx: &mut Cx<'_>, link: &Link) {
         for (node, replica) in &self.replicas {
             self.reply(cx, *node, replica.connection, link.clone());
         }
     }
 
-    /// How many replicas spoke within `min_replicas_max_lag`.
+    /// Counts the replicas that have sent an acknowledgement within `min_replicas_max_lag`.
     pub(super) fn replicas_at_hand(&self, now: LocalTime) -> usize {
         let lag = self.config.min_replicas_max_lag;
         let at_hand = self.replicas.values().filter(|one| one.acked.is_some());
         at_hand.filter(|one| now.since(one.heard_at) <= lag).count()
     }
 
-    /// Once a second, as a primary.
+    /// Drops timed-out replicas, sends pings and expires the backlog. Runs once per second on a
+    /// primary.
     pub(super) fn look_after_replicas(&mut self, cx: &mut Cx<'_>) {
         let (now, timeout) = (cx.now(), self.config.repl_timeout);
         self.replicas.retain(|_, replica| now.since(replica.heard_at) <= timeout);
@@ -228,7 +229,8 @@ impl Server {
         }
     }
 
-    /// Once a second, as a replica.
+    /// Checks the link to the primary, then reconnects or sends an acknowledgement. Runs once per
+    /// second on a replica.
     pub(super) fn look_after_link(&mut self, cx: &mut Cx<'_>) {
         let (now, timeout) = (cx.now(), self.config.repl_timeout);
         let Some(upstream) = &mut self.upstream else { return };
@@ -243,7 +245,7 @@ impl Server {
         }
     }
 
-    /// The session with somebody is down.
+    /// Handles the loss of the connection to `peer`.
     pub(super) fn lose(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         let now = cx.now();
         self.replicas.remove(&peer);
@@ -252,7 +254,7 @@ impl Server {
         }
     }
 
-    /// REPLICAOF, with CONFIG REWRITE.
+    /// Executes REPLICAOF and CONFIG REWRITE.
     pub(super) fn replica_of(&mut self, cx: &mut Cx<'_>, primary: Option<NodeId>, epoch: Epoch) {
         let primary = primary.filter(|primary| *primary != cx.id());
         let now = self.upstream.as_ref().map(|upstream| upstream.primary);

@@ -1,7 +1,7 @@
-//! A Redis server: what it remembers, what clients ask of it, and its timers.
+//! A Redis server: its state, client requests and timers.
 //!
-//! The invariant: a write changes the data, the stream and the backlog together, and nobody is told
-//! of it before what `append_fsync = "always"` asks for is durable.
+//! Invariant: a write updates the data, the replication stream and the backlog together. With
+//! `append_fsync = "always"`, a write is durable before it is acknowledged.
 
 use super::config::{Bug, Config};
 use super::data::{Backlog, Command, Data, History, Name, Offset, Position, ReplicationId};
@@ -16,40 +16,40 @@ use std::collections::BTreeMap;
 
 pub(super) type Cx<'a> = Context<'a, Server>;
 
-/// How often a server runs its periodic work: `hz`, ten times a second.
+/// The interval of a server's periodic tasks (`hz` = 10).
 const CRON: Span = Span::millis(100);
-/// After how many of these it looks after its replication and its disk.
+/// The number of cron runs between replication and persistence checks.
 const CRONS_A_SECOND: u64 = 10;
 
 /// A Redis server.
 #[derive(Debug)]
 pub struct Server {
     pub(super) config: Config,
-    /// Whom it follows; nobody if it is a primary.
+    /// The link to the primary, or `None` if this server is a primary.
     pub(super) upstream: Option<Upstream>,
-    /// The epoch in which it was last told whom to follow.
+    /// The epoch of the last REPLICAOF command.
     pub(super) epoch: Epoch,
     pub(super) history: History,
     pub(super) backlog: Backlog,
-    /// Who follows it.
+    /// The connected replicas.
     pub(super) replicas: BTreeMap<NodeId, Downstream>,
-    /// Since when nobody does.
+    /// The last time at which this primary had a connected replica.
     pub(super) alone_since: LocalTime,
     pub(super) spoke_at: LocalTime,
     pub(super) append_only: AppendOnly,
     pub(super) snapshots: Snapshots,
     pub(super) connections: u32,
-    /// Writes that wait for replicas.
+    /// The writes that are blocked in WAIT, keyed by wait id.
     waiting: BTreeMap<u64, Waiting>,
     waits: u64,
     crons: u64,
-    /// A number of this boot.
+    /// The run id, generated randomly at boot.
     run: u64,
-    /// Where the writes stand that the last handler acknowledged.
+    /// The positions of the writes that the last handler acknowledged.
     acknowledged: Vec<Position>,
 }
 
-/// A write whose client waits for replicas.
+/// A write whose client is blocked in WAIT.
 #[derive(Debug)]
 struct Waiting {
     client: NodeId,
@@ -58,7 +58,6 @@ struct Waiting {
 }
 
 impl Server {
-    /// A server that boots.
     pub(super) fn new(config: &Config) -> Server {
         let history = History::begin(ReplicationId(0), Data::new(), None);
         Server {
@@ -81,12 +80,12 @@ impl Server {
         }
     }
 
-    /// Whether it takes itself for a primary.
+    /// Returns true if this server considers itself a primary.
     pub(super) fn is_primary(&self) -> bool {
         self.upstream.is_none()
     }
 
-    /// Where the writes stand that the last handler acknowledged.
+    /// Returns the positions of the writes that the last handler acknowledged.
     pub(super) fn acknowledged(&self) -> &[Position] {
         &self.acknowledged
     }
@@ -136,21 +135,21 @@ impl Server {
         self.tell_replicas(cx, &Link::AskAck);
     }
 
-    /// Whether it is a primary that accepts no writes because it cannot keep them
+    /// Returns true if this primary rejects writes because of a disk error
     /// (`writeCommandsDeniedByDiskError`).
     fn refuses_writes(&self) -> bool {
         let no_snapshot = self.config.stop_writes_on_bgsave_error && self.snapshots.fail();
         self.is_primary() && (no_snapshot || self.append_only.fails())
     }
 
-    /// Does a command as a primary: in the data, on disk, and in the stream.
+    /// Executes a command on a primary and sends it to the replicas.
     pub(super) fn write(&mut self, cx: &mut Cx<'_>, command: Command) {
         let from = self.history.offset;
         self.take(cx, command);
         self.tell_replicas(cx, &Link::Stream(from, vec![command]));
     }
 
-    /// Does a command, whoever it comes from.
+    /// Applies a command to the data, the backlog and the append-only file.
     pub(super) fn take(&mut self, cx: &mut Cx<'_>, command: Command) {
         let end = self.history.apply(command);
         self.backlog.push(end, command);
@@ -166,7 +165,7 @@ impl Server {
         cx.send(waiting.client, Message::Tell(reply));
     }
 
-    /// Answers those whose write has reached enough replicas.
+    /// Replies to the clients whose writes have reached enough replicas.
     pub(super) fn answer_waiting(&mut self, cx: &mut Cx<'_>) {
         let needed = self.config.wait_replicas as usize;
         let id = self.history.id;
@@ -185,7 +184,7 @@ impl Server {
         }
     }
 
-    /// WAIT has timed out: fewer replicas than wanted have the write, which stays all the same.
+    /// Ends a WAIT that too few replicas acknowledged. The write is not rolled back.
     fn give_up_waiting(&mut self, cx: &mut Cx<'_>, number: u64) {
         if let Some(Waiting { client, request, .. }) = self.waiting.remove(&number) {
             cx.mark("wait-timed-out");
@@ -193,7 +192,7 @@ impl Server {
         }
     }
 
-    /// Clients that wait when the server becomes a replica are told so.
+    /// Unblocks all waiting clients with an unknown outcome when the server becomes a replica.
     pub(super) fn release_waiting(&mut self, cx: &mut Cx<'_>) {
         let numbers: Vec<u64> = self.waiting.keys().copied().collect();
         for number in numbers {
@@ -219,8 +218,8 @@ impl Server {
         }
     }
 
-    /// A primary deletes what has expired by its wall clock, and tells its replicas so; they delete
-    /// nothing by themselves.
+    /// Deletes the keys that have expired by the primary's wall clock, and replicates the
+    /// deletions. Replicas never delete expired keys themselves.
     fn expire(&mut self, cx: &mut Cx<'_>) {
         let now = cx.wall_clock();
         let over = self
@@ -341,12 +340,11 @@ impl Node for Server {
 }
 
 impl Server {
-    /// The answer to a message of a connection.
+    /// Sends a message on a replication connection.
     pub(super) fn reply(&self, cx: &mut Cx<'_>, to: NodeId, connection: Connection, link: Link) {
         cx.send(to, Message::Link(connection, link));
     }
 
-    /// Whether a bug is planted.
     pub(super) fn has(&self, bug: Bug) -> bool {
         self.config.bug == bug
     }

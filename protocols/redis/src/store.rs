@@ -1,59 +1,58 @@
-//! What clients do: keys that hold numbers, and sessions that expire.
+//! The model of client operations: integer keys, and sessions that expire.
 //!
-//! The invariant: a session is one key that nobody else uses; what is left of it depends on clocks,
-//! so no answer about it is ever wrong.
+//! Each session is a key that only one client uses. Expiry depends on clocks, so the model allows a
+//! session to be missing at any time.
 
 use squall::check_histories::{Access, Content};
 use squall::prelude::*;
 use std::fmt;
 
-/// Keys with a number each, and sessions with a number that expires.
+/// The model of a store with integer keys and expiring sessions.
 #[derive(Clone, Copy, Debug)]
 pub struct Store;
 
-/// What a client asks.
+/// A client operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StoreOp {
-    /// GET.
+    /// Reads a key (GET).
     Get {
-        /// The key.
+        /// The key to read.
         key: Key,
     },
-    /// SET.
+    /// Writes a key (SET).
     Set {
-        /// The key.
+        /// The key to write.
         key: Key,
-        /// The number it gets.
+        /// The value to write.
         value: u64,
     },
-    /// GET of a key that expires.
+    /// Reads a session key, which may have expired (GET).
     GetSession {
-        /// Whose session.
+        /// The client that owns the session.
         client: u32,
     },
-    /// SET PX: the session expires when nobody sets it again in time.
+    /// Writes a session key, which expires unless it is written again in time (SET PX).
     SetSession {
-        /// Whose session.
+        /// The client that owns the session.
         client: u32,
-        /// The number it gets.
+        /// The value to write.
         value: u64,
-        /// After how long it expires.
+        /// The time until the session expires.
         ttl: Span,
     },
 }
 
-/// What a client is told.
+/// The result of a client operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StoreAnswer {
-    /// The number, if there is one.
+    /// The value that was read, or `None` if the key is missing.
     Value(Option<u64>),
-    /// It is set.
+    /// The write succeeded.
     Done,
 }
 
-/// How long a session lasts.
 const SESSION: Span = Span::secs(5);
 
 impl fmt::Display for StoreOp {
@@ -79,13 +78,13 @@ impl fmt::Display for StoreAnswer {
     }
 }
 
-/// Where sessions are numbered among the parts of the state.
+/// The partition id of the first session. Lower ids belong to ordinary keys.
 const SESSIONS: u64 = 1 << 32;
 
 impl Model for Store {
     type Operation = StoreOp;
     type Answer = StoreAnswer;
-    /// The number of each part that has one, and whether it may have expired.
+    /// The partition id and value of every key that has been written, sorted by id.
     type State = Vec<(u64, u64)>;
     const HOLDS_VALUES: bool = true;
 

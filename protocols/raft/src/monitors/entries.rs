@@ -1,7 +1,7 @@
-//! Promises about entries: where they stand, who has them, and on how many disks.
+//! Monitors for log entries: log matching, leader completeness and durability.
 //!
-//! What a snapshot holds has been seen at rest in some log before: a server applies an entry in one
-//! step and compacts it in a later one.
+//! The monitors observe every entry before it is compacted, because a server applies an entry and
+//! takes a snapshot in separate handlers.
 
 use super::{Cluster, Members, PerIndex, PerNode, Server, Servers, Verdict};
 use crate::log::{Command, Entry, Index, Log, Term};
@@ -9,17 +9,18 @@ use crate::storage::durable_log;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// What stands at each index and term in any log. If that is the same everywhere, equal positions
-/// have equal logs before them, by induction.
+/// Checks the log matching property. If each index and term has the same command and preceding term
+/// in all logs, then by induction the preceding entries match too.
 #[derive(Default)]
 pub(super) struct Logs {
-    /// At most indices there is only ever an entry of one term.
+    /// The first entry observed at each index. Entries from other terms are rare and go in
+    /// `others`.
     first: PerIndex<(Term, Found)>,
     others: BTreeMap<(Index, Term), Found>,
     checked: PerNode<Checked>,
 }
 
-/// An entry with the term of the one before it, and where it was first seen.
+/// An entry's command and preceding term, with the server and event where it was first observed.
 #[derive(Clone, Copy)]
 struct Found {
     command: Command,
@@ -28,7 +29,7 @@ struct Found {
     event: EventId,
 }
 
-/// How far a server's log was looked at, and how often it had been cut then.
+/// The last checked index of a server's log, and the log's truncation count at that time.
 #[derive(Default)]
 struct Checked {
     to: Index,
@@ -82,17 +83,17 @@ impl Logs {
     }
 }
 
-/// Committed entries, the leaders, and where their logs were cut last.
+/// Checks that every leader has all entries committed in earlier terms.
 #[derive(Default)]
 pub(super) struct Leaders {
     committed: Vec<Committed>,
     leaders: BTreeMap<Term, NodeId>,
-    /// The leader that was seen last.
+    /// The most recently observed leader.
     seen: Option<(Term, NodeId)>,
     cuts: PerNode<Cut>,
 }
 
-/// An entry, and who knew first that it was committed, in which term and at which event.
+/// A committed entry, with the server, term and event at which its commit was first observed.
 #[derive(Clone, Copy)]
 struct Committed {
     entry: Entry,
@@ -101,7 +102,7 @@ struct Committed {
     event: EventId,
 }
 
-/// The last time that a server removed entries: from which on, and at which event.
+/// A server's truncation count, and the start index and event of its latest truncation.
 #[derive(Clone, Copy, Default)]
 struct Cut {
     cuts: u64,
@@ -139,7 +140,8 @@ impl Leaders {
         Ok(())
     }
 
-    /// Notes what a server newly knows to be committed; leaders of later terms must have it.
+    /// Records a server's newly committed entries, and checks that leaders of later terms have
+    /// them.
     fn learn<P: Servers>(
         &mut self,
         world: Cluster<'_, P>,
@@ -159,8 +161,8 @@ impl Leaders {
     }
 }
 
-/// The entries after `known` that a server knows to be committed; none if it has compacted what
-/// follows.
+/// Returns the server's committed entries after `known`, or an empty slice if the entry after
+/// `known` has been compacted.
 fn committed_after(replica: &impl Server, known: Index) -> &[Entry] {
     if replica.log().base().index > known || replica.commit() < known {
         return &[];
@@ -168,8 +170,8 @@ fn committed_after(replica: &impl Server, known: Index) -> &[Entry] {
     replica.log().from(known.next(), replica.commit().count() - known.count())
 }
 
-/// Whether a log has an entry. Of what was compacted the last term is known, and that entry was
-/// committed with all before it.
+/// Returns true if the log contains the entry. Compacted entries count as present, provided that
+/// the term matches when the entry is the last compacted one.
 fn has(log: &Log, index: Index, entry: &Entry) -> bool {
     let base = log.base();
     index < base.index
@@ -177,7 +179,7 @@ fn has(log: &Log, index: Index, entry: &Entry) -> bool {
         || log.entry(index) == Some(entry)
 }
 
-/// Whether a leader of a later term has a committed entry.
+/// Checks that the leader of a later term has a committed entry.
 fn holds<P: Servers>(
     world: Cluster<'_, P>,
     (leader, cut): (NodeId, Cut),
@@ -196,21 +198,20 @@ fn holds<P: Servers>(
     };
     let cut = cut.last.filter(|(from, _)| *from <= index).map(|(_, event)| event);
     let sentence = format!(
-        "entry {index}, {entry:?}, was committed by {} in term {term} at {event}, \
-         but {}, who leads term {}, has {instead} there{}.",
+        "entry {index}, {entry:?}, was committed by {} in term {term} at {event}, but {}, the leader of term {}, has {instead} there{}.",
         world.name(*by),
         world.name(leader),
         replica.term(),
-        cut.map_or_else(String::new, |cut| format!(" since it cut its log at {cut}")),
+        cut.map_or_else(String::new, |cut| format!(" since it truncated its log at {cut}")),
     );
     Err(Breach::new("committed-entry-missing", sentence).witnessed([*event].into_iter().chain(cut)))
 }
 
-/// Committed entries, looked for on all disks when one of them has been through a crash.
+/// Checks after each crash that the committed entries are still on a majority of disks.
 #[derive(Default)]
 pub(super) struct Disks {
     committed: Vec<Entry>,
-    /// By how many entries: the event at which as many were known to be committed.
+    /// Each observed number of committed entries, with the event at which it was reached.
     known: Vec<(usize, EventId)>,
     members: Members,
 }
@@ -248,9 +249,9 @@ impl Disks {
         Err(Breach::new("committed-entry-not-durable", sentence).witnessed([event]))
     }
 
-    /// How many committed entries each member's disk has, and how many no election can lose. A
-    /// server whose disk is lost or spoilt does not vote again before it was written anew, and so
-    /// for none that lacks an entry.
+    /// Returns the number of committed entries on each member's disk, and the number that survive
+    /// any election. Lost or corrupted disks are ignored, because such a server does not vote until
+    /// it has been repopulated.
     fn held_by<P: Servers>(
         &self,
         world: Cluster<'_, P>,
@@ -266,7 +267,7 @@ impl Disks {
         (held, safe)
     }
 
-    /// How many of the committed entries a disk has, one after another from the first.
+    /// Returns the length of the committed prefix that `log` contains.
     fn held(&self, log: &Log) -> usize {
         let base = log.base();
         let compacted = base.index.count() as usize;
@@ -278,7 +279,8 @@ impl Disks {
         }
     }
 
-    /// How many committed entries the first ones are, with those that the log has after them.
+    /// Returns `first` plus the number of leading entries of `log` that match the committed entries
+    /// from offset `first`.
     fn matching(&self, log: &Log, first: usize) -> usize {
         let own = log.from(Index::ZERO, u64::MAX).iter();
         let same = own.zip(&self.committed[first..]).take_while(|(own, entry)| own == entry);

@@ -1,7 +1,7 @@
-//! The promises of Raft over all servers.
+//! Monitors for Raft's cluster-wide properties.
 //!
-//! A monitor looks only at what is new since it last looked at a server, so that nothing here costs
-//! the length of a log per event.
+//! The monitors are incremental: they check only the changes since they last observed a server, so
+//! the cost per event does not depend on the log length.
 
 mod entries;
 mod states;
@@ -16,35 +16,33 @@ use std::collections::BTreeMap;
 type Verdict = Result<(), Breach>;
 type Cluster<'a, P> = &'a dyn World<P>;
 
-/// What the monitors look at in a server, whoever has written it.
+/// The server state that the monitors inspect. Both Raft implementations provide it.
 pub(super) trait Server: Node {
-    /// Its term.
+    /// Returns the current term.
     fn term(&self) -> Term;
-    /// For whom it has voted in its term.
+    /// Returns the candidate that the server voted for in the current term.
     fn vote(&self) -> Option<NodeId>;
-    /// Whether it leads its term.
     fn is_leader(&self) -> bool;
-    /// Its log.
     fn log(&self) -> &Log;
-    /// The last entry that it knows to be committed.
+    /// Returns the commit index.
     fn commit(&self) -> Index;
-    /// The last entry that it has applied.
+    /// Returns the index of the last applied entry.
     fn applied(&self) -> Index;
-    /// Who is in the cluster, by what it knows to be committed.
+    /// Returns the members according to the committed entries.
     fn members(&self) -> Cow<'_, [NodeId]>;
-    /// Who is in the cluster by its log, committed or not.
+    /// Returns the members according to the whole log, including uncommitted entries.
     fn latest_members(&self) -> &[NodeId];
-    /// A hash of its applied state.
+    /// Returns a hash of the applied state.
     fn fingerprint(&self) -> u64;
 }
 
-/// A protocol whose nodes are servers of Raft.
+/// A protocol whose nodes are Raft servers.
 pub(super) trait Servers: Protocol<Node: Server> {}
 
 impl<P: Protocol<Node: Server>> Servers for P {}
 
-/// All that the monitors look at in a server, in brief: the same entries of a log have the same
-/// places, and whatever is removed at its end is counted.
+/// A cheap summary that changes whenever the monitored state changes. The log's bounds and
+/// truncation count are enough, because entries are never modified in place.
 #[derive(PartialEq)]
 struct Glance {
     term: Term,
@@ -71,7 +69,7 @@ impl Glance {
     }
 }
 
-/// All properties of Raft.
+/// Returns all properties of Raft.
 pub(super) fn properties<P: Servers>() -> Properties<P> {
     let (mut elections, mut logs) = (Elections::default(), Logs::default());
     let (mut leaders, mut machines) = (Leaders::default(), Machines::default());
@@ -109,12 +107,12 @@ pub(super) fn properties<P: Servers>() -> Properties<P> {
         )
         .always(
             "monotonic-commit",
-            "Between two boots a server's commit index never decreases (figure 3.1).",
+            "A server's commit index never decreases, except across a restart (figure 3.1).",
             move |world, moment| commits.watch(world, moment),
         )
         .always(
             "durable-on-majority",
-            "Committed entries are on a majority of disks, whatever a crash destroys (§3.8).",
+            "Committed entries remain on a majority of disks after any crash (§3.8).",
             move |world, moment| disks.watch(world, moment),
         )
         .sometimes(
@@ -124,13 +122,13 @@ pub(super) fn properties<P: Servers>() -> Properties<P> {
         )
         .eventually(
             "all-applied",
-            "Every server that is up applies all that any server has applied (§3.6.3).",
+            "Every running server applies all entries that any server has applied (§3.6.3).",
             move |world, moment| calm.watch(world, moment),
         )
         .hindered_by(|world| behind(world))
 }
 
-/// Something remembered for each server.
+/// A table with one value per server, which grows on demand.
 #[derive(Default)]
 struct PerNode<T>(Vec<T>);
 
@@ -147,7 +145,7 @@ impl<T: Default> PerNode<T> {
     }
 }
 
-/// Something remembered for some indices of the log.
+/// A table with an optional value per log index, which grows on demand.
 struct PerIndex<T>(Vec<Option<T>>);
 
 impl<T> Default for PerIndex<T> {
@@ -162,7 +160,7 @@ impl<T> PerIndex<T> {
     }
 }
 
-/// A place of a list that grows as needed.
+/// Returns the element at index `at`, growing the list with default values if necessary.
 #[inline]
 fn place<T: Default>(list: &mut Vec<T>, at: usize) -> &mut T {
     #[cold]
@@ -175,16 +173,16 @@ fn place<T: Default>(list: &mut Vec<T>, at: usize) -> &mut T {
     &mut list[at]
 }
 
-/// Who led which term and since when, and whom each server has voted for.
+/// Checks that each term has at most one leader. Votes are recorded to explain a violation.
 #[derive(Default)]
 struct Elections {
     leaders: BTreeMap<Term, (NodeId, EventId)>,
-    /// The leader that was seen last.
+    /// The most recently observed leader.
     seen: Option<(Term, NodeId)>,
     votes: PerNode<Vec<Vote>>,
 }
 
-/// A vote, and where it was first seen.
+/// A vote, and the event at which it was first observed.
 #[derive(Clone, Copy)]
 struct Vote {
     term: Term,
@@ -216,11 +214,11 @@ impl Elections {
         };
         let voter = world.name(voter);
         let sentence =
-            format!("{both}: {voter} voted for the one at {one}, for the other at {other}.");
+            format!("{both}: {voter} voted for the first at {one} and for the second at {other}.");
         Err(Breach::new("two-leaders", sentence).witnessed([one, since, other]))
     }
 
-    /// A server that has voted for two candidates in one term, and at which events.
+    /// Finds a server that voted for both candidates in `term`, and the events of the two votes.
     fn voted_twice(
         &self,
         term: Term,
@@ -237,7 +235,7 @@ impl Elections {
     }
 }
 
-/// The latest term of each server, and the event at which it was seen.
+/// Checks that terms never decrease. Stores each server's last observed term and its event.
 #[derive(Default)]
 struct Terms(PerNode<(Term, EventId)>);
 
@@ -254,7 +252,8 @@ impl Terms {
     }
 }
 
-/// The commit index of each server since its boot, and the event at which it was seen.
+/// Checks that commit indices never decrease, except across a restart. Stores each server's last
+/// observed commit index and its event.
 #[derive(Default)]
 struct Commits(PerNode<(Index, EventId)>);
 
@@ -276,7 +275,7 @@ impl Commits {
     }
 }
 
-/// The leader of the latest term.
+/// Detects a change of leader. Stores the latest term that had a leader, and that leader.
 #[derive(Default)]
 struct Changes(Option<(Term, NodeId)>);
 
@@ -296,12 +295,12 @@ impl Changes {
 struct Members {
     commit: Index,
     nodes: Vec<NodeId>,
-    /// The members after a change that is not committed yet: leaders already count by it (§4.1).
+    /// The members including any uncommitted change, which leaders already use for quorums (§4.1).
     next: Vec<NodeId>,
 }
 
 impl Members {
-    /// Looks at a server. Returns whether the members have changed.
+    /// Updates the members from a server's state. Returns true if they changed.
     fn learn(&mut self, replica: &impl Server) -> bool {
         if replica.commit() < self.commit || self.knows(replica) {
             return false;
@@ -321,28 +320,28 @@ impl Members {
     }
 }
 
-/// Which member has applied least, and which server most.
+/// Describes the gap between the lowest and the highest applied index.
 fn behind<P: Servers>(world: Cluster<'_, P>) -> String {
     let furthest = at_rest(world).max_by_key(|(_, replica)| replica.applied());
-    let Some((ahead, leading)) = furthest else { return "no server is at rest".to_string() };
+    let Some((ahead, leading)) = furthest else { return "no server is idle".to_string() };
     let members = leading.members();
     let members = at_rest(world).filter(|(id, _)| members.contains(id));
     let (behind, lagging) =
         members.min_by_key(|(_, replica)| replica.applied()).unwrap_or((ahead, leading));
     let (most, least) = (leading.applied(), lagging.applied());
-    format!("{} has applied all to {least}, {} to {most}", world.name(behind), world.name(ahead))
+    format!("{} has applied up to index {least}, {} up to {most}", world.name(behind), world.name(ahead))
 }
 
-/// Whether every member has applied what any server had applied when the goal was set. Once all
-/// running members have, the goal moves on: under load no two of them need ever be equal.
+/// Checks that every running member reaches a goal index, which then advances to the highest
+/// applied index. A goal is needed because under load the applied indices may never be equal.
 #[derive(Default)]
 struct Calm {
     members: Members,
     goal: Index,
     furthest: Index,
-    /// What each server that is up has applied.
+    /// The applied index of each running server.
     applied: PerNode<Option<Index>>,
-    /// How many members among these have not reached the goal.
+    /// The number of running members that have not reached the goal.
     behind: usize,
 }
 
@@ -386,7 +385,7 @@ mod tests {
     use super::*;
     use crate::{Config, Raft, Replica};
 
-    /// A cluster of one server that is at rest.
+    /// A cluster with a single idle server.
     struct Alone(Replica);
 
     impl World<Raft> for Alone {
@@ -412,7 +411,7 @@ mod tests {
             true
         }
         fn disk(&self, _: NodeId) -> &Disk {
-            unreachable!("this monitor looks at no disk")
+            unreachable!("this monitor does not read disks")
         }
     }
 
@@ -427,7 +426,7 @@ mod tests {
         world.0.commit = Index::ZERO + 5;
         assert_eq!(commits.watch(&world, Moment::Rest(id)), Ok(()));
         world.0.commit = Index::ZERO + 4;
-        let breach = commits.watch(&world, Moment::Rest(id)).expect_err("it went back");
+        let breach = commits.watch(&world, Moment::Rest(id)).expect_err("the commit index decreased");
         assert_eq!(breach.reason, "commit-went-back");
         assert_eq!(breach.sentence, "n1's commit index went from 5 back to 4 in term 0.");
     }

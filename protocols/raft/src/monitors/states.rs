@@ -1,11 +1,11 @@
-//! The promise about state machines: two servers that have applied up to the same index have
-//! applied the same entries and are in the same state, whether by entries or by a snapshot.
+//! The monitor for state machine safety. Servers with the same applied index must have applied the
+//! same entries and have the same state, even if one of them installed a snapshot.
 
 use super::{Cluster, PerIndex, PerNode, Server, Servers, Verdict};
 use crate::log::{Entry, Index};
 use squall::prelude::*;
 
-/// What was applied at each index, the state that it left, and how far each server has got.
+/// Records the applied entry and state hash at each index, and each server's applied index.
 #[derive(Default)]
 pub(super) struct Machines {
     applied: Vec<First<Entry>>,
@@ -13,7 +13,7 @@ pub(super) struct Machines {
     seen: PerNode<Index>,
 }
 
-/// Something with the server that had it first, and the event at which it did.
+/// A value, with the server and event at which it was first observed.
 #[derive(Clone, Copy)]
 struct First<T> {
     what: T,
@@ -35,8 +35,7 @@ impl Machines {
         self.state(world, (id, replica))
     }
 
-    /// The entries that a server has applied since it had applied `seen`, as far as its log still
-    /// has them.
+    /// Checks the entries that a server applied after index `seen`, skipping compacted entries.
     fn entries<P: Servers>(
         &mut self,
         world: Cluster<'_, P>,
@@ -55,14 +54,14 @@ impl Machines {
             if what != entry {
                 let (one, other) = (world.name(*by), world.name(id));
                 let sentence =
-                    format!("at index {index} {one} applied {what:?}, but {other} {entry:?}.");
+                    format!("at index {index} {one} applied {what:?}, but {other} applied {entry:?}.");
                 return Err(Breach::new("applied-differ", sentence).witnessed([*event]));
             }
         }
         Ok(())
     }
 
-    /// The state that a server has come to.
+    /// Checks a server's state hash against the first hash observed at the same index.
     fn state<P: Servers>(
         &mut self,
         world: Cluster<'_, P>,
@@ -76,13 +75,13 @@ impl Machines {
         }
         let sentence = if first.by == id {
             format!(
-                "{} has applied all entries to {index} twice, to different states.",
+                "{} applied the entries up to {index} twice and reached different states.",
                 world.name(id)
             )
         } else {
             let (one, other) = (world.name(first.by), world.name(id));
             format!(
-                "{one} and {other} have both applied all entries to {index}, yet their states differ."
+                "{one} and {other} both applied the entries up to {index}, but their states differ."
             )
         };
         Err(Breach::new("states-differ", sentence).witnessed([first.event]))

@@ -1,7 +1,8 @@
-//! A server that the library runs: what it is told, and what it wants done.
+//! A node that drives TiKV's `RawNode`: it passes in messages and ticks, and processes each
+//! `Ready`.
 //!
-//! The invariant: the library is driven as its documentation says. A leader sends before it writes,
-//! all others after; what is committed is applied in order, once.
+//! The node follows the library's documented contract. A leader sends messages before persisting,
+//! other roles send afterwards, and committed entries are applied once, in order.
 
 use super::packet::Message;
 use super::shelf::{Shelf, bytes_of, decoded, index, node, number};
@@ -23,27 +24,27 @@ use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Host>;
 
-/// The only timer: the library's clock.
+/// The timer that advances the library's logical clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Tick;
 
-/// A server.
+/// A Raft server backed by TiKV's library.
 pub struct Host {
     id: NodeId,
     config: Config,
-    /// What it is before it has read its disk.
+    /// The storage, until `on_start` moves it into `raw`.
     shelf: Option<Shelf>,
     raw: Option<RawNode<Shelf>>,
     machine: Machine,
     applied: Index,
-    /// What its election timeouts follow from.
+    /// The seed from which election timeouts are derived.
     drawn: u64,
     role: StateRole,
-    /// Who waits for a command, by session and number.
+    /// Clients waiting for a command to be applied, keyed by session and sequence number.
     writes: BTreeMap<(Process, u64), (NodeId, Request<Kv>)>,
-    /// Who waits to know from which index on a read may be served, by number.
+    /// Reads waiting for their read index, keyed by read id.
     asked: BTreeMap<u64, (NodeId, Request<Kv>)>,
-    /// Who waits until that index is applied.
+    /// Reads waiting for their read index to be applied.
     reads: Vec<(Index, NodeId, Request<Kv>)>,
     reads_asked: u64,
 }
@@ -90,7 +91,7 @@ impl Host {
         &mut self.raw_mut().mut_store().storage
     }
 
-    /// Calls the library, then takes the place of the timeout that it may have drawn.
+    /// Calls the library, then overwrites its randomized election timeout with a deterministic one.
     fn call<R>(&mut self, work: impl FnOnce(&mut RawNode<Shelf>) -> R) -> R {
         let (config, drawn) = (&self.config, self.drawn);
         let raw = self.raw.as_mut().expect("a server that has booted runs the library");
@@ -122,11 +123,11 @@ impl Host {
         let (session, number, operation) = (request.process, request.number, *request.operation());
         let command = bytes_of(&Command::Operate { session, number, operation });
         self.writes.insert((session, number), (client, request));
-        // Refused while too much is on its way: the client asks again.
+        // The library rejects proposals while too many are in flight. The client then retries.
         let _ = self.call(|raw| raw.propose(Vec::new(), command));
     }
 
-    /// Does what the library wants done, until it wants nothing.
+    /// Processes the library's `Ready` batches until none is left.
     fn settle(&mut self, cx: &mut Cx<'_>) {
         while self.raw().has_ready() {
             let mut ready = self.call(RawNode::ready);
@@ -159,7 +160,8 @@ impl Host {
         }
     }
 
-    /// Writes entries in the place of what stands there, and term and vote.
+    /// Persists the term, the vote and `entries`, overwriting any existing entries at those
+    /// indices.
     fn keep(&mut self, cx: &mut Cx<'_>, entries: Vec<eraftpb::Entry>, hard: Option<&HardState>) {
         let storage = self.storage();
         if let Some(first) = entries.first()
@@ -226,7 +228,7 @@ impl Host {
         }
     }
 
-    /// Whoever waits at a server that leads no more asks again elsewhere.
+    /// Detects role changes. When the leader steps down, its waiting clients are redirected.
     fn change_role(&mut self, cx: &mut Cx<'_>) {
         let now = self.raw().raft.state;
         let before = std::mem::replace(&mut self.role, now);
@@ -245,7 +247,7 @@ impl Host {
         }
     }
 
-    /// Takes a snapshot once enough was applied since the last.
+    /// Takes a snapshot once enough entries have been applied since the last one.
     fn watch_log(&mut self, cx: &mut Cx<'_>) {
         let (applied, held) = (self.applied, self.raw().store().storage.snapshot().last.index);
         if applied.count() - held.count() < self.config.snapshot_every.get() {
@@ -259,7 +261,7 @@ impl Host {
     }
 
     fn handle(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
-        // What was corrupted on its way, or comes from whoever is no peer, is nothing.
+        // Ignore corrupted messages and messages from unknown peers.
         if let Some(message) = Message::decoded(bytes) {
             let _ = self.call(|raw| raw.step(message));
             self.settle(cx);

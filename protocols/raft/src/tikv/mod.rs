@@ -1,11 +1,12 @@
-//! The crate `raft` of TiKV from crates.io as a node: the same disk, state machine, scenarios and
-//! monitors as our own Raft, and consensus by somebody else.
+//! Runs TiKV's `raft` crate from crates.io as a node, with the same storage, state machine,
+//! scenarios and monitors as squall's own Raft.
 //!
-//! The invariant: the library is told the time by ticks and draws nothing. It takes its election
-//! timeouts from the thread's generator; after every call its host puts in their place what follows
-//! from the node's own stream, its term and its role.
+//! To keep runs deterministic, the library's time advances only by ticks. The library samples
+//! election timeouts from the thread-local RNG, so after every call the host overwrites the timeout
+//! with a value derived from the node's random stream, term and role.
 //!
-//! The library wants ordered links whose loss it is told of, so the protocol runs on streams.
+//! The library expects ordered connections and notification of their loss, so the protocol uses
+//! stream links.
 
 mod host;
 mod packet;
@@ -20,14 +21,14 @@ use raft::ReadOnlyOption;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
-/// How many ticks of the library's clock go into the time between two heartbeats.
+/// The number of library ticks per heartbeat interval.
 const TICKS: usize = 5;
 
-/// Raft as the crate `raft` of TiKV has it.
+/// Raft as implemented by TiKV's `raft` crate.
 #[derive(Debug)]
 pub struct TikvRaft;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<TikvRaft>::new() }
@@ -35,7 +36,7 @@ pub fn subject() -> &'static dyn Subject {
 
 impl Protocol for TikvRaft {
     const NAME: &'static str = "tikv-raft";
-    const ABOUT: &'static str = "Raft by the crate `raft` 0.7 of TiKV";
+    const ABOUT: &'static str = "Raft as implemented by TiKV's `raft` crate, version 0.7";
     const PAGE: &'static str = include_str!("page.md");
     const ROLES: &'static [&'static str] = Raft::ROLES;
     const MARKS: &'static [&'static str] = Raft::MARKS;
@@ -55,7 +56,7 @@ impl Protocol for TikvRaft {
         config.check()?;
         let refused = |key, message| Err(ConfigError::new(key, message));
         if config.bug != Bug::None {
-            return refused("bug", "must be \"none\": the planted bugs are in `raft` alone");
+            return refused("bug", "must be \"none\": only `raft` has planted bugs");
         }
         if config.applied != Applied::Memory {
             return refused("applied", "must be \"memory\" with `tikv-raft`");
@@ -64,7 +65,7 @@ impl Protocol for TikvRaft {
             return refused("log_writes", "must be \"blocking\" with `tikv-raft`");
         }
         settings(config, 1, 0).validate().map_err(|error| {
-            ConfigError::new("election_timeout", format!("the library refuses it: {error}"))
+            ConfigError::new("election_timeout", format!("rejected by the library: {error}"))
         })
     }
 
@@ -84,7 +85,7 @@ impl Protocol for TikvRaft {
     }
 }
 
-/// What the library is told of a configuration.
+/// Converts the scenario's configuration to the library's.
 fn settings(config: &Config, id: u64, applied: u64) -> raft::Config {
     let tick = tick(config).as_nanos().max(1);
     let ticks = |span: Span| (span.as_nanos() / tick) as usize;

@@ -1,7 +1,7 @@
-//! What the library's servers and their clients say to each other.
+//! The messages that `tikv-raft` servers and clients exchange.
 //!
-//! The library's messages travel as the bytes that it makes of them; `Debug` and the kind decode
-//! them, so that a story can be read.
+//! The library's messages are sent as protobuf bytes. `Debug` and `kind` decode them to make traces
+//! readable.
 
 use protobuf::Message as _;
 use raft::eraftpb::{self, MessageType};
@@ -9,14 +9,14 @@ use squall::prelude::*;
 use std::fmt;
 use std::rc::Rc;
 
-/// What nodes and clients say to each other.
+/// A message between servers, or between a client and a server.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks.
+    /// A request from a client.
     Request(Request<Kv>),
-    /// A client is told.
+    /// A reply to a client.
     Reply(Reply<Kv>),
-    /// A message of the library, encoded.
+    /// A protobuf-encoded message from the library.
     Packet(Rc<[u8]>),
 }
 
@@ -25,12 +25,12 @@ impl Message {
         Message::Packet(message.write_to_bytes().expect("a message can be encoded").into())
     }
 
-    /// The library's message in these bytes; none if they were corrupted.
+    /// Decodes a library message. Returns `None` if the bytes are corrupted.
     pub(super) fn decoded(bytes: &[u8]) -> Option<eraftpb::Message> {
         eraftpb::Message::parse_from_bytes(bytes).ok()
     }
 
-    /// What kind of message it is.
+    /// Returns the name of the message type.
     pub(super) fn kind(&self) -> String {
         match self {
             Message::Request(_) => "Request".to_string(),

@@ -1,6 +1,6 @@
-//! Where the library's log and state are kept.
+//! Adapts [`Storage`] to the library's storage trait.
 //!
-//! The library reads what [`Storage`] has, which is what is on disk; only its host writes.
+//! The library only reads from the storage. All writes are made by the host.
 
 use crate::log::{Command, Entry, Index, Log, Term};
 use crate::storage::Storage;
@@ -8,13 +8,13 @@ use raft::StorageError;
 use raft::eraftpb::{self, ConfState, HardState};
 use squall::prelude::*;
 
-/// What the library keeps its log and state in: what is on disk, in memory.
+/// Implements `raft::Storage` on top of the in-memory copy of the disk.
 pub(super) struct Shelf {
     pub(super) storage: Storage,
     pub(super) founders: Vec<NodeId>,
 }
 
-/// The library numbers its peers from 1.
+/// Converts a node id to the library's peer id, which starts at 1.
 pub(super) fn number(node: NodeId) -> u64 {
     node.index() as u64 + 1
 }

@@ -1,7 +1,7 @@
-//! A failover, step by step: an election, the choice of a replica, its promotion, and the others
-//! that follow it.
+//! The stages of a failover: leader election, replica selection, promotion, and reconfiguration of
+//! the other replicas.
 //!
-//! The invariant: only who won an epoch promotes, and only in that epoch.
+//! Invariant: only the winner of an epoch's election promotes a replica, and only in that epoch.
 
 use super::super::REDIS;
 use super::super::config::Bug;
@@ -14,38 +14,38 @@ use squall::prelude::*;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// How long an election may take, or as long as a failover if that is shorter.
+/// The time limit for an election, capped by `failover_timeout`.
 const ELECTION: Span = Span::secs(10);
-/// How long a replica may take to follow the new primary.
+/// The time limit for a replica to connect to the new primary.
 const RECONFIGURED: Span = Span::secs(10);
 
-/// An attempt.
+/// A failover attempt.
 #[derive(Debug)]
 pub(super) struct Failover {
     pub(super) epoch: Epoch,
     stage: Stage,
-    /// When the attempt began.
+    /// The start time of the attempt.
     began: WallTime,
-    /// When the stage began.
+    /// The start time of the current stage.
     since: WallTime,
-    /// How long the link of the chosen replica may have been down.
+    /// The maximum time that the selected replica may have been disconnected.
     limit: Span,
 }
 
-/// How far an attempt is.
+/// The stage of a failover attempt.
 #[derive(Debug)]
 enum Stage {
-    /// Votes are asked for.
+    /// The Sentinel is requesting votes.
     Election,
-    /// They are there; by the next tick the replicas have said anew what they are.
+    /// The election is won. A replica is selected on the next tick, using fresh INFO replies.
     Selection,
-    /// A replica was told that it is the primary.
+    /// The selected replica has been told to become the primary.
     Promotion(NodeId),
-    /// It is; the others are told to follow it, each at this instant.
+    /// The promotion is confirmed, and the other replicas are being reconfigured.
     Others(NodeId, BTreeMap<NodeId, Told>),
 }
 
-/// Where a replica is that has to follow the new primary.
+/// The progress of pointing one replica at the new primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Told {
     At(WallTime),
@@ -53,7 +53,7 @@ enum Told {
 }
 
 impl Failover {
-    /// The new primary, once it is one.
+    /// Returns the new primary once its promotion is confirmed.
     pub(super) fn promoted_now(&self) -> Option<NodeId> {
         match self.stage {
             Stage::Others(node, _) => Some(node),
@@ -61,7 +61,8 @@ impl Failover {
         }
     }
 
-    /// The epoch, if it is led, with the chosen replica and how long its link may have been down.
+    /// Returns the epoch, the selected replica and its link-down limit, or `None` until the
+    /// election is won.
     pub(super) fn led(&self) -> Option<(Epoch, Option<NodeId>, Span)> {
         match self.stage {
             Stage::Election => None,
@@ -87,7 +88,8 @@ impl Failover {
 }
 
 impl Sentinel {
-    /// Begins an attempt if the primary is objectively down and none was made of late.
+    /// Starts a failover if the primary is objectively down and there was no recent attempt.
+    /// Returns true if a failover started.
     pub(super) fn begin_failover(&mut self, cx: &mut Cx<'_>, now: WallTime) -> bool {
         let pause = self.config.failover_timeout + self.config.failover_timeout;
         let recent = self.attempted_at.is_some_and(|at| now.since(at) <= pause);
@@ -104,7 +106,7 @@ impl Sentinel {
         true
     }
 
-    /// The next step of an attempt.
+    /// Advances the current failover by one step.
     pub(super) fn go_on(&mut self, cx: &mut Cx<'_>, now: WallTime) {
         let Some(failover) = &self.failover else { return };
         let (epoch, began, since) = (failover.epoch, failover.began, failover.since);
@@ -147,7 +149,8 @@ impl Sentinel {
         cx.send(chosen, Message::ReplicaOf(None, epoch));
     }
 
-    /// How long a replica's link to the primary may have been down.
+    /// Returns the maximum time that a promotable replica may have been disconnected from the
+    /// primary.
     fn link_down_limit(&self, now: WallTime) -> Span {
         let primary = self.watched.get(&self.durable.primary);
         let down = primary.and_then(|one| one.down_since).map(|since| now.since(since));
@@ -155,8 +158,8 @@ impl Sentinel {
         down.unwrap_or_default() + tenfold
     }
 
-    /// The best replica: alive, heard of just now, its link not down for too long; of several the
-    /// one that is furthest, then the one with the smallest run id.
+    /// Selects the replica to promote. It must be up, have replied recently and not have been
+    /// disconnected for too long. The highest offset wins, then the smallest run id.
     fn choose(&self, cx: &Cx<'_>, now: WallTime, limit: Span) -> Option<NodeId> {
         let recent = Span::nanos(PING.as_nanos() * 5);
         let valid = if self.is_primary_down() { recent } else { INFO * 3 };
@@ -174,7 +177,7 @@ impl Sentinel {
         replicas.filter_map(good).min().map(|(_, _, node)| node)
     }
 
-    /// The chosen replica says that it is a primary now. Whether INFO was about that.
+    /// Advances the failover using an INFO reply. Returns true if the reply concerned the failover.
     pub(super) fn confirm(
         &mut self,
         cx: &mut Cx<'_>,
@@ -205,8 +208,8 @@ impl Sentinel {
         }
     }
 
-    /// Tells the other replicas to follow the new primary, so many at a time; when all have, or
-    /// time is up, the new primary is the primary.
+    /// Points the other replicas at the new primary, `parallel_syncs` at a time. Switches to the
+    /// new primary when all are done or the failover times out.
     fn tell_others(&mut self, cx: &mut Cx<'_>, promoted: NodeId, now: WallTime) {
         let old = self.durable.primary;
         let servers = cx.members(REDIS).iter().copied();

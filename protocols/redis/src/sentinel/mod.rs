@@ -1,7 +1,7 @@
-//! A Sentinel: what it remembers and what it does ten to twenty times a second (src/sentinel.c).
+//! A Sentinel's state and periodic tasks (src/sentinel.c).
 //!
-//! The invariant: epochs, votes and the configuration are durable before they are sent. All
-//! timeouts go by the wall clock, as in Redis; when that jumps, TILT mode suspends all actions.
+//! Epochs, votes and the configuration are persisted before they are sent. As in Redis, timeouts
+//! use the wall clock, and TILT mode suspends all actions after the clock jumps.
 
 mod failover;
 mod votes;
@@ -18,21 +18,20 @@ use watching::Watched;
 
 pub(super) type Cx<'a> = Context<'a, Sentinel>;
 
-/// How often a Sentinel looks at what is due: ten times a second, up to twice as often, drawn anew
-/// each time so that Sentinels do not move in step.
+/// The range of the tick interval. Each interval is random, so that Sentinels do not synchronise.
 const TICK: (Span, Span) = (Span::millis(50), Span::millis(100));
-/// How often it publishes itself.
+/// The interval between hello messages.
 const HELLO: Span = Span::secs(2);
-/// How often it asks the others whether the primary is down.
+/// The interval between queries to other Sentinels about whether the primary is down.
 const ASK: Span = Span::secs(1);
-/// A tick that is later than this, or before the last one, is not to be trusted.
+/// A longer gap between ticks, or a backward clock jump, triggers TILT mode.
 const TILT_TRIGGER: Span = Span::secs(2);
-/// For how long then nothing is done.
+/// The duration of TILT mode.
 const TILT: Span = Span::secs(30);
-/// The file of what no restart may forget.
+/// The file that stores the persistent state.
 const STATE: &str = "sentinel.conf";
 
-/// What no restart may forget.
+/// The Sentinel state that must survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Durable {
     epoch: Epoch,
@@ -41,28 +40,28 @@ struct Durable {
     vote: Option<Vote>,
 }
 
-/// A Sentinel.
+/// A Sentinel, which monitors the Redis servers and performs failovers.
 #[derive(Debug)]
 pub struct Sentinel {
     config: Config,
     durable: Durable,
-    /// Servers and other Sentinels.
+    /// The monitored servers and the other Sentinels.
     watched: BTreeMap<NodeId, Watched>,
-    /// What the others last said of the primary, and when.
+    /// The latest reply from each Sentinel about whether the primary is down, with its arrival
+    /// time.
     opinions: BTreeMap<NodeId, (WallTime, Opinion)>,
     objectively_down: bool,
     failover: Option<Failover>,
-    /// When the last attempt began, its own or one that it voted for.
+    /// The start time of the last failover attempt that this Sentinel led or voted for.
     attempted_at: Option<WallTime>,
     hello_at: Option<WallTime>,
     asked_at: Option<WallTime>,
     ticked_at: Option<WallTime>,
-    /// Since when it does nothing.
+    /// The time at which TILT mode started, if it is active.
     tilt: Option<WallTime>,
 }
 
 impl Sentinel {
-    /// A Sentinel that boots.
     pub(super) fn new(config: &Config) -> Sentinel {
         let (epoch, primary) = (Epoch::default(), NodeId::node(0));
         Sentinel {
@@ -80,14 +79,14 @@ impl Sentinel {
         }
     }
 
-    /// The epoch of its configuration, and who is the primary by it.
+    /// Returns the configuration epoch and the primary of that configuration.
     pub(super) fn configuration(&self) -> (Epoch, NodeId) {
         let promoted = self.failover.as_ref().and_then(Failover::promoted_now);
         (self.durable.config_epoch, promoted.unwrap_or(self.durable.primary))
     }
 
-    /// The attempt that it leads: the epoch, the replica that it has chosen, if it has, and how
-    /// long that one's link may have been down.
+    /// Returns the epoch, selected replica and link-down limit of the failover that this Sentinel
+    /// leads, if any.
     pub(super) fn leads(&self) -> Option<(Epoch, Option<NodeId>, Span)> {
         self.failover.as_ref().and_then(Failover::led)
     }
@@ -97,13 +96,14 @@ impl Sentinel {
     }
 
     fn persist(&mut self, cx: &mut Cx<'_>) {
-        // Of a failover that is not over the new primary, as `rewriteConfigSentinelOption` does.
+        // During a failover, save the promoted replica as the primary, like
+        // `rewriteConfigSentinelOption`.
         let (_, primary) = self.configuration();
         cx.disk().slot(STATE).write(&Durable { primary, ..self.durable });
         cx.disk().sync();
     }
 
-    /// A later epoch is known from now on.
+    /// Adopts and persists `epoch` if it is higher than the current epoch.
     fn learn_epoch(&mut self, cx: &mut Cx<'_>, epoch: Epoch) {
         if epoch > self.durable.epoch {
             self.durable.epoch = epoch;
@@ -135,7 +135,7 @@ impl Sentinel {
         }
     }
 
-    /// Pings, asks for INFO and publishes itself, each when it is due.
+    /// Sends the PING, INFO and hello messages that are due.
     fn speak(&mut self, cx: &mut Cx<'_>, now: WallTime) {
         let ping_period = self.config.down_after.min(watching::PING);
         let pressing = self.objectively_down || self.failover.is_some();
@@ -180,8 +180,9 @@ impl Sentinel {
         }
     }
 
-    /// Another server is the primary. What was known of servers is forgotten, the last failover
-    /// too: if the new primary fails, the next one starts at once (`sentinelResetMaster`).
+    /// Switches to a new primary and resets the state of all servers (`sentinelResetMaster`). The
+    /// last attempt is forgotten too, so a failure of the new primary starts a failover
+    /// immediately.
     fn switch(&mut self, cx: &mut Cx<'_>, primary: NodeId) {
         cx.mark("switched");
         self.durable.primary = primary;

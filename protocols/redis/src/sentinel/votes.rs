@@ -1,7 +1,8 @@
-//! Who leads a failover: Sentinels ask each other whether the primary is down, and for votes.
+//! Election of the failover leader. Sentinels ask each other whether the primary is down, and
+//! request votes.
 //!
-//! The invariant: a Sentinel votes once in an epoch, and never in one that is over; a vote is
-//! durable before it is told.
+//! Invariant: a Sentinel votes once per epoch, never in a past epoch, and persists its vote before
+//! sending it.
 
 use super::super::config::Bug;
 use super::super::message::{Epoch, Inquiry, Message, Opinion, Vote};
@@ -9,12 +10,13 @@ use super::{Cx, Sentinel};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// Up to how much later an attempt begins, so that Sentinels do not try at once:
-/// `SENTINEL_MAX_DESYNC`.
+/// The random delay that keeps Sentinels from starting failovers simultaneously
+/// (`SENTINEL_MAX_DESYNC`).
 pub(super) const DESYNC: SpanRange = SpanRange { low: Span::ZERO, high: Span::secs(1) };
 
 impl Sentinel {
-    /// Asks the others whether the primary is down; in an attempt also for their votes.
+    /// Asks the other Sentinels whether the primary is down, and requests their votes during a
+    /// failover.
     pub(super) fn ask_others(&mut self, cx: &mut Cx<'_>, now: WallTime) {
         if !self.is_primary_down() {
             return;
@@ -52,7 +54,7 @@ impl Sentinel {
         cx.send(from, Message::Down(Opinion { primary, down, vote }));
     }
 
-    /// Votes if that is still possible, and says what the last vote was.
+    /// Casts the requested vote if that is allowed, and returns this Sentinel's latest vote.
     fn vote(&mut self, cx: &mut Cx<'_>, wanted: Vote, now: WallTime) -> Option<Vote> {
         self.learn_epoch(cx, wanted.epoch);
         let voted = self.durable.vote.map_or(Epoch::default(), |vote| vote.epoch);
@@ -69,8 +71,8 @@ impl Sentinel {
         self.durable.vote
     }
 
-    /// Who has won an epoch as far as this Sentinel knows: at least the majority of all, and at
-    /// least the quorum. It votes itself, for whoever is ahead.
+    /// Returns the winner of an epoch's election, who needs both a majority and the quorum. This
+    /// Sentinel first votes for the leading candidate, or for itself if there is none.
     pub(super) fn leader(
         &mut self,
         cx: &mut Cx<'_>,

@@ -1,42 +1,44 @@
-//! What a Sentinel knows of those that it watches, and when it takes the primary for down.
+//! A Sentinel's monitoring of servers and other Sentinels, and its failure detection.
 //!
-//! The invariant: subjectively down is what this Sentinel finds alone; objectively down is what
-//! enough of them said of late, not at one instant.
+//! An instance is subjectively down if this Sentinel alone considers it down. The primary is
+//! objectively down if a quorum of Sentinels has reported it down recently, not necessarily at the
+//! same time.
 
 use super::super::config::Bug;
 use super::super::message::{Info, Message};
 use super::{ASK, Cx, HELLO, Sentinel};
 use squall::prelude::*;
 
-/// How often somebody is pinged, or as often as `down_after` if that is shorter.
+/// The interval between pings, capped by `down_after`.
 pub(super) const PING: Span = Span::secs(1);
-/// How often a server is asked for INFO.
+/// The interval between INFO requests.
 pub(super) const INFO: Span = Span::secs(10);
-/// How often in a failover, and while a replica's link is down.
+/// The interval between INFO requests during a failover, or while a replica's link is down.
 const INFO_OFTEN: Span = Span::secs(1);
-/// How often a Sentinel tries to reach a server that does not answer.
+/// The interval between attempts to reach an unresponsive server.
 const RECONNECT: Span = Span::secs(1);
 
-/// A server, or another Sentinel, as a Sentinel sees it.
+/// A Sentinel's view of a server or another Sentinel.
 #[derive(Debug, Default)]
 pub(super) struct Watched {
-    /// The first ping that has no answer.
+    /// The send time of the oldest unanswered ping.
     unanswered: Option<WallTime>,
     pinged_at: Option<WallTime>,
     pub(super) answered_at: Option<WallTime>,
     asked_info_at: Option<WallTime>,
-    /// What it said last, and when.
+    /// The latest INFO reply and its arrival time.
     pub(super) report: Option<(WallTime, Info)>,
-    /// Since when it says that it is a primary, or a replica.
+    /// The time at which the instance first reported its current role.
     role_since: WallTime,
-    /// Since when it says that it follows whom it follows.
+    /// The time at which the instance first reported its current primary.
     follows_since: WallTime,
-    /// Since when it is subjectively down.
+    /// The time at which the instance became subjectively down.
     pub(super) down_since: Option<WallTime>,
 }
 
 impl Watched {
-    /// Pinged again if the last answer is old, and the last ping not too new.
+    /// Returns true if the last pong is older than `period` and the last ping older than half of
+    /// it.
     pub(super) fn is_ping_due(&self, now: WallTime, period: Span) -> bool {
         let older = |at: Option<WallTime>, than| at.is_none_or(|at| now.since(at) > than);
         older(self.answered_at, period) && older(self.pinged_at, Span::nanos(period.as_nanos() / 2))
@@ -52,8 +54,8 @@ impl Watched {
         self.answered_at = Some(now);
     }
 
-    /// Whether INFO is due; if so it counts as asked. A server that has been away is asked as soon
-    /// as it is back.
+    /// Returns true if an INFO request is due, and records it as sent. An unresponsive server is
+    /// polled frequently, so it is refreshed soon after it returns.
     pub(super) fn is_info_due(&mut self, now: WallTime, often: bool) -> bool {
         let period = if often { INFO_OFTEN } else { INFO };
         let older = |at: Option<WallTime>, than| at.is_none_or(|at| now.since(at) >= than);
@@ -79,7 +81,8 @@ impl Watched {
         }
     }
 
-    /// Whether it is down, as one that should be a primary or not.
+    /// Updates the subjectively-down state, and returns true if the instance has just gone down. A
+    /// primary that has long reported itself as a replica also counts as down.
     fn judge(&mut self, now: WallTime, down_after: Span, should_lead: bool) -> bool {
         let silent = self.unanswered.is_some_and(|since| now.since(since) > down_after);
         let demoted = should_lead
@@ -92,7 +95,7 @@ impl Watched {
 }
 
 impl Sentinel {
-    /// Who is subjectively down, and whether the primary is objectively.
+    /// Checks which instances are subjectively down, and whether the primary is objectively down.
     pub(super) fn judge(&mut self, cx: &mut Cx<'_>, now: WallTime) {
         let (primary, down_after) = (self.durable.primary, self.config.down_after);
         for (node, watched) in &mut self.watched {
@@ -110,7 +113,7 @@ impl Sentinel {
         self.objectively_down = down;
     }
 
-    /// A server says what it is, and may be told to be something else.
+    /// Handles an INFO reply, and reconfigures the server if it has the wrong role or primary.
     pub(super) fn on_info(&mut self, cx: &mut Cx<'_>, from: NodeId, info: Info, now: WallTime) {
         let Some(watched) = self.watched.get_mut(&from) else { return };
         watched.note(info, now);
@@ -124,7 +127,7 @@ impl Sentinel {
         }
         let told = match info.primary {
             None if self.config.bug == Bug::OldPrimaryLeftAlone => false,
-            // Four times the period of a hello: a newer configuration may be on its way.
+            // Wait for four hello periods, because a newer configuration may be in flight.
             None => now.since(role_since) > HELLO + HELLO + HELLO + HELLO,
             Some(other) if other == primary => false,
             Some(_) => now.since(follows_since) > self.config.failover_timeout,
@@ -135,7 +138,7 @@ impl Sentinel {
         }
     }
 
-    /// Whether the primary is there and says that it is one.
+    /// Returns true if the primary is up and reports itself as a primary.
     fn is_sane(&self) -> bool {
         let primary = self.watched.get(&self.durable.primary);
         primary.is_some_and(|one| {
