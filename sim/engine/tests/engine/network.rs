@@ -1,4 +1,4 @@
-//! The links: one function decides a message's fate, and its shares are statistically right.
+//! Tests of network links: loss, duplication, reordering, latency distributions and partitions.
 
 use crate::script::check;
 use expect_test::expect;
@@ -28,7 +28,7 @@ fn fates(table: &tables::Network) -> Vec<Course> {
         .collect()
 }
 
-/// Whether a count is within five standard deviations of its share of `of`.
+/// Returns true if `count` is within five standard deviations of `total * share`.
 fn fits(count: usize, of: usize, share: f64) -> bool {
     let mean = of as f64 * share;
     (count as f64 - mean).abs() <= 5.0 * (mean * (1.0 - share)).sqrt() + 1.0
@@ -91,7 +91,7 @@ fn a_uniform_latency_is_uniform() {
     all.iter().for_each(|nanos| bins[((nanos - 1_000_000) * 16 / 8_000_001) as usize] += 1.0);
     let want = MESSAGES as f64 / 16.0;
     let chi: f64 = bins.iter().map(|count| (count - want).powi(2) / want).sum();
-    // Fifteen degrees of freedom: 1 in 100,000 beyond 50.
+    // With 15 degrees of freedom, chi-squared exceeds 50 with a probability of about 1e-5.
     assert!(chi < 50.0, "chi square {chi} of {bins:?}");
     assert!(all[0] >= 1_000_000 && all[all.len() - 1] <= 9_000_000);
 }
@@ -117,7 +117,7 @@ fn the_table_of_an_exponential_is_close_to_its_formula_everywhere() {
         let want = -(-(f64::from(word) / 4_294_967_296.0)).ln_1p() * 1e9;
         let found = table.sample(word);
         assert!((found as f64 - want).abs() <= want * 0.01 + 1000.0, "{word}: {found}, not {want}");
-        assert!(found >= last, "a quantile is not below a smaller one");
+        assert!(found >= last, "quantiles must not decrease");
         last = found;
     }
 }
@@ -127,7 +127,7 @@ fn a_log_normal_latency_has_its_median_and_quantiles() {
     let (median, p99) = (Span::millis(10), Span::millis(80));
     let all = latencies(Latency::LogNormal { median, p99 });
     let at = |share: f64| all[(MESSAGES as f64 * share) as usize] as f64 / 1e6;
-    // The same distribution by its formula: 1.2816, 2.3263 and 3.0902 deviations.
+    // Compare with the closed form: p90, p99 and p99.9 have z-scores of 1.2816, 2.3263 and 3.0902.
     let deviation = 8.0f64.ln() / 2.326_347_9;
     for (share, normal) in [(0.5, 0.0), (0.9, 1.281_551_6), (0.99, 2.326_347_9), (0.999, 3.090_232)]
     {
@@ -135,7 +135,7 @@ fn a_log_normal_latency_has_its_median_and_quantiles() {
         let found = at(share);
         assert!((found / want - 1.0).abs() < 0.06, "quantile {share}: {found}, not {want}");
     }
-    assert!((at(0.1) / (100.0 / at(0.9)) - 1.0).abs() < 0.03, "it is symmetric in its logarithm");
+    assert!((at(0.1) / (100.0 / at(0.9)) - 1.0).abs() < 0.03, "log-latency must be symmetric");
     let table = LatencyTable::new(&Latency::LogNormal { median, p99 });
     let words = (0..=u32::MAX).step_by(99_991).chain(u32::MAX - 3_000..=u32::MAX);
     assert!(words.map(|word| table.sample(word)).is_sorted(), "quantiles do not decrease");
@@ -263,7 +263,8 @@ fn what_is_in_flight_when_a_cut_begins_arrives() {
     );
 }
 
-/// Which of three clients reach n1 through a cut of n1 from n2 and n3; c3 asked nobody yet.
+/// Partitions n1 and c2 from n2 and n3, and returns the result of each client operation. `clients`
+/// is the policy for c1, which is in no group.
 fn reaching(clients: &str) -> String {
     let script = format!(
         r#"set cluster.clients=2
@@ -293,8 +294,8 @@ fn a_client_that_no_group_names_reaches_both_sides_stays_or_follows() {
         format!("c1 Write 50 ok, c1 Write 150 {second}, c2 Write 160 ok, c1 Write 350 ok")
     };
     assert_eq!(reaching("both"), with("ok"));
-    // Most nodes are on the other side.
+    // `stay` puts c1 on the majority side, away from n1.
     assert_eq!(reaching("stay"), with("unknown"));
-    // It asked n1 last.
+    // `follow` puts c1 on the side of n1, which received its last request.
     assert_eq!(reaching("follow"), with("ok"));
 }

@@ -1,4 +1,4 @@
-//! A panic in a protocol's code is a violation with its event, wherever that code runs.
+//! Tests that a panic anywhere in protocol code is reported as a violation at the right event.
 
 use crate::script::{plan, run, run_plan};
 use squall_engine::run::Ending;
@@ -10,7 +10,7 @@ fn check_panic(script: &str, event: u64, sentence: &str) {
 
 #[track_caller]
 fn check_ending(ending: Ending, event: u64, sentence: &str) {
-    let Ending::Violated(violation) = ending else { panic!("it ended as {ending:?}") };
+    let Ending::Violated(violation) = ending else { panic!("expected a violation, found {ending:?}") };
     assert_eq!(violation.signature(), "panic/panicked");
     assert_eq!((violation.event.0, violation.sentence.as_str()), (event, sentence));
 }
@@ -26,7 +26,7 @@ fn a_panic_in_on_start_on_message_and_on_timer_names_node_and_event() {
 
 #[test]
 fn a_panic_of_a_monitor_is_a_violation_at_the_event_that_it_looked_at() {
-    let sentence = "a monitor or model panicked: a monitor burst";
+    let sentence = "a monitor or model panicked: scripted monitor panic";
     check_panic("n1 start: work 1ms; mark burst", 4, sentence);
 }
 
@@ -43,14 +43,14 @@ fn asking(value: u64, script: &str) -> Ending {
 
 #[test]
 fn a_panic_in_ask_and_answer_names_the_client() {
-    let sentence = "the protocol's side of c1 panicked: nobody to ask";
+    let sentence = "the protocol's side of c1 panicked: scripted panic in ask";
     check_ending(asking(666, ""), 4, sentence);
-    let sentence = "the protocol's side of c1 panicked: over an answer";
+    let sentence = "the protocol's side of c1 panicked: scripted panic in answer";
     check_ending(asking(1, "n1 ask: send c1 panic"), 6, sentence);
 }
 
 #[test]
 fn a_panic_of_the_model_is_a_violation() {
     let ending = asking(667, "n1 ask: reply");
-    check_ending(ending, 6, "a monitor or model panicked: a model burst");
+    check_ending(ending, 6, "a monitor or model panicked: scripted model panic");
 }

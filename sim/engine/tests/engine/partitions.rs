@@ -1,4 +1,5 @@
-//! The shapes of partitions: whom each one keeps from whom, and how those that change go on.
+//! Tests of partition shapes: which links each shape blocks, and how periodic shapes change over
+//! time.
 
 use crate::script::{check, plan, run, run_plan};
 use expect_test::expect;
@@ -6,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Reach = BTreeMap<String, BTreeSet<String>>;
 
-/// From whom each node hears while everybody speaks to everybody under a partition.
+/// Has every node broadcast during a partition, and returns the senders that each node received
+/// from.
 fn heard(nodes: u32, partition: &str, seed: u64) -> Reach {
     let script = format!(
         r#"set cluster.nodes={nodes}
@@ -17,7 +19,7 @@ fn heard(nodes: u32, partition: &str, seed: u64) -> Reach {
     let mut heard: Reach = (1..=nodes).map(|node| (format!("n{node}"), BTreeSet::new())).collect();
     for line in run_plan(plan(&script, seed)).transcript.lines() {
         if let [_, to, "gets", "a", "from", from] = line.split(' ').collect::<Vec<_>>()[..] {
-            heard.get_mut(to).expect("it is a node").insert(from.to_string());
+            heard.get_mut(to).expect("the receiver is a known node").insert(from.to_string());
         }
     }
     heard
@@ -27,7 +29,7 @@ fn symmetric(heard: &Reach) -> bool {
     heard.iter().all(|(to, all)| all.iter().all(|from| heard[from].contains(to)))
 }
 
-/// The groups of those that hear of each other, the smallest first.
+/// Returns the connected components, smallest first.
 fn groups(heard: &Reach) -> Vec<BTreeSet<String>> {
     let mut groups: Vec<BTreeSet<String>> = Vec::new();
     for node in heard.keys() {
@@ -92,9 +94,9 @@ fn in_a_ring_every_node_reaches_a_majority_and_no_two_the_same() {
             let mut reached = from.clone();
             reached.insert(node.clone());
             assert!(reached.len() > nodes as usize / 2, "{node} of {nodes}: {reached:?}");
-            assert!(seen.insert(reached), "two of {nodes} nodes reach the same: {heard:?}");
+            assert!(seen.insert(reached), "two of {nodes} nodes reach the same set: {heard:?}");
         }
-        assert!(heard.values().any(|from| from.len() + 1 < nodes as usize), "something is cut");
+        assert!(heard.values().any(|from| from.len() + 1 < nodes as usize), "no link is blocked");
     }
 }
 
@@ -118,19 +120,20 @@ fn a_random_graph_cuts_its_share_of_links_and_leaves_the_rest_connected() {
     let whole = 40 * 39 / 2;
     let graph = |more: &str, seed| {
         let heard = heard(40, &format!("{{ shape = \"random-graph\"{more} }}"), seed);
-        assert!(symmetric(&heard), "a link is cut in both directions");
+        assert!(symmetric(&heard), "links must be blocked in both directions");
         heard
     };
     for seed in 0..5 {
         let half = graph("", seed);
         assert_eq!(groups(&half).len(), 1);
         let kept = links(&half);
-        // A tree of 39 links is kept, of the others half: five standard deviations are 70.
+        // A spanning tree of 39 links survives, plus half of the other links. The tolerance of 70
+        // is five standard deviations.
         assert!(kept.abs_diff(39 + (whole - 39) / 2) < 70, "{kept} of {whole}");
         let most = graph(", share = \"95%\"", seed);
         assert_eq!(groups(&most).len(), 1);
         assert!(links(&most) < whole / 8);
-        assert_eq!(links(&graph(", share = \"100%\"", seed)), 39, "the tree alone");
+        assert_eq!(links(&graph(", share = \"100%\"", seed)), 39, "only the spanning tree remains");
         let torn = graph(", share = \"100%\", connected = false", seed);
         assert_eq!(groups(&torn).len(), 40);
     }
@@ -165,8 +168,8 @@ fn a_zone_strikes_its_nodes_wherever_nodes_are_named() {
             1 n1 is paused
             1 n3 is paused
             2 - hang ends
-            2 n1 goes on
-            2 n3 goes on
+            2 n1 resumes
+            2 n3 resumes
         "#]],
     );
 }
@@ -221,7 +224,7 @@ fn a_cut_with_a_period_comes_and_goes() {
     );
 }
 
-/// The lines of the storm.
+/// Returns the transcript of five idle nodes under a 100 ms partition.
 fn turns(partition: &str) -> String {
     let script = format!(
         r#"set cluster.nodes=5

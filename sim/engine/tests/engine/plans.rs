@@ -1,5 +1,5 @@
-//! What a plan may fix: the fate of single messages, the operations that a run drew, and the event
-//! after which everything is drawn anew.
+//! Tests of the decisions that a plan can pin: the delivery of individual messages, the client
+//! operations, and the event after which the run is reseeded.
 
 use crate::laws::{busy, cases, recorded};
 use crate::script::{self, Script, plan, run_plan, run_streamed};
@@ -19,7 +19,6 @@ fn named(to: &str, kind: &str, nth: u64, fate: NamedFate) -> Override {
 const TALK: &str = "set network.latency=1ms..5ms\nset network.loss=20%
                     n1 start: send n2 a; send n2 a; send n3 a; send n2 b; send n2 a";
 
-/// The lines of a transcript about each message, in the order in which they were sent.
 fn fates(plan: Plan) -> String {
     run_plan(plan).transcript
 }
@@ -95,7 +94,7 @@ fn what_a_run_had_no_use_for_is_told() {
         operation: serde_json::json!({ "write": 1 }),
     };
     fixed.operations = Some(vec![vec![operation(5), operation(2_000)]]);
-    let report = Of::<Script>::new().run(&fixed, None).expect("it is a script's plan");
+    let report = Of::<Script>::new().run(&fixed, None).expect("the plan is valid");
     assert_eq!(
         report.unapplied,
         ["the 2nd a from n1 to n2 was not sent", "1 operation of c1 did not begin"]
@@ -107,7 +106,7 @@ fn a_plan_that_names_what_cannot_be_is_refused() {
     let check = |change: fn(&mut Plan), want: &str| {
         let mut wrong = plan("set cluster.clients=2\n* ask: reply", 1);
         change(&mut wrong);
-        let error = Of::<Script>::new().check("a.json", &wrong).expect_err("it is wrong");
+        let error = Of::<Script>::new().check("a.json", &wrong).expect_err("the plan is invalid");
         assert_eq!(error.to_string(), format!("a.json: plan.{want}"));
     };
     check(
@@ -128,9 +127,10 @@ fn a_plan_that_names_what_cannot_be_is_refused() {
     );
 }
 
-/// A plan with the operations that its run drew and the fates that its messages had.
+/// Returns a copy of `plan` that lists the operations its run generated and, if `pin_deliveries` is
+/// set, the outcome of every message.
 fn written_out(plan: &Plan, fates: bool) -> Plan {
-    let (_, decisions) = Of::<Script>::new().record(plan, None).expect("it is a script's plan");
+    let (_, decisions) = Of::<Script>::new().record(plan, None).expect("the plan is valid");
     let mut fixed = Plan { operations: Some(decisions.operations), ..plan.clone() };
     if fates {
         let kept = decisions.sends.iter().filter(|sent| sent.from != sent.to);
@@ -170,9 +170,9 @@ proptest! {
         let drawn = plan(&script, seed);
         let listed = written_out(&drawn, false);
         prop_assert!(listed.operations.iter().flatten().flatten().count() > 10);
-        // As a file it is the same plan.
-        let text = serde_json::to_string(&listed).expect("a plan is plain data");
-        let read: Plan = serde_json::from_str(&text).expect("it is read as it was written");
+        // The plan survives a JSON round trip.
+        let text = serde_json::to_string(&listed).expect("the plan serializes");
+        let read: Plan = serde_json::from_str(&text).expect("the plan deserializes");
         prop_assert_eq!(&read, &listed);
         prop_assert_eq!(digest(read), digest(drawn));
     }
@@ -202,7 +202,7 @@ proptest! {
             transcript.lines().map(String::from).collect::<Vec<String>>()
         };
         let (first, other, third) = (lines(drawn.clone()), lines(anew(7)), lines(anew(8)));
-        // The first boots have no line.
+        // The transcript omits the initial boot events.
         let kept = event as usize - 5;
         prop_assert_eq!(&first[..kept], &other[..kept]);
         prop_assert_ne!(&first, &other);
@@ -224,7 +224,7 @@ fn a_fault_whose_time_is_drawn_draws_it_again_if_it_has_not_begun() {
     let strikes = |reseed: Option<Reseed>| {
         let report = Of::<Script>::new()
             .run(&Plan { reseed, ..plan(script, 3) }, None)
-            .expect("it is a script's plan");
+            .expect("the plan is valid");
         let strikes = report.outcome.strikes.into_iter();
         strikes
             .map(|strike| (strike.fault, strike.at))

@@ -1,5 +1,5 @@
-//! Faults of processes: crashes for good, wiped disks, restarts with another configuration, and
-//! slowness.
+//! Tests of process faults: permanent crashes, disk wipes, restarts with a new configuration, and
+//! slow nodes.
 
 use crate::script::{check, plan, run, run_plan};
 use expect_test::expect;
@@ -108,7 +108,7 @@ fn a_rolling_restart_changes_the_configuration_of_one_node_after_another() {
             55 + then pause n1
             55 n1 is paused
             56 - then ends
-            56 n1 goes on
+            56 n1 resumes
             60 + again restart n1
             60 n1 crashes
             61 - again ends

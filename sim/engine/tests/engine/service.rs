@@ -1,11 +1,11 @@
-//! Checks that hold in the storm as well: that clients are served, and who plays which role.
+//! Tests of the checks that also apply while faults are active: `served_within` and role counts.
 
 use crate::script::{self, Script};
 use expect_test::{Expect, expect};
 use squall_engine::scenario::Document;
 use squall_engine::subject::{Of, Planner};
 
-/// How a run of a script ends.
+/// Runs a script and compares its violation message, or "passed", with `want`.
 #[track_caller]
 fn ends(script: &str, want: Expect) {
     let transcript = script::run(script).transcript;

@@ -1,4 +1,4 @@
-//! A run from beginning to end.
+//! An end-to-end smoke test of the engine.
 
 use crate::support::{One, plan};
 use squall_engine::run::{Ending, run_plan};

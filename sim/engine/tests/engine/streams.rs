@@ -1,4 +1,4 @@
-//! Streams: every sentence about sessions has a test of its name.
+//! Tests of stream links, with one test for each documented guarantee about sessions.
 
 use crate::script::{Ran, plan, run_streamed, streamed_digest};
 use expect_test::expect;
@@ -43,7 +43,7 @@ fn there_is_one_session_per_pair_though_both_ends_send_first() {
     );
 }
 
-/// What `who` got, in order.
+/// Returns the messages that `node` received, in order.
 fn got(ran: &Ran, who: &str) -> Vec<String> {
     let gets = format!(" {who} gets ");
     let lines = ran.transcript.lines().filter_map(|line| line.split_once(&gets));
@@ -119,7 +119,8 @@ fn an_end_whose_data_is_unacknowledged_for_the_session_timeout_sees_down() {
     );
 }
 
-/// n1 has seen Down, n2 has not: from 310 ms on, and from 400 ms on they can speak again.
+/// A script that leaves the session half-open: n1 times out at 310 ms, n2 does not notice, and the
+/// partition heals at 400 ms.
 const HALF_OPEN: &str = r#"set network.stream.session_timeout=300ms
     n1 start: send n2 a; work 10ms; send n2 b; set t 500ms
     fault { name = "cut", at = "5ms", for = "395ms", partition = { isolate = "n2" } }"#;
@@ -228,7 +229,7 @@ fn an_end_that_sends_nothing_stays_half_open() {
 
 #[test]
 fn nothing_of_an_old_session_arrives_in_a_later_one() {
-    // `a` is held until 100 ms; meanwhile n1 restarts and speaks in a session of its own.
+    // Message `a` is held until 100 ms. Meanwhile, n1 restarts and sends `b` in a new session.
     check(
         r#"n1 start: work 5ms; send n2 a
            n1 restart: work 5ms; send n2 b
@@ -445,8 +446,8 @@ fn a_message_to_oneself_needs_no_session() {
     );
 }
 
-/// A script in which n1 sends `w0`, `w1`, … to n2, one every five milliseconds, and two more when
-/// all has been quiet for long.
+/// Returns a script in which n1 sends `count` messages (`w0`, `w1`, …) to n2 at 5 ms intervals, and
+/// two more after a long idle period.
 fn counting(count: u64, more: &str) -> String {
     let at = |number: u64| if number < count { 1 + number * 5 } else { 3_000 + number };
     let numbers = 0..count + 2;
@@ -462,7 +463,7 @@ fn counting(count: u64, more: &str) -> String {
 
 fn numbers(ran: &Ran) -> Vec<u64> {
     let words = got(ran, "n2");
-    words.iter().map(|word| word[1..].parse().expect("a counted word")).collect()
+    words.iter().map(|word| word[1..].parse().expect("a numbered message")).collect()
 }
 
 proptest! {
@@ -482,7 +483,7 @@ proptest! {
     fn a_run_on_streams_is_a_function_of_its_plan_and_watching_changes_nothing(seed: u64) {
         let plan = plan(crate::laws::BUSY, seed);
         let watched = run_streamed(plan.clone()).outcome;
-        prop_assert!(watched.events > 1_000, "something happens");
+        prop_assert!(watched.events > 1_000, "the run has too few events");
         prop_assert_eq!(streamed_digest(plan.clone()), watched.digest);
         prop_assert_eq!(streamed_digest(plan), watched.digest);
     }
@@ -501,15 +502,15 @@ proptest! {
             fault { at = "20ms..300ms", for = "20ms..100ms", nodes = "random 1", hold = {} }"#;
         let ran = run_streamed(plan(&counting(80, storm), seed));
         let numbers = numbers(&ran);
-        prop_assert!(numbers.is_sorted_by(|a, b| a < b), "once and in order: {:?}", numbers);
-        // Within one session at n2 nothing that n1 sent into it is missing.
+        prop_assert!(numbers.is_sorted_by(|a, b| a < b), "duplicated or reordered: {:?}", numbers);
+        // Within a single session, n2 receives consecutive sequence numbers.
         let mut last: Option<u64> = None;
         for line in ran.transcript.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match words[1..] {
                 ["n2", "session", ..] | ["n2", "crashes"] | ["n2", "restarts", ..] => last = None,
                 ["n2", "gets", word, ..] => {
-                    let number: u64 = word[1..].parse().expect("a counted word");
+                    let number: u64 = word[1..].parse().expect("a numbered message");
                     if let Some(last) = last {
                         prop_assert_eq!(number, last + 1, "{}", ran.transcript);
                     }
@@ -518,6 +519,6 @@ proptest! {
                 _ => {}
             }
         }
-        prop_assert_eq!(numbers.last(), Some(&81), "in the calm streams work again");
+        prop_assert_eq!(numbers.last(), Some(&81), "streams must recover in the calm");
     }
 }

@@ -1,4 +1,4 @@
-//! Small protocols and the one way in which these tests run them.
+//! A minimal register protocol and helpers that the engine tests share.
 
 use squall_check::{Register, RegisterAnswer, RegisterOp};
 use squall_engine::ids::NodeId;
@@ -10,16 +10,17 @@ use squall_engine::scenario::Document;
 use squall_engine::units::Span;
 use squall_engine::view::View;
 
-/// A scenario's plan for a seed.
+/// Builds the plan and the protocol configuration for a scenario and a seed.
 pub fn plan<P: Protocol>(text: &str, seed: u64) -> (Plan, P::Config) {
     let document = Document::parse_in_test("test.toml", text, P::NAME).expect("valid TOML");
     let scenario = document.scenario().expect("a valid scenario");
     let config: P::Config = document.config().expect("a valid configuration");
-    let value = serde_json::to_value(&config).expect("plain data");
+    let value = serde_json::to_value(&config).expect("the config serializes");
     (Plan::new("test", seed, scenario, value, Vec::new(), Vec::new()), config)
 }
 
-/// A register on the first node; the others hand on.
+/// A protocol that stores a register on the first node. The other nodes forward requests to that
+/// node.
 pub struct One;
 
 #[derive(Clone, Debug, Hash)]
@@ -95,7 +96,7 @@ impl Protocol for One {
     }
 }
 
-/// A number without zeros at its end.
+/// Strips trailing zeros, and then a trailing decimal point, from a decimal number.
 pub fn trimmed(number: &str) -> &str {
     number.trim_end_matches('0').trim_end_matches('.')
 }

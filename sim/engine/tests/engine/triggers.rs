@@ -1,9 +1,10 @@
-//! Triggers: what pulls them, at which point exactly, and who `it` is.
+//! Tests of fault triggers: which events fire them, exactly when the fault starts, and which node
+//! the `it` target selects.
 
 use crate::script::{check, run};
 use expect_test::expect;
 
-/// A node that writes, syncs and sends in one handler, every 10 ms.
+/// A script in which n2 writes, syncs and sends in a single handler every 10 ms.
 const WRITES: &str = "n2 start: set t 10ms
     n2 timer t: append f x; sync; send n1 a; mark m1; append g y; work 2ms; all b; set t 10ms
     n2 restart: note read f; note read g\n";
@@ -136,7 +137,7 @@ fn nth_counts_the_occurrences_of_that_point_of_those_nodes() {
 
 #[test]
 fn a_file_narrows_syncs_and_not_sends() {
-    // The first sync covers f alone; the change of g waits for the second.
+    // The first sync covers only `f`. The write to `g` becomes durable with the second sync.
     check_point(
         r#"point = "after-sync", file = "g""#,
         expect![[r#"
@@ -223,13 +224,13 @@ fn a_trigger_aims_at_others_as_well() {
             10 n1 is paused
             10 n3 is paused
             15 - others ends
-            15 n1 goes on
-            15 n3 goes on
+            15 n1 resumes
+            15 n3 resumes
             15 n1 gets a from n2
             15 + then pause n2
             15 n2 is paused
             16 - then ends
-            16 n2 goes on
+            16 n2 resumes
         "#]],
     );
 }
@@ -247,7 +248,7 @@ fn a_pause_after_a_step_keeps_what_comes_after_it() {
             10 n1 is paused
             11 n2 gets a from n1
             15 - hang ends
-            15 n1 goes on
+            15 n1 resumes
             15 n1 sends b to n2
             15 n1 sets timer "u"
             16 n2 gets b from n1

@@ -1,4 +1,4 @@
-//! What a failing test says, and which seeds run.
+//! Tests of `squall::check`: its failure messages and its choice of seeds.
 
 use expect_test::{Expect, expect};
 use squall::Check;
@@ -20,12 +20,13 @@ const SMALL: &str = "
     operations = 50
 ";
 
-/// The scratch folder of these tests.
+/// The temporary directory for these tests.
 const SCRATCH: &str = env!("CARGO_TARGET_TMPDIR");
 
 fn copies(more: &str) -> Check {
     let mut here = std::thread::current().name().unwrap_or("main").replace("::", "-");
-    // Saved seeds run first, so a test that is given other seeds must not share them.
+    // Saved seeds run first, so a test whose seeds are overridden needs its own regressions
+    // directory.
     #[expect(clippy::disallowed_methods, reason = "it only names a directory")]
     if env::var_os("SQUALL_SEEDS").or(env::var_os("SQUALL_SEED")).is_some() {
         here += "-other-seeds";
@@ -34,15 +35,14 @@ fn copies(more: &str) -> Check {
     check.regressions(Path::new(SCRATCH).join("regressions").join(here))
 }
 
-/// What is said when this fails; folders that differ from host to host have a name of ours.
+/// Runs `fails` and returns its panic message, with host-specific paths replaced by placeholders.
 fn said(fails: impl FnOnce()) -> String {
-    let panic = catch_unwind(AssertUnwindSafe(fails)).expect_err("this fails");
-    let said = panic.downcast_ref::<String>().expect("a failure has words");
-    let target = Path::new(SCRATCH).parent().expect("it is in the target folder");
+    let panic = catch_unwind(AssertUnwindSafe(fails)).expect_err("expected a panic");
+    let said = panic.downcast_ref::<String>().expect("the panic payload is a string");
+    let target = Path::new(SCRATCH).parent().expect("the directory has a parent");
     said.replace(SCRATCH, "SCRATCH").replace(&*target.to_string_lossy(), "TARGET")
 }
 
-/// Does what fails, and compares what it says.
 fn check(fails: impl FnOnce(), want: Expect) {
     want.assert_eq(&said(fails));
 }
@@ -75,13 +75,13 @@ fn a_violation_names_its_seed() {
                 #12  16.000  n2        synced
               > #13  20.000  n2 -> c1  Tell(c1#2 Value(0))  <- c1: Read = 0
 
-              again   SQUALL_SEED=0 cargo test -p squall check::a_violation_names_its_seed
-              repro   TARGET/squall/squall/check-a_violation_names_its_seed-0.json
-              trace   TARGET/squall/squall/check-a_violation_names_its_seed-0.trace
-              watch   squall replay TARGET/squall/squall/check-a_violation_names_its_seed-0.trace
-              report  squall report TARGET/squall/squall/check-a_violation_names_its_seed-0.trace --html TARGET/squall/squall/check-a_violation_names_its_seed-0.html
-              why     squall explain TARGET/squall/squall/check-a_violation_names_its_seed-0.json
-              saved   SCRATCH/regressions/check-a_violation_names_its_seed/copies.txt: seed 0 runs first from now on"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::violation_reports_seed
+              repro   TARGET/squall/squall/check-violation_reports_seed-0.json
+              trace   TARGET/squall/squall/check-violation_reports_seed-0.trace
+              watch   squall replay TARGET/squall/squall/check-violation_reports_seed-0.trace
+              report  squall report TARGET/squall/squall/check-violation_reports_seed-0.trace --html TARGET/squall/squall/check-violation_reports_seed-0.html
+              why     squall explain TARGET/squall/squall/check-violation_reports_seed-0.json
+              saved   SCRATCH/regressions/check-violation_reports_seed/copies.txt: seed 0 runs first from now on"#]],
     );
 }
 
@@ -113,12 +113,12 @@ fn another_violation_is_told() {
                 #12  16.000  n2        synced
               > #13  20.000  n2 -> c1  Tell(c1#2 Value(0))  <- c1: Read = 0
 
-              again   SQUALL_SEED=0 cargo test -p squall check::another_violation_is_told
-              repro   TARGET/squall/squall/check-another_violation_is_told-0.json
-              trace   TARGET/squall/squall/check-another_violation_is_told-0.trace
-              watch   squall replay TARGET/squall/squall/check-another_violation_is_told-0.trace
-              report  squall report TARGET/squall/squall/check-another_violation_is_told-0.trace --html TARGET/squall/squall/check-another_violation_is_told-0.html
-              why     squall explain TARGET/squall/squall/check-another_violation_is_told-0.json"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::finds_reports_unexpected_violation
+              repro   TARGET/squall/squall/check-finds_reports_unexpected_violation-0.json
+              trace   TARGET/squall/squall/check-finds_reports_unexpected_violation-0.trace
+              watch   squall replay TARGET/squall/squall/check-finds_reports_unexpected_violation-0.trace
+              report  squall report TARGET/squall/squall/check-finds_reports_unexpected_violation-0.trace --html TARGET/squall/squall/check-finds_reports_unexpected_violation-0.html
+              why     squall explain TARGET/squall/squall/check-finds_reports_unexpected_violation-0.json"#]],
     );
 }
 
@@ -140,7 +140,7 @@ fn a_reason_narrows_what_is_looked_for() {
     assert!(!seeds.is_empty());
 }
 
-/// Each node claims one of two things, and neither is true.
+/// A protocol whose nodes each violate one of three similarly named properties, chosen at random.
 struct Liars;
 
 struct Liar;
@@ -199,14 +199,14 @@ fn seeds_that_covered_nothing_are_vacuous() {
                 #1     0.000  n1     boots
                 #2  3333.333  storm  the calm begins
 
-              again   SQUALL_SEED=0 cargo test -p squall check::seeds_that_covered_nothing_are_vacuous
-              trace   TARGET/squall/squall/check-seeds_that_covered_nothing_are_vacuous-0.trace
-              watch   squall replay TARGET/squall/squall/check-seeds_that_covered_nothing_are_vacuous-0.trace"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::seeds_without_operations_are_vacuous
+              trace   TARGET/squall/squall/check-seeds_without_operations_are_vacuous-0.trace
+              watch   squall replay TARGET/squall/squall/check-seeds_without_operations_are_vacuous-0.trace"#]],
     );
     idle().seed(0).holds();
 }
 
-/// A trigger that nobody pulls is told; where it is required, seeds without it are vacuous.
+/// A trigger that never fires makes the check vacuous if the trigger is marked as required.
 #[test]
 fn a_required_trigger_that_was_never_pulled_is_vacuous() {
     let waits = |required: bool| {
@@ -238,9 +238,9 @@ fn a_required_trigger_that_was_never_pulled_is_vacuous() {
                 #11   5.398  n1        sends Tell to c2
                 #12  10.508  n1 -> c1  Tell(c1#1 Ok)
 
-              again   SQUALL_SEED=0 cargo test -p squall check::a_required_trigger_that_was_never_pulled_is_vacuous
-              trace   TARGET/squall/squall/check-a_required_trigger_that_was_never_pulled_is_vacuous-0.trace
-              watch   squall replay TARGET/squall/squall/check-a_required_trigger_that_was_never_pulled_is_vacuous-0.trace"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::unfired_required_trigger_is_vacuous
+              trace   TARGET/squall/squall/check-unfired_required_trigger_is_vacuous-0.trace
+              watch   squall replay TARGET/squall/squall/check-unfired_required_trigger_is_vacuous-0.trace"#]],
     );
     waits(false).allow("no-faults").holds();
 }
@@ -253,9 +253,9 @@ fn a_run_that_is_stopped_does_not_hold() {
         expect![[r#"
             copies: out of steps in seed 0
               100 events, the limit, were reached
-              again   SQUALL_SEED=0 cargo test -p squall check::a_run_that_is_stopped_does_not_hold
-              trace   TARGET/squall/squall/check-a_run_that_is_stopped_does_not_hold-0.trace
-              watch   squall replay TARGET/squall/squall/check-a_run_that_is_stopped_does_not_hold-0.trace"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::holds_fails_at_event_limit
+              trace   TARGET/squall/squall/check-holds_fails_at_event_limit-0.trace
+              watch   squall replay TARGET/squall/squall/check-holds_fails_at_event_limit-0.trace"#]],
     );
     check(
         || drop(short().finds("panic")),
@@ -308,9 +308,9 @@ fn a_seed_that_failed_is_tried_first() {
     let seed = |seed| Some(format!("copies: linearizable violated in seed {seed}"));
     assert_eq!(failed(all(4)), seed(4));
     assert_eq!(failed(all(0)), seed(4));
-    // With other settings it is another test.
+    // Saved seeds apply only to a check with the same settings.
     assert_eq!(failed(all(0).set("network.latency=\"2ms\"")), seed(0));
-    let kept = fs::read_to_string(folder.join("copies.txt")).expect("it is remembered");
+    let kept = fs::read_to_string(folder.join("copies.txt")).expect("the seeds were saved");
     let want = concat!(
         "# Seeds that failed before. Tests run them first. Commit this file.\n",
         "4 # linearizable/stale-read: c1 read 1001, but c1 had read 1002 by #28, ",
@@ -319,7 +319,7 @@ fn a_seed_that_failed_is_tried_first() {
         "read 23002 by #316, before that read began at #317.\n",
     );
     assert_eq!(kept, want);
-    fs::write(folder.join("copies.txt"), "# mine\n\nseven # why\n").expect("it can be written");
+    fs::write(folder.join("copies.txt"), "# mine\n\nseven # why\n").expect("the file is writable");
     check(
         || all(0).holds(),
         expect![
@@ -331,33 +331,34 @@ fn a_seed_that_failed_is_tried_first() {
 #[test]
 fn where_nothing_can_be_written_only_the_seed_is_lost() {
     let blocked = Path::new(SCRATCH).join("blocked");
-    fs::write(&blocked, "").expect("it can be written");
+    fs::write(&blocked, "").expect("the file is writable");
     let said = said(|| copies("").regressions(blocked.join("regressions")).seeds(0..50).holds());
     let want = "  saved   no: cannot write SCRATCH/blocked/regressions/copies.txt: ";
     let last = said.lines().last().unwrap_or_default();
     assert!(last.starts_with(want), "{last}");
 }
 
-/// Runs a test of this file once more, by itself, in an environment that differs.
+/// Runs one test in a subprocess with an extra environment variable. Returns whether the test
+/// passed, and its output.
 fn again(test: &str, variable: &str, value: &str) -> (bool, String) {
-    let mut command = Command::new(env::current_exe().expect("this program has a path"));
+    let mut command = Command::new(env::current_exe().expect("the test binary has a path"));
     command.args(["--exact", test, "--test-threads=1", "--nocapture"]).env(variable, value);
-    let output = command.env_remove("UPDATE_EXPECT").output().expect("this program runs");
+    let output = command.env_remove("UPDATE_EXPECT").output().expect("the test binary starts");
     let told = [output.stdout, output.stderr].concat();
     (output.status.success(), String::from_utf8_lossy(&told).into_owned())
 }
 
 #[test]
 fn jobs_change_nothing() {
-    let (passed, told) = again("check::a_violation_names_its_seed", "SQUALL_JOBS", "3");
+    let (passed, told) = again("check::violation_reports_seed", "SQUALL_JOBS", "3");
     assert!(passed, "{told}");
-    let (passed, told) = again("check::nothing_found_is_a_failure", "SQUALL_JOBS", "none");
+    let (passed, told) = again("check::finds_fails_without_violation", "SQUALL_JOBS", "none");
     assert!(!passed && told.contains("SQUALL_JOBS: `none` is not a number of jobs such as 4"));
 }
 
 #[test]
 fn the_environment_has_the_last_word_on_seeds() {
-    let test = "check::a_violation_names_its_seed";
+    let test = "check::violation_reports_seed";
     for (variable, value, want) in [
         ("SQUALL_SEED", "7", "linearizable violated in seed 7"),
         ("SQUALL_SEEDS", "0x7..=9", "linearizable violated in seed 7"),

@@ -1,4 +1,4 @@
-//! A single node that a test drives by hand.
+//! Tests of `Harness`, which lets a test drive a single node step by step.
 
 use squall::Harness;
 use squall::engine::scenario::fault::Unsynced;
@@ -10,11 +10,11 @@ fn node() -> Harness<Copies> {
     Harness::new((), Nodes::Count(3), NodeId::node(0), 1)
 }
 
-/// What a node has sent, in words.
+/// Formats each sent message as a short description.
 fn told(sent: Vec<(NodeId, Message)>) -> Vec<String> {
     let words = |(to, message)| match message {
-        Message::Ask(_) => format!("{to} is asked"),
-        Message::Tell(reply) => format!("{to} is told {reply}"),
+        Message::Ask(_) => format!("{to} gets a request"),
+        Message::Tell(reply) => format!("{to} gets reply {reply}"),
         Message::Copy(value) => format!("{to} copies {value}"),
     };
     sent.into_iter().map(words).collect()
@@ -26,9 +26,9 @@ fn what_it_says_is_taken_in_order() {
     let begun = node.now();
     let write = node.request(RegisterOp::Write(7));
     node.deliver(NodeId::client(0), Message::Ask(write));
-    assert_eq!(told(node.sent()), ["n2 copies 7", "n3 copies 7", "c1 is told ok"]);
+    assert_eq!(told(node.sent()), ["n2 copies 7", "n3 copies 7", "c1 gets reply ok"]);
     assert!(told(node.sent()).is_empty());
-    // The write was synced before it was answered, and that took its time.
+    // The node synced the write before replying, and the sync took 1 ms.
     assert_eq!(node.now() - begun, Span::millis(1));
     assert_eq!(node.disk().durable_slot("value"), Some(7_u64));
 }
@@ -40,10 +40,10 @@ fn a_crash_leaves_what_was_synced() {
     node.crash(Unsynced::Drop);
     let read = node.request(RegisterOp::Read);
     node.deliver(NodeId::client(0), Message::Ask(read));
-    assert_eq!(told(node.sent()), ["c1 is told 5"]);
+    assert_eq!(told(node.sent()), ["c1 gets reply 5"]);
 }
 
-/// A node that counts down, and ends its process at zero.
+/// A node that counts down once per second and halts at zero.
 struct Countdown(u32);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -66,7 +66,7 @@ impl Node for Countdown {
         cx.mark("ticked");
         cx.set_timer(Tick, Span::secs(1));
         if self.0 == 0 {
-            cx.halt("it is over");
+            cx.halt("the countdown reached zero");
         }
     }
 }

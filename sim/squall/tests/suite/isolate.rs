@@ -1,13 +1,13 @@
-//! Checks whose runs each have a process of their own.
+//! Tests of `Check::isolate`, which executes each run in a separate process.
 
 use squall::engine::run::Ending;
 use squall::prelude::*;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// How many nodes were made, as a library with a static counter knows it.
+/// The number of nodes created in this process. Imitates a library with global state.
 static MADE: AtomicU32 = AtomicU32::new(0);
 
-/// A node that knows how many were made before.
+/// A node that stores how many nodes were created before it in this process.
 struct Numbered(u32);
 
 impl Node for Numbered {
@@ -24,7 +24,7 @@ struct Counts;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Settings {
-    /// Whether the process ends when a node is made.
+    /// Whether creating a node aborts the process.
     aborts: bool,
 }
 
@@ -50,11 +50,11 @@ impl Protocol for Counts {
     }
 
     fn properties(_: &Settings) -> Properties<Counts> {
-        Properties::none().always("first", "No node was made before.", |world, moment| match moment
+        Properties::none().always("first", "The node is the first in its process.", |world, moment| match moment
             .rested(world)
         {
             Some((_, Numbered(before @ 1..))) => {
-                Err(Breach::new("later", format!("{before} were made before.")))
+                Err(Breach::new("later", format!("{before} nodes were created earlier.")))
             }
             _ => Ok(()),
         })
@@ -68,7 +68,7 @@ fn nothing_is_left_of_the_run_before() {
     squall::check::<Counts>().isolate().scenario(ALONE).seeds(0..4).holds();
     let here = squall::check::<Counts>().scenario(ALONE).seeds(0..4).outcomes();
     let passed = here.filter(|(_, outcome)| matches!(outcome.ending, Ending::Passed));
-    assert_eq!(passed.count(), 1, "in one process, the others are not the first");
+    assert_eq!(passed.count(), 1, "without isolation, only the first run passes");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The tests of the crate `squall`: one binary.
+//! Integration tests of the `squall` crate, compiled as a single binary.
 
 mod check;
 mod harness;

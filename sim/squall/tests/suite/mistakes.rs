@@ -1,6 +1,6 @@
-//! Likely mistakes in a protocol's code, and what a failing test says of them.
+//! Tests of the failure messages for common mistakes in protocol code.
 
-#![allow(clippy::disallowed_types, reason = "a node here leaks on purpose")]
+#![allow(clippy::disallowed_types, reason = "a test node is nondeterministic on purpose")]
 
 use squall::Check;
 use squall::prelude::*;
@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A node that makes the mistake that its configuration names.
+/// A node that makes the mistake selected in its configuration.
 struct Mistaken(Mistake);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -25,19 +25,19 @@ struct Config {
 enum Mistake {
     #[default]
     None,
-    /// It counts the others from 1 to as many as there are.
+    /// Sends to a node that does not exist, because of an off-by-one error.
     Nobody,
-    /// It arms a timer, and has no handler for one.
+    /// Sets a timer without implementing `on_timer`.
     Timer,
-    /// It answers with what is no answer.
+    /// Responds to the client with a message that is not a reply.
     Riddle,
-    /// It sends to whoever comes first out of a table whose order differs from run to run.
+    /// Sends messages in `HashSet` iteration order, which differs between runs.
     Order,
-    /// It sends what a static has counted.
+    /// Sends the value of a static counter.
     Static,
-    /// It panics when it is asked to write for the first time.
+    /// Panics on the first write request.
     Panic,
-    /// It says more and more in one handler.
+    /// Sends messages in an infinite loop within one handler.
     Endless,
 }
 
@@ -77,7 +77,7 @@ impl Node for Mistaken {
         match self.0 {
             Mistake::Riddle => return cx.send(from, Message::Hello(7)),
             Mistake::Panic => {
-                let RegisterOp::Read = request.operation() else { panic!("nobody can write") };
+                let RegisterOp::Read = request.operation() else { panic!("writes are not supported") };
             }
             Mistake::Endless => loop {
                 cx.send(from, Message::Hello(1));
@@ -123,15 +123,15 @@ fn mistaken(mistake: &str) -> Check {
 }
 
 fn said(check: Check) -> String {
-    let panic = catch_unwind(AssertUnwindSafe(|| check.holds())).expect_err("this fails");
-    panic.downcast_ref::<String>().expect("a failure has words").clone()
+    let panic = catch_unwind(AssertUnwindSafe(|| check.holds())).expect_err("expected a panic");
+    panic.downcast_ref::<String>().expect("the panic payload is a string").clone()
 }
 
 #[track_caller]
 fn check(mistake: &str, want: &[&str]) {
     let said = said(mistaken(mistake));
     let all = want.iter().all(|words| said.contains(words));
-    assert!(all, "{said}\n\nwas to say {want:?}");
+    assert!(all, "{said}\n\nexpected it to contain {want:?}");
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn a_message_to_nobody() {
         ],
     );
     let tolerant = mistaken("nobody").allow("message-to-nobody");
-    // Nothing else is wrong but that no operation took effect.
+    // With this warning allowed, the only remaining problem is that no operation succeeded.
     assert!(said(tolerant).contains("vacuous"));
 }
 
@@ -189,7 +189,7 @@ fn a_panic() {
         "panic",
         &[
             "mistakes: panic in seed 4\n  a handler of n",
-            " panicked: nobody can write\n  panicked at event #",
+            " panicked: writes are not supported\n  panicked at event #",
             "panicked at sim/squall/tests/suite/mistakes.rs:",
         ],
     );

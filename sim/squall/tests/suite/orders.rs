@@ -1,5 +1,5 @@
-//! Every consistency below linearizability fails on a register whose copies race, and holds where
-//! there is one copy.
+//! Tests that each consistency model weaker than linearizability is violated by a register with
+//! racing replicas, and satisfied by a single replica.
 
 use squall::Check;
 use squall::example::Copies;

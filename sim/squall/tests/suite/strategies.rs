@@ -1,5 +1,5 @@
-//! Plans, faults and workloads as proptest draws and shrinks them. Its generators have a fixed
-//! seed.
+//! Tests of the proptest strategies that generate and shrink plans, faults and workloads. The test
+//! runner uses a fixed seed.
 
 use proptest::strategy::Strategy;
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
@@ -7,7 +7,7 @@ use squall::Check;
 use squall::example::Copies;
 use squall::prelude::*;
 
-/// Crashes, pauses and cuts, of which the register's bug needs none.
+/// A scenario with crashes and pauses, none of which is needed to trigger the register's bug.
 const STORM: &str = scenario! {
     [scenario] duration = "8s" calm = "1s"
     [cluster] nodes = 3 clients = 2
@@ -42,14 +42,14 @@ fn a_plan_shrinks_to_what_its_bug_needs() {
 fn faults_and_workloads_shrink_by_themselves() {
     let most = |faults: usize| move |list: Vec<_>| check(list.len() <= faults);
     let shrunk = runner().run(&storm().faults(), most(2));
-    let Err(TestError::Fail(_, faults)) = shrunk else { panic!("no storm has three: {shrunk:?}") };
+    let Err(TestError::Fail(_, faults)) = shrunk else { panic!("expected a failure: {shrunk:?}") };
     assert_eq!(faults.len(), 3);
     let shortest = faults.iter().filter_map(|fault| fault.lasts);
     assert!(shortest.clone().all(|lasts| lasts.high < Span::millis(2)), "{faults:?}");
 
     let asked = |lists: &Vec<Vec<_>>| lists.iter().map(Vec::len).sum::<usize>();
     let shrunk = runner().run(&storm().workloads(), |lists| check(asked(&lists) < 5));
-    let Err(TestError::Fail(_, lists)) = shrunk else { panic!("five are asked: {shrunk:?}") };
+    let Err(TestError::Fail(_, lists)) = shrunk else { panic!("expected a failure: {shrunk:?}") };
     assert_eq!(asked(&lists), 5);
 }
 
@@ -76,6 +76,6 @@ fn a_plan_that_cannot_be_is_rejected() {
     faults[0].after = Some("nothing".to_string());
     faults[0].at = None;
     case = case.with_faults(faults);
-    let rejected = case.holds().expect_err("the fault waits for one that is not there");
+    let rejected = case.holds().expect_err("`after` names a fault that does not exist");
     assert!(matches!(rejected, TestCaseError::Reject(_)), "{rejected}");
 }

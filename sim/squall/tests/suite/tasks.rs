@@ -1,4 +1,4 @@
-//! Nodes made of async tasks: a small service, and what its author relies on.
+//! Tests of nodes written as async tasks: the guide's example service and the task primitives.
 
 use super::service::{WithStates, WithTasks};
 use squall::engine::scenario::fault::Unsynced;
@@ -35,7 +35,8 @@ fn a_run_of_tasks_is_a_function_of_its_plan() {
     assert_eq!(digests(), digests());
 }
 
-/// A node alone, whose tasks send numbers to a client: which tasks, its configuration says.
+/// A single-node protocol whose tasks send numbers to a client. Its configuration is an index into
+/// `SCRIPTS`.
 struct Alone;
 
 impl Protocol for Alone {
@@ -82,14 +83,14 @@ async fn channels(cx: Handle<u64>) {
     let (sender, mut receiver) = channel::bounded(1);
     let counting = cx.spawn(async move {
         for number in 1..=3 {
-            sender.send(number).await.expect("it is received");
+            sender.send(number).await.expect("the receiver is alive");
         }
     });
     while let Some(number) = receiver.recv().await {
         tell(&cx, number);
         cx.sleep(Span::millis(1)).await;
     }
-    counting.recv().await.expect("it has ended");
+    counting.recv().await.expect("the producer has finished");
     let (sender, receiver) = channel::unbounded();
     drop(receiver);
     tell(&cx, u64::from(sender.try_send(()).is_err()) + 8);
@@ -130,7 +131,7 @@ async fn latest(cx: Handle<u64>) {
     tell(&cx, receiver.latest() + 1);
 }
 
-/// What the tasks send until no timer is left.
+/// Runs a script until no timers remain and returns the numbers that its tasks sent.
 fn sent(script: usize, seed: u64) -> Vec<u64> {
     let mut node: Harness<Alone> = Harness::new(script, Nodes::Count(1), NodeId::node(0), seed);
     while let Some((alarm, _)) = node.timers().iter().min_by_key(|(_, due)| *due).copied() {
@@ -152,7 +153,7 @@ fn whoever_loses_a_race_leaves_no_timer() {
     let mut node: Harness<Alone> = Harness::new(2, Nodes::Count(1), NodeId::node(0), 1);
     for _ in 0..3 {
         let first = node.timers().iter().min_by_key(|(_, due)| *due).copied();
-        node.fire(first.expect("something is waited for").0);
+        node.fire(first.expect("a timer is pending").0);
     }
     assert_eq!((node.sent().len(), node.timers().len()), (3, 0));
 }
@@ -169,7 +170,7 @@ fn a_crash_drops_every_task() {
     let mut node: Harness<Alone> = Harness::new(0, Nodes::Count(1), NodeId::node(0), 1);
     let before = node.timers().to_vec();
     node.crash(Unsynced::Drop);
-    // Those of the new boot alone are there: two, as after the first.
+    // Only the two timers set after the restart are pending.
     assert_eq!((before.len(), node.timers().len()), (2, 2));
     assert!(node.sent().is_empty());
 }

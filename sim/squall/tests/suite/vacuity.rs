@@ -1,4 +1,5 @@
-//! A broken protocol must not pass because its scenario never tested it.
+//! Tests of vacuity detection, which prevents a buggy protocol from passing a scenario that never
+//! exercises it.
 
 use squall::Check;
 use squall::check_histories::Serve;
@@ -21,7 +22,7 @@ enum Bug {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Config {
-    /// What the store does wrong.
+    /// The bug to plant in the store.
     bug: Bug,
 }
 
@@ -31,7 +32,7 @@ enum Message {
     Response(Reply<Kv>),
 }
 
-/// A key-value store on the first node.
+/// A key-value store that runs on the first node.
 struct Store {
     bug: Bug,
     state: <Kv as Model>::State,
@@ -87,7 +88,7 @@ impl Protocol for Single {
 
 const CRASHES: &str = "[chaos]\ncrash = { every = '300ms', down = '50ms' }";
 
-/// Three nodes and two clients with a bug, for three seconds.
+/// Returns a three-second check of the store with three nodes, two clients and the given bug.
 fn store(bug: &str, tables: &str) -> Check {
     let text = format!(
         "[scenario]\nduration = '3s'\ncalm = '1s'\n[cluster]\nnodes = 3\nclients = 2\n\
@@ -100,10 +101,11 @@ fn store(bug: &str, tables: &str) -> Check {
 
 fn panic_message(test: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(test)).expect_err("the test fails");
-    *panic.downcast::<String>().expect("its message is formatted")
+    *panic.downcast::<String>().expect("the panic payload is a string")
 }
 
-/// The seeds are vacuous for this reason, unless `rule` is waived. One seed alone never is.
+/// Asserts that `check` fails as vacuous with `reason`, but passes if `rule` is allowed or only a
+/// single seed runs.
 #[track_caller]
 fn assert_vacuous(check: &Check, reason: &str, rule: &str) {
     let message = panic_message(|| check.clone().seeds(0..6).holds());
@@ -176,7 +178,8 @@ fn reads_or_writes_that_never_succeed_are_vacuous() {
     store("ignores-reads", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
 }
 
-/// These hold. `warnings_are_printed_although_output_is_captured` reads what they print.
+/// All of these checks pass. `warnings_are_printed_although_output_is_captured` verifies their
+/// warnings.
 #[test]
 fn partial_gaps_only_warn() {
     let unused = "[[faults]]\nname = 'idle'\nat = '1s'\nnodes = 'leader'\ncrash = {}";
@@ -194,11 +197,11 @@ fn partial_gaps_only_warn() {
     store("none", CRASHES).seeds(0..6).holds();
 }
 
-/// Runs one test of this module in a process of its own: its success, and all that it prints.
+/// Runs one test of this module in a subprocess. Returns whether the test passed, and its output.
 fn run_test(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
-    let mut command = Command::new(std::env::current_exe().expect("a test knows its binary"));
+    let mut command = Command::new(std::env::current_exe().expect("the test binary has a path"));
     command.args([&format!("vacuity::{name}"), "--exact"]).envs(variables.iter().copied());
-    let output = command.env_remove("RUST_TEST_NOCAPTURE").output().expect("it starts");
+    let output = command.env_remove("RUST_TEST_NOCAPTURE").output().expect("the test binary starts");
     let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(printed.contains("running 1 test"), "{printed}");
     (output.status.success(), printed)
@@ -206,7 +209,7 @@ fn run_test(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
 
 #[test]
 fn warnings_are_printed_although_output_is_captured() {
-    let (passed, printed) = run_test("partial_gaps_only_warn", &[]);
+    let (passed, printed) = run_test("partial_coverage_gaps_only_warn", &[]);
     assert!(passed, "{printed}");
     assert_eq!(printed.matches("squall: warning: ").count(), 7, "{printed}");
     for warning in [
@@ -222,7 +225,8 @@ fn warnings_are_printed_although_output_is_captured() {
     }
 }
 
-/// Seed 900 is saved, and so is run first. `saved_seeds_run_with_squall_seeds` repeats this.
+/// The saved seed 900 runs before the requested seeds. `saved_seeds_run_even_with_seeds_env_var`
+/// reruns this test with `SQUALL_SEEDS` set.
 #[test]
 fn a_saved_seed_runs_first() {
     let name = format!("saved-{}", std::process::id());
@@ -232,15 +236,15 @@ fn a_saved_seed_runs_first() {
     let check = store("forgets-on-restart", tables).regressions(&directory);
     let settings = "--set config.bug=forgets-on-restart --set workload.timeout=100ms";
     std::fs::create_dir_all(&directory).expect("the target directory is writable");
-    std::fs::write(directory.join("single.txt"), format!("900 {settings}\n")).expect("it is ours");
+    std::fs::write(directory.join("single.txt"), format!("900 {settings}\n")).expect("the file is writable");
     let message = panic_message(|| check.seeds(0..6).holds());
-    std::fs::remove_dir_all(&directory).expect("it is ours");
+    std::fs::remove_dir_all(&directory).expect("the directory can be removed");
     assert!(message.starts_with("single: linearizable violated in seed 900\n"), "{message}");
 }
 
 #[test]
 fn saved_seeds_run_with_squall_seeds() {
-    let (passed, printed) = run_test("a_saved_seed_runs_first", &[("SQUALL_SEEDS", "1..3")]);
+    let (passed, printed) = run_test("saved_seed_runs_first", &[("SQUALL_SEEDS", "1..3")]);
     assert!(passed, "{printed}");
 }
 

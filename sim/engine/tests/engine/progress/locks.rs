@@ -1,5 +1,5 @@
-//! Two nodes, each with a lock: an operation takes both. How a node waits for the other one's lock
-//! is what is planted.
+//! A two-node protocol in which each node owns a lock and every operation needs both locks. The
+//! locking strategy is configurable, to plant liveness bugs.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,25 +16,25 @@ pub struct Locks;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// What is planted.
+    /// The locking strategy, which selects the planted bug.
     pub waits: Waits,
-    /// How long a node works on an operation.
+    /// Processing time per operation.
     pub work: Span,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Waits {
-    /// The first node's lock is taken first by both.
+    /// Both nodes acquire the first node's lock first, which is correct.
     #[default]
     InOrder,
-    /// Each node takes its own first and waits for the other: a deadlock.
+    /// Each node acquires its own lock and then waits for its peer's, which deadlocks.
     ForEver,
-    /// Each node takes its own first, and begins anew when the other is taken: a livelock.
+    /// Each node acquires its own lock and starts over if its peer's is held, which livelocks.
     Politely,
-    /// The first client goes before all others: starvation.
+    /// The first client always has priority, which starves the other clients.
     ForTheFirst,
-    /// Nobody answers, and each node thinks of a number of its own again and again.
+    /// Nodes never respond to clients, and send each other messages at random intervals.
     Idly,
 }
 
@@ -58,7 +58,7 @@ pub struct Holder {
     config: Config,
     value: u64,
     asked: VecDeque<(NodeId, Request<Register>)>,
-    /// Who holds this node's lock, and who waits for it.
+    /// The node that currently holds this node's lock.
     held_by: Option<NodeId>,
     queue: VecDeque<NodeId>,
     asks: bool,
@@ -71,7 +71,6 @@ impl Holder {
         cx.peers().next().expect("there are two nodes")
     }
 
-    /// Goes on with the first operation that waits.
     fn begin(&mut self, cx: &mut Cx<'_>) {
         let locks = matches!(self.config.waits, Waits::InOrder | Waits::ForEver | Waits::Politely);
         if self.asked.is_empty() || self.asks || !locks {
@@ -207,7 +206,7 @@ impl Protocol for Locks {
         }
     }
 
-    /// Every client has a node of its own; the first one has all if it goes first.
+    /// Routes each client to a fixed node, alternating between the two nodes.
     fn ask(request: Request<Register>, _: &Cluster<'_>) -> (NodeId, Message) {
         let node = (request.process.client - 1) % 2;
         (NodeId::node(node), Message::Ask(request))

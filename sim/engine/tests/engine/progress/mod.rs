@@ -1,4 +1,5 @@
-//! Progress in the calm: what hinders it is found out, each way by a protocol that is planted.
+//! Tests that the progress check detects and classifies deadlock, livelock, starvation and slow
+//! responses in the calm phase.
 
 mod locks;
 
@@ -28,20 +29,20 @@ const CALM: &str = "
 ";
 
 fn outcome(settings: &[&str], seed: u64) -> Outcome {
-    let mut document = Document::parse_in_test("locks", CALM, "locks").expect("it is TOML");
+    let mut document = Document::parse_in_test("locks", CALM, "locks").expect("valid TOML");
     for setting in settings {
         document.set(setting).expect("the key is known");
     }
     let subject = const { &Of::<Locks>::new() };
     let planner = Planner::new(subject, document).unwrap_or_else(|error| panic!("{error}"));
-    let plan = planner.plan(seed).expect("it can be planned");
-    subject.run(&plan, None).expect("a plan of its own").outcome
+    let plan = planner.plan(seed).expect("planning succeeds");
+    subject.run(&plan, None).expect("the plan is valid").outcome
 }
 
 fn violation(settings: &[&str]) -> Violation {
     match outcome(settings, 1).ending {
         Ending::Violated(violation) => violation,
-        other => panic!("no progress was made, but {other:?}"),
+        other => panic!("expected a progress violation, found {other:?}"),
     }
 }
 
@@ -63,7 +64,7 @@ fn who_waits_in_order_is_answered() {
     for seed in 0..20 {
         let outcome = outcome(&[], seed);
         assert_eq!(outcome.ending, Ending::Passed);
-        let standing = outcome.standings.last().expect("progress was asked for");
+        let standing = outcome.standings.last().expect("the progress check is enabled");
         assert_eq!(standing.name, "progress");
         assert!(matches!(standing.progress, Progress::Held(count) if count > 100), "{standing:?}");
     }
@@ -145,7 +146,7 @@ fn what_was_not_called_long_before_the_end_is_not_judged() {
         outcome(&["config.waits=for-ever", "workload.arrivals={ even = \"1/s\" }", &phases], 1)
     };
     assert!(matches!(crowd("2400ms").ending, Ending::Violated(_)));
-    // Here every deadline lies behind the end of the run.
+    // Every deadline falls after the end of the run.
     assert_eq!(crowd("2600ms").ending, Ending::Passed);
 }
 

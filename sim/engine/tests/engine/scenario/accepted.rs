@@ -1,11 +1,12 @@
-//! A scenario that uses every table, as the format describes them.
+//! Tests that minimal and fully populated scenario files parse correctly.
 
 use super::{LEAST, check_file, loaded};
 use squall_engine::scenario::fault::{FaultKind, Target, Unsynced};
 use squall_engine::scenario::tables::{Arrivals, Consistency, Latency};
 use squall_engine::units::{Ratio, Span, SpanRange};
 
-/// Every table beside those of [`LEAST`], which leaves room for more keys of `[cluster]`.
+/// Every table that [`LEAST`] omits. Must be appended directly to [`LEAST`], because the first keys
+/// continue its `[cluster]` table.
 pub(super) const TABLES: &str = r#"clients = 3
 zones = ["a", "b", "c"]
 
@@ -155,7 +156,7 @@ fn every_table_is_read() {
     assert_eq!(scenario.network.reordering.share, Ratio::ppm(20_000));
     let names: Vec<&str> = scenario.faults.iter().map(|fault| fault.name.as_str()).collect();
     assert_eq!(names[..5], ["cut", "crash-2", "sides", "crash-4", "pause-5"]);
-    let FaultKind::Crash(crash) = scenario.faults[1].kind() else { panic!("it is a crash") };
+    let FaultKind::Crash(crash) = scenario.faults[1].kind() else { panic!("expected a crash fault") };
     assert_eq!(crash.unsynced, Unsynced::Tear);
     assert_eq!(scenario.faults[4].nodes, Some(Target::One("random 2".to_string())));
     assert_eq!(scenario.checks.consistency, Some(Consistency::Linearizable));

@@ -1,4 +1,5 @@
-//! The schema, and what `describe` says, both from the types.
+//! Tests of the JSON schema and the `describe` output, both of which are generated from the
+//! scenario types.
 
 use super::Config;
 use expect_test::{Expect, expect};
@@ -21,7 +22,7 @@ fn page(docs: &[TableDoc]) -> String {
     page
 }
 
-/// What is said of the kinds of faults.
+/// The expected `describe` output for the fault kinds.
 const KINDS: Expect = expect![[r#"
         chance — Triggers fault points in the protocol's code.
           enabled: a ratio such as "1%" or "5ppm" [25%]
@@ -137,7 +138,7 @@ fn every_key_of_a_fault_is_described() {
     .assert_eq(&page(&[doc]));
 }
 
-/// The tables and their keys.
+/// The expected list of tables and their keys.
 const TABLES: Expect = expect![[r#"
     budget: at_least cut down wiped
     chaos: chance clock clog crash degrade disk hold lag membership partition pause restart slow swarm wipe
@@ -213,10 +214,10 @@ const TABLES: Expect = expect![[r#"
 fn every_table_is_described() {
     let mut names = String::new();
     for table in tables() {
-        assert!(!table.about.is_empty(), "{} says what it is", table.name);
+        assert!(!table.about.is_empty(), "{} has no description", table.name);
         for key in &table.keys {
-            assert!(!key.about.is_empty(), "{}.{} says what it is", table.name, key.name);
-            assert_ne!(key.form, "anything", "{}.{} has a form", table.name, key.name);
+            assert!(!key.about.is_empty(), "{}.{} has no description", table.name, key.name);
+            assert_ne!(key.form, "anything", "{}.{} has no type", table.name, key.name);
         }
         let keys: Vec<&str> = table.keys.iter().map(|key| key.name.as_str()).collect();
         let _ = writeln!(names, "{}: {}", table.name, keys.join(" "));
@@ -227,7 +228,7 @@ fn every_table_is_described() {
 #[test]
 fn a_configuration_is_described() {
     expect![[r#"
-        config — A configuration such as a protocol has.
+        config — An example protocol configuration.
           batch: an integer [0]
           bug: "vote_twice" or "skip_sync"
           election_timeout: a duration or a range such as "150ms..300ms" [0s]

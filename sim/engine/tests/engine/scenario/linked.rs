@@ -1,4 +1,4 @@
-//! `[network]`, its links, and faults of links: what is told about what they may not say.
+//! Tests of the validation errors for `[network]`, `[[network.links]]` and link faults.
 
 use super::{LEAST, check, check_file};
 

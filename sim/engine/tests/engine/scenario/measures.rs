@@ -1,4 +1,5 @@
-//! `[measures]` and `[budget]`: what parses but makes no sense, with its place and words.
+//! Tests of the validation errors for `[measures]` and `[budget]`, including their source
+//! locations.
 
 use super::{LEAST, check, check_file};
 

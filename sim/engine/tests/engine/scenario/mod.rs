@@ -1,4 +1,4 @@
-//! Scenario files: what they may say, and what is told about what they may not.
+//! Tests of scenario file parsing, validation and error messages.
 
 mod accepted;
 mod kinds;
@@ -23,7 +23,7 @@ use squall_engine::scenario::tables::Consistency;
 use squall_engine::scenario::{Document, Facts, Scenario, ScenarioError, validate};
 use squall_engine::units::{Span, SpanRange};
 
-/// The least that a scenario says, six lines.
+/// The smallest valid scenario. It has six lines, so appended text starts at line 7.
 pub(crate) const LEAST: &str = "format = 1
 [scenario]
 protocol = \"raft\"
@@ -32,41 +32,41 @@ duration = \"30s\"
 nodes = 5
 ";
 
-/// A configuration such as a protocol has.
+/// An example protocol configuration.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Config {
-    /// How long a follower waits for its leader.
+    /// How long a follower waits for its leader before it starts an election.
     election_timeout: SpanRange,
-    /// How long a leader waits between two messages.
+    /// Interval between the leader's heartbeats.
     heartbeat: Span,
-    /// How many entries a message carries.
+    /// Number of log entries per message.
     batch: u32,
-    /// A planted bug.
+    /// The planted bug to enable, if any.
     bug: Option<Bug>,
-    /// Tables nest.
+    /// Snapshot settings, as an example of a nested table.
     snapshot: Snapshot,
 }
 
-/// A planted bug.
+/// A bug that can be planted in the example protocol.
 #[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Bug {
-    /// One.
+    /// A node votes twice in the same term.
     VoteTwice,
-    /// Another.
+    /// A node does not sync its writes.
     SkipSync,
 }
 
-/// A table within the configuration.
+/// A nested table in the example configuration.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Snapshot {
-    /// After how many entries.
+    /// Number of log entries between snapshots.
     every: u64,
 }
 
-/// Property tests draw the same cases on every machine.
+/// Returns a proptest configuration with a fixed seed, so that every machine runs the same cases.
 pub(crate) fn fixed() -> ProptestConfig {
     let rng_seed = RngSeed::Fixed(1);
     ProptestConfig { cases: 200, rng_seed, failure_persistence: None, ..ProptestConfig::default() }
@@ -116,7 +116,7 @@ pub(crate) fn gossip() -> Facts {
     Facts { protocol: "gossip", ..Facts::default() }
 }
 
-/// Reads, types and validates a scenario, as everybody does who is about to run it.
+/// Deserializes and validates a scenario and its protocol configuration, as is done before a run.
 pub(crate) fn load(document: &Document) -> Result<(Scenario, Config), ScenarioError> {
     let facts = match document.protocol()? {
         "relay" => relay(),
@@ -130,19 +130,20 @@ pub(crate) fn load(document: &Document) -> Result<(Scenario, Config), ScenarioEr
 }
 
 pub(crate) fn loaded(text: &str) -> Scenario {
-    let document = Document::parse("s.toml", text).expect("it is TOML");
+    let document = Document::parse("s.toml", text).expect("valid TOML");
     load(&document).unwrap_or_else(|error| panic!("{error}")).0
 }
 
-/// What is told about a whole file.
+/// Asserts that loading the scenario file `text` fails with the one-line error `want`, or succeeds
+/// if `want` is "fine".
 pub(crate) fn check_file(text: &str, want: &str) {
     let told = Document::parse("s.toml", text).and_then(|document| load(&document).map(|_| ()));
     let told = told.err().map_or("fine".to_string(), |error| error.to_string());
-    assert!(!told.contains('\n'), "one line: {told}");
-    assert_eq!(told, want, "of\n{text}");
+    assert!(!told.contains('\n'), "expected a one-line error: {told}");
+    assert_eq!(told, want, "in scenario:\n{text}");
 }
 
-/// What is told about `text` behind the six lines of [`LEAST`].
+/// Appends `text` to the six lines of [`MINIMAL`] and calls [`assert_file_validation`].
 pub(crate) fn check(text: &str, want: &str) {
     check_file(&format!("{LEAST}{text}"), want);
 }

@@ -1,4 +1,5 @@
-//! What parses but makes no sense for its protocol: the place and the words of each refusal.
+//! Tests of scenarios that parse but are invalid for their protocol. Each case checks the error
+//! message and its source location.
 
 use super::{LEAST, check, check_file};
 
@@ -52,7 +53,7 @@ fn clusters() {
         &with("nodes = 1000001"),
         "s.toml:6:9: 1000001 nodes and 0 clients are more than 1000000",
     );
-    // Nobody is put into a zone before the count is known to be possible.
+    // The node count is validated before any node is assigned to a zone.
     check_file(
         &with("nodes = 4294967295\nclients = 4294967295\nzones = [\"a\", \"b\"]"),
         "s.toml:6:9: 4294967295 nodes and 4294967295 clients are more than 1000000",
@@ -208,7 +209,8 @@ fn targets() {
     nodes("[\"n1\", \"n6\"]", "s.toml:12:16: no node is called `n6`; there are n1..n5");
     nodes("[]", "s.toml:12:9: name at least one node");
     nodes("\"c1\"", "s.toml:12:9: `c1` is a client; only nodes can be struck");
-    // Clients have clocks, but do nothing that a trigger sees, and have no name for later faults.
+    // Clock faults may target clients, but clients cannot fire triggers or be bound to a name for
+    // later faults.
     let clock = |more: &str, want: &str| {
         fault(&format!("nodes = \"c1\"\nclock = {{ jump = \"1s\" }}\n{more}"), want);
     };

@@ -1,4 +1,4 @@
-//! What `--set` and `[vary]` change, and what is told when they cannot.
+//! Tests of `--set` and `[vary]`: the values that they override and the errors that they report.
 
 use super::{LEAST, check, load, loaded, raft};
 use proptest::prelude::*;
@@ -26,10 +26,11 @@ latency = { \"p99.9\" = \"1s\" }
 ";
 
 fn document(more: &str) -> Document {
-    Document::parse("s.toml", &format!("{LEAST}{CUT}{more}")).expect("it is TOML")
+    Document::parse("s.toml", &format!("{LEAST}{CUT}{more}")).expect("valid TOML")
 }
 
-/// What is told about these options, one after another.
+/// Applies the `--set` options in order and asserts that the result is the error `want`, or success
+/// if `want` is "fine".
 fn check_sets(sets: &[&str], want: &str) {
     let mut document = document("");
     let mut told = || {
@@ -143,10 +144,10 @@ fn setting_a_key_removes_its_variation() {
     let mut document = document(vary);
     document.set("network.loss=7%").expect("the key exists");
     document.set("cluster.nodes=9").expect("the key exists");
-    let drawn = document.vary(1).expect("the rest varies");
+    let drawn = document.vary(1).expect("the remaining key can be varied");
     assert_eq!(drawn.len(), 1, "{drawn:?}");
     assert_eq!(drawn[0].0, "faults.cut.at");
-    let scenario = document.scenario().expect("it is a scenario");
+    let scenario = document.scenario().expect("the scenario is valid");
     assert_eq!(scenario.network.loss, Ratio::ppm(70_000));
     assert_eq!(scenario.cluster.nodes, Nodes::Count(9));
 }
@@ -180,7 +181,7 @@ fn a_varied_value_has_the_place_of_its_entry() {
     let text = |line: &str| format!("{LEAST}{CUT}[vary]\n{line}");
     let told = |line: &str| {
         let mut document = Document::parse("s.toml", &text(line)).expect("it is TOML");
-        document.vary(1).and_then(|_| load(&document)).expect_err("it is wrong").to_string()
+        document.vary(1).and_then(|_| load(&document)).expect_err("the value is invalid").to_string()
     };
     assert_eq!(
         told("\"network.loss\" = [\"1\"]"),
@@ -207,7 +208,7 @@ fn a_varied_value_has_the_place_of_its_entry() {
 #[test]
 fn every_variation_can_be_checked() {
     let text = "[vary]\n\"network.loss\" = [\"1%\", \"x\"]\n\"cluster.nodes\" = \"3..5\"";
-    let documents = document(text).variations().expect("the paths are right");
+    let documents = document(text).variations().expect("the key paths are valid");
     let told: Vec<String> = documents
         .iter()
         .map(|document| load(document).err().map_or("fine".to_string(), |e| e.to_string()))
@@ -224,7 +225,7 @@ fn draws_are_pinned() {
     let mut document = document(text);
     let mut lines = Vec::new();
     for seed in 0..4 {
-        let drawn = document.vary(seed).expect("it varies");
+        let drawn = document.vary(seed).expect("sampling succeeds");
         lines.push(drawn.into_iter().map(|(key, value)| format!("{key}={value}")).collect());
     }
     let lines: Vec<Vec<String>> = lines;
@@ -253,7 +254,7 @@ fn a_test_supplies_what_its_scenario_leaves_out() {
     assert_eq!(load(&with("duration = \"6s\"")), (Span::secs(6), Span::secs(2)));
     assert_eq!(load(&with("duration = \"6s\"\ncalm = \"0s\"")), (Span::secs(6), Span::ZERO));
     let document = Document::parse_in_test("t.rs", "scenario = 5", "raft").expect("it is TOML");
-    let told = document.scenario().expect_err("scenario is no table").to_string();
+    let told = document.scenario().expect_err("`scenario` is not a table").to_string();
     assert_eq!(told, "t.rs:1:12: expected a table, found the integer 5");
 }
 
@@ -264,9 +265,9 @@ proptest! {
     fn a_key_draws_the_same_beside_others(seed: u64) {
         let one = "\"config.batch\" = \"1..1000000\"\n";
         let other = "\"network.loss\" = [\"0%\", \"1%\"]\n";
-        let alone = document(&format!("[vary]\n{one}")).vary(seed).expect("it varies");
-        let first = document(&format!("[vary]\n{one}{other}")).vary(seed).expect("it varies");
-        let second = document(&format!("[vary]\n{other}{one}")).vary(seed).expect("it varies");
+        let alone = document(&format!("[vary]\n{one}")).vary(seed).expect("sampling succeeds");
+        let first = document(&format!("[vary]\n{one}{other}")).vary(seed).expect("sampling succeeds");
+        let second = document(&format!("[vary]\n{other}{one}")).vary(seed).expect("sampling succeeds");
         prop_assert_eq!(&alone[0], &first[0]);
         prop_assert_eq!(&alone[0], &second[1]);
     }
@@ -275,10 +276,10 @@ proptest! {
     fn a_drawn_value_is_in_its_range(seed: u64) {
         let vary = "[vary]\n\"config.batch\" = \"3..5\"\n\"faults.cut.at\" = \"1s..2s\"";
         let mut document = document(vary);
-        document.vary(seed).expect("it varies");
-        let (scenario, config) = load(&document).expect("it is a scenario");
+        document.vary(seed).expect("sampling succeeds");
+        let (scenario, config) = load(&document).expect("the scenario is valid");
         prop_assert!((3..=5).contains(&config.batch));
-        let at = scenario.faults[0].at.expect("it has a time").low;
+        let at = scenario.faults[0].at.expect("the fault has a start time").low;
         prop_assert!(at >= Span::secs(1) && at <= Span::secs(2));
     }
 }

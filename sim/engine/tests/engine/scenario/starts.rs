@@ -1,4 +1,4 @@
-//! Triggers and the other starts of a fault: what is told about those that make no sense.
+//! Tests of the validation errors for triggers and other fault start conditions.
 
 use super::names::fault;
 

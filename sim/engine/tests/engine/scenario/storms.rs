@@ -1,4 +1,4 @@
-//! What `[chaos]` draws.
+//! Tests of the fault schedules that `[chaos]` generates.
 
 use super::{LEAST, check_file, loaded, relay};
 use proptest::prelude::*;
@@ -30,7 +30,7 @@ const LAG: &str = "lag = { every = \"1s\", for = \"1s..4s\", by = \"50ms..1s\" }
 const CLOG: &str = "clog = { every = \"1s\", for = \"1s..4s\" }\n";
 const HOLD: &str = "hold = { every = \"1s\", for = \"1s..4s\" }\n";
 
-/// What switches each kind on, in the order in which they are drawn.
+/// Each fault kind and the `[chaos]` entry that enables it, in generation order.
 const CHAOS: [(&str, &str); 14] = [
     ("crash", CRASH),
     ("partition", CUT),
@@ -48,7 +48,7 @@ const CHAOS: [(&str, &str); 14] = [
     ("membership", MEMBERSHIP),
 ];
 
-/// All kinds but one.
+/// Returns the `[chaos]` entries for every fault kind except `kind`.
 fn without(kind: &str) -> String {
     CHAOS.iter().filter(|(other, _)| *other != kind).map(|(_, chaos)| *chaos).collect()
 }
@@ -57,7 +57,7 @@ fn all() -> String {
     without("")
 }
 
-/// The kinds that hold nodes down, still or apart.
+/// The fault kinds that count against the budget because they make nodes unavailable.
 const BUDGETED: [&str; 6] = ["crash", "partition", "pause", "wipe", "restart", "disk"];
 
 fn text(nodes: &str, chaos: &str) -> String {
@@ -83,7 +83,8 @@ fn words(fault: &Fault) -> Vec<&str> {
     let target = fault.nodes.as_ref().or_else(|| fault.partition.as_ref()?.isolate.as_ref());
     let mut words: Vec<&str> = target.iter().flat_map(|t| t.words()).map(String::as_str).collect();
     if let Some(cut) = &fault.partition {
-        // A bridge is in both groups and cut off from neither; of a rolling cut one is at a time.
+        // A bridge node is in both groups, so it is not isolated. A rolling partition isolates only
+        // one node at a time.
         let groups = cut.groups.iter().chain(&cut.one_way).flatten().map(String::as_str);
         let named: Vec<&str> = groups.filter(|word| *word != "others").collect();
         let once = |word: &&str| named.iter().filter(|other| *other == word).count() == 1;
@@ -95,7 +96,8 @@ fn words(fault: &Fault) -> Vec<&str> {
     words
 }
 
-/// From when until when a fault holds whom, as planned; a fault at a step always.
+/// Returns the planned start time, end time and target nodes of a fault. A fault that starts at a
+/// step counts as active for the whole run.
 fn holds(fault: &Fault, roster: &Roster) -> (Span, Span, Vec<NodeId>) {
     let down = fault.restart.as_ref().map(|restart| restart.down);
     let lasts = exact(fault.length().or(down));
@@ -111,12 +113,13 @@ fn holds(fault: &Fault, roster: &Roster) -> (Span, Span, Vec<NodeId>) {
 }
 
 fn exact(range: Option<SpanRange>) -> Span {
-    let range = range.expect("a drawn fault has a drawn length");
-    assert_eq!(range.low, range.high, "drawn before the run");
+    let range = range.expect("a generated fault has a duration");
+    assert_eq!(range.low, range.high, "the duration must be sampled before the run");
     range.low
 }
 
-/// At the beginning of each fault: of each kind of nodes a minority is held by faults like it.
+/// Asserts that, whenever one of `faults` starts, the active faults affect only a minority of each
+/// node kind.
 fn check_budget(faults: &[&Fault], roster: &Roster) {
     let holds: Vec<_> = faults.iter().map(|fault| holds(fault, roster)).collect();
     for (instant, _, _) in &holds {
@@ -141,7 +144,8 @@ fn is_spared(scenario: &Scenario, roster: &Roster, fault: &Fault) -> bool {
 fn check_storm(nodes: &str, seed: u64) {
     let (scenario, roster, faults) = drawn(nodes, &all(), seed);
     let end = scenario.scenario.duration - scenario.scenario.calm;
-    // A crash that breaks the budget by itself is there to be skipped, and to say why.
+    // A crash that exceeds the budget on its own is generated only so that the run can skip it and
+    // report the reason.
     let (spared, faults): (Vec<Fault>, Vec<Fault>) =
         faults.into_iter().partition(|fault| is_spared(&scenario, &roster, fault));
     let too_few = |kind: &usize| (1..=2).contains(&roster.members(*kind).len());
@@ -192,7 +196,7 @@ proptest! {
             }
             scenario.chaos = Chaos::default();
             scenario.faults = faults;
-            let written = toml::to_string(&scenario).expect("a scenario is data");
+            let written = toml::to_string(&scenario).expect("the scenario serializes");
             prop_assert_eq!(loaded(&written), scenario);
         }
     }
@@ -232,7 +236,7 @@ fn a_storm_comes_about_as_often_as_it_says() {
     let pauses = count("pause = { every = \"2s\", for = \"10ms\" }");
     assert!((1800..2200).contains(&pauses), "{pauses} in 200 storms of 20s");
     let swarm = count("swarm = true\npause = { every = \"2s\", for = \"10ms\" }");
-    assert!((900..2200).contains(&swarm), "{swarm} with half of them off and rates changed");
+    assert!((900..2200).contains(&swarm), "{swarm} pauses with swarm enabled");
 }
 
 #[test]
@@ -245,7 +249,8 @@ fn a_swarm_switches_each_kind_off_for_half_of_the_seeds() {
     }
 }
 
-/// The numbers that drawn storms of one kind show, as shares of what the scenario says at most.
+/// Returns the distinct per-seed maxima of a fault parameter under swarm testing, as percentages of
+/// the configured maximum `max`.
 fn shares(chaos: &str, of: impl Fn(&Fault) -> u64, most: u64) -> Vec<u64> {
     let chaos = format!("swarm = true\n{chaos}");
     let greatest = |seed| drawn("5", &chaos, seed).2.iter().map(&of).max();
@@ -281,7 +286,7 @@ fn a_swarm_draws_how_long_and_how_bad() {
         let faults = drawn("5", &format!("swarm = true\n{DEGRADE}"), *seed).2;
         faults.len() > 9 && faults.iter().all(|fault| loss(fault) <= 50_000)
     };
-    assert!((0..100).any(|seed| quiet(&seed)), "a tenth of 50%");
+    assert!((0..100).any(|seed| quiet(&seed)), "no seed scales the 50% loss down to 5%");
 }
 
 #[test]
@@ -314,7 +319,7 @@ fn only_the_shapes_that_are_listed_are_drawn() {
     let (_, _, faults) = drawn("4", cut, 3);
     assert!(!faults.is_empty());
     for fault in &faults {
-        let cut = fault.partition.as_ref().expect("nothing else is on");
+        let cut = fault.partition.as_ref().expect("only partitions are enabled");
         assert_eq!((cut.one_way.len(), cut.clients), (2, ClientSide::Stay));
         assert!(cut.isolate.is_none() && cut.groups.is_empty());
     }
@@ -396,7 +401,7 @@ fn a_drawn_fault_of_a_clock_is_of_one_of_the_ways_given() {
     let mut seen = [0; 4];
     for seed in 0..20 {
         for fault in drawn("5", CLOCK, seed).2 {
-            let clock = fault.clock.expect("nothing else is on");
+            let clock = fault.clock.expect("only clock faults are enabled");
             let ways = [
                 clock.drift.is_some_and(|drift| drift.low == drift.high),
                 clock.offset.is_some(),
@@ -423,8 +428,8 @@ fn a_calm_as_long_as_the_run_leaves_no_storm() {
 fn every_shape_is_drawn() {
     let nodes = "7\nzones = [\"a\", \"b\", \"c\"]";
     for shape in Shape::ALL {
-        let name = serde_json::to_value(shape).expect("a word").as_str().map(String::from);
-        let name = name.expect("a word");
+        let name = serde_json::to_value(shape).expect("a shape serializes").as_str().map(String::from);
+        let name = name.expect("a shape is a string");
         let cut = format!(
             "partition = {{ every = \"5s\", for = \"1s\", shapes = [\"{name}\"], \
              period = \"20ms\" }}"

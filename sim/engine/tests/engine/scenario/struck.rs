@@ -1,5 +1,5 @@
-//! Faults that strike nodes, and what `[chaos]` says of them: an unknown key and a wrong value of
-//! each table, with line and column.
+//! Tests of the validation errors for node faults in `[[faults]]` and `[chaos]`. Each table is
+//! tested with an unknown key and an invalid value, and each error's line and column are checked.
 
 use super::{LEAST, check, check_file};
 use schemars::JsonSchema;
@@ -160,7 +160,8 @@ fn process_faults() {
     );
 }
 
-/// What is told about a scenario for the register of these tests.
+/// Asserts that loading `text` for [`ConfigProtocol`] fails with the error `want`, or succeeds if
+/// `want` is "fine".
 fn typed(text: &str, want: &str) {
     let text = format!("{}{text}", LEAST.replace("raft", "gauge"));
     let document = Document::parse("s.toml", &text).expect("it is TOML");
@@ -193,13 +194,13 @@ fn a_protocol_refuses_a_configuration_at_its_place() {
     );
 }
 
-/// A configuration of which some values make no sense.
+/// A protocol configuration in which some values are invalid.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Levels {
-    /// How high.
+    /// A setting that must be at least 1.
     level: u32,
-    /// A table within.
+    /// Settings in a nested table.
     inner: Inner,
 }
 
@@ -209,11 +210,11 @@ impl Default for Levels {
     }
 }
 
-/// A table within.
+/// A nested table in the test configuration.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Inner {
-    /// How deep.
+    /// A setting that must be at most 5.
     depth: u32,
 }
 

@@ -1,4 +1,5 @@
-//! For every table: an unknown key and a wrong value, each with its exact line and column.
+//! Tests that every table rejects unknown keys and invalid values, and reports their exact line and
+//! column.
 
 use super::{LEAST, check, check_file};
 
@@ -296,7 +297,7 @@ fn faults() {
     );
 }
 
-/// All shapes, as an error lists them.
+/// All partition shapes, as listed in error messages.
 const SHAPES: &str = "`halves`, `isolate-one`, `one-way`, `random-split`, `minority`, `bridge`, \
                       `majorities-ring`, `one-way-send`, `one-way-receive`, `random-graph`, \
                       `zone`, `flapping`, `rolling` or `swizzle`";

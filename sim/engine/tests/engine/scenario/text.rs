@@ -1,4 +1,4 @@
-//! Texts that are not TOML, and how columns are counted in those that are.
+//! Tests of TOML syntax errors and of how error columns are counted.
 
 use super::{LEAST, accepted, check, check_file, load};
 use proptest::prelude::*;
@@ -82,7 +82,7 @@ proptest! {
             load(&document)
         });
         if let Err(error) = told {
-            let position = error.position.expect("it is about the file");
+            let position = error.position.expect("the error has a source location");
             prop_assert!(position.line as usize <= text.lines().count() + 1, "{}", error);
             prop_assert!(!error.to_string().contains('\n'));
         }

@@ -1,4 +1,4 @@
-//! Values in all their forms, and what a plan makes of them: what is written is read back.
+//! Tests that every syntax of each scenario value parses and survives a serialization round trip.
 
 use super::{LEAST, loaded};
 use proptest::prelude::*;
@@ -15,11 +15,11 @@ use squall_engine::units::{
 use std::fmt::{Debug, Display};
 use std::str::FromStr;
 
-/// Reads `json` as `want`, and `want` again from its own JSON.
+/// Asserts that `json` deserializes to `want`, and that `want` survives a JSON round trip.
 fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(json: &str, want: &T) {
     let read: T = serde_json::from_str(json).unwrap_or_else(|error| panic!("{json}: {error}"));
     assert_eq!(&read, want, "{json}");
-    let again = serde_json::to_string(want).expect("it is data");
+    let again = serde_json::to_string(want).expect("the value serializes");
     let read: T = serde_json::from_str(&again).unwrap_or_else(|error| panic!("{again}: {error}"));
     assert_eq!(&read, want, "{again}");
 }
@@ -112,12 +112,12 @@ fn bounds() {
 fn a_whole_scenario() {
     let text = format!("{LEAST}{}", super::accepted::TABLES);
     let scenario = loaded(&text);
-    let json = serde_json::to_string(&scenario).expect("it is data");
-    let back: Scenario = serde_json::from_str(&json).expect("what was written is read");
+    let json = serde_json::to_string(&scenario).expect("the scenario serializes");
+    let back: Scenario = serde_json::from_str(&json).expect("the scenario deserializes");
     assert_eq!(back, scenario);
 }
 
-/// What a value prints is read as the same value.
+/// Asserts that parsing the `Display` output of `value` yields the same value.
 fn again<T: Display + FromStr<Err = String> + PartialEq + Debug>(value: &T) {
     let text = value.to_string();
     assert_eq!(&text.parse::<T>().unwrap_or_else(|error| panic!("{error}")), value, "{text}");
@@ -152,8 +152,8 @@ proptest! {
     #[test]
     fn numbers_survive_their_json(count in -4_000_000_000_000_000_i64..4_000_000_000_000_000) {
         let bound = Bound::Number(Number::millionths(count));
-        let json = serde_json::to_string(&bound).expect("it is data");
-        let read: Bound = serde_json::from_str(&json).expect("it is read");
+        let json = serde_json::to_string(&bound).expect("the bound serializes");
+        let read: Bound = serde_json::from_str(&json).expect("the bound deserializes");
         prop_assert_eq!(read, bound, "{}", json);
     }
 

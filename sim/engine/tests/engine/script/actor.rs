@@ -1,4 +1,4 @@
-//! The node of a script: every handler looks up its lines and does them.
+//! The scripted node. Each handler looks up its steps in the script and executes them.
 
 use super::around::{Liar, Touchy, cluster_choice};
 use schemars::JsonSchema;
@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
-/// What monitors have written down.
+/// A shared log of the monitors' observations.
 #[derive(Clone, Debug, Default)]
 pub struct Seen(Rc<RefCell<Vec<String>>>);
 
@@ -34,26 +34,27 @@ impl Seen {
     }
 }
 
-/// The handlers of a script.
+/// The configuration of the scripted protocol.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Config {
-    /// What is done, by who and what: `n1 start`, `* hello`, `n2 timer t`, `n1 synced`.
+    /// The steps of each handler, keyed by node and event: `n1 start`, `* hello`, `n2 timer t`, `n1
+    /// synced`.
     pub on: BTreeMap<String, String>,
-    /// Whether n1 sends another word to n3 than it says, and keeps its secrets.
+    /// Whether the network tampers with n1's messages to n3 and drops n1's `secret` messages.
     pub liar: bool,
     #[serde(skip)]
     #[schemars(skip)]
     pub seen: Seen,
 }
 
-/// The protocol of scripts, on datagrams or on streams.
+/// The scripted protocol. It uses stream links if `STREAM` is true, and datagram links otherwise.
 pub struct On<const STREAM: bool>;
 
-/// On datagrams.
+/// The scripted protocol over datagram links.
 pub type Script = On<false>;
 
-/// A word, a request or an answer.
+/// A scripted text message, a client request or reply, or a membership change or its result.
 #[derive(Clone, Hash)]
 pub enum Message {
     Word(String),
@@ -75,7 +76,7 @@ impl fmt::Debug for Message {
     }
 }
 
-/// A node that does what its script says.
+/// A node whose handlers execute the steps of a script.
 pub struct Actor {
     config: Config,
     restarts: u32,
@@ -104,7 +105,7 @@ fn id(name: &str) -> NodeId {
 type Cx<'a> = Context<'a, Actor>;
 
 impl Actor {
-    /// How many requests reached the node.
+    /// Returns the number of client requests that this node has received.
     pub fn asked(&self) -> usize {
         self.asked.len()
     }
@@ -168,7 +169,7 @@ impl Actor {
     fn note(&mut self, cx: &mut Cx<'_>, words: &[&str]) {
         let disk = |cx: &mut Cx<'_>, file: &str| {
             let bytes = cx.disk().read(file).map(<[u8]>::to_vec);
-            // A test that writes down a byte of zero is no text to git.
+            // Replace NUL bytes, because git would treat a snapshot that contains them as binary.
             let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).replace('\0', "␀");
             bytes.map_or("none".to_string(), text)
         };
@@ -196,7 +197,7 @@ impl Actor {
     }
 
     fn changed(&mut self, cx: &mut Cx<'_>, words: &[&str]) {
-        let (change, operator) = self.wanted.expect("somebody wants a change");
+        let (change, operator) = self.wanted.expect("a membership change is pending");
         let told = match *words {
             ["elsewhere", to] => Reconfigured::Ask(id(to)),
             ["refused"] => Reconfigured::Refused(change),
@@ -210,7 +211,7 @@ impl Actor {
             Some(&"first") => self.asked.first().cloned(),
             _ => self.asked.last().cloned(),
         }
-        .expect("somebody asked");
+        .expect("a client request is pending");
         let answer = match request.operation() {
             RegisterOp::Read => RegisterAnswer::Value(self.x),
             RegisterOp::Write(_) => RegisterAnswer::Ok,
@@ -226,7 +227,7 @@ impl Actor {
     }
 }
 
-/// A node that is a part of another.
+/// A sub-node that is embedded in another node through `Context::part`.
 struct Part;
 
 impl Node for Part {
@@ -236,7 +237,7 @@ impl Node for Part {
     fn on_message(&mut self, _: &mut Context<'_, Self>, _: NodeId, _: u8) {}
 }
 
-/// Lets a part do one of everything.
+/// Performs one effect of each kind from an embedded node's context.
 fn in_part(cx: &mut Cx<'_>, to: NodeId, word: &str) {
     let wrap = |number: u8| Message::Word(format!("part-{number}"));
     cx.part(
@@ -257,17 +258,17 @@ fn in_part(cx: &mut Cx<'_>, to: NodeId, word: &str) {
     );
 }
 
-/// A value of which every third takes several sectors.
+/// Encodes `value` as a disk record. Multiples of three produce records that span several sectors.
 fn bulky(value: u64) -> Vec<u64> {
     vec![value + (1 << 60); if value.is_multiple_of(3) { 250 } else { 1 }]
 }
 
 fn slim(value: Vec<u64>) -> u64 {
-    assert!(value.iter().all(|part| *part == value[0]), "a value is whole or not there");
+    assert!(value.iter().all(|part| *part == value[0]), "the record is torn");
     value[0] - (1 << 60)
 }
 
-/// Does what can fail, and notes how it went.
+/// Performs a fallible disk operation and records its result as a note.
 fn try_disk(cx: &mut Cx<'_>, words: &[&str]) {
     let told = match *words {
         ["append", file, text] => format!("{:?}", cx.disk().try_append(file, text.as_bytes())),
@@ -289,7 +290,7 @@ fn try_disk(cx: &mut Cx<'_>, words: &[&str]) {
             let value = cx.disk().slot::<Vec<u64>>("slot").try_read();
             format!("{:?}", value.map(|value| value.map(slim)))
         }
-        _ => panic!("nothing to try is called `{}`", words.join(" ")),
+        _ => panic!("unknown `try` step `{}`", words.join(" ")),
     };
     cx.note(format!("{} {told}", words[0]));
 }
@@ -312,7 +313,7 @@ fn disk_step(cx: &mut Cx<'_>, words: &[&str]) {
         ["begin"] => {
             disk.begin_sync();
         }
-        _ => panic!("no step is called `{}`", words.join(" ")),
+        _ => panic!("unknown step `{}`", words.join(" ")),
     }
 }
 
@@ -366,7 +367,7 @@ impl Node for Actor {
         self.act(cx, &what);
     }
 
-    /// Frail words arrive as other words.
+    /// Corrupts only the text message `Frail`, replacing its text.
     fn corrupt(message: &Message, words: [u32; 4]) -> Option<Message> {
         match message {
             Message::Word(word) if word == "Frail" => {
@@ -391,8 +392,8 @@ impl<const STREAM: bool> Protocol for On<STREAM> {
     const MEMBERSHIP: bool = true;
     const CHANCES: &'static [&'static str] = &["early", "late", "never"];
     const MEASURES: &'static [Measure] = &[
-        Measure { name: "counted", about: "what is counted", unit: Unit::Number },
-        Measure { name: "sampled", about: "what is sampled", unit: Unit::Number },
+        Measure { name: "counted", about: "total of the `count` steps", unit: Unit::Number },
+        Measure { name: "sampled", about: "values of the `sample` steps", unit: Unit::Number },
     ];
     type Config = Config;
     type Node = Actor;
@@ -420,7 +421,7 @@ impl<const STREAM: bool> Protocol for On<STREAM> {
     fn answer(message: Message) -> Option<Reply<Touchy>> {
         match message {
             Message::Tell(reply) => Some(reply),
-            Message::Word(word) if word == "panic" => panic!("over an answer"),
+            Message::Word(word) if word == "panic" => panic!("scripted panic in answer"),
             Message::Word(_) | Message::Ask(_) | Message::Change(_) | Message::Changed(_) => None,
         }
     }
@@ -440,16 +441,16 @@ impl<const STREAM: bool> Protocol for On<STREAM> {
         config.liar.then(|| Box::new(Liar) as Box<dyn NetworkModel<Message>>)
     }
 
-    /// One monitor that breaks at the mark `bad` or panics at `burst`, and one that writes down
-    /// what can be seen.
+    /// Defines two properties. `seen` logs every observation, fails at the mark `bad` and panics at
+    /// the mark `burst`. `all-ten` requires that every node's `x` eventually equals 10.
     fn properties(config: &Config) -> Properties<Self> {
         let seen = config.seen.clone();
         Properties::none()
-            .always("seen", "what can be seen is written down", move |world, moment| {
+            .always("seen", "logs the state that monitors observe", move |world, moment| {
                 seen.add(sight(world, moment));
                 match moment {
                     Moment::Mark(_, "bad") => Err(Breach::new("bad", "a bad mark")),
-                    Moment::Mark(_, "burst") => panic!("a monitor burst"),
+                    Moment::Mark(_, "burst") => panic!("scripted monitor panic"),
                     _ => Ok(()),
                 }
             })
@@ -461,7 +462,7 @@ impl<const STREAM: bool> Protocol for On<STREAM> {
     }
 }
 
-/// What a monitor sees: the moment, the memory of every node and the disk of the first.
+/// Formats a monitor's observation: the event, every node's `x`, and the file `f` on n1's disk.
 fn sight<P: Protocol<Node = Actor>>(world: &dyn World<P>, moment: Moment) -> String {
     let nodes = (0..world.size()).map(NodeId::node);
     let memory = nodes.map(|node| match world.node(node) {

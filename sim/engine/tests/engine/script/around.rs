@@ -1,5 +1,5 @@
-//! What is around the nodes of a script: the model of its register, a network that lies, and whom
-//! clients ask.
+//! The environment of the scripted nodes: a register model, a tampering network model, and client
+//! request routing.
 
 use super::actor::Message;
 use squall_check::{Draws, Generate, Kind, Model, Register, RegisterAnswer, RegisterOp};
@@ -7,7 +7,7 @@ use squall_engine::ids::NodeId;
 use squall_engine::network::{Envelope, Fate, Loss, NetworkModel};
 use squall_engine::protocol::{Cluster, Request};
 
-/// A register whose specification panics over the value 667.
+/// A register model that panics on a write of 667.
 #[derive(Debug)]
 pub struct Touchy;
 
@@ -21,7 +21,7 @@ impl Model for Touchy {
     }
 
     fn step(state: &u64, operation: &RegisterOp, answer: Option<&RegisterAnswer>) -> Option<u64> {
-        assert!(*operation != RegisterOp::Write(667), "a model burst");
+        assert!(*operation != RegisterOp::Write(667), "scripted model panic");
         Register::step(state, operation, answer)
     }
 }
@@ -34,7 +34,8 @@ impl Generate for Touchy {
     }
 }
 
-/// A network in which n1 tells n3 another word than it says, late, and secrets get lost.
+/// A network model that drops n1's `secret` messages, and delays and replaces n1's other messages
+/// to n3.
 pub(super) struct Liar;
 
 impl NetworkModel<Message> for Liar {
@@ -58,10 +59,11 @@ impl NetworkModel<Message> for Liar {
     }
 }
 
-/// The script's choice of whom a client asks: a write of 1,000 or more names a node.
+/// Chooses the node for a client request: any node for writes of 2000 or more, `Cluster::last` for
+/// writes from 1000 to 1999, and n1 otherwise. Panics on a write of 666.
 pub(super) fn cluster_choice(request: &Request<Touchy>, cluster: &Cluster<'_>) -> NodeId {
     match *request.operation() {
-        RegisterOp::Write(666) => panic!("nobody to ask"),
+        RegisterOp::Write(666) => panic!("scripted panic in ask"),
         RegisterOp::Write(value) if value >= 2000 => cluster.any(),
         RegisterOp::Write(value) if value >= 1000 => cluster.last(),
         RegisterOp::Write(_) | RegisterOp::Read => NodeId::node(0),

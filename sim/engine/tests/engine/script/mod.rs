@@ -1,8 +1,9 @@
-//! A protocol whose handlers do what a test says, so that a test of the kernel is a few lines of
-//! data and a transcript.
+//! A protocol whose handlers are defined by a script, so that a kernel test consists of a short
+//! script and an expected transcript.
 //!
-//! One line of a script is one handler (`n1 start: work 2ms; send n2 a`), one fault (`fault { … }`)
-//! or one setting (`set network.loss=5%`); `+` continues a line.
+//! Each line of a script defines a handler (`n1 start: work 2ms; send n2 a`), a fault (`fault { …
+//! }`) or a setting (`set network.loss=5%`). A line that starts with `+` continues the previous
+//! line.
 
 mod actor;
 mod around;
@@ -20,17 +21,17 @@ use squall_engine::scenario::Document;
 use squall_engine::sim::Sim;
 use squall_engine::subject::{Of, Planner};
 
-/// What a script's run left behind.
+/// The results of running a script.
 pub struct Ran {
-    /// The events, one line each.
+    /// The events of the run, one per line.
     pub transcript: String,
     pub outcome: Outcome,
-    /// What the monitors saw.
+    /// The observations that the monitors logged.
     pub seen: Vec<String>,
     pub history: History<RegisterOp, RegisterAnswer>,
 }
 
-/// The text of a scenario for a script, and its settings.
+/// Converts a script to scenario TOML and a list of `--set` settings.
 fn scenario(script: &str) -> (String, Vec<String>) {
     let (mut faults, mut handlers, mut settings) = (Vec::new(), String::new(), Vec::new());
     let mut lines: Vec<String> = Vec::new();
@@ -46,7 +47,7 @@ fn scenario(script: &str) -> (String, Vec<String>) {
         } else if let Some(setting) = line.strip_prefix("set ") {
             settings.push(setting.to_string());
         } else {
-            let (key, script) = line.split_once(':').expect("a handler is `who what: effects`");
+            let (key, script) = line.split_once(':').expect("a handler line is `node event: steps`");
             handlers.push_str(&format!("\"{key}\" = \"{}\"\n", script.trim()));
         }
     }
@@ -63,25 +64,25 @@ fn scenario(script: &str) -> (String, Vec<String>) {
     (text, settings)
 }
 
-/// The plan of a script for a seed.
+/// Builds the plan for a script and a seed.
 pub fn plan(script: &str, seed: u64) -> Plan {
     let (text, settings) = scenario(script);
     let mut document =
-        Document::parse_in_test("script.toml", &text, "script").expect("a script makes TOML");
+        Document::parse_in_test("script.toml", &text, "script").expect("the script yields valid TOML");
     for setting in settings {
         document.set(&setting).expect("a script's settings are known");
     }
     let planner = Planner::new(const { &Of::<Script>::new() }, document);
-    planner.expect("a script is a valid scenario").plan(seed).expect("it can be planned")
+    planner.expect("a script is a valid scenario").plan(seed).expect("planning succeeds")
 }
 
-/// A simulation of a plan at its beginning, and where its monitors write what they see.
+/// Creates a simulation of `plan` and returns it with its monitor log.
 pub fn sim(plan: Plan) -> (Sim<Script>, actor::Seen) {
     sim_on(plan)
 }
 
 fn sim_on<const STREAM: bool>(plan: Plan) -> (Sim<On<STREAM>>, actor::Seen) {
-    let config: Config = serde_json::from_value(plan.config.clone()).expect("it is a script's");
+    let config: Config = serde_json::from_value(plan.config.clone()).expect("the config is valid");
     let seen = config.seen.clone();
     (Sim::new(plan, config), seen)
 }
@@ -90,12 +91,12 @@ pub fn run_plan(plan: Plan) -> Ran {
     run_on::<false>(plan)
 }
 
-/// Runs the plan of a script on streams.
+/// Runs a script's plan over stream links.
 pub fn run_streamed(plan: Plan) -> Ran {
     run_on::<true>(plan)
 }
 
-/// The digest of a plan's run on streams that nobody watches.
+/// Runs a plan over stream links without an observer and returns its digest.
 pub fn streamed_digest(plan: Plan) -> squall_engine::digest::Digest {
     let (mut sim, _) = sim_on::<true>(plan);
     drive(&mut sim, &mut squall_engine::run::Unwatched).digest
@@ -120,18 +121,18 @@ fn run_on<const STREAM: bool>(plan: Plan) -> Ran {
     Ran { transcript: scribe.transcript, outcome, seen: seen.take(), history }
 }
 
-/// Runs a script under seed 1.
+/// Runs a script with seed 1.
 pub fn run(script: &str) -> Ran {
     run_plan(plan(script, 1))
 }
 
-/// Compares the transcript of a script with a snapshot.
+/// Runs a script and compares its transcript with the snapshot `want`.
 #[track_caller]
 pub fn check(script: &str, want: expect_test::Expect) {
     want.assert_eq(&run(script).transcript);
 }
 
-/// Writes events down, but for first boots without words.
+/// An observer that records a transcript. It omits initial boot events that have no text.
 #[derive(Default)]
 pub struct Scribe {
     pub transcript: String,
@@ -151,7 +152,7 @@ impl<P: Protocol> Observer<P, squall_engine::decider::Seeded, squall_engine::hos
     }
 }
 
-/// An event as a line.
+/// Formats an event as a transcript line.
 pub fn line(event: &Event) -> String {
     let at = event.at.to_string();
     let operator = matches!(event.kind, EventKind::Operate);
@@ -173,7 +174,7 @@ pub fn line(event: &Event) -> String {
         }
         EventKind::Invoke => format!("invokes {text}"),
         EventKind::TimedOut => "times out".to_string(),
-        EventKind::Retry => "asks again".to_string(),
+        EventKind::Retry => "retries".to_string(),
         EventKind::Begin { .. } => format!("+ {text}"),
         EventKind::End { .. } => format!("- {text}"),
         EventKind::Skip { .. } => format!("/ {text}"),
@@ -181,7 +182,7 @@ pub fn line(event: &Event) -> String {
         EventKind::Session { .. } | EventKind::Resend { .. } => text.to_string(),
         EventKind::Crash => "crashes".to_string(),
         EventKind::Pause => "is paused".to_string(),
-        EventKind::Resume => "goes on".to_string(),
+        EventKind::Resume => "resumes".to_string(),
         EventKind::Operate => text.to_string(),
         EventKind::Calm => "calm".to_string(),
     };
