@@ -168,8 +168,8 @@ fn a_zone_strikes_its_nodes_wherever_nodes_are_named() {
             1 n1 is paused
             1 n3 is paused
             2 - hang ends
-            2 n1 resumes
-            2 n3 resumes
+            2 n1 goes on
+            2 n3 goes on
         "#]],
     );
 }

@@ -108,7 +108,7 @@ fn a_rolling_restart_changes_the_configuration_of_one_node_after_another() {
             55 + then pause n1
             55 n1 is paused
             56 - then ends
-            56 n1 resumes
+            56 n1 goes on
             60 + again restart n1
             60 n1 crashes
             61 - again ends

@@ -224,13 +224,13 @@ fn a_trigger_aims_at_others_as_well() {
             10 n1 is paused
             10 n3 is paused
             15 - others ends
-            15 n1 resumes
-            15 n3 resumes
+            15 n1 goes on
+            15 n3 goes on
             15 n1 gets a from n2
             15 + then pause n2
             15 n2 is paused
             16 - then ends
-            16 n2 resumes
+            16 n2 goes on
         "#]],
     );
 }
@@ -248,7 +248,7 @@ fn a_pause_after_a_step_keeps_what_comes_after_it() {
             10 n1 is paused
             11 n2 gets a from n1
             15 - hang ends
-            15 n1 resumes
+            15 n1 goes on
             15 n1 sends b to n2
             15 n1 sets timer "u"
             16 n2 gets b from n1

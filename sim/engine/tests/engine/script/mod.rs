@@ -174,7 +174,7 @@ pub fn line(event: &Event) -> String {
         }
         EventKind::Invoke => format!("invokes {text}"),
         EventKind::TimedOut => "times out".to_string(),
-        EventKind::Retry => "retries".to_string(),
+        EventKind::Retry => "asks again".to_string(),
         EventKind::Begin { .. } => format!("+ {text}"),
         EventKind::End { .. } => format!("- {text}"),
         EventKind::Skip { .. } => format!("/ {text}"),
@@ -182,7 +182,7 @@ pub fn line(event: &Event) -> String {
         EventKind::Session { .. } | EventKind::Resend { .. } => text.to_string(),
         EventKind::Crash => "crashes".to_string(),
         EventKind::Pause => "is paused".to_string(),
-        EventKind::Resume => "resumes".to_string(),
+        EventKind::Resume => "goes on".to_string(),
         EventKind::Operate => text.to_string(),
         EventKind::Calm => "calm".to_string(),
     };
