@@ -1,4 +1,4 @@
-//! Every test of the crate that needs no private parts.
+//! Integration tests of `squall-check`, built as a single binary.
 
 mod agreement;
 mod anomalies;
@@ -15,9 +15,9 @@ mod shelves;
 mod told;
 mod weaker;
 
-/// How many histories a comparison with brute force makes: `few`, or as many as the variable
-/// `SQUALL_HISTORIES` says, for the long run.
-#[expect(clippy::disallowed_methods, reason = "who runs the tests asks for the long run")]
+/// Returns the number of histories to compare with brute force: `minimum`, or the value of the
+/// environment variable `SQUALL_HISTORIES` if that is larger.
+#[expect(clippy::disallowed_methods, reason = "the variable requests a longer test run")]
 fn at_least(few: u64) -> u64 {
     let wanted = std::env::var("SQUALL_HISTORIES").ok().and_then(|text| text.parse().ok());
     wanted.map_or(few, |wanted: u64| wanted.max(few))

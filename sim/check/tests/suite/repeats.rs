@@ -1,4 +1,4 @@
-//! Transactions that write a value twice, or write the initial value.
+//! Tests of transaction histories that write the same value twice or write the initial value.
 
 use crate::commit_orders::{LEVELS, satisfies_axioms, show, small};
 use expect_test::expect;
@@ -11,7 +11,8 @@ use squall_check::txn::{
 };
 use squall_check::{Budget, Words};
 
-/// Jepsen's text for transactions that run one after another, one a line: `process type ops`.
+/// Converts a script of serial transactions to Jepsen's EDN format. Each transaction has the form
+/// `process type ops`, and transactions are separated by semicolons.
 fn edn(script: &str) -> String {
     let mut text = String::new();
     for line in script.split(';').map(str::trim) {
@@ -31,16 +32,17 @@ fn history(script: &str) -> Transactions {
     transactions(&pair_leniently(entries).expect("valid entries"), Format::Edn).expect("valid ops")
 }
 
-/// What `squall check --verify` prints.
+/// Returns the output of `squall check --verify` for the script.
 fn output(script: &str, options: CheckOptions) -> String {
     let (mut out, options) = (Vec::new(), CheckOptions { verify: true, ..options });
     match check(edn(script).as_bytes(), &options, &mut out, &mut Vec::new(), None) {
-        Ok(_) => String::from_utf8(out).expect("the output is text"),
+        Ok(_) => String::from_utf8(out).expect("the output is UTF-8"),
         Err(error) => error.to_string(),
     }
 }
 
-/// The report, after the verifier has accepted all its anomalies and orders.
+/// Analyses the history and asserts that the verifier accepts every anomaly and order in the
+/// report.
 fn verified(history: &Transactions, name: &str) -> Report {
     let report = analyze(history, Assume::default(), Budget::default());
     for anomaly in &report.anomalies {
@@ -179,7 +181,8 @@ fn the_verifier_rejects_anomalies_that_blame_one_of_several_writers() {
     rejects(appends, AnomalyKind::DuplicateElements, &[2], &[]);
 }
 
-/// Replaces every value by its remainder. For registers, `nil` then stands for remainder 0.
+/// Reduces every value modulo `modulus`. If `zero_is_nil` is true, a register value of 0 becomes
+/// `nil`.
 fn repeat_values(history: &mut Transactions, modulus: u32, nil: bool) {
     for op in history.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
         match op {
@@ -197,7 +200,8 @@ fn repeat_values(history: &mut Transactions, modulus: u32, nil: bool) {
     }
 }
 
-/// A small history with two or three values. In half of them, some transactions did not commit.
+/// Generates a small history with only two or three distinct values. For odd seeds, some
+/// transactions are aborted or have an unknown outcome.
 fn small_with_repeats(seed: u64, lists: bool) -> Transactions {
     let mut words = Words::new(seed);
     let mut history = small(seed, lists);
@@ -220,11 +224,12 @@ fn small_with_repeats(seed: u64, lists: bool) -> Transactions {
     history
 }
 
-/// Every history of distinct values that looks like `history` once values are repeated; `None` if
-/// there are too many.
+/// Enumerates every way to attribute the reads of `history` to its writes, each as a history with
+/// distinct values. Returns `None` if there are too many attributions.
 fn attributions(history: &Transactions) -> Option<Vec<Transactions>> {
     let mut distinct = history.clone();
-    // The key and the original of each distinct value. Values that nobody wrote come last.
+    // The key and original value of each write, indexed by its new distinct value. Values that were
+    // read but never written are numbered after all writes.
     let mut writes: Vec<(u32, u32)> = Vec::new();
     for op in distinct.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
         if let TxnOp::Append { key, value } | TxnOp::Write { key, value } = op {
@@ -272,7 +277,8 @@ fn attributions(history: &Transactions) -> Option<Vec<Transactions>> {
     Some(all)
 }
 
-/// Each list with each source that it does not hold yet, or with a duplicate if it holds all.
+/// Extends each list by each source that the list does not contain yet. A list that already
+/// contains every source gets a duplicate.
 fn extended(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
     let mut longer = Vec::new();
     for list in lists {
@@ -283,7 +289,8 @@ fn extended(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
     longer
 }
 
-/// A level holds exactly if it holds for some attribution of reads to writes.
+/// Checks that an isolation level holds if and only if it holds for some attribution of reads to
+/// writes.
 fn compare_with_brute_force(lists: bool) {
     let (mut held, mut violated, mut undecided) = (0, 0, 0);
     for seed in 0..crate::at_least(600) {
@@ -349,7 +356,7 @@ fn long_histories_with_few_values_keep_the_level_of_their_database() {
         repeat_values(&mut history, 5, !lists);
         let judgement = judge(&history, level, Assume::default(), Budget::default());
         assert_eq!(judgement.verdict, LevelVerdict::Ok, "{recipe:?}: {:?}", judgement.against);
-        let order = judgement.order.expect("a level that holds has an order");
+        let order = judgement.order.expect("a satisfied level has a witness order");
         assert_eq!(verify_level(&history, Assume::default(), level, &order), Ok(()), "{recipe:?}");
     }
 }

@@ -1,4 +1,5 @@
-//! What is said of queues, stacks and priority queues that have no order.
+//! Tests of the violation messages for non-linearizable histories of queues, stacks and priority
+//! queues.
 
 use expect_test::{Expect, expect};
 use squall_check::{
@@ -11,7 +12,7 @@ use Did::{Miss, Put, Take};
 
 type Puts = History<ContainerOp, ContainerAnswer>;
 
-/// What a client did.
+/// A container operation together with its result.
 #[derive(Clone, Copy)]
 enum Did {
     Put(u64),
@@ -19,7 +20,7 @@ enum Did {
     Miss,
 }
 
-/// A history of clients, what they did, and from when to when.
+/// Builds a history from `(client, operation, invocation, completion)` tuples.
 fn history(steps: &[(u32, Did, u64, u64)]) -> Puts {
     let mut history = History::default();
     for &(client, did, from, to) in steps {
@@ -38,7 +39,7 @@ where
     M: Model<Operation = ContainerOp, Answer = ContainerAnswer>,
 {
     let verdict = linearizable_in_turns::<M>(history, Budget::default(), 1);
-    let evidence = verdict.evidence().expect("there is no order");
+    let evidence = verdict.evidence().expect("the history is not linearizable");
     let window: Vec<u32> = evidence.window.iter().map(|place| place.0).collect();
     want.assert_eq(&format!("{evidence}\nwindow {window:?}"));
 }
@@ -127,7 +128,7 @@ fn equal_values_leave_a_queue_in_turn() {
     );
 }
 
-/// What was there before the first operation was put by nobody.
+/// A value in the initial state may be observed even though no operation inserted it.
 #[test]
 fn what_was_there_at_first_is_no_clash() {
     let mut taken = history(&[(1, Take(7), 1, 2)]);

@@ -1,5 +1,5 @@
-//! Models that tell their operations as transactions: the search for an order and the analysis of
-//! dependencies say the same of one history.
+//! Tests of models whose operations can be converted to transactions. The linearizability search
+//! and the dependency analysis must agree on each history.
 
 use squall_check::format::Datum;
 use squall_check::txn::{
@@ -10,8 +10,9 @@ use squall_check::{
     TransactAnswer, TransactOp, TransactStep, Values, Verdict, linearizable,
 };
 
-/// Judges histories of `M` by both and returns how many have an anomaly. If transactions `tell_all`
-/// that answers say, then what has no order has an anomaly as well.
+/// Runs both checkers on `count` histories of `M` and returns the number of histories with an
+/// anomaly. If `is_lossless`, the transactions retain all information in the responses, so every
+/// non-linearizable history must also have an anomaly.
 fn check<M: Serve>(count: u64, tell_all: bool) -> u64 {
     let (mut violated, budget) = (0, Budget::default());
     for seed in 0..count {
@@ -28,10 +29,10 @@ fn check<M: Serve>(count: u64, tell_all: bool) -> u64 {
         let order = linearizable::<M>(&history, budget);
         match (&order, judged.verdict) {
             (Verdict::Ok(_), LevelVerdict::Violated) => {
-                panic!("seed {seed}: there is an order, yet {:?}", judged.against);
+                panic!("seed {seed}: the history is linearizable, but has the anomalies {:?}", judged.against);
             }
             (Verdict::Violated(evidence), LevelVerdict::Ok) if tell_all => {
-                panic!("seed {seed}: strict serializable, yet {evidence}");
+                panic!("seed {seed}: the history is strict serializable, but not linearizable: {evidence}");
             }
             _ => {}
         }
@@ -54,13 +55,15 @@ fn registers_in_transactions_are_judged_as_their_model_is() {
     assert!(check::<RegisterTxn>(300, true) > 20);
 }
 
-/// Of a balance they tell which transfer left it, not how much it is.
+/// The conversion is lossy: a transaction records which transfer produced a balance, but not the
+/// amount.
 #[test]
 fn audited_banks_are_judged_as_their_model_is() {
     assert!(check::<AuditedBank<4, 100>>(300, false) > 50);
 }
 
-/// Two transactions that each read both keys and write one, neither seeing the other.
+/// Two concurrent transactions read both keys and write one key each. Neither observes the other's
+/// write.
 #[test]
 fn a_write_skew_is_told_with_what_was_asked() {
     let (x, y) = (Key(0), Key(1));
@@ -82,7 +85,8 @@ fn a_write_skew_is_told_with_what_was_asked() {
     );
 }
 
-/// What was refused wrote nothing; what never came back may have written all that it asked for.
+/// A rejected transfer has no writes. A transfer without a response may have performed all of its
+/// writes.
 #[test]
 fn what_is_not_known_is_told_as_such() {
     type Bank = AuditedBank<2, 5>;

@@ -1,4 +1,5 @@
-//! Weaker orders agree with brute force, which tries all orders.
+//! Compares the checkers for weaker consistency models with a brute-force search over all operation
+//! orders.
 
 use squall_check::{
     Budget, Guarantee, History, Key, Kv, KvAnswer, KvOp, Model, OperationIndex, Order, PartOrder,
@@ -8,7 +9,8 @@ use squall_check::{
 
 type KvHistory = History<KvOp, KvAnswer>;
 
-/// A small history with distinct values, most of them broken by exchanged answers.
+/// Generates a small history with distinct values. About half of the read results are replaced at
+/// random, which makes most histories invalid.
 fn small(seed: u64) -> KvHistory {
     let mut words = Words::new(seed ^ 0x3ea);
     let recipe = Recipe {
@@ -35,7 +37,8 @@ fn small(seed: u64) -> KvHistory {
         {
             let own: Vec<u64> =
                 written.iter().filter(|w| w.0 == u64::from(key.0)).map(|w| w.1).collect();
-            // What a compare-and-set wrote went with it.
+            // Compare-and-set operations were removed above, so reads of their values must be
+            // replaced.
             let lost = matches!(answer, KvAnswer::Value(Some(value)) if !own.contains(value));
             if !lost && words.below(2) == 0 {
                 continue;
@@ -47,7 +50,7 @@ fn small(seed: u64) -> KvHistory {
     history
 }
 
-/// Whether some order of all operations that `fits` accepts exists; `at` gives their places.
+/// Returns true if `accepts` holds for some permutation of `0..count`.
 fn some_order(count: usize, fits: &dyn Fn(&[usize]) -> bool) -> bool {
     fn permute(order: &mut Vec<usize>, fixed: usize, fits: &dyn Fn(&[usize]) -> bool) -> bool {
         if fixed == order.len() {
@@ -63,7 +66,8 @@ fn some_order(count: usize, fits: &dyn Fn(&[usize]) -> bool) -> bool {
     permute(&mut (0..count).collect(), 0, fits)
 }
 
-/// Whether `order`, which may leave operations out, agrees with processes and answers.
+/// Returns true if `order` respects each process's program order and is consistent with the
+/// responses. The order may omit operations.
 fn explains(history: &KvHistory, order: &[usize]) -> bool {
     let mut state = Kv::initial();
     for (place, &one) in order.iter().enumerate() {
@@ -98,7 +102,8 @@ fn brute_pram(history: &KvHistory) -> bool {
     })
 }
 
-/// What each read came from, by places; `Some(None)` for the initial value.
+/// Returns, for each operation, the index of the write that it read from. The entry is `Some(None)`
+/// for a read of the initial value, and `None` for a write.
 fn sources(history: &KvHistory) -> Vec<Option<Option<usize>>> {
     let writer = |key, value| {
         let write = KvOp::Write { key, value };
@@ -116,8 +121,8 @@ fn sources(history: &KvHistory) -> Vec<Option<Option<usize>>> {
     history.operations.iter().map(source).collect()
 }
 
-/// Whether an order of writes exists in which nothing that `sees` shows to a read comes after what
-/// it read; `base` has to agree with it.
+/// Returns true if some total order extends the relation `must_precede` and orders every write that
+/// is visible to a read no later than the write that the read returned.
 fn brute_visible(
     history: &KvHistory,
     base: &dyn Fn(usize, usize) -> bool,
@@ -200,7 +205,7 @@ fn brute_session(history: &KvHistory, guarantee: Guarantee) -> bool {
     brute_visible(history, &base, &sees)
 }
 
-/// Compares one checker with brute force and returns how many histories were violated.
+/// Compares a checker with brute force on `count` histories and returns the number of violations.
 fn check(
     count: u64,
     order: Option<Weaker>,
@@ -218,7 +223,7 @@ fn check(
                 prove(&history, &shown, &proves);
             }
             Verdict::Violated(why) => {
-                assert!(!truth, "seed {seed} refused, {why}: {history:#?}");
+                assert!(!truth, "seed {seed} rejected, {why}: {history:#?}");
                 if let Some(order) = order {
                     let proof = verify_links::<Kv>(&history, order, &why);
                     proof.unwrap_or_else(|flaw| {
@@ -236,7 +241,8 @@ fn check(
     violated
 }
 
-/// The window has no order that agrees with processes, and every operation of it is needed.
+/// Asserts that the window is not sequentially consistent, and that removing any operation
+/// invalidates it as evidence.
 fn prove_window(history: &KvHistory, window: &[OperationIndex]) {
     let budget = Budget(1_000_000);
     let verify =
@@ -248,8 +254,8 @@ fn prove_window(history: &KvHistory, window: &[OperationIndex]) {
     }
 }
 
-/// The order is a proof, and no proof any more once an operation is left out or stands twice; nor,
-/// of some order, once it stands upside down.
+/// Asserts that the verifier accepts the witness order, and rejects it once an operation is removed
+/// or duplicated.
 fn prove(
     history: &KvHistory,
     shown: &Order,
@@ -265,9 +271,9 @@ fn prove(
         };
         assert!(
             refused(&|order| order.truncate(order.len() - 1)),
-            "one is missing: {shown:?} of {history:#?}"
+            "an order with a missing operation was accepted: {shown:?} of {history:#?}"
         );
-        assert!(refused(&|order| order.push(order[0])), "one stands twice: {shown:?}");
+        assert!(refused(&|order| order.push(order[0])), "an order with a duplicate was accepted: {shown:?}");
     }
 }
 
@@ -308,7 +314,7 @@ fn check_all(count: u64) -> Vec<(&'static str, u64)> {
 #[test]
 fn weaker_orders_agree_with_brute_force() {
     for (order, violated) in check_all(crate::at_least(1500)) {
-        assert!(violated > 0, "{order}: only {violated} were violated");
+        assert!(violated > 0, "{order}: only {violated} histories were violations");
     }
 }
 
@@ -325,19 +331,19 @@ fn replicas_converge_or_do_not() {
     read(&mut history, 3, Some(5), 6);
     read(&mut history, 4, Some(5), 8);
     let agreed = converged::<Kv>(&history);
-    let agreed = agreed.order().expect("what was read before counts for nothing");
+    let agreed = agreed.order().expect("reads before the last write completed are ignored");
     assert_eq!(verify_converged::<Kv>(&history, agreed), Ok(()));
     let mut wrong = agreed.clone();
     wrong.parts[0].operations[0] = OperationIndex(1);
     let refused = Err(ProofFlaw::Refused(OperationIndex(3)));
-    assert_eq!(verify_converged::<Kv>(&history, &wrong), refused, "another wrote what was read");
+    assert_eq!(verify_converged::<Kv>(&history, &wrong), refused, "the reads returned the value of a different write");
     wrong.parts[0].operations.pop();
     wrong.parts[0].operations[0] = OperationIndex(0);
     let missing = Err(ProofFlaw::Missing(OperationIndex(4)));
-    assert_eq!(verify_converged::<Kv>(&history, &wrong), missing, "not all are named");
+    assert_eq!(verify_converged::<Kv>(&history, &wrong), missing, "the order omits a read");
     let shown = |history: &KvHistory| {
         let verdict = converged::<Kv>(history);
-        let evidence = verdict.evidence().expect("it diverged").clone();
+        let evidence = verdict.evidence().expect("the replicas diverged").clone();
         evidence.window.iter().map(|index| index.0).collect::<Vec<u32>>()
     };
     let mut other = history.clone();
@@ -346,11 +352,11 @@ fn replicas_converge_or_do_not() {
     let mut lost = history.clone();
     lost.operations.truncate(3);
     read(&mut lost, 3, None, 6);
-    assert_eq!(shown(&lost), [3], "a write that was acknowledged is lost");
+    assert_eq!(shown(&lost), [3], "an acknowledged write is lost");
     let mut stuck = history;
     stuck.pend(6, KvOp::Write { key, value: 9 }, 10);
     read(&mut stuck, 5, Some(9), 12);
-    assert!(!matches!(converged::<Kv>(&stuck), Verdict::Violated(_)), "it may not be quiet yet");
+    assert!(!matches!(converged::<Kv>(&stuck), Verdict::Violated(_)), "a write is pending");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Properties that are judged when a run has ended.
+//! Tests of properties that are checked at the end of a run.
 
 use crate::support::plan;
 use squall_engine::ids::NodeId;
@@ -59,14 +59,15 @@ impl Protocol for Seconds {
                     false => Err(Breach::new("odd", format!("{count} seconds were counted."))),
                 }
             })
-            .judged("told", "Clients were told the truth.", |past, _| {
+            .judged("told", "Clients received correct responses.", |past, _| {
                 assert_eq!(past.history.operations.len(), past.times.len());
                 Opinion::Undecided("there are no clients".to_string())
             })
     }
 }
 
-/// How a run of this length ends, and how the property stands then.
+/// Runs the protocol for `duration` and returns how the run ended and the status of the first
+/// property.
 fn ran(duration: &str) -> (Ending, Progress) {
     let text = format!(
         "[scenario]\nduration = \"{duration}\"\ncalm = \"0s\"\n[cluster]\nnodes = 1\nclients = 0"

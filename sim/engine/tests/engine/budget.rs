@@ -1,4 +1,5 @@
-//! The budget: what would break it does not strike, and what surely breaks it is refused.
+//! Tests of the fault budget. A fault that would exceed the budget is skipped at run time, and a
+//! scenario that is certain to exceed the budget is rejected.
 
 use crate::script::{check, plan, run, run_plan};
 use expect_test::expect;
@@ -116,7 +117,7 @@ fn the_generator_plans_inside_the_budget() {
 fn explicit_faults_that_surely_break_the_budget_are_refused_with_their_line() {
     let told = |text: &str| {
         let text = format!("[cluster]\nnodes = 5\n{text}");
-        let document = Document::parse_in_test("s.toml", &text, "script").expect("it is TOML");
+        let document = Document::parse_in_test("s.toml", &text, "script").expect("valid TOML");
         let planner = Planner::new(const { &Of::<crate::script::Script>::new() }, document);
         planner.err().map_or("fine".to_string(), |error| error.to_string())
     };

@@ -1,4 +1,4 @@
-//! Fault points of the protocol's own.
+//! Tests of fault points that a protocol defines in its own code.
 
 use crate::script::{plan, run_plan};
 
@@ -6,7 +6,7 @@ const SCRIPT: &str = "* start: set t 10ms
     * timer t: times 4 chance early; chance late; note x; set t 10ms
     set scenario.calm=200ms";
 
-/// How often `early` and `late` were reached and taken.
+/// Returns the `(reached, taken)` counts of the fault points `early` and `late`.
 fn counts(more: &str, seed: u64) -> Vec<(u64, u64)> {
     let outcome = run_plan(plan(&format!("{SCRIPT}\n{more}"), seed)).outcome;
     assert_eq!(outcome.chances.len(), 3);

@@ -1,4 +1,5 @@
-//! Faults of clocks: what a node reads, when its timers fire, and what ends with the fault.
+//! Tests of clock faults: their effect on clock readings and timers, and what is restored when a
+//! fault ends.
 
 use crate::script::{check, run};
 use expect_test::expect;
@@ -65,7 +66,8 @@ fn drifts_add_up_within_bounds() {
 
 #[test]
 fn a_handler_that_blocks_has_read_ahead_and_the_clock_waits_for_it() {
-    // At 10 the handler has read 50 already; the clock stands at 50 until it has caught up.
+    // When the fault starts at 10 ms, the handler has already read a time of 50 ms. The clock
+    // therefore reports 50 ms until the slowed time catches up.
     check(
         r#"n1 start: set t 5ms; set u 20ms; work 50ms; note now; send n1 a
            n1 timer t: note now
@@ -97,7 +99,7 @@ fn a_timer_set_later_in_a_handler_counts_by_the_clock_of_that_instant() {
             110 n1 timer "t" · now 60ms
         "#]],
     );
-    // A pause in between shifts the arming, and nothing else.
+    // A pause during the handler only delays the time at which the timer is set.
     check(
         r#"n1 start: work 50ms; set t 10ms
            n1 timer t: note now

@@ -1,9 +1,10 @@
-//! Faults: whom they strike, when they begin and end, and what the calm makes of them.
+//! Tests of fault targets, start and end times, and the handling of faults in the calm phase.
 
 use crate::script::{check, run};
 use expect_test::{Expect, expect};
 
-/// The lines about faults and about nodes that go down, up, still or on.
+/// Runs the script and returns the transcript lines about faults, crashes, restarts, pauses and
+/// resumes.
 fn storm(script: &str) -> String {
     let kept = ["+ ", "- ", "/ ", "crashes", "restarts", "paused", "goes on", "calm"];
     let transcript = run(script).transcript;
@@ -350,7 +351,7 @@ fn a_property_that_holds_when_the_calm_begins_is_seen_though_nothing_happens_in_
     assert_eq!(holds.transcript, "500 calm\n");
     let never = run(&format!("{script}\nn1 start: let 10"));
     assert!(never.transcript.contains("violated all-ten/never"), "{}", never.transcript);
-    // Before the calm it does not count.
+    // A liveness property that holds only before the calm phase is still violated.
     let gone = run(&format!("{script}\n* start: let 10; set t 200ms\nn1 timer t: let 9"));
     assert!(gone.transcript.contains("violated all-ten/never"), "{}", gone.transcript);
 }

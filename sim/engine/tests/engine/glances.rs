@@ -1,4 +1,4 @@
-//! What monitors are asked when little changes in a node.
+//! Tests that monitors are only re-evaluated when the node state that they observe changes.
 
 use crate::at_end::Counter;
 use crate::support::plan;
@@ -8,7 +8,8 @@ use squall_engine::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request
 use squall_engine::run::{Ending, run_plan};
 use squall_engine::sim::Progress;
 
-/// A node whose monitors look at every third second that it counts.
+/// A protocol whose monitors observe the node's counter divided by three, so the observed value
+/// changes every third second.
 struct Thirds;
 
 impl Protocol for Thirds {
@@ -34,7 +35,7 @@ impl Protocol for Thirds {
         let (mut next, mut rests) = (0, 0);
         Properties::<Self>::none()
             .looking_at(third)
-            .always("in-turn", "Each third is seen once.", move |world, moment| {
+            .always("in-turn", "Each quotient is observed exactly once.", move |world, moment| {
                 if let Moment::Down(_) = moment {
                     next = 0;
                 }
@@ -42,10 +43,10 @@ impl Protocol for Thirds {
                 next += 1;
                 match third(node) + 1 == next {
                     true => Ok(()),
-                    false => Err(Breach::new("out-of-turn", format!("{} came.", third(node)))),
+                    false => Err(Breach::new("out-of-turn", format!("Observed {} out of order.", third(node)))),
                 }
             })
-            .eventually("rests", "The node came to rest ten times.", move |_, moment| {
+            .eventually("rests", "The node became idle ten times.", move |_, moment| {
                 rests += u32::from(matches!(moment, Moment::Rest(_)));
                 rests == 10
             })
@@ -60,7 +61,8 @@ fn monitors_are_asked_again_when_what_they_look_at_has_changed() {
     let (plan, config) = plan::<Thirds>(text, 1);
     let outcome = run_plan::<Thirds>(&plan, config);
     assert_eq!(outcome.ending, Ending::Passed);
-    // Two rests, the crash, and thirteen rests since it came back.
+    // The node becomes idle twice before the crash and 13 times after the restart. The crash also
+    // counts as a check.
     assert_eq!(outcome.standings[0].progress, Progress::Held(16));
     assert!(matches!(outcome.standings[1].progress, Progress::Reached(_)));
 }

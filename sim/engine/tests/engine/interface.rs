@@ -1,4 +1,5 @@
-//! A run as a value: steps, what is pending, taking it in any order, and who decides.
+//! Tests of the `Sim` API: stepping, listing and reordering pending events, and custom deciders and
+//! hosts.
 
 use crate::script::{self, Config, Script, line, sim};
 use crate::support::{self, Holder, Message, One};
@@ -34,7 +35,7 @@ fn a_step_brings_at_least_one_event_until_the_end() {
             break;
         }
         assert!(events.iter().all(|event| event.id.0 > last));
-        last = events.last().expect("there is one").id.0;
+        last = events.last().expect("the step returned an event").id.0;
     }
     assert_eq!((last, sim.pending().len()), (8, 0));
     assert!(sim.step().is_empty());
@@ -69,13 +70,13 @@ fn what_is_pending_is_taken_in_any_order_and_time_does_not_go_back() {
     sim.watch();
     sim.run_until(Time::ZERO);
     let pending = sim.pending();
-    // The late effect first: the two messages were due before it.
+    // Execute the delayed effect first, although both messages were due earlier.
     let mut told = String::new();
     for index in [2, 1, 0] {
         sim.take(pending[index].sequence).iter().for_each(|event| told.push_str(&line(event)));
     }
     assert_eq!(told, "5 n1 sends c to n2\n5 n3 gets b from n1\n5 n2 gets a from n1\n");
-    assert!(sim.take(pending[0].sequence).is_empty(), "it is taken once");
+    assert!(sim.take(pending[0].sequence).is_empty(), "an event is executed only once");
     assert!(sim.take(999_999).is_empty());
     assert_eq!(sim.pending().len(), 2);
 }
@@ -104,7 +105,7 @@ proptest! {
     }
 }
 
-/// Loses the second message of every sender, and takes what a list says.
+/// A decider that drops each sender's second message and executes events in a given order.
 struct Scripted {
     order: Vec<u64>,
 }
@@ -129,7 +130,7 @@ impl Decider for Scripted {
 
 fn decided(script: &str, order: Vec<u64>) -> (Sim<Script, Scripted>, String) {
     let plan = script::plan(script, 1);
-    let config: Config = serde_json::from_value(plan.config.clone()).expect("a script's");
+    let config: Config = serde_json::from_value(plan.config.clone()).expect("a valid script config");
     let mut sim: Sim<Script, Scripted> =
         Sim::with(plan, config, Scripted { order }, Native::default());
     sim.watch();
@@ -158,7 +159,7 @@ fn a_decider_decides_fates_streams_and_whom_clients_ask() {
         not_before: None,
         operation: serde_json::json!({ "write": 2000 }),
     }]]);
-    let config: Config = serde_json::from_value(plan.config.clone()).expect("a script's");
+    let config: Config = serde_json::from_value(plan.config.clone()).expect("a valid script config");
     let decider = Scripted { order: Vec::new() };
     let mut sim: Sim<Script, Scripted> = Sim::with(plan, config, decider, Native::default());
     sim.run_until(millis(10));
@@ -170,7 +171,7 @@ fn a_decider_decides_fates_streams_and_whom_clients_ask() {
 fn a_decider_decides_the_order() {
     let (mut first, _) = sim(script::plan(TALK, 1));
     let boots: Vec<u64> = first.pending().iter().map(|one| one.sequence).collect();
-    // Boots in the reverse order.
+    // The decider pops from the end of the list, so the nodes boot in reverse order.
     let (_, told) = decided("* start: note hi", boots.clone());
     let started: Vec<&str> = told.lines().collect();
     assert_eq!(started, ["0 n3 starts hi", "0 n2 starts hi", "0 n1 starts hi"]);
@@ -180,7 +181,7 @@ fn a_decider_decides_the_order() {
 #[test]
 fn the_same_decisions_make_the_same_run() {
     let plan = crate::laws::busy(3);
-    let config: Config = serde_json::from_value(plan.config.clone()).expect("a script's");
+    let config: Config = serde_json::from_value(plan.config.clone()).expect("a valid script config");
     let decider = Seeded::of(&plan);
     let mut one: Sim<Script> = Sim::with(plan.clone(), config.clone(), decider, Native::default());
     let mut other: Sim<Script> = Sim::new(plan, config);
@@ -237,8 +238,7 @@ fn what_a_part_of_a_node_says_is_said_by_the_node_in_its_wrapping() {
     );
 }
 
-/// A host whose nodes are programs that sleep: each wakes later than the last time, and exits when
-/// it has woken three times.
+/// A host whose nodes sleep for increasingly long intervals and exit on their third wake-up.
 #[derive(Default)]
 struct Sleepers {
     woken: BTreeMap<NodeId, u64>,
@@ -259,7 +259,7 @@ impl Host<One> for Sleepers {
         out: &mut Staged<Message, u8>,
     ) -> Result<(), HostError> {
         let mut cx: Context<'_, Holder> = Context::new(seat, out);
-        let woken = self.woken.get_mut(&cx.id()).expect("it has booted");
+        let woken = self.woken.get_mut(&cx.id()).expect("the node has booted");
         *woken += u64::from(matches!(input, Input::Timer(_)));
         if *woken == 3 {
             return Err(HostError("the program has exited".to_string()));
@@ -284,11 +284,11 @@ fn a_host_drives_its_nodes_by_deadlines_says_what_they_show_and_may_fail() {
     let decider = Seeded::of(&plan);
     let mut sim: Sim<One, Seeded, Sleepers> = Sim::with(plan, config, decider, Sleepers::default());
     sim.run_until(millis(25));
-    let view = sim.view(NodeId::node(1)).expect("it is at rest");
+    let view = sim.view(NodeId::node(1)).expect("the node is idle");
     assert_eq!(view.fields().collect::<Vec<_>>(), [("woken", "1")]);
-    assert!(sim.node(NodeId::node(1)).is_none(), "there is no memory to be seen");
+    assert!(sim.node(NodeId::node(1)).is_none(), "a custom host exposes no node state");
     let Ending::Violated(violation) = run(&mut sim, &mut Unwatched).ending else {
-        panic!("the host failed");
+        panic!("expected a violation, because the host fails");
     };
     assert_eq!(violation.signature(), "host/failed");
     assert_eq!(violation.sentence, "n1: the program has exited");

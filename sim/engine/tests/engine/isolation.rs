@@ -1,4 +1,4 @@
-//! Transactions of clients, judged by their isolation at the end of a run.
+//! Tests of the isolation check that runs on the clients' transactions at the end of a run.
 
 use squall_check::txn::Level;
 use squall_check::{Cell, Key, List, Model, Serve, Single, Transact, TransactOp, TransactStep};
@@ -11,8 +11,8 @@ use squall_engine::scenario::tables::{Consistency, Isolation};
 use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
-/// A node that does transactions one after another or, if it is `HASTY`, reads at once and writes
-/// a little later, whatever came between.
+/// A store that executes transactions serially. If `DELAY_WRITES` is true, the store reads
+/// immediately but writes 5 ms later, without checking for conflicts.
 struct Store<C, const HASTY: bool>(std::marker::PhantomData<C>);
 
 #[derive(Clone, Debug, Hash)]
@@ -21,7 +21,7 @@ enum Message<C: Cell> {
     Tell(Reply<Transact<C>>),
 }
 
-/// Whose transaction it is, what it asks, and what it is to be told.
+/// The client, the request and the precomputed response of a transaction whose writes are delayed.
 type Waiting<C> = (NodeId, Request<Transact<C>>, <Transact<C> as Model>::Answer);
 
 struct Keeper<C: Cell, const HASTY: bool> {
@@ -49,7 +49,7 @@ impl<C: Cell, const HASTY: bool> Node for Keeper<C, HASTY> {
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, number: u64) {
         let waiting = self.waiting.remove(&number);
-        let (from, request, answer) = waiting.expect("a timer has its request");
+        let (from, request, answer) = waiting.expect("every timer has a pending request");
         Transact::<C>::serve(&mut self.state, request.operation());
         cx.send(from, Message::Tell(request.reply(answer)));
     }
@@ -88,7 +88,8 @@ fn outcome<P: Protocol>(more: &str, seed: u64) -> Outcome {
     run_plan::<P>(&plan, config)
 }
 
-/// Four clients that each read a key and write 0 or 1 to it, five times over.
+/// Runs four clients that each execute five transactions. Each transaction reads a key and writes 0
+/// or 1 to it.
 fn outcome_with_two_values<P: Protocol<Config = ()>>(more: &str) -> Outcome {
     let text =
         format!("[cluster]\nnodes = 1\nclients = 4\n[network]\nlatency = '1ms..9ms'\n{more}");
@@ -96,7 +97,7 @@ fn outcome_with_two_values<P: Protocol<Config = ()>>(more: &str) -> Outcome {
     let update = |number: u64| {
         let (key, value) = (Key(0), number % 2);
         let steps = vec![TransactStep::Read { key }, TransactStep::Write { key, value }];
-        let operation = serde_json::to_value(TransactOp(steps)).expect("plain data");
+        let operation = serde_json::to_value(TransactOp(steps)).expect("the operation is serializable");
         PlannedOperation { at: None, not_before: None, operation }
     };
     plan.operations = Some(vec![(0..5).map(update).collect(); 4]);
@@ -125,8 +126,9 @@ fn transactions_one_after_another_keep_every_level() {
     }
 }
 
-/// The signature is the anomaly; the sentence has the level, each operation with its events, and
-/// the reasons; event and witnesses are those of the operations.
+/// The violation's signature names the anomaly. Its message gives the isolation level, the
+/// operations with their event numbers, and the reasons. Its event and witnesses refer to those
+/// operations.
 #[test]
 fn an_anomaly_is_told_with_its_operations_and_events() {
     let ran = outcome::<Store<List, true>>("", 1);
@@ -159,7 +161,7 @@ fn what_a_weaker_level_allows_is_no_violation() {
     assert_eq!(broken("serializable"), 5);
 }
 
-/// Registers that are written without being read have no order but what a search finds.
+/// With blind writes, the version order of a register can only be found by a search.
 #[test]
 fn what_the_budget_does_not_suffice_for_is_undecided() {
     let checks = "mix = { write = 1, read = 1 }\n[limits]\ncheck = 1";

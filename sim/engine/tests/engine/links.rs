@@ -1,5 +1,4 @@
-//! Links that differ, for good or for a while: zones, overrides, bandwidth, corruption, and the
-//! faults of links.
+//! Tests of per-link network behaviour: zones, overrides, bandwidth, corruption and link faults.
 
 use crate::script::{check, run};
 use expect_test::expect;
@@ -13,7 +12,7 @@ use squall_engine::scenario::tables::{
 use squall_engine::stream::{StreamKind, keyed_words};
 use squall_engine::units::{Ratio, Span};
 
-/// Six nodes and three clients in three zones, dealt in turn.
+/// Builds a network of six nodes and three clients, assigned round-robin to three zones.
 fn network(table: &tables::Network) -> Network {
     let zones = Zones::Dealt(["a", "b", "c"].map(String::from).to_vec());
     let cluster = Cluster { zones, ..Cluster::new(Nodes::Count(6), 3) };
@@ -25,10 +24,10 @@ fn course(network: &mut Network, from: NodeId, to: NodeId, count: u64) -> Course
     network.course(Passage { from, to }, Time::ZERO, words, || 100)
 }
 
-/// The mean latency between two participants in microseconds.
+/// Returns the mean latency from `from` to `to`, in microseconds.
 fn mean(network: &mut Network, from: NodeId, to: NodeId) -> u64 {
     let after = (0..2_000).map(|count| course(network, from, to, count).arrival);
-    after.map(|after| after.expect("nothing is lost")).sum::<u64>() / 2_000_000
+    after.map(|after| after.expect("no message is lost")).sum::<u64>() / 2_000_000
 }
 
 #[test]
@@ -46,7 +45,7 @@ fn latencies_between_zones_are_half_the_cited_round_trips() {
         (NodeId::client(2), n3, 223),
     ] {
         let found = mean(&mut continents, from, to);
-        assert!(found.abs_diff(want) <= want / 50, "{from} to {to}: {found}, not {want}");
+        assert!(found.abs_diff(want) <= want / 50, "{from} to {to}: expected {want}, found {found}");
     }
     let mut zones = network(&preset(ZoneLatencies::ThreeZones));
     assert!(mean(&mut zones, n1, n2).abs_diff(664) < 10);
@@ -86,11 +85,11 @@ fn links_that_differ_say_only_in_what_and_the_later_counts() {
     let mut told = |from: u32, to: u32| {
         course(&mut network, NodeId::node(from - 1), NodeId::node(to - 1), 1).arrival
     };
-    assert_eq!(told(1, 2), Ok(40_000_000), "the last entry took the loss away");
+    assert_eq!(told(1, 2), Ok(40_000_000), "the last entry overrides the loss");
     assert_eq!(told(2, 1), Ok(40_000_000));
     assert_eq!(told(4, 5), Ok(40_000_000));
     assert_eq!(told(1, 3), Err(Loss::Dropped));
-    assert_eq!(told(3, 1), Ok(1_000_000), "as all others");
+    assert_eq!(told(3, 1), Ok(1_000_000), "the default latency applies");
     assert_eq!(told(2, 5), Ok(1_000_000), "within a zone");
 }
 
@@ -110,12 +109,12 @@ fn a_link_takes_messages_one_after_another_and_drops_what_its_queue_cannot_hold(
         network.course(passage, at, [1 << 31; 4], || size).arrival
     };
     let millis = |count: u64| Ok(count * 1_000_000);
-    assert_eq!(send(1, 0, 100), millis(101), "a tenth of a second on the link, then its latency");
+    assert_eq!(send(1, 0, 100), millis(101), "100 ms of transmission plus 1 ms of latency");
     assert_eq!(send(1, 0, 100), millis(201));
-    assert_eq!(send(1, 0, 100), Err(Loss::Congested), "200 bytes wait already");
-    assert_eq!(send(1, 0, 50), millis(251), "what fits is taken");
-    assert_eq!(send(2, 0, 900), millis(901), "an idle link takes any message, and is its own");
-    assert_eq!(send(1, 300, 100), millis(101), "by then it is idle");
+    assert_eq!(send(1, 0, 100), Err(Loss::Congested), "200 bytes are already queued");
+    assert_eq!(send(1, 0, 50), millis(251), "a message that fits is accepted");
+    assert_eq!(send(2, 0, 900), millis(901), "a separate, idle link accepts any message size");
+    assert_eq!(send(1, 300, 100), millis(101), "the link is idle again");
 }
 
 #[test]
@@ -155,7 +154,8 @@ fn the_share_of_corrupted_messages_is_right_and_leaves_other_draws_alone() {
         assert_eq!((was.arrival, was.copy), (is.arrival, is.copy));
         corrupted += u32::from(is.corrupted);
     }
-    // A fifth of 45,000 that are not lost, or of all: both within five deviations of 10,000.
+    // The expected count is a fifth of the 50,000 messages. The tolerance is five standard
+    // deviations.
     assert!(corrupted.abs_diff(10_000) < 450, "{corrupted}");
 }
 

@@ -1,6 +1,6 @@
-//! The tests of the kernel that need nothing of its inside: one binary for the crate.
+//! Integration tests of `squall-engine`, built as a single binary.
 
-#![allow(unreachable_pub, reason = "a test binary has no outside")]
+#![allow(unreachable_pub, reason = "a test binary exports nothing")]
 
 mod script;
 mod service;

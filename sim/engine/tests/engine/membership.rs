@@ -1,4 +1,4 @@
-//! Spares that join, and an operator that changes who is in the cluster.
+//! Tests of spare nodes that join the cluster, and of membership changes requested by the operator.
 
 use crate::script::{check, plan, run};
 use expect_test::expect;
@@ -223,7 +223,7 @@ fn drawn_changes_keep_asking_and_differ_by_seed() {
     for seed in 0..10 {
         let plan = plan(script, seed);
         for fault in &plan.faults {
-            let change = fault.membership.as_ref().expect("nothing else is on");
+            let change = fault.membership.as_ref().expect("only membership chaos is enabled");
             counts[usize::from(change.add.is_some())] += 1;
         }
         let ran = crate::script::run_plan(plan);

@@ -1,4 +1,4 @@
-//! Crash, restart, pause.
+//! Tests of node crashes, restarts and pauses.
 
 use super::{check, expect};
 
@@ -70,7 +70,8 @@ fn a_crash_drops_what_the_storm_chooses_of_the_unsynced_writes() {
 
 #[test]
 fn a_crash_is_placed_at_a_step() {
-    // The third disk effect or send: a broadcast is one, timers and marks are none.
+    // Only sends and disk effects count as steps, and a broadcast counts as a single step. Timers
+    // and marks do not count.
     check(
         r#"n1 start: all a; set t 9ms; mark m1; append f x; send n2 c; send n2 d
            n1 restart: note read f
@@ -133,7 +134,7 @@ fn two_effects_at_one_instant_have_a_point_between_them() {
 
 #[test]
 fn steps_are_counted_on_over_restarts_and_a_dropped_effect_is_none() {
-    // Two effects happen before the crash; the third and fourth are those after the restart.
+    // Steps 1 and 2 happen before the crash, and steps 3 and 4 after the restart.
     check(
         r#"n1 start: send n2 a; send n2 b; send n2 never
            n1 restart: send n2 c; send n2 d; send n2 never

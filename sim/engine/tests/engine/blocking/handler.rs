@@ -1,4 +1,4 @@
-//! A handler is a blocking thread.
+//! Tests that a handler behaves like a blocking thread in simulated time.
 
 use super::{check, expect, only, run};
 
@@ -31,7 +31,7 @@ fn what_is_sent_after_a_sync_of_2_ms_leaves_2_ms_later() {
 
 #[test]
 fn effects_at_offset_0_are_performed_when_the_handler_returns() {
-    // All of them belong to the event of the handler: none has an event of its own.
+    // Immediate effects are part of the handler's event and do not get separate events.
     check(
         "n1 start: mark m1; send n2 a; append f x; set t 1ms; send n3 b",
         expect![[r#"
@@ -62,7 +62,8 @@ fn later_effects_are_performed_one_by_one_each_by_an_event_of_its_own() {
 
 #[test]
 fn a_late_send_is_performed_under_the_links_of_its_instant() {
-    // The cut begins between the handler and the late send, and ends before the last one.
+    // The partition starts after the handler has run but before the second send, and ends before
+    // the third send.
     check(
         r#"n1 start: send n2 a; work 5ms; send n2 b; work 5ms; send n2 c
            fault { name = "cut", at = "2ms", for = "6ms", partition = { isolate = "n2" } }"#,
@@ -80,7 +81,7 @@ fn a_late_send_is_performed_under_the_links_of_its_instant() {
 
 #[test]
 fn a_late_send_is_performed_under_the_faults_of_its_instant() {
-    // n2 is down when the message arrives, not when the handler ran.
+    // n2 is up when the handler runs, but down when the message arrives.
     check(
         r#"n1 start: work 5ms; send n2 b
            fault { name = "die", at = "2ms", nodes = "n2", crash = { down = "10ms" } }"#,
@@ -203,7 +204,7 @@ fn a_timer_counts_from_the_offset_at_which_it_was_set() {
 
 #[test]
 fn while_a_node_is_busy_messages_timers_and_completions_wait_in_order_of_arrival() {
-    // At 1 ms the sync is complete, at 2 ms a message arrives, at 3 ms a timer expires.
+    // The sync completes at 1 ms, a message arrives at 2 ms, and the timer expires at 3 ms.
     check(
         "n1 start: append f x; begin; set t 3ms; work 5ms
          n2 start: work 1ms; send n1 a
@@ -289,7 +290,8 @@ fn a_message_leaves_room_in_the_inbox_when_its_handler_starts() {
 
 #[test]
 fn what_arrives_at_the_instant_at_which_a_node_comes_to_rest_waits_its_turn() {
-    // b arrives at 5 ms while a waits: it comes after it, though the node is at rest by then.
+    // Message `b` arrives at 5 ms, just as n1 becomes idle, but must still be handled after the
+    // queued message `a`.
     check(
         "n1 start: work 5ms
          n2 start: send n1 a; work 4ms; send n1 b",
@@ -327,7 +329,7 @@ fn a_note_is_an_effect_whether_or_not_somebody_reads_it() {
 
 #[test]
 fn a_slow_processor_is_slow_no_longer_than_its_fault_lasts() {
-    // 5 ms are left of the fault, in which half a millisecond of work is done.
+    // The fault lasts 5 ms into the handler, during which 0.5 ms of work gets done.
     check(
         r#"n1 start: set t 10ms
            n1 timer t: work 10ms; send n2 a; work 1ms; send n2 b

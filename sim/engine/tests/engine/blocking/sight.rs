@@ -1,4 +1,4 @@
-//! What monitors see.
+//! Tests of which node state is visible to monitors, and when.
 
 use super::run;
 use expect_test::{Expect, expect};
@@ -11,7 +11,7 @@ fn check_seen(script: &str, want: Expect) {
 
 #[test]
 fn monitors_see_memory_only_at_rest() {
-    // x is 1 from the first instant of the handler on; nobody sees it before 2 ms.
+    // The handler sets `x` to 1 immediately, but monitors cannot observe the value until 2 ms.
     check_seen(
         "set cluster.nodes=2
          n1 start: let 1; work 2ms
@@ -25,7 +25,7 @@ fn monitors_see_memory_only_at_rest() {
 
 #[test]
 fn a_node_is_busy_from_the_start_of_a_handler_until_its_last_effect_is_performed() {
-    // The mark is made at the start, when no later effect is waiting yet.
+    // The node already counts as busy at the first mark, although no delayed effect is queued yet.
     check_seen(
         "set cluster.nodes=1
          n1 start: let 1; mark m1; send n1 a; mark m2
@@ -59,7 +59,8 @@ fn if_it_crashes_while_busy_the_new_state_never_existed() {
 
 #[test]
 fn the_disk_is_visible_as_it_is_at_that_instant() {
-    // What the handler has staged for later cannot be seen, what it has synced is durable.
+    // Writes that the handler has staged for later are not visible yet, and synced writes are
+    // durable.
     check_seen(
         "set cluster.nodes=2
          n1 start: append f a; mark m1; sync; mark m2; append f b; work 1ms; append f c

@@ -1,9 +1,9 @@
-//! Closed and open loops, their rates and phases.
+//! Tests of closed-loop and open-loop workloads, arrival rates and workload phases.
 
 use crate::script::{plan, run, run_plan};
 use squall_check::Operation;
 
-/// The instants of invocations in milliseconds, and who invoked.
+/// Runs the script and returns the time (in milliseconds) and the client of each invocation.
 fn invocations(script: &str, seed: u64) -> Vec<(f64, String)> {
     let transcript = run_plan(plan(script, seed)).transcript;
     let lines = transcript.lines().filter(|line| line.contains("invokes"));
@@ -52,7 +52,8 @@ fn an_open_loop_does_not_wait_for_answers_and_keeps_its_rate_without_them() {
     let script = "set cluster.clients=2\nset workload.arrivals={ even = \"100/s\" }
                   set workload.timeout=33ms";
     assert_eq!(invocations(script, 1).len(), 100);
-    // Lanes of a burst do not ask again on their own when they are idle.
+    // Client lanes that were opened for the burst must not issue further requests once they are
+    // idle.
     let burst = "set cluster.clients=1\nset workload.arrivals={ even = \"10/s\" }
                  set workload.timeout=150ms
                  set workload.phases=[{ name = \"burst\", at = \"0s\", for = \"100ms\",
@@ -73,7 +74,7 @@ fn poisson_arrivals_have_their_rate_and_exponential_gaps() {
     let script = "set cluster.clients=5\nset scenario.duration=10s
                   set workload.arrivals={ poisson = \"1000/s\" }\n* ask: reply";
     let all = invocations(script, 3);
-    // Five standard deviations of a count around 10,000.
+    // The tolerance is five standard deviations for an expected count of 10,000.
     assert!(all.len().abs_diff(10_000) < 500, "{}", all.len());
     let gaps: Vec<f64> = all.windows(2).map(|pair| pair[1].0 - pair[0].0).collect();
     for (than, share) in [(0.5, 0.606_53), (1.0, 0.367_88), (3.0, 0.049_79)] {
@@ -105,7 +106,8 @@ fn a_closed_loop_has_open_phases_and_an_open_one_closed_ones() {
     let closed =
         format!("set cluster.clients=1\n* ask: work 8ms; reply\n{}", phase("{ even = \"50/s\" }"));
     let all = invocations(&closed, 1);
-    // One in ten milliseconds while it is closed, one in twenty while it is open.
+    // The client invokes an operation every 10 ms in the closed loop, and every 20 ms in the
+    // open-loop phase.
     assert_eq!(between(&all, 0.0, 400.0), 40);
     assert_eq!(between(&all, 400.0, 600.0), 10);
     assert_eq!(between(&all, 600.0, 1e3), 40);

@@ -1,4 +1,4 @@
-//! The clocks of clients: what they show, and the timestamps that are made of them.
+//! Tests of client clocks and the timestamps derived from them.
 
 use crate::support::plan;
 use squall_check::{Register, RegisterAnswer};
@@ -11,7 +11,7 @@ use squall_engine::protocol::{Boot, Cluster, Protocol, Reply, Request};
 use squall_engine::run::{Ending, run_plan};
 use squall_engine::units::Span;
 
-/// A node that writes down what clients tell it of the time.
+/// A node that records the clock readings and timestamps that clients send.
 #[derive(Default)]
 struct Listener(Vec<String>);
 
@@ -60,7 +60,7 @@ impl Protocol for Clocks {
     }
 
     fn properties((): &()) -> Properties<Self> {
-        Properties::<Self>::none().always_at_end("silent", "Nobody says anything.", |world, _| {
+        Properties::<Self>::none().always_at_end("silent", "Always fails, reporting the recorded times.", |world, _| {
             let heard = world.node(NodeId::node(0)).map_or(String::new(), |node| node.0.join(", "));
             Err(Breach::new("heard", heard))
         })
@@ -93,9 +93,10 @@ fn a_client_has_clocks_of_its_own_that_faults_set_wrong() {
     };
     plan.operations = Some(vec![[100, 200, 300, 400].map(at).to_vec(), vec![at(450)]]);
     let Ending::Violated(violation) = run_plan::<Clocks>(&plan, config).ending else {
-        panic!("the property never holds");
+        panic!("expected a violation, because the property always fails");
     };
-    // By operation: the clock, and two timestamps. They never go back, and no two are equal.
+    // Each entry has one operation's clock reading and two timestamps. A client's timestamps
+    // increase strictly, even when its clock goes back.
     assert_eq!(
         violation.sentence,
         "100ms 100ms 100001us, 50ms 100002us 100003us, 300ms 300ms 300001us, \

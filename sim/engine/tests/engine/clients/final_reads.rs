@@ -1,4 +1,4 @@
-//! `checks.final_reads` for protocols in Rust.
+//! Tests of `checks.final_reads` for protocols written in Rust.
 
 use crate::support::plan;
 use squall_check::{Generate, Kv, Lock, Queue, Serve};
@@ -15,7 +15,8 @@ use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 
-/// A service in the memory of the first node. With `config.mute`, a restart silences it.
+/// A service whose state is held only in the first node's memory. With `config.mute`, the node
+/// stops responding after a restart.
 struct Volatile<M>(PhantomData<M>);
 
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -77,7 +78,7 @@ impl<M: Serve + Service + Clone + Debug> Protocol for Volatile<M> {
 
 const CRASH: &str = "faults = [{ at = '1500ms', nodes = 'n1', crash = { down = '100ms' } }]";
 
-/// Six operations of one kind in a run of 2 s.
+/// Returns a 2 s scenario whose workload is six operations of the given kind.
 fn scenario(kind: &str, final_reads: &str, rest: &str) -> String {
     format!(
         "{rest}
@@ -163,9 +164,9 @@ fn unsupported_checks_are_refused() {
         ("wait_for_ready = true", "`wait_for_ready` is for the protocols"),
     ] {
         let text = format!("[cluster]\nnodes = 1\nclients = 1\n[checks]\n{check}");
-        let document = Document::parse_in_test("s.toml", &text, "volatile").expect("it is TOML");
+        let document = Document::parse_in_test("s.toml", &text, "volatile").expect("valid TOML");
         let error = Planner::new(const { &Of::<Volatile<Lock>>::new() }, document).err();
-        let error = error.expect("it is refused").to_string();
+        let error = error.expect("the scenario is rejected").to_string();
         assert!(error.contains(expected), "{error}");
     }
 }

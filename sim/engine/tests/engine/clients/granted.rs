@@ -1,4 +1,4 @@
-//! Clients that go on from what they were answered.
+//! Tests of clients whose next operation depends on an earlier response.
 
 use crate::support::plan;
 use squall_check::{Epoch, Lease, LeaseAnswer, LeaseOp, Model, Serve};
@@ -8,7 +8,6 @@ use squall_engine::protocol::{Boot, Cluster, Protocol, Reply, Request};
 use squall_engine::run::{Unwatched, run};
 use squall_engine::sim::Sim;
 
-/// A node that grants leases.
 struct Grantor(Epoch);
 
 struct Leases;

@@ -1,4 +1,5 @@
-//! Clients: when they ask, whom, how long they wait, and what the history says of it.
+//! Tests of simulated clients: request timing, redirects, timeouts, retries and the recorded
+//! history.
 
 mod arrivals;
 mod clocks;
@@ -11,7 +12,8 @@ use squall_check::{Completion, History, RegisterAnswer, RegisterOp};
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::units::Span;
 
-/// A plan whose clients write these values, at an instant in milliseconds or one after another.
+/// Builds a plan with one list of `(time in ms, value)` writes per client. A write without a time
+/// starts when the previous write has completed.
 fn listed(script: &str, lists: &[&[(Option<u64>, u64)]]) -> Plan {
     let script = format!("set cluster.clients={}\n{script}", lists.len());
     let mut plan = plan(&script, 1);
@@ -40,12 +42,13 @@ fn told(operation: &squall_check::Operation<RegisterOp, RegisterAnswer>) -> Stri
     format!("{} {} #{} {ended}", operation.process, operation.operation, operation.invoked)
 }
 
-/// Positions of invocations and completions, which no two of may share.
+/// Returns the positions of all invocations, and the sorted positions of all invocations and
+/// completions.
 fn positions<O, A>(history: &History<O, A>) -> (Vec<u64>, Vec<u64>) {
     let invoked: Vec<u64> = history.operations.iter().map(|one| one.invoked).collect();
     let ended = history.operations.iter().filter_map(|one| match one.completion {
         Completion::Ok { at, .. } | Completion::Failed { at } => {
-            assert!(at > one.invoked, "an operation ends after it begins");
+            assert!(at > one.invoked, "an operation must complete after its invocation");
             Some(at)
         }
         Completion::Unknown => None,
@@ -124,7 +127,8 @@ fn an_operation_whose_answer_never_comes_is_unknown_and_the_next_one_begins() {
 
 #[test]
 fn a_referral_is_followed_at_once_and_remembered() {
-    // A value of a thousand goes to whom the client trusts last.
+    // The scripted protocol sends a write of the value 1000 to `Cluster::last`, which shows whether
+    // the client remembered the redirect.
     check_listed(
         "n1 ask: refer n2
          n2 ask: reply",

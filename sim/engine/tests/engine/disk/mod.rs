@@ -1,4 +1,5 @@
-//! The disk: what a crash may leave of it, and the order of syncs.
+//! Tests of the simulated disk: which writes survive a crash, and the order in which syncs
+//! complete.
 
 mod replay;
 mod survival;
@@ -7,7 +8,8 @@ mod trouble;
 use crate::script::{check, run};
 use expect_test::expect;
 
-/// What the files of n1 hold after a crash at 5 ms that leaves these unsynced writes.
+/// Runs `effects` on n1, crashes the node at 5 ms with the given `unsynced` policy, and returns the
+/// contents of `files` and the directory listing after the restart.
 fn left(unsynced: &str, effects: &str, files: &[&str]) -> String {
     let notes: Vec<String> = files.iter().map(|file| format!("note read {file}")).collect();
     let script = format!(
@@ -19,7 +21,7 @@ fn left(unsynced: &str, effects: &str, files: &[&str]) -> String {
     );
     let transcript = run(&script).transcript;
     let line = transcript.lines().find_map(|line| line.strip_prefix("6 n1 restarts "));
-    line.expect("it restarts").to_string()
+    line.expect("the node restarts").to_string()
 }
 
 #[test]
@@ -88,7 +90,7 @@ fn a_torn_write_ends_at_a_sector() {
                             + crash = { down = "1ms", unsynced = "tear" } }"#;
             let ran = crate::script::run_plan(crate::script::plan(script, seed));
             let line = ran.transcript.lines().find_map(|line| line.strip_prefix("6 n1 restarts "));
-            line.expect("it restarts").len()
+            line.expect("the node restarts").len()
         })
         .collect();
     assert!(lengths.iter().all(|length| length % 512 == 0 && *length < 2100), "{lengths:?}");

@@ -1,4 +1,5 @@
-//! `Log::replay` gives what `Log::read` gives, and applies old records only once.
+//! Tests that `Log::replay` returns the same records as `Log::read` and applies each record only
+//! once across restarts.
 
 use squall_engine::disk::Replay;
 use squall_engine::harness::Harness;
@@ -30,7 +31,7 @@ enum Command {
     Append(u64),
     Truncate(u64),
     Sync,
-    /// Replays from a state that holds this value.
+    /// Replays the log onto an initial state that contains the given value.
     ReplayOnto(u64),
     /// Overwrites a byte of the first record.
     Corrupt,
@@ -86,11 +87,11 @@ fn journal() -> Harness<Journal> {
     Harness::new((), Nodes::Count(2), NodeId::node(0), 1)
 }
 
-/// What the node recovers if it crashes after these commands.
+/// Delivers the commands, crashes the node and returns the records that it recovers.
 fn recovered_after(node: &mut Harness<Journal>, commands: &[Command]) -> Option<Vec<u64>> {
     commands.iter().for_each(|command| node.deliver(NodeId::node(1), command.clone()));
     node.crash(Unsynced::Drop);
-    node.node().expect("it has restarted").recovered.clone()
+    node.node().expect("the node has restarted").recovered.clone()
 }
 
 #[test]
@@ -117,5 +118,5 @@ fn replay_starts_from_the_state_that_it_is_given() {
     let node = &mut journal();
     assert_eq!(recovered_after(node, &[Command::Append(1), Command::Sync]), Some(vec![1]));
     node.deliver(NodeId::node(1), Command::ReplayOnto(9));
-    assert_eq!(node.node().expect("it is up").recovered, Some(vec![9, 1]));
+    assert_eq!(node.node().expect("the node is up").recovered, Some(vec![9, 1]));
 }

@@ -1,5 +1,6 @@
-//! Logs, slots and files survive every choice of the storm: after a crash at any step they hold
-//! what they held at some instant between the last complete sync and the crash.
+//! Property test of crash recovery. After a crash at any step and with any policy for unsynced
+//! writes, logs, slots and files must contain a state that they had between the last completed sync
+//! and the crash.
 
 use crate::laws::cases;
 use crate::script::{plan, run_plan};
@@ -29,7 +30,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What the log, the slot and the file hold.
+/// The contents of the log, the slot and the file.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct State {
     log: Vec<u64>,
@@ -37,7 +38,8 @@ struct State {
     file: String,
 }
 
-/// What the op with this number does, and the script for it.
+/// Applies `op` to `state` and returns the equivalent script command. `number` determines the value
+/// that is written.
 fn apply(state: &mut State, op: Op, number: u64) -> String {
     match op {
         Op::Append => {
@@ -63,7 +65,7 @@ fn apply(state: &mut State, op: Op, number: u64) -> String {
     }
 }
 
-/// How far a life got: the ops that had begun, and those that had been synced.
+/// The number of operations that a node started and synced between its boot and its crash.
 #[derive(Debug, Default)]
 struct Life {
     begun: usize,
@@ -71,7 +73,8 @@ struct Life {
     file_synced: usize,
 }
 
-/// What the transcript of one life says. Ops come in groups, one handler each.
+/// Extracts the sync progress from the transcript lines between a boot and a crash. Each group of
+/// operations runs in one handler.
 fn life(lines: &[&str], groups: &[Vec<Op>]) -> Life {
     let mut life = Life::default();
     let mut begins = Vec::new();
@@ -90,7 +93,7 @@ fn life(lines: &[&str], groups: &[Vec<Op>]) -> Life {
             done += group.len();
             blocking.push(syncs);
         } else if line.contains("n1 synced") {
-            let (at, op) = blocking.last_mut().expect("a handler runs").remove(0);
+            let (at, op) = blocking.last_mut().expect("a handler is running").remove(0);
             match op {
                 Op::Sync => life.synced = life.synced.max(at),
                 _ => life.file_synced = life.file_synced.max(at),
@@ -105,7 +108,7 @@ fn life(lines: &[&str], groups: &[Vec<Op>]) -> Life {
     life
 }
 
-/// Some state from `synced` on agrees with what was found.
+/// Checks that `recovered` equals the selected component of at least one state in `range`.
 fn held<T: PartialEq + Debug>(
     states: &[State],
     range: std::ops::RangeInclusive<usize>,
@@ -113,7 +116,7 @@ fn held<T: PartialEq + Debug>(
     part: impl Fn(&State) -> T,
 ) -> Result<(), TestCaseError> {
     let legal: Vec<T> = states[range].iter().map(part).collect();
-    prop_assert!(legal.contains(found), "found {:?}, of {:?}", found, legal);
+    prop_assert!(legal.contains(found), "recovered {:?}, expected one of {:?}", found, legal);
     Ok(())
 }
 
@@ -133,7 +136,8 @@ fn found(line: &str) -> State {
     }
 }
 
-/// The states before and after each op, from one on.
+/// Returns the initial state followed by the state after each operation. Operations are numbered
+/// from `first`.
 fn states(groups: &[Vec<Op>], first: u64, mut state: State) -> Vec<State> {
     let mut states = vec![state.clone()];
     for (op, number) in groups.iter().flatten().zip(first..) {
@@ -143,7 +147,7 @@ fn states(groups: &[Vec<Op>], first: u64, mut state: State) -> Vec<State> {
     states
 }
 
-/// Handlers that do one group of ops each, one after another.
+/// Builds a script of chained timer handlers, each of which runs one group of operations.
 fn chain(groups: &[Vec<Op>], first: u64) -> String {
     let (mut script, mut numbers) = (String::new(), first..);
     for (group, own) in groups.iter().zip(first..) {
@@ -166,7 +170,8 @@ fn groups() -> impl Strategy<Value = Vec<Vec<Op>>> {
     proptest::collection::vec(proptest::collection::vec(op(), 1..5), 4..14)
 }
 
-/// Compares what was recovered at a restart with what one life may have left.
+/// Checks that the state recovered at a restart existed between the last completed sync and the
+/// crash, and returns that state.
 fn check_life(
     lines: &[&str],
     restart: &str,
@@ -207,11 +212,11 @@ proptest! {
             Some(from + found)
         };
         let Some(crash) = at("n1 crashes", 0) else { return Ok(()) };
-        let restart = at("restarts", crash).expect("it restarts");
+        let restart = at("restarts", crash).expect("the node restarts");
         let states_before = states(&first, 1, State::default());
         let found = check_life(&lines[..crash], lines[restart], &first, &states_before)?;
         let Some(crash) = at("n1 crashes", restart) else { return Ok(()) };
-        let again = at("restarts", crash).expect("it restarts again");
+        let again = at("restarts", crash).expect("the node restarts again");
         let states_after = states(&second, 1001, found);
         check_life(&lines[restart..crash], lines[again], &second, &states_after)?;
     }

@@ -1,4 +1,5 @@
-//! Faults of disks: what a node is told, what it finds, and what a crash leaves.
+//! Tests of disk faults: the errors that a node receives, the data that it reads, and the data that
+//! survives a crash.
 
 use crate::script::{check, plan, run, run_plan};
 use expect_test::expect;
@@ -298,7 +299,7 @@ fn drawn_troubles_halt_nodes_and_end() {
     for seed in 0..5 {
         let ran = run_plan(plan(script, seed));
         assert!(ran.transcript.contains("halts"), "{}", ran.transcript);
-        let calm = ran.transcript.split_once(" calm\n").expect("there is one").1;
+        let calm = ran.transcript.split_once(" calm\n").expect("the run has a calm phase").1;
         assert!(!calm.contains("halts"), "{calm}");
         assert!(!calm.contains("slot None"), "{calm}");
     }
@@ -319,7 +320,8 @@ fn a_slot_keeps_its_durable_value_over_a_sync_that_fails() {
     assert!(transcript.contains("restarts slot Some(1)"), "{transcript}");
 }
 
-/// A sync fails, and before its node is told it writes on, syncs, or is crashed.
+/// Fails an asynchronous sync, runs `commands` before the node is notified of the failure, and
+/// returns the log after the restart.
 fn log_after(until_told: &str) -> String {
     let script = format!(
         "n1 start: log 1; sync; set t 10ms; set u 11ms
@@ -349,7 +351,8 @@ fn what_follows_a_sync_that_fails_is_lost_with_it_until_its_node_is_told() {
     assert_eq!(log_after(&format!("log 3; work 9ms\n{crash}")), first);
 }
 
-/// What a node on a verified disk reads after a crash, when a fault held the disk before.
+/// Injects `disk_fault` into a verified disk, crashes the node at `crash_at` and returns the
+/// transcript.
 fn verified(trouble: &str, crash: &str) -> String {
     let script = format!(
         "set disk.verified=true

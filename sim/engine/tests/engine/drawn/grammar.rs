@@ -1,14 +1,15 @@
-//! Draws the text of a scenario from `grammar.txt`.
+//! Generates random scenario files from the rules in `grammar.txt`.
 
 use squall_check::Words;
 use squall_engine::scenario::fault::{Fault, Shape};
 use squall_engine::scenario::tables::Chaos;
 use std::collections::BTreeMap;
 
-/// One expansion in this many takes an extreme alternative, if its rule has any.
+/// If a rule has extreme alternatives, they are used with a probability of 1 in `EXTREME_ODDS`.
 const EXTREME: u32 = 16;
 
-/// What the nodes do: they change roles, write, sync, send, and answer clients and the operator.
+/// Handlers that make the nodes change roles, write, sync, send messages, and respond to clients
+/// and the operator.
 const HANDLERS: &str = r#"
 [config.on]
 "* start" = "role follower 1; set t 20ms"
@@ -20,19 +21,20 @@ const HANDLERS: &str = r#"
 "* change" = "done"
 "#;
 
-/// The keys of `[chaos]` that are kinds of fault.
+/// Returns the keys of `[chaos]` that name a fault kind.
 pub fn chaos_kinds() -> Vec<String> {
     let schema = schemars::schema_for!(Chaos);
-    let keys = schema.get("properties").and_then(|keys| keys.as_object()).expect("a table");
+    let keys = schema.get("properties").and_then(|keys| keys.as_object()).expect("the schema has properties");
     keys.keys().filter(|key| *key != "swarm").cloned().collect()
 }
 
-/// A shape as a TOML string.
+/// Formats a partition shape as a quoted TOML string.
 pub fn shape_name(shape: Shape) -> String {
-    serde_json::to_string(&shape).expect("a shape is a string")
+    serde_json::to_string(&shape).expect("a shape serializes to a string")
 }
 
-/// The rules of `grammar.txt`, and those that list what the engine offers.
+/// The rules from `grammar.txt`, plus generated rules that list the engine's fault kinds and
+/// partition shapes.
 pub struct Grammar(BTreeMap<String, Vec<String>>);
 
 impl Grammar {
@@ -48,7 +50,7 @@ impl Grammar {
             }
             rules.entry(name).or_default().extend(body.split('|').map(|it| it.trim().to_string()));
         }
-        // Partitions have the most forms, so they are drawn more often.
+        // Partitions have the most variants, so they get extra weight.
         let more = ["partition"; 4];
         let faults = Fault::KINDS.iter().chain(&more).map(|kind| format!("<faults.{kind}>"));
         let chaos = chaos_kinds().into_iter().chain(more.map(String::from));
@@ -60,8 +62,8 @@ impl Grammar {
         Grammar(rules)
     }
 
-    /// A scenario with one setting or fault on each line. With `kinds`, its nodes are of the kinds
-    /// `n` and `m`.
+    /// Generates a scenario with one setting or fault per line. If `two_kinds` is true, the cluster
+    /// has nodes of the kinds `n` and `m`.
     pub fn scenario(&self, seed: u64, kinds: bool) -> String {
         let mut draw = Draw { grammar: self, words: Words::new(seed), local: BTreeMap::new() };
         let calm = draw.pick(&["0s", "0s", "100ms", "100ms", "1ns"]);
@@ -87,7 +89,7 @@ impl Grammar {
 struct Draw<'g> {
     grammar: &'g Grammar,
     words: Words,
-    /// The rules that depend on the cluster and on earlier faults.
+    /// Rules that depend on the generated cluster and on earlier faults.
     local: BTreeMap<&'static str, Vec<String>>,
 }
 

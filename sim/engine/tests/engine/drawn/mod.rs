@@ -1,7 +1,8 @@
-//! Random scenarios over every kind of fault: each is refused as bad input or runs without a panic,
-//! and its pinned plan is valid and repeats the run.
+//! Fuzzes the engine with random scenarios that cover every fault kind. Each scenario must either
+//! be rejected as invalid or run without a panic, and its pinned plan must be valid and reproduce
+//! the run.
 //!
-//! `SQUALL_SCENARIOS=100000` draws more than the default.
+//! Set `SQUALL_SCENARIOS=100000` to generate more scenarios than the default.
 
 mod grammar;
 
@@ -21,7 +22,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 type Message = <Actor as Node>::Message;
 
-/// The scriptable protocol with two kinds of nodes.
+/// The scriptable test protocol, with two node kinds.
 struct TwoKinds;
 
 impl Protocol for TwoKinds {
@@ -51,9 +52,9 @@ impl Protocol for TwoKinds {
     }
 }
 
-/// What went wrong with a scenario.
+/// A test failure caused by a generated scenario.
 struct Failure {
-    /// Failures of one class most likely have one cause.
+    /// Key for deduplication. Failures of the same class most likely share a cause.
     class: String,
     detail: String,
 }
@@ -76,7 +77,8 @@ fn run(subject: &dyn Subject, plan: &Plan, name: &str) -> Result<Report, Failure
     }
 }
 
-/// The verdict without its event numbers, which count the skipped faults that a pinned plan lacks.
+/// Formats the verdict without event numbers. Event numbers include skipped faults, which a pinned
+/// plan omits.
 fn verdict(outcome: &Outcome) -> String {
     match &outcome.ending {
         Ending::Violated(violation) => violation.signature(),
@@ -84,7 +86,8 @@ fn verdict(outcome: &Outcome) -> String {
     }
 }
 
-/// Returns the kinds and shapes that took effect, or `None` if the scenario is refused.
+/// Runs the scenario and its pinned plan. Returns the fault kinds and partition shapes that were
+/// injected, or `None` if the scenario is rejected.
 fn check(subject: &dyn Subject, text: &str, seed: u64) -> Result<Option<Vec<String>>, Failure> {
     let document = Document::parse("drawn.toml", text);
     let planner = document.and_then(|document| Planner::new(subject, document));
@@ -92,14 +95,15 @@ fn check(subject: &dyn Subject, text: &str, seed: u64) -> Result<Option<Vec<Stri
         return Ok(None);
     };
     let Report { outcome, faults, .. } = run(subject, &plan, "plan")?;
-    let json = serde_json::to_string(&plan.pinned(faults)).expect("a plan is plain data");
+    let json = serde_json::to_string(&plan.pinned(faults)).expect("a plan is serializable");
     let pinned = serde_json::from_str(&json).map_err(|it| failure("unreadable pinned plan", it))?;
     let again = run(subject, &pinned, "pinned plan")?.outcome;
     if verdict(&again) != verdict(&outcome) {
         let verdicts = format!("{} became {}", verdict(&outcome), verdict(&again));
         return Err(failure("pinning changes the verdict", verdicts));
     }
-    // Skipped faults count towards the event limit, so a pinned run gets further before it stops.
+    // Skipped faults count towards the event limit. A pinned plan omits them, so its run gets
+    // further before it hits the limit.
     let is_cut_off = matches!(outcome.ending, Ending::OutOfSteps(_));
     if again.digest != outcome.digest && !is_cut_off {
         let strikes = outcome.strikes.iter().map(|it| it.kind.as_str()).collect::<BTreeSet<_>>();
@@ -136,7 +140,7 @@ fn check_without_panic(
     })
 }
 
-/// Removes every line without which the scenario fails in the same way.
+/// Minimizes a failing scenario by removing every line that is not needed to reproduce the failure.
 fn shrink(subject: &dyn Subject, text: &str, seed: u64, class: &str) -> String {
     let mut lines: Vec<&str> = text.lines().collect();
     for index in (0..lines.len()).rev() {
@@ -158,7 +162,7 @@ fn expected_effects() -> BTreeSet<String> {
     faults.chain(chaos).chain(shapes).collect()
 }
 
-#[expect(clippy::disallowed_methods, reason = "the variable asks for a longer test")]
+#[expect(clippy::disallowed_methods, reason = "the variable requests a longer test run")]
 fn scenario_count() -> u64 {
     std::env::var("SQUALL_SCENARIOS")
         .map_or(2000, |text| text.parse().expect("SQUALL_SCENARIOS is a number"))
@@ -194,8 +198,8 @@ fn random_scenarios_run_or_are_refused() {
     println!("{ran} of {count} scenarios ran");
     assert!(failures.is_empty(), "\n{}", failures.into_values().collect::<String>());
     assert!(ran * 2 > count, "only {ran} of {count} scenarios ran");
-    assert!(ran < count, "no scenario was refused");
-    assert!(missing.is_empty(), "these never took effect: {missing:?}");
+    assert!(ran < count, "no scenario was rejected");
+    assert!(missing.is_empty(), "these faults were never injected: {missing:?}");
 }
 
 #[test]

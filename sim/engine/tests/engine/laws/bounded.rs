@@ -1,4 +1,5 @@
-//! Law 6: everything is bounded, and every run says how it ended.
+//! Tests of law 6 in `ARCHITECTURE.md`: all resources are bounded, and every run reports how it
+//! ended.
 
 use crate::script::{plan, run, run_streamed, sim};
 use squall_engine::run::Ending;
@@ -7,7 +8,7 @@ fn stopped(script: &str) -> (String, u64) {
     let ran = run(script);
     match ran.outcome.ending {
         Ending::OutOfSteps(words) => (words, ran.outcome.events),
-        other => panic!("it ended as {other:?}"),
+        other => panic!("expected the run to hit a limit, found {other:?}"),
     }
 }
 
@@ -31,7 +32,7 @@ fn two_nodes_that_multiply_messages_end_at_the_limit_of_messages_in_flight() {
                   * a: send n1 a; send n2 a; send n3 a";
     let (words, _) = stopped(script);
     assert_eq!(words, "more than 300 messages were in flight");
-    // A simulation that is stepped on all the same does not grow.
+    // The queue stays bounded even if the caller keeps stepping past the limit.
     let (mut on, _) = sim(crate::script::plan(script, 1));
     (0..2000).for_each(|_| drop(on.step().to_vec()));
     assert!(on.pending().len() < 700, "{}", on.pending().len());
@@ -70,8 +71,8 @@ fn an_inbox_that_fills_drops_and_the_run_goes_on() {
     assert_eq!((ran.outcome.stats.delivered, ran.outcome.stats.lost), (10, 90));
 }
 
-/// How often n1, which stands still, is told of its session with n2, which crashes so often
-/// meanwhile and speaks whenever it is back.
+/// Returns the number of session notifications that the paused node n1 receives when n2 crashes
+/// `crashes` times and sends a message after each restart.
 fn told_of_sessions(crashes: u64) -> usize {
     let crash = |number: u64| {
         let at = 20 + 20 * number;
@@ -94,7 +95,7 @@ fn told_of_sessions(crashes: u64) -> usize {
 #[test]
 fn sessions_that_come_and_go_do_not_pile_up_at_a_node_that_stands_still() {
     let few = told_of_sessions(3);
-    assert!(few > 1, "it is told of the last one");
+    assert!(few > 1, "the node is notified of the latest session");
     assert_eq!(told_of_sessions(30), few);
 }
 
@@ -112,7 +113,8 @@ fn a_timer_armed_again_on_every_message_adds_no_queue_entry() {
 
 #[test]
 fn nothing_happens_after_the_end_of_the_run() {
-    // An entry of a timer that was armed again comes just before the end and brings nothing.
+    // The stale queue entry of a reset timer is due just before the end of the run and must not
+    // produce an event.
     let ran = run("n1 start: set t 999ms; work 1ms; set t 999500us; set u 1001ms");
     assert_eq!(ran.transcript, "1 n1 sets timer \"t\"\n1 n1 sets timer \"u\"\n");
     let (mut sim, _) = sim(crate::script::plan("n1 start: set t 5ms; set t 9ms", 1));

@@ -1,4 +1,4 @@
-//! The laws of the design as properties of runs.
+//! Tests of the design laws listed in `ARCHITECTURE.md`, and their shared fixtures.
 
 mod bounded;
 mod order;
@@ -11,7 +11,7 @@ use squall_engine::digest::Digest;
 use squall_engine::plan::Plan;
 use squall_engine::run::{Unwatched, run};
 
-/// Proptest with a fixed generator seed: the same cases on every machine.
+/// Returns a proptest configuration with a fixed seed, so that every machine runs the same cases.
 pub fn cases(cases: u32) -> proptest::test_runner::Config {
     proptest::test_runner::Config {
         cases,
@@ -21,8 +21,8 @@ pub fn cases(cases: u32) -> proptest::test_runner::Config {
     }
 }
 
-/// A run in which a bit of everything happens: nodes that talk, write, sync and work under loss,
-/// drift and a drawn storm, and clients that are answered late or never.
+/// A script that exercises most features. Nodes send, write, sync and work under message loss,
+/// clock drift and random faults, and clients receive late responses or none at all.
 pub const BUSY: &str = r#"
     set scenario.duration=1s
     set scenario.calm=200ms
@@ -70,7 +70,7 @@ pub const BUSY: &str = r#"
     * ask: log 1; sync; note reply; reply
 "#;
 
-/// The digest of a plan's run that nobody watches.
+/// Runs the plan without an observer and returns the digest.
 pub fn digest(plan: Plan) -> Digest {
     run(&mut sim(plan).0, &mut Unwatched).digest
 }

@@ -1,4 +1,5 @@
-//! Law 5: equal times keep their order of scheduling.
+//! Tests of law 5 in `ARCHITECTURE.md`: simultaneous events run in the order in which they were
+//! scheduled.
 
 use crate::script::check;
 use expect_test::expect;
@@ -33,7 +34,8 @@ fn timers_due_at_one_instant_fire_as_they_were_armed() {
 
 #[test]
 fn a_timer_pushed_again_keeps_the_number_of_its_arming() {
-    // t is armed for 10 ms before u is, but its entry is pushed again after u's.
+    // Timer `t` gets its 10 ms deadline before `u` does, but its queue entry is reinserted after
+    // the entry of `u`.
     check(
         "n1 start: set t 5ms; work 1ms; set t 9ms; work 1ms; set u 8ms",
         expect![[r#"

@@ -1,4 +1,5 @@
-//! Pinning: a plan written as it happened runs as it did.
+//! Tests that a pinned plan, in which all fault times and targets are resolved, reproduces the
+//! original run.
 
 use super::cases;
 use crate::script::{self, plan};
@@ -7,7 +8,8 @@ use squall_engine::digest::Digest;
 use squall_engine::plan::Plan;
 use squall_engine::run::{Unwatched, run};
 
-/// Triggers, roles, draws, chains, waits and ties at one instant, of which many are skipped.
+/// A script whose faults use triggers, roles, random targets, chaining, waiting and equal start
+/// times. Many of the faults are skipped.
 const STORM: &str = r#"
     set scenario.calm=200ms
     set cluster.nodes=5
@@ -48,7 +50,7 @@ const STORM: &str = r#"
     fault { name = "q", at = "600ms..790ms", for = "100ms", nodes = "random 3", pause = {} }
 "#;
 
-/// The digest of a run, and its plan as it happened.
+/// Runs the plan and returns the digest and the pinned plan.
 fn ran(plan: Plan) -> (Digest, Plan) {
     let (mut sim, _) = script::sim(plan.clone());
     let outcome = run(&mut sim, &mut Unwatched);
@@ -62,9 +64,9 @@ fn check(plan: Plan) -> Result<usize, TestCaseError> {
         let words: Vec<&str> = fault.words().collect();
         prop_assert!(words.iter().all(|word| word.starts_with(['n', 'c'])), "{:?}", fault);
     }
-    // As a file it is the same plan, and what it does is pinned already.
-    let text = serde_json::to_string(&pinned).expect("a plan is plain data");
-    let read: Plan = serde_json::from_str(&text).expect("it is read as it was written");
+    // The pinned plan must survive a JSON round trip, and pinning it again must not change the run.
+    let text = serde_json::to_string(&pinned).expect("a plan is serializable");
+    let read: Plan = serde_json::from_str(&text).expect("a serialized plan can be parsed");
     prop_assert_eq!(&read, &pinned);
     let (again, twice) = ran(read);
     prop_assert_eq!(again, digest);
@@ -77,11 +79,11 @@ proptest! {
     #![proptest_config(cases(60))]
     #[test]
     fn pinning_keeps_the_digest(seed in any::<u64>(), ties in any::<bool>()) {
-        // With one latency for all much happens at the same instants.
+        // A constant latency makes many events simultaneous.
         let latency = if ties { "1ms" } else { "500us..3ms" };
         let script = format!("{STORM}\nset network.latency={latency}");
         let struck = check(plan(&script, seed))?;
-        prop_assert!(struck > 8, "{} faults struck", struck);
+        prop_assert!(struck > 8, "only {} faults were injected", struck);
     }
 
     #[test]
@@ -110,7 +112,8 @@ proptest! {
         };
         prop_assert_eq!(strikes("none").len(), 2);
         prop_assert_eq!(strikes("c"), strikes("none"));
-        // A crash of the node that pulls would delay it: of others it does not.
+        // Crashing n1, which fires the triggers, would delay them. Crashing any other node does
+        // not.
         let first = plan(script, seed);
         let other = ran(first).1.faults.iter().any(|fault| {
             fault.name == "a" && fault.words().any(|word| word == "n1")

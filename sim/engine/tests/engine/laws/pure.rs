@@ -1,4 +1,5 @@
-//! Laws 1 and 2: a run is a pure function of its plan, and watching changes nothing.
+//! Tests of laws 1 and 2 in `ARCHITECTURE.md`: a run is a pure function of its plan, and observing
+//! a run does not change it.
 
 use super::{busy, cases, digest, recorded};
 use crate::script::{plan, sim};
@@ -15,7 +16,7 @@ proptest! {
     #[test]
     fn a_run_is_the_same_in_another_thread(seed in any::<u64>()) {
         let here = digest(busy(seed));
-        #[allow(clippy::disallowed_methods, reason = "what is shown is that a thread is no input")]
+        #[allow(clippy::disallowed_methods, reason = "the test shows that the thread does not affect a run")]
         let there = std::thread::spawn(move || {
             digest(busy(seed.wrapping_add(1)));
             digest(busy(seed))
@@ -39,8 +40,8 @@ proptest! {
     #[test]
     fn a_plan_read_from_its_json_runs_the_same(seed in any::<u64>()) {
         let plan = busy(seed);
-        let text = serde_json::to_string(&plan).expect("a plan is plain data");
-        let read = serde_json::from_str(&text).expect("what was written is read");
+        let text = serde_json::to_string(&plan).expect("a plan is serializable");
+        let read = serde_json::from_str(&text).expect("a serialized plan can be parsed");
         prop_assert_eq!(digest(plan), digest(read));
     }
 

@@ -1,4 +1,5 @@
-//! Law 3: streams are independent; law 4: what is drawn from them is pinned.
+//! Tests of laws 3 and 4 in `ARCHITECTURE.md`: random streams are independent, and their output is
+//! identical on every platform.
 
 use super::{cases, recorded};
 use crate::script::plan;
@@ -46,7 +47,8 @@ const STORM: &str = r#"
     + lag = { to = "random 1", by = "1ms..9ms" } }
 "#;
 
-/// When, how long and whom each fault struck, and how it turned.
+/// Runs the plan and returns the name, start time, end time and targets of each injected fault,
+/// together with all partition changes.
 fn strikes(plan: squall_engine::plan::Plan) -> Vec<(String, u64, Option<u64>, String)> {
     let ran = recorded(plan);
     let turns = ran.transcript.lines().filter_map(|line| {
@@ -70,8 +72,8 @@ proptest! {
     #[test]
     fn deleting_a_fault_leaves_the_draws_of_all_others_alone(seed in any::<u64>()) {
         let all = strikes(plan(STORM, seed));
-        prop_assert!(all.len() > 19, "19 strikes, and turns");
-        // Not `j`: without it there is a node less to choose from.
+        prop_assert!(all.len() > 19, "expected 19 injections plus partition changes");
+        // Fault `j` is excluded because it adds a node, which changes the random choice of targets.
         let deletable = "a c d e f g h i k l m n o p q r s";
         for gone in deletable.split(' ') {
             let mut less = plan(STORM, seed);
@@ -95,7 +97,8 @@ proptest! {
                 ["n1 starts", "n2 starts", "n1 is told", "n2 is told", "c1 invokes"]
                     .iter().any(|words| line.contains(words)) || line.contains("gets a from")
             };
-            // The first operation of the one client that is there in all three clusters.
+            // Keep only the first invocation of c1, the only client that exists in all three
+            // clusters.
             let mut invoked = 0;
             let lines = transcript.lines().filter(kept).filter(|line| {
                 invoked += u32::from(line.contains("invokes"));
@@ -149,7 +152,7 @@ proptest! {
 
     #[test]
     fn a_message_owns_its_words_whatever_is_switched_on(seed in any::<u64>()) {
-        // Loss is switched on: what still arrives does so at the same instant.
+        // With loss enabled, the surviving messages must arrive at the same times as without loss.
         let script = |loss| format!(
             "set network.latency=1ms..10ms\nset network.loss={loss}
              n1 start: times 20 send n2 a"
@@ -248,6 +251,6 @@ fn a_draw_of_few_values_is_fair() {
     let mut stream = Stream::new(9, StreamKind::Node, 1);
     let mut counts = [0u32; 10];
     (0..100_000).for_each(|_| counts[stream.below(10) as usize] += 1);
-    // Five standard deviations of a count around 10,000 are 474.
+    // The tolerance of 474 is five standard deviations for an expected count of 10,000.
     assert!(counts.iter().all(|count| count.abs_diff(10_000) < 474), "{counts:?}");
 }

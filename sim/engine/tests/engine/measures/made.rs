@@ -1,9 +1,11 @@
-//! Measures that are made of counts: rates of what clients do, ratios, and what judges them.
+//! Tests of measures derived from counters, such as rates and ratios of client operations, and of
+//! bounds on them.
 
 use crate::support::{One, plan};
 use squall_engine::run::{Ending, Outcome, run_plan};
 
-/// 100 operations a second, 300 in the surge; half a second after it nothing is answered any more.
+/// Runs a workload of 100 operations per second that surges to 300 from 2 s to 3 s. The node is
+/// paused from 3.5 s to 5 s.
 fn ran(measures: &str) -> Outcome {
     let text = format!(
         r#"
@@ -52,7 +54,8 @@ fn kept(measures: &str) {
 
 #[test]
 fn a_rate_is_judged_over_the_whole_run_or_from_some_time_after_a_phase_or_fault() {
-    // 3.5 s and 5 s without the stall, and the 200 more of the surge.
+    // The node serves 100 operations per second for 8.5 of the 10 seconds, plus 200 extra
+    // operations during the surge.
     let whole = broken(r#"goodput = { min = "106/s" }"#);
     assert_eq!(whole, "goodput is 104.6/s; it must be at least 106/s");
     kept(r#"goodput = { min = "104/s", max = "106/s" }"#);
@@ -99,7 +102,7 @@ fn a_rate_of_operations_is_not_judged_if_nobody_asks() {
 
 #[test]
 fn messages_are_counted_by_node_and_second() {
-    // Each operation has one answer, and one node sends them.
+    // The only node sends one response per operation.
     let sentence = broken("messages-per-node-per-second = { max = 50 }");
     assert!(sentence.starts_with("messages-per-node-per-second is 1"), "{sentence}");
     kept("messages-per-node-per-second = { min = 90, max = 140 }");
@@ -123,6 +126,6 @@ fn phases_and_windows_add_up_to_the_run() {
     assert_eq!(over_time.good.iter().sum::<u64>(), stats.good);
     assert_eq!(over_time.retries.iter().sum::<u64>(), stats.retries);
     assert_eq!(over_time.latency.iter().map(|[count, ..]| count).sum::<u64>(), stats.ok);
-    // The surge: 30 in a tenth of a second, and 10 outside it.
+    // Each 100 ms window has 30 invocations during the surge and 10 otherwise.
     assert_eq!((over_time.called[10], over_time.called[25]), (10, 30));
 }

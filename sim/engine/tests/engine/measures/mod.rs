@@ -1,4 +1,4 @@
-//! Measures and their bounds.
+//! Tests of measures and their bounds.
 
 mod made;
 mod parts;

@@ -1,4 +1,5 @@
-//! What nodes count, made into ratios and rates, and parted by node and kind.
+//! Tests of protocol-defined measures: counters, derived ratios and rates, and breakdowns by node
+//! and by kind.
 
 use crate::support::plan;
 use squall_engine::derived::{Derived, Formula};
@@ -10,7 +11,8 @@ use squall_engine::run::{Ending, Outcome, run_plan};
 use squall_engine::scenario::bound::Unit;
 use squall_engine::units::Span;
 
-/// Nodes of two kinds that do nothing but count: the fast ones ten times a second.
+/// A protocol whose nodes only count timer ticks. Fast nodes tick ten times per second, and slow
+/// nodes once per second.
 struct Ticks;
 
 struct Ticker {
@@ -117,7 +119,7 @@ fn kept(measures: &str) {
 
 #[test]
 fn a_protocol_makes_ratios_and_rates_of_what_its_nodes_count() {
-    // 300 ticks of each fast node, 30 of each slow one.
+    // Each fast node ticks 300 times, and each slow node 30 times.
     kept(r#"third-ratio = { min = "33.3%", max = "33.4%" }"#);
     broken(r#"third-ratio = { max = "30%" }"#, "third-ratio is 33.33%; it must be at most 30%");
     broken(r#"tick-rate = { min = "24/s" }"#, "tick-rate is 23/s; it must be at least 24/s");
@@ -148,7 +150,7 @@ fn a_bound_by_node_judges_each_and_one_by_kind_their_sum() {
 
 #[test]
 fn monitors_feed_measures_while_a_run_goes_on_and_when_it_has_ended() {
-    // Every node rests once when it has started, and after each tick.
+    // Every node becomes idle once after starting and once after each tick.
     broken("rests = { max = 690 }", "rests is 695; it must be at most 690");
     kept("last-ticks = { min = 30, max = 300 }");
     broken("last-ticks = { min = 31 }", "the least last-ticks is 30; it must be at least 31");
@@ -163,7 +165,7 @@ fn what_monitors_measure_is_no_event_of_the_run() {
     let outcome = run_plan::<Ticks>(&plan, config);
     let windows = &outcome.stats.over_time.measures[0];
     assert_eq!((windows.counts.len(), windows.counts.iter().sum::<u64>()), (100, 33));
-    // Two starts, 33 ticks and the calm.
+    // The events are two node starts, 33 ticks and the start of the calm phase.
     assert_eq!(outcome.events, 2 + 33 + 1);
 }
 

@@ -1,4 +1,4 @@
-//! What a scenario may say of measures, and what is told about what it may not.
+//! Tests of the validation of a scenario's `[measures]` table and of the resulting error messages.
 
 use crate::scenario::check;
 
