@@ -1,5 +1,5 @@
-//! Alertmanager: gathers alerts, and tells the pager what has changed unless another Alertmanager
-//! has.
+//! Alertmanager: groups alerts and notifies the pager of changes, unless a peer has already done
+//! so.
 
 use super::config::Config;
 use super::message::{Alert, Entry, Message, Summary};
@@ -9,22 +9,22 @@ use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How often it tells its peers all that it knows (`--cluster.pushpull-interval`).
+/// Interval between full state exchanges with peers (`--cluster.pushpull-interval`).
 const PUSH_PULL: Span = Span::secs(60);
-/// How often it writes down what the pager was told (`--data.maintenance-interval`).
+/// Interval between writes of the notification log to disk (`--data.maintenance-interval`).
 const MAINTENANCE: Span = Span::secs(15 * 60);
-/// How long it waits before it tries again to tell the pager.
+/// Delay before an unacknowledged notification is resent to the pager.
 const RETRY: Span = Span::secs(5);
 
-/// One of perhaps several.
+/// An Alertmanager instance, which may be part of a cluster.
 #[derive(Debug)]
 pub struct Alertmanager {
     config: Config,
-    /// Until when each alert fires.
+    /// The time at which each target's alert expires.
     alerts: BTreeMap<NodeId, LocalTime>,
-    /// What the pager was told last, by whomever.
+    /// The latest notification that any Alertmanager sent to the pager.
     log: Option<Entry>,
-    /// What it is to be told now.
+    /// The notification that is waiting to be sent or acknowledged.
     notice: Option<Summary>,
     number: u64,
 }
@@ -47,7 +47,7 @@ impl Alertmanager {
         cx.set_timer(Timer::Maintenance, MAINTENANCE);
     }
 
-    /// Tells all peers of an entry, or asks for theirs.
+    /// Sends a log entry to all peers. `None` requests each peer's latest entry instead.
     fn gossip(&self, cx: &mut Cx<'_>, entry: Option<&Entry>) {
         for peer in cx.members(ALERTMANAGER).to_vec() {
             if peer != cx.id() {
@@ -56,14 +56,14 @@ impl Alertmanager {
         }
     }
 
-    /// The newer of two entries counts.
+    /// Stores `entry` if it is newer than the local log entry.
     fn learn(&mut self, entry: &Entry) {
         if self.log.as_ref().is_none_or(|known| known.at < entry.at) {
             self.log = Some(entry.clone());
         }
     }
 
-    /// The first alert of the group waits for others.
+    /// Records incoming alerts. The first alert of a group starts the `group_wait` timer.
     fn on_alerts(&mut self, cx: &mut Cx<'_>, alerts: &[Alert]) {
         let now = cx.now();
         if self.alerts.is_empty() {
@@ -78,7 +78,8 @@ impl Alertmanager {
         }
     }
 
-    /// Gathers what there is to tell, and lets those before it in the list go first.
+    /// Prepares a notification and delays it by `peer_timeout` for each peer earlier in the member
+    /// list.
     fn flush(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Flush, self.config.group_interval);
         let now = cx.now();
@@ -91,7 +92,8 @@ impl Alertmanager {
         cx.set_timer(Timer::Turn, self.config.peer_timeout * before as u64);
     }
 
-    /// Whether the pager does not know yet (`needsUpdate` in notify/notify.go).
+    /// Returns true if the notification must be sent to the pager (`needsUpdate` in
+    /// notify/notify.go).
     fn is_news(&self, notice: &Summary, now: WallTime) -> bool {
         let Some(Entry { at, summary }) = &self.log else { return !notice.firing.is_empty() };
         if !notice.firing.is_subset(&summary.firing) {
@@ -126,7 +128,7 @@ impl Alertmanager {
         self.done(cx, &summary);
     }
 
-    /// The pager knows. Alerts that are over are forgotten, and the group when none is left.
+    /// Ends the pending notification and drops resolved alerts. Stops flushing if no alerts remain.
     fn done(&mut self, cx: &mut Cx<'_>, summary: &Summary) {
         let now = cx.now();
         self.notice = None;

@@ -1,14 +1,15 @@
-//! The alerts of one rule, as Prometheus keeps them: pending, firing, resolved.
+//! The state that Prometheus tracks for the alerts of one rule: pending, firing or resolved.
 //!
-//! The invariant: an alert fires only when its condition has held at every evaluation for as long
-//! as the rule says.
+//! Invariant: an alert fires only after its condition has held at every evaluation for the rule's
+//! `for` duration.
 
 use super::config::Config;
 use super::message;
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long Alertmanagers are told that an alert is over (`resolvedRetention`, rules/alerting.go).
+/// How long a resolved alert is still sent to Alertmanagers (`resolvedRetention`,
+/// rules/alerting.go).
 const RESOLVED_RETENTION: Span = Span::secs(15 * 60);
 
 /// The alerts of a rule, by target.
@@ -17,7 +18,7 @@ pub(super) struct Alerts(BTreeMap<NodeId, Alert>);
 
 #[derive(Clone, Copy, Debug)]
 struct Alert {
-    /// Since when the condition has held.
+    /// The time at which the condition became true.
     active: LocalTime,
     state: State,
     sent: Option<LocalTime>,
@@ -30,7 +31,7 @@ enum State {
     Resolved(LocalTime),
 }
 
-/// What is on disk of alerts that are pending or firing: the series `ALERTS_FOR_STATE`.
+/// The persisted state of pending and firing alerts (the `ALERTS_FOR_STATE` series).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ForState {
     at: LocalTime,
@@ -38,7 +39,8 @@ pub(super) struct ForState {
 }
 
 impl Alerts {
-    /// The condition holds for these targets. Returns whether an alert fires from now on.
+    /// Updates all alerts, given the targets that match the rule's condition. Returns true if an
+    /// alert started firing.
     pub(super) fn evaluate(
         &mut self,
         now: LocalTime,
@@ -69,7 +71,7 @@ impl Alerts {
         fires
     }
 
-    /// What Alertmanagers are told now.
+    /// Returns the alerts that are due to be sent to Alertmanagers, and marks them as sent.
     pub(super) fn news(&mut self, now: LocalTime, config: &Config) -> Vec<message::Alert> {
         let lasts = config.evaluation_interval.max(config.resend_delay) * 4;
         let mut list = Vec::new();
@@ -89,7 +91,7 @@ impl Alerts {
         list
     }
 
-    /// What is to survive a restart.
+    /// Returns the alert state that must survive a restart.
     pub(super) fn for_state(&self, now: LocalTime) -> ForState {
         let active = self.0.iter().filter(|(_, alert)| !matches!(alert.state, State::Resolved(_)));
         ForState {
@@ -98,9 +100,9 @@ impl Alerts {
         }
     }
 
-    /// After a restart: an alert that was pending before goes on counting, less the time in
-    /// between, but does not fire before the grace period is over (`RestoreForState` in
-    /// rules/group.go). Returns whether any does.
+    /// Restores pending alerts after a restart (`RestoreForState` in rules/group.go). Downtime does
+    /// not count towards `for`, and no pending alert fires before the grace period ends. Returns
+    /// true if any alert was restored.
     pub(super) fn restore(&mut self, now: LocalTime, config: &Config, state: &ForState) -> bool {
         let away = now.since(state.at);
         if config.r#for < config.for_grace_period || away > config.for_outage_tolerance {
@@ -114,7 +116,7 @@ impl Alerts {
             alert.active = if left == Span::ZERO {
                 *active
             } else if left < config.for_grace_period {
-                // As if the condition had held for so long that this is left.
+                // Backdate the alert so that exactly the grace period remains.
                 let spent = config.r#for - config.for_grace_period;
                 LocalTime::from_nanos(now.as_nanos().saturating_sub(spent.as_nanos()))
             } else {
@@ -124,7 +126,7 @@ impl Alerts {
         any
     }
 
-    /// How many are pending, and how many fire.
+    /// Returns the number of pending alerts and the number of firing alerts.
     pub(super) fn count(&self) -> [usize; 2] {
         [State::Pending, State::Firing]
             .map(|state| self.0.values().filter(|alert| alert.state == state).count())

@@ -1,6 +1,6 @@
-//! The `[config]` of a scenario. Keys that Prometheus and Alertmanager have as well have their
-//! names and defaults (config/config.go and cmd/prometheus/main.go; dispatch/route.go and
-//! cmd/alertmanager/main.go).
+//! The `[config]` table of an alerting scenario. Keys that also exist in Prometheus or Alertmanager
+//! use the upstream names and defaults (config/config.go and cmd/prometheus/main.go;
+//! dispatch/route.go and cmd/alertmanager/main.go).
 
 use squall::prelude::*;
 
@@ -8,10 +8,10 @@ use squall::prelude::*;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The condition of the alert.
+    /// The condition that triggers the alert.
     pub rule: Rule,
-    /// How long a condition must last before its alert fires. In Prometheus, each rule sets this;
-    /// the default is 0s.
+    /// How long the condition must hold before the alert fires. Prometheus sets this per rule, with
+    /// a default of 0s.
     pub r#for: Span,
     /// How often a target is scraped.
     pub scrape_interval: Span,
@@ -19,51 +19,52 @@ pub struct Config {
     pub scrape_timeout: Span,
     /// How often rules are evaluated.
     pub evaluation_interval: Span,
-    /// How often Prometheus sends a firing alert to the Alertmanagers.
+    /// How often Prometheus resends a firing alert to the Alertmanagers.
     pub resend_delay: Span,
-    /// If Prometheus was down for longer than this, the wait of pending alerts starts again.
+    /// If Prometheus was down for longer than this, pending alerts restart their `for` period.
     pub for_outage_tolerance: Span,
-    /// How long a pending alert waits at least after Prometheus has restarted. With a shorter
-    /// `for`, its wait starts again.
+    /// The minimum time that an alert stays pending after Prometheus restarts. If `for` is shorter,
+    /// the `for` period restarts instead.
     pub for_grace_period: Span,
-    /// How long Alertmanager waits for more alerts before it reports the first.
+    /// How long Alertmanager waits for more alerts before it sends the first notification.
     pub group_wait: Span,
-    /// How often Alertmanager reports changes after it has reported the first alert.
+    /// How often Alertmanager checks for changes to report after the first notification.
     pub group_interval: Span,
-    /// How long Alertmanager waits before it tells the pager again about an unchanged alert.
+    /// How long Alertmanager waits before it repeats a notification for an unchanged alert.
     pub repeat_interval: Span,
-    /// How long an Alertmanager waits for each of those before it in the list.
+    /// How long an Alertmanager delays a notification for each peer ahead of it in the member list.
     pub peer_timeout: Span,
-    /// How long a target may be silent before service discovery forgets it. 0s: it never does.
+    /// How long a target may be unreachable before service discovery removes it. 0s means never.
     pub forget_after: Span,
-    /// How long a target works before it returns errors.
+    /// How long a target stays healthy before it starts returning errors.
     pub healthy: SpanRange,
-    /// How long a target returns errors before it works again.
+    /// How long a target returns errors before it recovers.
     pub broken: SpanRange,
-    /// How soon the pager must know that a target is failing, or no longer is. By default, as soon
-    /// as it does when nothing else fails.
+    /// The deadline for notifying the pager that a target has failed or recovered. Defaults to the
+    /// worst-case delay when nothing else fails.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page_within: Option<Span>,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
-/// The condition of the alert.
+/// The condition that triggers an alert.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rule {
-    /// The target reports that it returns errors.
+    /// The target's metrics show that it is returning errors.
     #[default]
     Errors,
     /// The target cannot be scraped: `up == 0`.
     Down,
-    /// The same, or service discovery no longer knows it: with `absent`.
+    /// The target cannot be scraped or has disappeared from service discovery (`absent`).
     DownOrAbsent,
 }
 
 impl Config {
-    /// How soon the pager has to know: a scrape, an evaluation for which that came too late, `for`,
-    /// an evaluation at which that was not quite over, and a group that has just told of others.
+    /// Returns the deadline for notifying the pager. The default is the worst case: one scrape, one
+    /// missed evaluation, the `for` period, a second missed evaluation, and the wait for a group
+    /// that was just flushed.
     pub(super) fn page_within(&self) -> Span {
         self.page_within.unwrap_or_else(|| {
             let found = self.scrape_interval + self.scrape_timeout + self.evaluation_interval * 2;
@@ -72,7 +73,7 @@ impl Config {
         })
     }
 
-    /// Checks what the types of the values do not.
+    /// Validates the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let spans = [
             ("scrape_interval", self.scrape_interval),
@@ -117,17 +118,17 @@ impl Default for Config {
     }
 }
 
-/// A planted bug, as Prometheus once had it.
+/// A planted bug that reproduces a past Prometheus defect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// After a restart, Prometheus has forgotten how long an alert has been pending, whatever `for`
-    /// is. Prometheus issue 422, fixed in 2.4.
+    /// A restart resets how long an alert has been pending, regardless of `for`. Prometheus issue
+    /// 422, fixed in 2.4.
     RestartResetsFor,
-    /// The last values of a target count for five minutes, even if it could not be scraped since.
+    /// A target's last samples stay valid for five minutes even if later scrapes fail, as in
     /// Prometheus before 2.0.
     NoStalenessMarkers,
 }

@@ -1,4 +1,4 @@
-//! Prometheus and Alertmanager, in pairs, and the pager that they are to reach.
+//! Redundant pairs of Prometheus and Alertmanager servers that notify a pager.
 #![doc = include_str!("../page.md")]
 
 mod alertmanager;
@@ -25,47 +25,48 @@ const PROMETHEUS: &str = "prometheus";
 const ALERTMANAGER: &str = "alertmanager";
 const PAGER: &str = "pager";
 
-/// Alerting.
+/// The alerting protocol: targets, Prometheus, Alertmanager and a pager.
 #[derive(Debug)]
 pub struct Alerting;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the protocol as a type-erased `Subject`, so that its simulation code is compiled in this
+/// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Alerting>::new() }
 }
 
-/// A node of any kind.
+/// A node in an alerting scenario.
 #[derive(Debug)]
 pub enum Participant {
-    /// Works or does not.
+    /// A monitored service that alternates between healthy and broken.
     Target(Target),
-    /// Finds out.
+    /// A Prometheus server, which scrapes targets and evaluates the alerting rule.
     Prometheus(Box<Prometheus>),
-    /// Decides who is told when.
+    /// An Alertmanager, which groups and deduplicates notifications.
     Alertmanager(Box<Alertmanager>),
-    /// Is told.
+    /// The pager, which receives notifications.
     Pager(Box<Pager>),
 }
 
-/// A node's timers. Targets are named by their place.
+/// The timers of all node kinds. Targets are identified by their index in the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A target breaks, or works again.
+    /// A target switches between healthy and broken.
     Change,
     /// Prometheus scrapes a target.
     Scrape(usize),
-    /// The target has not answered in time.
+    /// The scrape of a target times out.
     ScrapeOver(usize),
     /// Prometheus evaluates the rule.
     Evaluate,
-    /// Alertmanager looks for what has changed.
+    /// Alertmanager flushes its alert group and prepares a notification.
     Flush,
-    /// It is its turn to tell the pager.
+    /// Alertmanager sends or retries the pending notification.
     Turn,
-    /// Alertmanager tells its peers all that it knows.
+    /// Alertmanager sends its notification log to its peers.
     PushPull,
-    /// Alertmanager writes down what it knows.
+    /// Alertmanager writes its notification log to disk.
     Maintenance,
 }
 
@@ -113,16 +114,16 @@ impl Node for Participant {
 impl Protocol for Alerting {
     const NAME: &'static str = "alerting";
     const ABOUT: &'static str =
-        "Prometheus and Alertmanager in pairs: rules with `for`, and a pager that is told once";
+        "Prometheus and Alertmanager in pairs: rules with `for`, and deduplicated paging";
     const PAGE: &'static str = include_str!("../page.md");
     const KINDS: &'static [&'static str] = &[TARGET, PROMETHEUS, ALERTMANAGER, PAGER];
     const ROLES: &'static [&'static str] = &["healthy", "broken"];
     const MARKS: &'static [&'static str] = &["fired", "for-restored", "paged", "all-clear"];
     const MEASURES: &'static [Measure] = &[
-        Measure { name: "pages", about: "How often the pager was told.", unit: Unit::Number },
+        Measure { name: "pages", about: "Notifications that the pager received.", unit: Unit::Number },
         Measure {
             name: "paged-after",
-            about: "How long a target had been failing when the pager was told.",
+            about: "How long a target had been failing when the pager was notified.",
             unit: Unit::Span,
         },
     ];

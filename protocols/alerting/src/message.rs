@@ -1,20 +1,20 @@
-//! What targets, Prometheus, Alertmanagers and the pager say to each other.
+//! Messages exchanged by targets, Prometheus, Alertmanagers and the pager.
 
 use squall::prelude::*;
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// An alert as Prometheus tells it.
+/// An alert that Prometheus sends to Alertmanager.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Alert {
-    /// The target that it is about.
+    /// The target that the alert refers to.
     pub target: NodeId,
-    /// For how long it counts as firing unless there is news; nothing if it is over.
+    /// How long the alert keeps firing unless it is refreshed, or `None` if it is resolved.
     pub lasts: Option<Span>,
 }
 
 impl fmt::Debug for Alert {
-    /// As a story tells it: `n1 fires for 4m`.
+    /// Formats the alert compactly for stories, e.g. `n1 fires for 4m`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.lasts {
             Some(lasts) => write!(f, "{} fires for {lasts}", self.target),
@@ -23,44 +23,45 @@ impl fmt::Debug for Alert {
     }
 }
 
-/// What a group of alerts comes to.
+/// The firing and resolved alerts of a group, as sent to the pager.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Summary {
-    /// The targets whose alerts fire.
+    /// The targets whose alerts are firing.
     pub firing: BTreeSet<NodeId>,
-    /// Those whose alerts are over.
+    /// The targets whose alerts are resolved.
     pub resolved: BTreeSet<NodeId>,
 }
 
 impl fmt::Debug for Summary {
-    /// As a story tells it: `firing {n1} resolved {}`.
+    /// Formats the summary compactly for stories, e.g. `firing {n1} resolved {}`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "firing {:?} resolved {:?}", self.firing, self.resolved)
     }
 }
 
-/// What the pager was told last, and when.
+/// A notification log entry: the latest notification sent to the pager.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// By the clock of who told it.
+    /// The time of the notification, according to the sender's wall clock.
     pub at: WallTime,
-    /// What it was.
+    /// The contents of the notification.
     pub summary: Summary,
 }
 
-/// A message.
+/// A message of the alerting protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// How is the target?
+    /// A scrape request from Prometheus, with its sequence number.
     Scrape(u64),
-    /// Whether it returns errors.
+    /// A scrape response, which reports whether the target is returning errors.
     Samples(u64, bool),
-    /// Alerts that fire or are over.
+    /// Firing and resolved alerts, sent from Prometheus to Alertmanager.
     Alerts(Vec<Alert>),
-    /// What an Alertmanager knows of what the pager was told; one that has started asks for it.
+    /// An Alertmanager's latest notification log entry. `None` is sent at startup to request the
+    /// peers' entries.
     Log(Option<Entry>),
-    /// The pager is told.
+    /// A notification for the pager, with its sequence number.
     Notify(u64, Summary),
-    /// It knows.
+    /// The pager's acknowledgement of a notification.
     Notified(u64),
 }

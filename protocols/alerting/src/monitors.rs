@@ -1,4 +1,5 @@
-//! What a pager is for: to be told in time, once, and for a reason.
+//! Alerting properties: the pager is notified on time, without duplicates, and only of real
+//! outages.
 
 use super::config::{Config, Rule};
 use super::{Alerting, Pager, Participant};
@@ -15,8 +16,7 @@ pub(super) fn properties() -> Properties<Alerting> {
     Properties::none()
         .always(
             "paged-in-time",
-            "The pager knows of every target that has been failing for `page_within`, and of none \
-             that has been healthy for that long.",
+            "The pager is notified within `page_within` when a target starts failing, and again when it recovers.",
             move |world, moment| {
                 in_time.look(world, moment);
                 in_time.told_in_time(world)
@@ -24,8 +24,7 @@ pub(super) fn properties() -> Properties<Alerting> {
         )
         .always(
             "for-survives-restarts",
-            "If `for` is at least `for_grace_period`, a restart delays the pager by that period at \
-             most.",
+            "If `for` is at least `for_grace_period`, a restart delays a page by at most that period.",
             move |world, moment| {
                 restarted.look(world, moment);
                 restarted.told_after_restarts(world)
@@ -33,8 +32,7 @@ pub(super) fn properties() -> Properties<Alerting> {
         )
         .always(
             "paged-for-a-reason",
-            "The pager is told of a target only if that was failing for the time `for`, less the \
-             gap between two scrapes.",
+            "The pager is notified only of targets that were failing for at least `for`, minus the gap between two scrapes.",
             move |world, moment| {
                 for_reason.look(world, moment);
                 for_reason.told_for_a_reason(world, moment)
@@ -42,7 +40,7 @@ pub(super) fn properties() -> Properties<Alerting> {
         )
         .always(
             "paged-once",
-            "The pager is not told what it knows before `repeat_interval` is over.",
+            "An unchanged notification is not repeated before `repeat_interval` has elapsed.",
             move |world, moment| pages.watch(world, moment),
         )
         .measured(move |world, moment, gauge| {
@@ -53,14 +51,14 @@ pub(super) fn properties() -> Properties<Alerting> {
         })
 }
 
-/// Which targets are or were in trouble, by true time.
+/// Tracks the outages of each target in true simulated time.
 #[derive(Default)]
 struct Troubles {
-    /// The last trouble of each target.
+    /// The most recent outage of each target.
     last: BTreeMap<NodeId, Trouble>,
-    /// Since when each target is well that is not in trouble.
+    /// The time and event at which each currently healthy target became healthy.
     well: BTreeMap<NodeId, (Time, EventId)>,
-    /// How many pages there were, and whom the pager knew of.
+    /// The number of pages seen so far. `paged_targets` holds the firing targets of the last page.
     pages: u64,
     known: BTreeSet<NodeId>,
 }
@@ -70,7 +68,7 @@ struct Trouble {
     since: Time,
     event: EventId,
     until: Option<Time>,
-    /// How often another machine than a target's was down since.
+    /// Number of crashes of non-target nodes since the outage began.
     restarts: u64,
 }
 
@@ -88,7 +86,8 @@ fn pager(world: Cluster<'_>) -> Option<&Pager> {
 }
 
 impl Troubles {
-    /// A target has changed, or its machine has.
+    /// Opens or closes an outage when a target changes state or crashes, and counts crashes of
+    /// other nodes.
     fn look(&mut self, world: Cluster<'_>, moment: Moment) {
         let with_errors = world.config().rule == Rule::Errors;
         let (id, in_trouble) = match moment {
@@ -136,7 +135,7 @@ impl Troubles {
         };
         let name = world.name(id);
         let sentence =
-            format!("{name} has been well for {within}, and the pager thinks that it is not.");
+            format!("{name} has been healthy for {within}, but the pager still shows it as failing.");
         Err(Breach::new("not-told-of-the-end", sentence).witnessed([event]))
     }
 
@@ -148,7 +147,8 @@ impl Troubles {
         self.told_within(world, |trouble| within + grace * trouble.restarts)
     }
 
-    /// The pager knows of every target that has been in trouble for as long as `within` says.
+    /// Checks that the pager was notified of every ongoing outage that has lasted longer than
+    /// `within`.
     fn told_within(&self, world: Cluster<'_>, within: impl Fn(&Trouble) -> Span) -> Verdict {
         let Some(pager) = pager(world) else { return Ok(()) };
         let unknown = |(id, trouble): &(&NodeId, &Trouble)| {
@@ -158,11 +158,11 @@ impl Troubles {
         let Some((id, trouble)) = self.last.iter().find(unknown) else { return Ok(()) };
         let (name, within) = (world.name(*id), within(trouble));
         let sentence =
-            format!("{name} has been in trouble for {within}, and the pager does not know.");
+            format!("{name} has been failing for {within}, but the pager was not notified.");
         Err(Breach::new("not-told", sentence).witnessed([trouble.event]))
     }
 
-    /// The targets that the pager has just been told of, with their last trouble.
+    /// Returns the targets that the latest page newly reported, each with its most recent outage.
     fn newly_told(
         &mut self,
         world: Cluster<'_>,
@@ -185,7 +185,7 @@ impl Troubles {
             let lasted = trouble.map_or(Span::ZERO, |trouble| trouble.lasted(now));
             if lasted < least {
                 let sentence = format!(
-                    "the pager was told of {}, which was in trouble for {} and not for {}.",
+                    "the pager was notified of {}, which failed for only {} instead of {}.",
                     world.name(id),
                     rounded(lasted),
                     world.config().r#for,
@@ -198,17 +198,17 @@ impl Troubles {
     }
 }
 
-/// A span as a sentence has it.
+/// Rounds a span down to whole seconds for use in messages.
 fn rounded(span: Span) -> Span {
     Span::secs(span.as_nanos() / 1_000_000_000)
 }
 
-/// How long a target is in trouble at least if all scrapes within `for` say so.
+/// Returns the shortest outage that can make every scrape within `for` report a failure.
 fn least(config: &Config) -> Span {
     config.r#for.saturating_sub(config.scrape_interval + config.scrape_timeout)
 }
 
-/// How many pages there were, and with which event the last of them came.
+/// Detects duplicate pages by tracking the page count and the event of the last page.
 #[derive(Default)]
 struct Pages {
     count: u64,
@@ -225,7 +225,7 @@ impl Pages {
         match pager.repeated() {
             Some(gap) if gap < world.config().repeat_interval => {
                 let gap = rounded(gap);
-                let sentence = format!("the pager was told again after {gap} what it knew.");
+                let sentence = format!("the pager received a duplicate notification after {gap}.");
                 Err(Breach::new("repeated", sentence).witnessed(before))
             }
             Some(_) | None => Ok(()),

@@ -1,36 +1,36 @@
-//! The pager: whom Alertmanagers tell, and whom it wakes.
+//! The pager, which receives and acknowledges notifications from Alertmanagers.
 
 use super::Participant;
 use super::message::{Message, Summary};
 use squall::prelude::*;
 
-/// Wakes somebody each time that it is told anything.
+/// A receiver that counts every notification as a page.
 #[derive(Debug, Default)]
 pub struct Pager {
-    /// How often it was told something.
+    /// Number of notifications received.
     pages: u64,
-    /// The last of it, and what it was told before.
+    /// The most recent notification.
     last: Summary,
     before: Summary,
     at: LocalTime,
-    /// How long after the one before the last page came.
+    /// Time between the last two notifications.
     gap: Option<Span>,
 }
 
 impl Pager {
-    /// How often it was told something.
+    /// Returns the number of notifications received.
     #[must_use]
     pub fn pages(&self) -> u64 {
         self.pages
     }
 
-    /// What it was told last.
+    /// Returns the most recent notification.
     #[must_use]
     pub fn last(&self) -> &Summary {
         &self.last
     }
 
-    /// How soon it was told what it knew already, if that is what the last page did.
+    /// Returns the time between the last two notifications if they were identical.
     pub(super) fn repeated(&self) -> Option<Span> {
         self.gap.filter(|_| self.last == self.before)
     }

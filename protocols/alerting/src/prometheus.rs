@@ -1,5 +1,5 @@
-//! Prometheus: scrapes targets, evaluates the rule, and tells every Alertmanager. Two of them do
-//! the same work and know nothing of each other.
+//! Prometheus: scrapes targets, evaluates the rule and sends alerts to every Alertmanager. Replicas
+//! do the same work independently.
 
 use super::alerts::{Alerts, ForState};
 use super::config::{Bug, Config, Rule};
@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How long a sample counts that nothing followed (`--query.lookback-delta`).
+/// How long the latest sample stays valid if no newer sample arrives (`--query.lookback-delta`).
 const LOOKBACK: Span = Span::secs(300);
 
-/// Scrapes and evaluates.
+/// A Prometheus server, which scrapes targets and evaluates the alerting rule.
 #[derive(Debug)]
 pub struct Prometheus {
     config: Config,
@@ -21,19 +21,19 @@ pub struct Prometheus {
     series: BTreeMap<NodeId, Series>,
     alerts: Alerts,
     evaluations: u64,
-    /// What was on disk when it started.
+    /// The alert state loaded from disk at startup.
     saved: Option<ForState>,
 }
 
-/// What it knows of a target.
+/// The scrape results for one target.
 #[derive(Clone, Copy, Debug)]
 struct Series {
-    /// The scrape that is not over.
+    /// Sequence number of the scrape in progress.
     open: Option<u64>,
-    /// Whether the last one succeeded, and since when none has.
+    /// Whether the last scrape succeeded.
     up: bool,
     heard: LocalTime,
-    /// What the target said last, and when; nothing once that is stale.
+    /// The target's latest error sample and its timestamp, or `None` if the sample is stale.
     errors: Option<(bool, LocalTime)>,
 }
 
@@ -75,7 +75,7 @@ impl Prometheus {
         }
     }
 
-    /// A scrape has taken too long: all that the target said before is stale.
+    /// Marks the target as down and its samples as stale if the scrape is still pending.
     fn scrape_over(&mut self, target: NodeId) {
         let Some(series) = self.series.get_mut(&target) else { return };
         if series.open.take().is_some() {
@@ -86,7 +86,7 @@ impl Prometheus {
         }
     }
 
-    /// Whether there is an alert about a target at this moment.
+    /// Returns true if the rule's condition currently holds for the target.
     fn holds(&self, series: &Series, now: LocalTime) -> bool {
         let forget = self.config.forget_after;
         let known = forget == Span::ZERO || now.since(series.heard) < forget;
@@ -108,7 +108,7 @@ impl Prometheus {
             cx.mark("fired");
         }
         self.evaluations += 1;
-        // By then every target was scraped.
+        // Restore at the second evaluation, when every target has been scraped.
         if self.evaluations == 2
             && self.config.bug != Bug::RestartResetsFor
             && let Some(saved) = self.saved.take()

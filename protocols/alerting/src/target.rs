@@ -1,11 +1,11 @@
-//! A target: works or returns errors, and says which if it is scraped.
+//! A scrape target, which alternates between healthy and broken and reports its state when scraped.
 
 use super::config::Config;
 use super::message::Message;
 use super::{Participant, Timer};
 use squall::prelude::*;
 
-/// Something that is to work.
+/// A monitored service that alternates between healthy and broken.
 #[derive(Debug)]
 pub struct Target {
     healthy: SpanRange,
@@ -18,7 +18,7 @@ impl Target {
         Target { healthy: config.healthy, broken: config.broken, is_broken: false }
     }
 
-    /// Whether it returns errors.
+    /// Returns true if the target is currently returning errors.
     #[must_use]
     pub fn is_broken(&self) -> bool {
         self.is_broken

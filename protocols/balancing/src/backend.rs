@@ -1,6 +1,6 @@
-//! A backend: workers, a queue of bounded length, and cold starts.
+//! A backend server with a worker pool, a bounded queue and cold starts.
 //!
-//! The invariant: no request waits while a worker is idle.
+//! Invariant: no request waits in the queue while a worker is idle.
 
 use super::BACKEND;
 use super::config::{Backends, Config, Discovery, Update};
@@ -10,32 +10,33 @@ use super::update::Stage;
 use squall::prelude::*;
 use std::collections::{BTreeSet, VecDeque};
 
-/// Does the work.
+/// A backend server that processes requests with a fixed number of workers.
 #[derive(Debug)]
 pub struct Backend {
     settings: Backends,
     service: LatencyTable,
     keys: bool,
-    /// When it booted, if it had run before: it is cold then.
+    /// The time of the last restart, from which warm-up is measured. `None` on the first boot,
+    /// which starts warm.
     booted: Option<LocalTime>,
     pub(super) restarts: u32,
-    /// How many backends there are before it.
+    /// This node's index among the backends.
     pub(super) number: u64,
     pub(super) discovery: Option<Discovery>,
     pub(super) update: Option<Update>,
     pub(super) stage: Stage,
-    /// How often it has told registries whether it serves, over boots too.
+    /// Sequence number of the last status report to the registries. It increases across restarts.
     pub(super) told: u64,
     workers: Vec<Option<Place>>,
     queue: VecDeque<Place>,
     done: u64,
-    /// The posts that it did, if they bear keys by which it knows them again.
+    /// Tags of the executed posts, used for deduplication when idempotency keys are enabled.
     known: BTreeSet<u64>,
-    /// The post that its last handler did.
+    /// Tag of the post that the last handler executed, for monitors.
     pub(super) posted: Option<u64>,
 }
 
-/// A request at its backend.
+/// A request that a backend has queued or is processing.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     from: NodeId,
@@ -96,7 +97,7 @@ impl Backend {
         cx.set_timer(Timer::Worker(worker as u32), time);
     }
 
-    /// How much longer something takes since the backend is cold.
+    /// Returns the extra service time while the backend is still warming up.
     fn excess(&self, plain: Span, now: LocalTime) -> Span {
         let Some(booted) = self.booted else { return Span::ZERO };
         let (up, whole) = (now.since(booted).as_nanos(), self.settings.warm_up.as_nanos());
@@ -129,12 +130,13 @@ impl Backend {
         }
     }
 
-    /// Whether it has nothing to do.
+    /// Returns true if all workers are idle.
     pub(super) fn is_idle(&self) -> bool {
         self.workers.iter().all(Option::is_none)
     }
 
-    /// Its memory is gone, and it is cold. Returns who waits for what it has not finished.
+    /// Resets the backend to a cold start. Returns the caller, ticket and attempt of each aborted
+    /// request.
     pub(super) fn start_anew(
         &mut self,
         cx: &mut Context<'_, Backend>,

@@ -1,6 +1,7 @@
-//! A balancer: takes requests, chooses backends for them, and retries what may be retried.
+//! A load balancer: accepts requests, chooses backends and retries failed attempts when that is
+//! safe.
 //!
-//! The invariant: every request that it took still waits here, or was answered once.
+//! Invariant: every accepted request is still pending, was cancelled, or got exactly one response.
 
 use super::breaker::Breaker;
 use super::budget::Tokens;
@@ -18,38 +19,40 @@ use std::collections::{BTreeMap, VecDeque};
 
 type Cx<'a, 'b> = &'a mut Context<'b, Balancer>;
 
-/// Chooses among backends, or among gateways: balancers of the next tier.
+/// A load balancer that forwards requests to backends, or to gateways (the next tier of balancers).
 #[derive(Debug)]
 pub struct Balancer {
     pub(super) config: Config,
     boot: u32,
     asked: u64,
     told: u64,
-    /// How many requests the balancer before has cancelled.
+    /// Number of requests that the previous tier cancelled.
     cancelled: u64,
     chooser: Chooser,
     pub(super) all: Vec<Upstream>,
     calls: BTreeMap<Ticket, Call>,
-    /// Requests that wait for any backend with room.
+    /// Requests waiting for any backend to have free capacity.
     waiting: VecDeque<Ticket>,
     tokens: Tokens,
     sticks: Sticks,
-    /// With the planted bug: the breaker that all backends share.
+    /// The breaker shared by all backends under `Bug::OneBreaker`.
     one_breaker: Option<Breaker>,
     pub(super) probes: u64,
-    /// If its backends come from registries.
+    /// Service discovery state, if the backend list comes from registries.
     pub(super) listing: Option<Listing>,
-    /// The only backend that could have answered a request which the last handler refused.
+    /// For monitors: the shard backend that owns a request refused by the last handler.
     pub(super) refused: Option<usize>,
-    /// The load that the last choice gave a backend, and the most that it may have.
+    /// For monitors: the load of the backend chosen last, and its load bound.
     pub(super) loaded: Option<(u32, u32)>,
-    /// The backend that got a request from the last handler although it was known to be out.
+    /// For monitors: a backend that the last handler sent a request to despite being out of
+    /// rotation.
     pub(super) misplaced: Option<usize>,
-    /// The backend whose end was the end of a request in the last handler, and how.
+    /// For monitors: a backend whose shutdown failed a request in the last handler, and the
+    /// attempt's outcome.
     pub(super) lost: Option<(usize, Ended)>,
 }
 
-/// A request that waits for its answer.
+/// A request that the balancer has accepted but not yet responded to.
 #[derive(Debug)]
 struct Call {
     caller: Caller,
@@ -57,36 +60,36 @@ struct Call {
     deadline: LocalTime,
     attempts: u32,
     under_way: Vec<UnderWay>,
-    /// The backends that it was tried at.
+    /// The backends that the request has already been sent to.
     tried: Vec<usize>,
     queued: Option<Queue>,
-    /// Whether nothing can have been done for it.
+    /// Whether the request has definitely had no effect so far.
     untouched: bool,
 }
 
-/// Where a request waits.
+/// The queue that a request is waiting in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Queue {
-    /// For this backend and no other.
+    /// The queue of one specific backend.
     Backend(usize),
-    /// For the first backend with room.
+    /// The shared queue, served by the first backend with free capacity.
     Any,
 }
 
-/// Where a request goes.
+/// The routing decision for a request.
 enum Place {
     Backend(usize),
     Queue(Queue),
 }
 
-/// An attempt that has failed.
+/// Details of a failed attempt that determine whether to retry.
 #[derive(Clone, Copy, Debug)]
 struct Failed {
-    /// Whether nothing was done.
+    /// Whether the attempt definitely had no effect.
     undone: bool,
-    /// Whether the request may be tried again, as far as the answer is concerned.
+    /// Whether this kind of failure is retryable.
     retried: bool,
-    /// When the backend wants to be tried again.
+    /// The retry delay that the backend requested.
     pushback: Option<Span>,
 }
 
@@ -139,7 +142,7 @@ impl Balancer {
         }
     }
 
-    /// What policies may know of all backends.
+    /// Returns the current state of every backend, as input to the balancing policy.
     pub(super) fn candidates(&self, now: LocalTime) -> Vec<Candidate> {
         let open = self.one_breaker.as_ref().is_none_or(|one| one.lets_through(now, false));
         let panic = self.panics(now);
@@ -150,7 +153,8 @@ impl Balancer {
         self.all.iter().map(candidate).collect()
     }
 
-    /// Whether so few backends are healthy that balancing over them alone would break them too.
+    /// Returns true if so few backends are healthy that sending them all traffic would overload
+    /// them (Envoy's panic mode).
     fn panics(&self, now: LocalTime) -> bool {
         let threshold = u64::from(self.config.panic_threshold.as_ppm());
         if threshold == 0 {
@@ -161,7 +165,8 @@ impl Balancer {
         healthy * 1_000_000 < present().count() as u64 * threshold
     }
 
-    /// A request has arrived, and may say how much time is left for it.
+    /// Accepts and routes a new request. `time_left` is the caller's remaining deadline, if
+    /// propagated.
     fn ask(&mut self, cx: Cx<'_, '_>, caller: Caller, operation: PageOp, left: Option<Span>) {
         let ticket = Ticket { boot: self.boot, number: self.asked };
         self.asked += 1;
@@ -182,7 +187,7 @@ impl Balancer {
         self.place(cx, ticket);
     }
 
-    /// Sends a request to a backend, or lets it wait for one.
+    /// Sends a request to a backend, or queues the request until a backend is free.
     fn place(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         match self.choose(cx, ticket) {
             None => self.nobody(cx, ticket),
@@ -201,7 +206,7 @@ impl Balancer {
         {
             return all[first].usable.then(|| self.bound_to(first));
         }
-        // Each at most once, while there is another (Nginx's `tried`).
+        // Skip backends that were already tried while an untried one remains (Nginx's `tried`).
         let untried = (0..all.len()).any(|one| all[one].usable && !call.tried.contains(&one));
         if untried && self.config.policy != Policy::Shard {
             call.tried.iter().for_each(|one| all[*one].usable = false);
@@ -213,7 +218,8 @@ impl Balancer {
             self.sticks.keep(stick, client, backend, now);
             return Some(self.bound_to(backend));
         }
-        // A policy that hashes needs this backend; the others pass over those that are full.
+        // Hashing policies need one specific backend. The other policies skip backends that are
+        // full.
         let hashes =
             matches!(self.config.policy, Policy::IpHash | Policy::ConsistentHash | Policy::Shard);
         let some = all.iter().any(|one| one.usable);
@@ -239,7 +245,7 @@ impl Balancer {
         Some(self.bound_to(chosen))
     }
 
-    /// A backend, or the queue for it if it is full.
+    /// Routes to `backend`, or to its queue if the backend is full.
     fn bound_to(&self, backend: usize) -> Place {
         if self.all[backend].is_full(self.config.max_conns) {
             Place::Queue(Queue::Backend(backend))
@@ -248,8 +254,11 @@ impl Balancer {
         }
     }
 
-    /// The backend of a post with a key that a balancer may send again: keys are known where a post
-    /// was done, and a gateway forgets where that was. Shards have their own backends anyhow.
+    /// Returns the backend that a gateway uses for a post with an idempotency key, chosen by the
+    /// post's tag.
+    ///
+    /// Only the backend that executed a post can deduplicate it, and a gateway does not remember
+    /// that backend when a balancer resends the post. Sharding already fixes the backend.
     fn home(&self, call: &Call) -> Option<usize> {
         if matches!(call.caller, Caller::Client(..)) || self.config.policy == Policy::Shard {
             return None;
@@ -260,12 +269,13 @@ impl Balancer {
         open.get(place as usize).copied()
     }
 
-    /// Whether a request that is tried again goes to the backend that may know it.
+    /// Returns true if retries must go to the same backend, so that it can deduplicate the request.
     fn keeps_backend(&self, call: &Call) -> bool {
         self.config.retry.idempotency_keys && !call.operation.is_idempotent()
     }
 
-    /// There is no backend for a request.
+    /// Fails a request for which no backend is available, or retries it later with
+    /// `wait_for_ready`.
     fn nobody(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(call) = self.calls.get(&ticket) else { return };
         if !call.under_way.is_empty() {
@@ -280,7 +290,7 @@ impl Balancer {
         }
     }
 
-    /// Lets a request wait for a backend with room.
+    /// Queues a request until a backend has free capacity.
     fn enqueue(&mut self, cx: Cx<'_, '_>, ticket: Ticket, queue: Queue) {
         let most = self.config.max_queue as usize;
         let waiting = match queue {
@@ -299,15 +309,14 @@ impl Balancer {
         cx.set_timer(Timer::Queue(ticket), self.config.queue_timeout);
     }
 
-    /// The queue for the backend of a request is full: it fails, unless it is in progress
-    /// elsewhere.
+    /// Fails a request whose backend queue is full, unless another attempt is in flight.
     fn overflow(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         if self.calls.get(&ticket).is_some_and(|call| call.under_way.is_empty()) {
             self.tell(cx, ticket, false);
         }
     }
 
-    /// Takes a request out of the queue that it waits in.
+    /// Removes a request from its queue and cancels its queue timeout.
     fn dequeue(&mut self, cx: Cx<'_, '_>, ticket: Ticket, queue: Queue) {
         cx.cancel_timer(Timer::Queue(ticket));
         let waiting = match queue {
@@ -317,8 +326,8 @@ impl Balancer {
         waiting.retain(|waiting| *waiting != ticket);
     }
 
-    /// Gives a backend the requests that wait for it or for any, as far as it has room: those that
-    /// arrived first go first.
+    /// Sends waiting requests to `backend` while it has capacity, oldest first, from its own queue
+    /// and the shared queue.
     pub(super) fn give_next(&mut self, cx: Cx<'_, '_>, backend: usize) {
         while let Some(ticket) = self.next_waiting(cx.now(), backend) {
             let call = self.calls.get_mut(&ticket).expect("what waits here is known");
@@ -342,7 +351,7 @@ impl Balancer {
         own.into_iter().chain(any).min()
     }
 
-    /// An attempt begins.
+    /// Starts an attempt by sending the request to `backend`.
     fn begin(&mut self, cx: Cx<'_, '_>, ticket: Ticket, backend: usize) {
         let (now, config) = (cx.now(), &self.config);
         let call = self.calls.get_mut(&ticket).expect("what is begun waits here");
@@ -376,7 +385,7 @@ impl Balancer {
         }
     }
 
-    /// An attempt has ended, with an answer or without.
+    /// Handles the end of an attempt. `outcome` is `None` if the attempt timed out.
     fn ended(&mut self, cx: Cx<'_, '_>, ticket: Ticket, attempt: Attempt, ended: Option<Ended>) {
         let Some(call) = self.calls.get_mut(&ticket) else { return };
         let under_way = &mut call.under_way;
@@ -408,8 +417,7 @@ impl Balancer {
         self.give_next(cx, backend);
     }
 
-    /// Whether a request is tried again after an attempt that has ended so, as far as `retry.on`
-    /// decides that.
+    /// Returns true if `retry.on` allows a retry after this outcome.
     fn is_retried(&self, ended: Option<Ended>) -> bool {
         let on = |failure| self.config.retry.on.contains(&failure);
         match ended {
@@ -420,7 +428,7 @@ impl Balancer {
         }
     }
 
-    /// Records how an attempt has ended.
+    /// Records an attempt's outcome in the backend's statistics, the breakers and the retry budget.
     fn settle(&mut self, cx: Cx<'_, '_>, backend: usize, ended: Option<Ended>) {
         let now = cx.now();
         let well = ended == Some(Ended::Done);
@@ -449,7 +457,7 @@ impl Balancer {
         }
     }
 
-    /// An attempt has failed: the request is tried again, or its caller is told.
+    /// Retries a request after a failed attempt, or reports the failure to the caller.
     fn fail(&mut self, cx: Cx<'_, '_>, ticket: Ticket, failed: Failed) {
         let call = self.calls.get_mut(&ticket).expect("what fails waits here");
         call.untouched &= failed.undone;
@@ -484,13 +492,13 @@ impl Balancer {
         cx.set_timer(Timer::Retry(ticket), wait);
     }
 
-    /// Whether the budget allows another attempt.
+    /// Returns true if the retry budget allows another attempt.
     fn may_retry(&self) -> bool {
         self.tokens.allow() || self.config.bug == Bug::RetriesWithoutBudget
     }
 
-    /// One of several attempts at a get has failed: the next begins at once, or when the backend
-    /// wants it to.
+    /// Starts the next hedged attempt after a failure, either immediately or after the backend's
+    /// pushback delay.
     fn hedge_after(&mut self, cx: Cx<'_, '_>, ticket: Ticket, pushback: Option<Span>) {
         match pushback {
             Some(wait) => cx.set_timer(Timer::Hedge(ticket), wait),
@@ -501,7 +509,7 @@ impl Balancer {
         }
     }
 
-    /// A get is sent to a further backend, unless it waits for one already.
+    /// Sends a get to an additional backend, unless the request is already queued.
     fn hedge(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(call) = self.calls.get(&ticket) else { return };
         if call.queued.is_some() {
@@ -515,7 +523,8 @@ impl Balancer {
         }
     }
 
-    /// The time for a request is over, which is a failure of every backend that has not answered.
+    /// Fails a request whose deadline has expired. Each backend that has not responded is charged a
+    /// failure.
     fn give_up(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         cx.mark("deadline-passed");
         let Some(call) = self.calls.get_mut(&ticket) else { return };
@@ -533,7 +542,7 @@ impl Balancer {
         }
     }
 
-    /// A request ends, done or not, and its caller is told.
+    /// Sends the final response to the caller and removes the request.
     fn tell(&mut self, cx: Cx<'_, '_>, ticket: Ticket, done: bool) {
         let Some(call) = self.calls.get(&ticket) else { return };
         let undone = call.untouched && call.under_way.is_empty();
@@ -550,7 +559,7 @@ impl Balancer {
         self.forget(cx, ticket);
     }
 
-    /// Nobody waits for a request any more: its attempts are cancelled.
+    /// Removes a request and cancels its timers and in-flight attempts.
     fn forget(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(call) = self.calls.remove(&ticket) else { return };
         for timer in [Timer::Deadline(ticket), Timer::Retry(ticket), Timer::Hedge(ticket)] {
@@ -567,14 +576,14 @@ impl Balancer {
         }
     }
 
-    /// Tells a backend that nobody waits for an attempt any more.
+    /// Sends a cancellation to the backend if deadline propagation is enabled.
     fn cancel(&mut self, cx: Cx<'_, '_>, ticket: Ticket, attempt: Attempt, backend: usize) {
         if self.config.deadline_propagation {
             cx.send(self.all[backend].node, Message::Cancel(ticket, attempt));
         }
     }
 
-    /// A backend is out: with `redispatch` the requests that wait for it move to others.
+    /// With `redispatch`, reroutes the requests queued for a backend that has left the rotation.
     pub(super) fn redistribute(&mut self, cx: Cx<'_, '_>, backend: usize) {
         if !self.config.redispatch || self.config.bug == Bug::KeepsQueue {
             return;
@@ -588,7 +597,8 @@ impl Balancer {
         }
     }
 
-    /// A request has waited long enough for a backend.
+    /// Dequeues a request that exceeded `queue_timeout`, and fails it unless an attempt is in
+    /// flight.
     fn waited_too_long(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         cx.count("queue-timeouts", 1);
         let Some(call) = self.calls.get_mut(&ticket) else { return };
@@ -601,7 +611,7 @@ impl Balancer {
         }
     }
 
-    /// The balancer before does not wait for an attempt any more.
+    /// Drops the request for an attempt that the previous tier has cancelled.
     fn on_cancel(&mut self, cx: Cx<'_, '_>, from: NodeId, ticket: Ticket, attempt: Attempt) {
         let waits = |call: &Call| call.caller.is_attempt(from, ticket, attempt);
         let own = self.calls.iter().find(|(_, call)| waits(call)).map(|(own, _)| *own);
@@ -611,17 +621,18 @@ impl Balancer {
         }
     }
 
-    /// What monitors were to see of the last handler.
+    /// Clears the fields that the previous handler set for monitors.
     fn forget_last(&mut self) {
         (self.refused, self.loaded, self.misplaced, self.lost) = (None, None, None, None);
     }
 
-    /// Whether every request that it took waits or was answered, once.
+    /// Returns true if the accepted requests equal the responded, cancelled and pending requests
+    /// combined.
     pub(super) fn is_balanced(&self) -> bool {
         self.asked == self.told + self.cancelled + self.calls.len() as u64
     }
 
-    /// How many requests it took, how many it answered, and how many wait.
+    /// Returns the numbers of accepted, responded and pending requests.
     pub(super) fn books(&self) -> (u64, u64, usize) {
         (self.asked, self.told, self.calls.len())
     }

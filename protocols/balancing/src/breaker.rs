@@ -1,27 +1,27 @@
-//! A circuit breaker: closed, open, or half open.
+//! A circuit breaker with closed, open and half-open states.
 //!
-//! The invariant: while it is half open, only one request is in progress.
+//! Invariant: at most one request is in flight while the breaker is half open.
 
 use super::config::Breaker as Settings;
 use squall::prelude::*;
 
-/// One breaker.
+/// The state of one circuit breaker.
 #[derive(Clone, Debug)]
 pub(super) struct Breaker {
     settings: Settings,
     state: State,
-    /// Since when what is counted counts.
+    /// Start of the current counting window.
     since: LocalTime,
     requests: u32,
     failures: u32,
-    /// How many requests try while it is half open.
+    /// Number of trial requests sent in the half-open state.
     trying: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Closed,
-    /// Until this instant.
+    /// Open until the given time.
     Open(LocalTime),
     HalfOpen,
 }
@@ -38,7 +38,8 @@ impl Breaker {
         }
     }
 
-    /// Whether a request may go; with `all`, when it is half open however many do.
+    /// Returns true if a request may be sent. `unlimited_trials` removes the limit of one request
+    /// in the half-open state.
     pub(super) fn lets_through(&self, now: LocalTime, all: bool) -> bool {
         match self.state {
             State::Closed => true,
@@ -47,7 +48,7 @@ impl Breaker {
         }
     }
 
-    /// A request goes.
+    /// Records the start of a request, moving from open to half open if the sleep period has ended.
     pub(super) fn begun(&mut self, now: LocalTime) {
         if matches!(self.state, State::Open(until) if now >= until) {
             self.state = State::HalfOpen;
@@ -58,7 +59,7 @@ impl Breaker {
         }
     }
 
-    /// A request has ended, well or not; whether the breaker opens with it.
+    /// Records the result of a request. Returns true if the result opens the breaker.
     pub(super) fn ended(&mut self, now: LocalTime, well: bool) -> bool {
         match self.state {
             State::Closed => self.counted(now, well),
@@ -70,7 +71,7 @@ impl Breaker {
                 self.state = State::Open(now + self.settings.sleep);
                 true
             }
-            // A request from before it opened.
+            // The request was sent before the breaker opened.
             State::Open(_) => false,
         }
     }
@@ -95,7 +96,7 @@ impl Breaker {
         (self.since, self.requests, self.failures, self.trying) = (now, 0, 0, 0);
     }
 
-    /// How many requests try while it is half open.
+    /// Returns the number of trial requests in flight, or 0 unless the breaker is half open.
     pub(super) fn trying(&self) -> u32 {
         if self.state == State::HalfOpen { self.trying } else { 0 }
     }

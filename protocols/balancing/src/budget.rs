@@ -1,11 +1,11 @@
-//! What limits retries: tokens that failures use up (gRPC A6).
+//! Retry throttling with a token bucket that failures drain (gRPC A6).
 
 use super::config::Budget;
 
-/// Thousandths in a token.
+/// One token, in the thousandths that the balance is stored in.
 const TOKEN: u64 = 1000;
 
-/// The tokens of a balancer.
+/// A balancer's retry token bucket.
 #[derive(Clone, Debug)]
 pub(super) struct Tokens {
     budget: Budget,
@@ -21,7 +21,7 @@ impl Tokens {
         Tokens { budget, left }
     }
 
-    /// Whether something may be tried again.
+    /// Returns true if the budget allows a retry.
     pub(super) fn allow(&self) -> bool {
         match self.budget {
             Budget::None => true,
@@ -29,7 +29,7 @@ impl Tokens {
         }
     }
 
-    /// An attempt has ended.
+    /// Refunds part of a token after a success, or deducts one token after a failure.
     pub(super) fn ended(&mut self, well: bool) {
         let Budget::Tokens { max, ratio } = self.budget else { return };
         let back = u64::from(ratio.as_ppm()) * TOKEN / 1_000_000;
@@ -53,9 +53,9 @@ mod tests {
             assert!(tokens.allow());
         }
         tokens.ended(false);
-        assert!(!tokens.allow(), "five of ten are left");
+        assert!(!tokens.allow(), "only five of ten tokens remain");
         tokens.ended(true);
-        assert!(tokens.allow(), "a tenth more");
+        assert!(tokens.allow(), "a success refunds a tenth of a token");
         (0..100).for_each(|_| tokens.ended(false));
         (0..50).for_each(|_| tokens.ended(true));
         assert!(!tokens.allow());

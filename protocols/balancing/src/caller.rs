@@ -1,22 +1,22 @@
-//! Who waits for a request: a client, or a balancer of the tier before.
+//! The sender of a request: a client, or a balancer in the previous tier.
 //!
-//! The invariant: a request that may have been done is never reported as failed.
+//! Invariant: a request that may have taken effect is never reported as failed.
 
 use super::message::{Attempt, Ended, Message, Ticket};
 use super::pages::{PageAnswer, PageOp, Pages};
 use squall::prelude::*;
 
-/// Who waits for a request.
+/// The node that is waiting for the response to a request.
 #[derive(Clone, Debug)]
 pub(super) enum Caller {
-    /// A client, for the answer to its request.
+    /// A client and its request.
     Client(NodeId, Request<Pages>),
-    /// A balancer, for the end of its attempt.
+    /// A balancer in the previous tier, with the ticket and attempt that it sent.
     Balancer(NodeId, Ticket, Attempt),
 }
 
 impl Caller {
-    /// By which policies that go by the client know it.
+    /// Returns the id that client-based policies (IP hash, stick table) use for this caller.
     pub(super) fn number(&self) -> u32 {
         match self {
             Caller::Client(_, request) => request.process.client,
@@ -24,13 +24,13 @@ impl Caller {
         }
     }
 
-    /// Whether it waits for this attempt.
+    /// Returns true if the caller is the balancer `from` and is waiting for the given attempt.
     pub(super) fn is_attempt(&self, from: NodeId, ticket: Ticket, attempt: Attempt) -> bool {
         matches!(self, Caller::Balancer(node, own, number)
             if (*node, *own, *number) == (from, ticket, attempt))
     }
 
-    /// Whom to tell how a request ended.
+    /// Returns the recipient and the response message for a finished request.
     pub(super) fn told(self, operation: PageOp, ended: Ended) -> (NodeId, Message) {
         match self {
             Caller::Client(client, request) => {

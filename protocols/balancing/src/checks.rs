@@ -1,4 +1,4 @@
-//! What a balancer does by itself: active health checks, and ejecting outliers.
+//! A balancer's background tasks: active health checks and outlier ejection.
 
 use super::balancer::Balancer;
 use super::message::{Message, Timer};
@@ -6,7 +6,8 @@ use super::outliers;
 use squall::prelude::*;
 
 impl Balancer {
-    /// Begins to check the backends, one after another within an interval.
+    /// Starts the outlier timer and the health check timers, which are staggered across one
+    /// interval.
     pub(super) fn start_checks(&mut self, cx: &mut Context<'_, Balancer>) {
         let count = self.all.len() as u64;
         if let Some(checks) = self.config.checks {
@@ -19,7 +20,7 @@ impl Balancer {
         }
     }
 
-    /// A backend is checked.
+    /// Sends a health probe to a backend and schedules the next probe.
     pub(super) fn check(&mut self, cx: &mut Context<'_, Balancer>, backend: u32) {
         let Some(checks) = self.config.checks else { return };
         self.probes += 1;
@@ -30,7 +31,7 @@ impl Balancer {
         cx.set_timer(Timer::Check(backend), one.check_interval(&checks));
     }
 
-    /// A check was answered.
+    /// Records a successful health check for the backend that responded to this probe.
     pub(super) fn alive(&mut self, cx: &mut Context<'_, Balancer>, number: u64) {
         let asked = self.all.iter().position(|one| one.check.awaited == Some(number));
         if let Some(backend) = asked {
@@ -39,7 +40,7 @@ impl Balancer {
         }
     }
 
-    /// A check was not answered in time.
+    /// Records a failed health check if the probe is still outstanding.
     pub(super) fn check_over(&mut self, cx: &mut Context<'_, Balancer>, backend: usize) {
         if self.all[backend].check.awaited.is_some() {
             self.checked(cx, backend, false);
@@ -60,7 +61,7 @@ impl Balancer {
         }
     }
 
-    /// Ejects a backend that has failed too often in a row.
+    /// Ejects a backend that has reached `consecutive_5xx` failures in a row.
     pub(super) fn eject_at_once(&mut self, cx: &mut Context<'_, Balancer>, backend: usize) {
         let Some(settings) = self.config.outliers else { return };
         let most = settings.consecutive_5xx;

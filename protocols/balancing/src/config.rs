@@ -1,5 +1,6 @@
-//! The `[config]` of a scenario. The defaults are those of Nginx, and within a table those of the
-//! system that it names; only `bug` breaks a rule.
+//! The `[config]` table of a balancing scenario. Top-level defaults follow Nginx, and each
+//! sub-table follows the system named in its documentation. Only `bug` makes the protocol
+//! incorrect.
 
 use squall::prelude::*;
 
@@ -9,55 +10,57 @@ use squall::prelude::*;
 pub struct Config {
     /// How a balancer chooses a backend.
     pub policy: Policy,
-    /// The weights of the backends, in order, at most one for each; 1 for those without.
+    /// The weight of each backend, in order. Backends without an entry have weight 1.
     #[schemars(inner(range(max = 1000)))]
     pub weights: Vec<u32>,
     /// The backends, numbered from 1, that get no new requests (HAProxy's `weight 0`).
     #[schemars(inner(range(min = 1, max = 1_000_000)))]
     pub drain: Vec<u32>,
-    /// With `policy = "consistent-hash"`: the largest load of a backend, in percent of the mean
-    /// (HAProxy's `hash-balance-factor`). 0: no limit.
+    /// With `policy = "consistent-hash"`: the maximum load of a backend, as a percentage of the
+    /// mean (HAProxy's `hash-balance-factor`). 0 means no limit.
     #[schemars(range(max = 1_000_000))]
     pub hash_balance_factor: u32,
-    /// Keeps each client with the backend that it used last (HAProxy's `stick-table`).
+    /// Routes each client to the backend that it used last (HAProxy's `stick-table`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stick: Option<Stick>,
-    /// How many failed attempts exclude a backend for `fail_timeout` (Nginx). An attempt fails
-    /// without an answer within `retry.per_try_timeout` or `deadline`, and with an error that
-    /// `retry.on` names. 0: never.
+    /// The number of failed attempts that exclude a backend for `fail_timeout` (Nginx). An attempt
+    /// fails if it exceeds `retry.per_try_timeout` or `deadline`, or returns an error listed in
+    /// `retry.on`. 0 means never.
     #[schemars(range(max = 1_000_000_000))]
     pub max_fails: u32,
-    /// How long a backend is excluded after `max_fails`. Then it gets one request, and returns if
-    /// that succeeds (Nginx).
+    /// How long a backend is excluded after `max_fails` failures. It then gets one trial request,
+    /// and rejoins the rotation if that succeeds (Nginx).
     pub fail_timeout: Span,
     /// Active health checks (HAProxy).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checks: Option<Checks>,
-    /// How long it takes a returning backend to get its full weight (HAProxy's `slowstart`).
+    /// How long a recovered backend takes to ramp up to its full weight (HAProxy's `slowstart`).
     pub slow_start: Span,
-    /// How many requests a backend gets at a time; others wait in the balancer (HAProxy's
-    /// `maxconn`). 0: no limit.
+    /// The maximum number of concurrent requests per backend; the rest wait in the balancer
+    /// (HAProxy's `maxconn`). 0 means no limit.
     #[schemars(range(max = 1_000_000_000))]
     pub max_conns: u32,
-    /// How many requests may wait for a particular backend (HAProxy's `maxqueue`). 0: no limit.
+    /// The maximum number of requests queued for one backend (HAProxy's `maxqueue`). 0 means no
+    /// limit.
     #[schemars(range(max = 1_000_000_000))]
     pub max_queue: u32,
     /// How long a request may wait in the balancer (HAProxy's `timeout queue`).
     pub queue_timeout: Span,
-    /// Whether requests that wait for a particular backend move to another one when it goes down
+    /// Whether requests queued for a backend move to another backend when the first goes down
     /// (HAProxy's `option redispatch`).
     pub redispatch: bool,
-    /// How long a request may take. After that, the client is told that the outcome is unknown.
+    /// How long a request may take before the balancer gives up. A post that may have taken effect
+    /// is then reported as unknown.
     pub deadline: Span,
-    /// Whether backends are told how much time is left, and drop requests that have run out of it
+    /// Whether requests carry their remaining time, so that backends can drop expired requests
     /// (gRPC).
     pub deadline_propagation: bool,
-    /// When a request is tried again.
+    /// The retry policy.
     pub retry: Retry,
-    /// Further attempts before the first has been answered (gRPC A6).
+    /// Hedging: sends additional attempts before the first has completed (gRPC A6).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hedge: Option<Hedge>,
-    /// Ejection of backends that fail more than others (gRPC A50, Envoy).
+    /// Outlier detection: ejects backends that fail more often than the rest (gRPC A50, Envoy).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outliers: Option<Outliers>,
     /// A circuit breaker for each backend (Hystrix).
@@ -65,19 +68,19 @@ pub struct Config {
     pub breaker: Option<Breaker>,
     /// Whether a request waits while no backend is available (gRPC's wait-for-ready).
     pub wait_for_ready: bool,
-    /// If failures and checks leave less than this share of the backends, they are ignored (Envoy's
-    /// `healthy_panic_threshold`, there 50%).
+    /// If less than this share of the backends is healthy, the balancer ignores their health status
+    /// (Envoy's `healthy_panic_threshold`, which defaults to 50%).
     pub panic_threshold: Ratio,
-    /// Balancers get the list of backends from a registry. Without this table, the list is fixed
-    /// (Nginx).
+    /// Service discovery: balancers get the backend list from a registry. Without this table, the
+    /// list is static, as in Nginx.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
     /// A rolling update: each backend is replaced once, one after another (Kubernetes).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update: Option<Update>,
-    /// How backends work.
+    /// The capacity and behaviour of the backends.
     pub backend: Backends,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
@@ -88,29 +91,30 @@ pub enum Policy {
     /// Nginx's smooth weighted round robin.
     #[default]
     RoundRobin,
-    /// A fixed order by weight (HAProxy's `static-rr`).
+    /// A fixed weighted order (HAProxy's `static-rr`).
     StaticRoundRobin,
-    /// The fewest requests for its weight; ties by round robin (Nginx's `least_conn`).
+    /// The backend with the fewest requests relative to its weight, with ties broken by round robin
+    /// (Nginx's `least_conn`).
     LeastConnections,
-    /// The less loaded of two, chosen at random (HAProxy's `random(2)`).
+    /// The less loaded of two randomly chosen backends (HAProxy's `random(2)`).
     PowerOfTwo,
-    /// By the client's address (Nginx's `ip_hash`).
+    /// Hashes the client's address (Nginx's `ip_hash`).
     IpHash,
-    /// By the key of the request, on a ring with 160 points per unit of weight (Nginx's `hash ...
+    /// Hashes the request key onto a ring with 160 points per unit of weight (Nginx's `hash ...
     /// consistent`).
     ConsistentHash,
-    /// By the key of the request, modulo the number of backends: no other backend has the key.
+    /// Uses the request key modulo the number of backends. No other backend can serve that key.
     Shard,
 }
 
-/// Which client has which backend.
+/// Settings of the stick table, which maps clients to backends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Stick {
-    /// How many clients the table holds; the one that was idle for longest is replaced.
+    /// The maximum number of clients in the table. The least recently used entry is evicted.
     #[schemars(range(max = 1_000_000_000))]
     pub size: u32,
-    /// For how long a client is remembered.
+    /// How long an unused entry stays valid.
     pub expire: Span,
 }
 
@@ -120,128 +124,129 @@ pub struct Stick {
 pub struct Checks {
     /// How often a backend is checked.
     pub inter: Span,
-    /// How often while its state is changing.
+    /// The check interval while a backend is transitioning between up and down.
     pub fastinter: Span,
-    /// How often while it is down.
+    /// The check interval while a backend is down.
     pub downinter: Span,
-    /// How long a check waits for its answer.
+    /// How long a check waits for a response.
     pub timeout: Span,
-    /// After how many successful checks in a row it is up.
+    /// The number of consecutive successful checks that mark a backend as up.
     #[schemars(range(max = 1_000_000))]
     pub rise: u32,
-    /// After how many failed checks in a row it is down.
+    /// The number of consecutive failed checks that mark a backend as down.
     #[schemars(range(max = 1_000_000))]
     pub fall: u32,
 }
 
-/// When a request is tried again. A post that may have been done is not (Nginx without
+/// The retry policy. A post that may have taken effect is not retried (Nginx without
 /// `non_idempotent`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retry {
-    /// How often a request is tried, the first attempt included. gRPC and Envoy try once unless
-    /// they are told otherwise, Nginx once at each backend.
+    /// The maximum number of attempts per request, including the first. By default, gRPC and Envoy
+    /// make one attempt, and Nginx makes one per backend.
     #[schemars(range(min = 1, max = 1000))]
     pub attempts: u32,
-    /// Which answers count as a failed attempt, beside none in time (Nginx's
-    /// `proxy_next_upstream`). Others are passed on to the client.
+    /// The responses that count as a failed attempt, in addition to timeouts (Nginx's
+    /// `proxy_next_upstream`). Other responses are passed to the client.
     pub on: Vec<Failure>,
-    /// The wait before the second attempt. It doubles each time, up to the high end, and varies by
-    /// 20 % (gRPC A6).
+    /// The delay before the second attempt. The delay doubles with each retry up to the upper
+    /// bound, with 20% jitter (gRPC A6).
     pub backoff: SpanRange,
-    /// How long an attempt may take. By default as long as its request.
+    /// The timeout of a single attempt. Defaults to the request's deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub per_try_timeout: Option<Span>,
-    /// What limits retries while much fails.
+    /// The budget that throttles retries when many attempts fail.
     pub budget: Budget,
-    /// Whether posts carry a key by which a backend recognises them. They are then tried again too,
-    /// at the same backend.
+    /// Whether posts carry an idempotency key that lets a backend deduplicate them. If so, posts
+    /// are also retried, on the same backend.
     pub idempotency_keys: bool,
 }
 
-/// An answer that may count as a failed attempt.
+/// A response that can count as a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Failure {
-    /// An error: HTTP status 500.
+    /// A server error (HTTP 500).
     Error,
-    /// A refusal because the backend is too busy: 503. It does not count for `max_fails`.
+    /// A rejection by an overloaded backend (HTTP 503). It does not count towards `max_fails`.
     Busy,
 }
 
-/// What limits retries.
+/// The budget that throttles retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Budget {
-    /// Nothing.
+    /// Retries are not throttled.
     None,
-    /// Tokens (gRPC A6): a failed attempt costs one unless its answer is passed on, a successful
-    /// one returns a part of one, and requests are retried only while more than half of them are
-    /// left.
+    /// A token bucket (gRPC A6). A retryable failure costs one token and a success refunds a
+    /// fraction of a token. Requests are retried only while more than half of the tokens remain.
     Tokens {
-        /// How many there are at first, and at most.
+        /// The initial and maximum number of tokens.
         #[schemars(range(max = 1_000_000))]
         max: u32,
-        /// Which part of one a success returns.
+        /// The fraction of a token that each success refunds.
         ratio: Ratio,
     },
 }
 
-/// Further attempts at a get, which take the place of retries. When one fails the next is sent at
-/// once.
+/// Hedging settings. Hedged attempts replace retries for gets, and a failed attempt triggers the
+/// next attempt immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Hedge {
-    /// How long an attempt waits for an answer before the next is sent.
+    /// How long to wait for a response before sending the next attempt.
     pub delay: Span,
-    /// How many attempts there are, the first included.
+    /// The maximum number of attempts, including the first.
     #[schemars(range(max = 1000))]
     pub attempts: u32,
 }
 
-/// When a backend is an outlier.
+/// Outlier detection settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Outliers {
-    /// How often backends are compared.
+    /// How often outlier detection runs.
     pub interval: Span,
-    /// How long a backend is ejected the first time; the second time twice as long, and so on.
+    /// The duration of a backend's first ejection. The nth ejection lasts n times as long.
     pub base_ejection_time: Span,
-    /// The longest that one is ejected.
+    /// The maximum duration of an ejection.
     pub max_ejection_time: Span,
-    /// The largest share of backends that is ejected at a time; at least one may be.
+    /// The maximum share of backends ejected at the same time. One ejection is always allowed.
     pub max_ejection: Ratio,
-    /// A backend is ejected at once after this many failed attempts in a row (Envoy's
-    /// `consecutive_5xx`, there 5). 0: never.
+    /// A backend is ejected immediately after this many consecutive failed attempts (Envoy's
+    /// `consecutive_5xx`, which defaults to 5). 0 means never.
     #[schemars(range(max = 1_000_000_000))]
     pub consecutive_5xx: u32,
     /// A backend is ejected if its success rate is below the mean by this many thousandths of the
-    /// standard deviation. 0: never.
+    /// standard deviation. 0 means never.
     #[schemars(range(max = 1_000_000))]
     pub stdev_factor: u32,
-    /// How many backends need `success_rate_volume` requests in an interval for that.
+    /// The number of backends that must reach `success_rate_volume` in an interval to enable
+    /// success rate ejection.
     #[schemars(range(max = 1_000_000))]
     pub success_rate_hosts: u32,
-    /// How many requests a backend needs for that.
+    /// The minimum number of requests per interval for a backend's success rate to count.
     #[schemars(range(max = 1_000_000_000))]
     pub success_rate_volume: u32,
-    /// A backend is ejected if a larger share of its requests fails.
+    /// A backend is ejected if more than this share of its requests fails.
     pub failure: Ratio,
-    /// How many backends need `failure_volume` requests in an interval for that.
+    /// The number of backends that must reach `failure_volume` in an interval to enable failure
+    /// rate ejection.
     #[schemars(range(max = 1_000_000))]
     pub failure_hosts: u32,
-    /// How many requests a backend needs for that.
+    /// The minimum number of requests per interval for a backend's failure rate to count.
     #[schemars(range(max = 1_000_000_000))]
     pub failure_volume: u32,
 }
 
-/// When a circuit breaker opens and closes.
+/// Circuit breaker settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Breaker {
-    /// How long failures count.
+    /// The length of the window in which failures are counted.
     pub window: Span,
-    /// How many requests a window needs before the breaker can open.
+    /// The minimum number of requests in a window before the breaker can open.
     #[schemars(range(max = 1_000_000_000))]
     pub volume: u32,
     /// The breaker opens when at least this share of the requests fails.
@@ -250,76 +255,77 @@ pub struct Breaker {
     pub sleep: Span,
 }
 
-/// How balancers learn which backends there are.
+/// Service discovery settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Discovery {
-    /// Who starts an update of the list.
+    /// Whether the backend list is pushed by the registry or polled by the balancer.
     pub source: Source,
-    /// How often a balancer asks its registry: always with `dns` (Envoy's `dns_refresh_rate`), and
-    /// with `push` while it hears nothing.
+    /// How often a balancer polls its registry (Envoy's `dns_refresh_rate`). With `push`, the
+    /// balancer polls only while it receives no updates.
     pub refresh: Span,
-    /// How long it takes until a change shows in the answers of registries.
+    /// How long a change takes to appear in the registries' responses.
     pub lag: SpanRange,
-    /// How often a backend tells all registries that it serves (Kubernetes' kubelet).
+    /// How often a backend sends a heartbeat to all registries (like Kubernetes' kubelet).
     pub heartbeat: Span,
-    /// How long a backend may be silent before a registry takes it out of the list (Kubernetes'
+    /// How long a registry waits for a heartbeat before it removes the backend (Kubernetes'
     /// `node-monitor-grace-period`).
     pub expiry: Span,
-    /// With `checks`: whether a backend that is no longer in the list gets no more requests even
-    /// while its checks succeed (Envoy).
+    /// With `checks`: whether a backend removed from the list stops getting requests even if its
+    /// health checks still pass (Envoy).
     pub ignore_health_on_host_removal: bool,
 }
 
-/// How a list reaches a balancer.
+/// How a balancer receives the backend list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Source {
     /// The registry reports every change (Envoy's EDS, Consul's blocking queries).
     #[default]
     Push,
-    /// The balancer asks at regular intervals.
+    /// The balancer polls at regular intervals.
     Dns,
 }
 
-/// How backends are replaced: taken out of the list and told to stop at the same time.
+/// Rolling update settings. Each backend is deregistered and starts terminating at the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Update {
-    /// When the first backend is replaced.
+    /// The time at which the first backend is replaced.
     pub at: Span,
-    /// How long after one backend the next is replaced.
+    /// The interval between the replacements of two backends.
     pub gap: Span,
-    /// How long a backend keeps serving before it stops: a `preStop` hook that sleeps.
+    /// How long a backend keeps serving after it deregisters, like a `preStop` hook that sleeps.
     pub pre_stop: Span,
-    /// How long a backend has for that, and for its unfinished requests. Then it is killed.
+    /// The time allowed for `pre_stop` and for finishing open requests before the backend is
+    /// killed.
     pub termination_grace_period: Span,
-    /// How long its successor takes to start.
+    /// How long the replacement backend takes to start.
     pub startup: Span,
-    /// Whether the successor enters the list only after it has started.
+    /// Whether the replacement backend registers only after it has started.
     pub readiness_probe: bool,
 }
 
-/// How backends work.
+/// The capacity and behaviour of the backends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Backends {
-    /// How long a worker takes for a request.
+    /// How long a worker takes to process a request.
     pub service: Latency,
-    /// How many requests a backend works on at a time.
+    /// The number of requests that a backend processes concurrently.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub workers: u32,
-    /// How many more requests may wait at a backend; others are refused.
+    /// The capacity of a backend's queue. Requests that do not fit are rejected.
     #[schemars(range(max = 1_000_000_000))]
     pub queue: u32,
-    /// How long a backend is slower after a restart. All are warm at first.
+    /// How long a backend runs slower after a restart. Backends are warm at the start of a run.
     pub warm_up: Span,
     /// How many times slower a backend is right after a restart.
     #[schemars(range(min = 1, max = 1000))]
     pub cold: u32,
-    /// The share of requests that a backend answers with an error, at once.
+    /// The share of requests that a backend immediately fails with an error.
     pub errors: Ratio,
-    /// When a backend that is too busy wants to be tried again (gRPC's pushback).
+    /// The retry delay that an overloaded backend requests (gRPC's pushback).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pushback: Option<Span>,
 }
@@ -328,23 +334,25 @@ pub struct Backends {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// Retries ignore their budget, so that the load of a surge sustains itself after the surge
-    /// (Bronson et al., "Metastable Failures in Distributed Systems", HotOS 2021).
+    /// Retries ignore the retry budget, so overload persists after a surge has ended (Bronson et
+    /// al., "Metastable Failures in Distributed Systems", HotOS 2021).
     RetriesWithoutBudget,
-    /// Errors do not count as failed attempts although `retry.on` names them, so that a backend
-    /// which fails at once seems to be the idlest (Google, "Site Reliability Engineering", 2016,
+    /// Errors do not count as failed attempts even if `retry.on` lists them, so a backend that
+    /// fails fast appears to be the least loaded (Google, "Site Reliability Engineering", 2016,
     /// chapter 20).
     ErrorsLookHealthy,
-    /// A backend that returns gets its full share at once: no HAProxy `slowstart`.
+    /// A recovered backend gets its full share of traffic immediately (HAProxy without
+    /// `slowstart`).
     NoSlowStart,
-    /// A single check puts a backend up or down: no HAProxy `rise` and `fall`.
+    /// A single check marks a backend as up or down (HAProxy without `rise` and `fall`).
     NoHysteresis,
     /// A post that may have taken effect is sent to the next backend: Nginx with `non_idempotent`.
     ResendsPosts,
-    /// Outliers are ejected however many already are: no `max_ejection_percent` (gRPC A50).
+    /// Outliers are ejected regardless of how many are already ejected (gRPC A50 without
+    /// `max_ejection_percent`).
     EjectsWithoutLimit,
     /// All backends share one breaker (Brooker, "Will circuit breakers solve my problems?", 2022).
     OneBreaker,
@@ -352,11 +360,10 @@ pub enum Bug {
     HalfOpenLetsAllThrough,
     /// Consistent hashing ignores `hash_balance_factor`.
     IgnoresLoadBound,
-    /// With `redispatch`: requests that wait for a backend are sent to it although it has gone
-    /// down.
+    /// Despite `redispatch`, requests queued for a backend are still sent to it after it goes down.
     KeepsQueue,
-    /// A registry puts every plan in force that an enactor brings, even if a newer one is in force.
-    /// The contents of a long outdated plan have been deleted by then (AWS, DynamoDB in us-east-1,
+    /// A registry activates every plan from an enactor, even if a newer plan is active. The
+    /// contents of a very old plan have already been deleted by then (AWS, DynamoDB in us-east-1,
     /// October 2025).
     OlderPlanOverwrites,
 }
@@ -394,7 +401,7 @@ impl Default for Config {
 }
 
 impl Default for Checks {
-    /// HAProxy's.
+    /// Returns HAProxy's defaults.
     fn default() -> Checks {
         let inter = Span::secs(2);
         Checks { inter, fastinter: inter, downinter: inter, timeout: inter, rise: 2, fall: 3 }
@@ -415,7 +422,7 @@ impl Default for Retry {
 }
 
 impl Default for Outliers {
-    /// gRPC's, as A50 has them.
+    /// Returns the defaults from gRPC A50.
     fn default() -> Outliers {
         Outliers {
             interval: Span::secs(10),
@@ -434,7 +441,7 @@ impl Default for Outliers {
 }
 
 impl Default for Breaker {
-    /// Hystrix's.
+    /// Returns Hystrix's defaults.
     fn default() -> Breaker {
         Breaker {
             window: Span::secs(10),
@@ -446,7 +453,7 @@ impl Default for Breaker {
 }
 
 impl Default for Discovery {
-    /// Envoy's and Kubernetes'.
+    /// Returns the defaults of Envoy and Kubernetes.
     fn default() -> Discovery {
         Discovery {
             source: Source::Push,
@@ -460,7 +467,7 @@ impl Default for Discovery {
 }
 
 impl Default for Update {
-    /// Kubernetes', as far as it has any.
+    /// Returns Kubernetes' defaults, where they exist.
     fn default() -> Update {
         Update {
             at: Span::secs(10),
@@ -488,7 +495,7 @@ impl Default for Backends {
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Validates the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let checks = self.checks.unwrap_or_default();
         let outliers = self.outliers.unwrap_or_default();

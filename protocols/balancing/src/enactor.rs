@@ -1,11 +1,11 @@
-//! An enactor: puts plans of registries in force, each after a while. Several do the same work, so
-//! that it is done if one of them fails.
+//! An enactor, which activates the registries' plans after a delay. Several enactors do the same
+//! work for redundancy.
 
 use super::config::Config;
 use super::message::{Message, News, Timer};
 use squall::prelude::*;
 
-/// Puts plans in force.
+/// A node that activates a registry's plans after a random delay.
 #[derive(Debug)]
 pub struct Enactor {
     lag: SpanRange,

@@ -1,4 +1,4 @@
-//! Load balancers in front of backends that queue, as Nginx, HAProxy, gRPC and Envoy do it.
+//! Load balancers in front of queueing backends, modelled on Nginx, HAProxy, gRPC and Envoy.
 #![doc = include_str!("../page.md")]
 
 mod backend;
@@ -42,26 +42,27 @@ const BACKEND: &str = "backend";
 const REGISTRY: &str = "registry";
 const ENACTOR: &str = "enactor";
 
-/// Balancers, perhaps gateways, and the backends behind them.
+/// The load balancing protocol: balancers, optional gateways, and backends.
 #[derive(Debug)]
 pub struct Balancing;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the protocol as a type-erased `Subject`, so that its simulation code is compiled in this
+/// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Balancing>::new() }
 }
 
-/// A node of either kind.
+/// A node in a balancing scenario.
 #[derive(Debug)]
 pub enum Member {
-    /// Chooses backends: a balancer or a gateway.
+    /// A balancer or gateway, which routes requests to the next tier.
     Balancer(Box<Balancer>),
-    /// Does the work.
+    /// A backend, which processes requests.
     Backend(Box<Backend>),
-    /// Knows which backends there are.
+    /// A service registry, which tracks the available backends.
     Registry(Box<Registry>),
-    /// Puts in force what a registry has planned.
+    /// An enactor, which activates a registry's plans.
     Enactor(Enactor),
 }
 
@@ -137,16 +138,16 @@ impl Protocol for Balancing {
         "list-changed",
     ];
     const MEASURES: &'static [Measure] = &[
-        count("requests", "Requests that arrived at balancers, and from those at gateways."),
-        count("attempts", "Requests that were sent to backends, including repetitions."),
+        count("requests", "Requests that arrived at balancers or were forwarded to gateways."),
+        count("attempts", "Requests that were sent to backends, including retries."),
         count("retries", "Attempts beyond the first of each request, hedges included."),
         count("errors", "Attempts that failed: with an error, refused as too busy, or too late."),
-        count("refused", "How often there was no backend to choose for a request."),
+        count("refused", "How often no backend was available for a request."),
         count(
             "queue-timeouts",
             "Requests that waited in a balancer for longer than `queue_timeout`.",
         ),
-        count("state-changes", "How often active checks put a backend up or down."),
+        count("state-changes", "How often health checks marked a backend up or down."),
         count("ejections", "Backends that were ejected as outliers."),
         count("served", "Requests that backends completed."),
         count("refused-busy", "Requests that backends refused because their queue was full."),

@@ -1,7 +1,7 @@
-//! Where a balancer has its backends from, if registries tell it.
+//! Service discovery: how a balancer fetches its backend list from the registries.
 //!
-//! The invariant: a balancer believes the last answer that it was given, even an empty one, and
-//! keeps it until it is given another.
+//! Invariant: a balancer uses the last list that it received, even an empty one, until it receives
+//! another.
 
 use super::REGISTRY;
 use super::balancer::Balancer;
@@ -9,19 +9,19 @@ use super::config::Source;
 use super::message::{Message, News, Plan, Timer};
 use squall::prelude::*;
 
-/// What a balancer has asked registries.
+/// The state of a balancer's requests to the registries.
 #[derive(Debug, Default)]
 pub(super) struct Listing {
     asked: u64,
-    /// Which of the registries it asks.
+    /// Index of the registry currently in use, modulo the number of registries.
     registry: usize,
-    /// Whether that has not answered a question which it answers at once.
+    /// Whether the registry still owes a response to a request that does not block.
     silent: bool,
 }
 
 impl Balancer {
-    /// Asks a registry for the list, and another if that one does not answer. With a plan that it
-    /// knows the balancer is answered when there is another.
+    /// Requests the backend list, switching to the next registry if the last request got no
+    /// response. If `known` is set, the registry responds only when a different plan is active.
     pub(super) fn fetch(&mut self, cx: &mut Context<'_, Balancer>, known: Option<Plan>) {
         let (Some(discovery), Some(listing)) = (self.config.discovery, &mut self.listing) else {
             return;
@@ -37,7 +37,7 @@ impl Balancer {
         }
     }
 
-    /// A registry has answered.
+    /// Applies a backend list received from a registry.
     pub(super) fn on_news(&mut self, cx: &mut Context<'_, Balancer>, news: &News) {
         let News::List { number, plan, backends } = news else { return };
         let (Some(discovery), Some(listing)) = (self.config.discovery, &mut self.listing) else {

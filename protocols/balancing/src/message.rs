@@ -1,136 +1,139 @@
-//! Messages between clients, balancers and backends, and their timers. A ticket names the boot of
-//! its balancer, so that a late answer from before a crash fits no request after it.
+//! Messages and timers of clients, balancers and backends. A ticket includes the balancer's boot
+//! count, so a late response from before a crash never matches a newer request.
 
 use super::pages::{PageOp, Pages};
 use squall::prelude::*;
 
-/// The number under which a balancer knows a request.
+/// The id that a balancer assigns to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket {
-    /// How often the balancer had booted.
+    /// The number of times the balancer had restarted.
     pub boot: u32,
-    /// Which of its requests.
+    /// The request's sequence number within that boot.
     pub number: u64,
 }
 
-/// One attempt at a request, from 1.
+/// The number of an attempt at a request, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Attempt(pub u32);
 
-/// What came of an attempt.
+/// The outcome of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Ended {
-    /// It was done.
+    /// The request succeeded.
     Done,
-    /// An error, at once: nothing was done.
+    /// The request failed immediately and had no effect.
     Error,
-    /// The queue was full: nothing was done, and it may be tried again after this time.
+    /// The backend's queue was full, so the request had no effect. Contains the requested retry
+    /// delay, if any.
     Busy(Option<Span>),
-    /// Its deadline had passed before its turn came: nothing was done.
+    /// The deadline expired while the request was queued, so it had no effect.
     Late,
-    /// A gateway does not know whether it was done, or the backend was stopped in the middle.
+    /// The request may have taken effect: a gateway could not determine the outcome, or the backend
+    /// stopped while handling it.
     Unknown,
-    /// Nobody listens there: nothing was done.
+    /// The backend refused the connection, so the request had no effect.
     Refused,
 }
 
-/// A message.
+/// A message of the balancing protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks.
+    /// A client request.
     Ask(Request<Pages>),
-    /// A client is told.
+    /// The response to a client request.
     Tell(Reply<Pages>),
-    /// A backend is to do this.
+    /// A request forwarded to a backend or gateway.
     Job(Ticket, Attempt, Job),
-    /// What came of it.
+    /// The outcome of a forwarded request.
     Ended(Ticket, Attempt, Ended),
-    /// Nobody waits for this attempt any more.
+    /// Cancels an attempt whose result is no longer needed.
     Cancel(Ticket, Attempt),
-    /// Is the backend there?
+    /// A health check probe, with its sequence number.
     Probe(u64),
-    /// It is.
+    /// The response to a health check probe.
     Alive(u64),
-    /// What goes to a registry or comes from one.
+    /// A message to or from a registry.
     Registry(News),
 }
 
-/// Which backends there are, by the number of the plan that says so.
+/// The version number of a plan, which is a snapshot of the backend list.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Plan(pub u64);
 
-/// What goes to a registry or comes from one.
+/// A message to or from a registry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum News {
-    /// A backend serves, from now on or still; or it does not, since it is about to stop.
+    /// A backend's status report: it is either serving or about to stop.
     Serves {
-        /// How often it has told that before: of two messages the later one counts.
+        /// The report's sequence number. The report with the higher number wins.
         number: u64,
-        /// Whether it does.
+        /// Whether the backend is serving.
         serves: bool,
     },
-    /// A balancer asks for the list. If it names a plan it is answered when there is another.
+    /// A balancer's request for the backend list. If `known` is set, the registry responds only
+    /// when a different plan is active.
     Fetch {
-        /// How often it has asked before.
+        /// The request's sequence number.
         number: u64,
-        /// The plan that it knows.
+        /// The plan that the balancer already has.
         known: Option<Plan>,
     },
-    /// The list.
+    /// A registry's response with the backend list.
     List {
-        /// The question that it answers.
+        /// The sequence number of the corresponding `Fetch`.
         number: u64,
-        /// The plan that it comes from.
+        /// The plan that the list was taken from.
         plan: Plan,
-        /// The backends.
+        /// The registered backends.
         backends: Vec<NodeId>,
     },
-    /// An enactor is to put this plan in force.
+    /// Requests that an enactor activate this plan.
     Enact(Plan),
-    /// It does.
+    /// An enactor's instruction to the registry to activate this plan.
     Enacted(Plan),
 }
 
-/// What a backend is to do.
+/// The payload of a forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Job {
-    /// What was asked.
+    /// The client's operation.
     pub operation: PageOp,
-    /// How much time is left for it, if the balancer says so.
+    /// The time remaining until the deadline, if deadline propagation is enabled.
     pub left: Option<Span>,
 }
 
-/// A timer.
+/// The timers of all node kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// A request has no more time.
+    /// A request's deadline expires.
     Deadline(Ticket),
-    /// An attempt has no more time.
+    /// A single attempt times out.
     Attempt(Ticket, Attempt),
-    /// The next attempt begins.
+    /// The backoff ends and the request is retried.
     Retry(Ticket),
-    /// A further attempt begins beside those under way.
+    /// A hedged attempt starts in addition to the attempts in flight.
     Hedge(Ticket),
-    /// A request has waited long enough for its backend.
+    /// A queued request exceeds `queue_timeout`.
     Queue(Ticket),
-    /// The next check of the backend with this number.
+    /// The next health check of the backend with this index is due.
     Check(u32),
-    /// The answer to that check is overdue.
+    /// The health check of the backend with this index times out.
     CheckOver(u32),
-    /// Outliers are looked for.
+    /// Outlier detection runs.
     Outliers,
-    /// The worker with this number has finished its job.
+    /// The worker with this index finishes its job.
     Worker(u32),
-    /// The next stage of a backend that is replaced.
+    /// A backend enters the next stage of its rolling update.
     Stage,
-    /// A backend says that it serves.
+    /// A backend sends a heartbeat to the registries.
     Heartbeat,
-    /// A balancer asks for the list again.
+    /// A balancer requests the backend list again.
     Fetch,
-    /// A registry looks for backends that it has not heard of for too long.
+    /// A registry removes backends whose heartbeats have expired.
     Expire,
-    /// This plan of this registry comes into force.
+    /// The given registry's plan is due to be activated.
     Enact(NodeId, Plan),
 }

@@ -1,4 +1,4 @@
-//! What is promised over balancers and backends.
+//! The properties that are checked for balancers, backends and registries.
 
 use super::balancer::Balancer;
 use super::breaker::Breaker;
@@ -19,13 +19,13 @@ pub(super) fn properties() -> Properties<Balancing> {
                 let Some((id, tag)) = posted(world, moment) else { return Ok(()) };
                 let Some(first) = posts.insert(tag, world.event()) else { return Ok(()) };
                 let name = world.name(id);
-                let sentence = format!("{name} did post {tag}, which had been done at {first}.");
+                let sentence = format!("{name} executed post {tag}, which was already executed at {first}.");
                 Err(Breach::new("done-twice", sentence).witnessed([first]))
             },
         )
         .always(
             "answered-once",
-            "A balancer answers each request once, unless the request is still waiting there.",
+            "A balancer responds to each request exactly once, unless it is still pending.",
             of_balancers(|_| false, answered_once),
         )
         .always(
@@ -35,19 +35,17 @@ pub(super) fn properties() -> Properties<Balancing> {
         )
         .always(
             "own-breaker",
-            "A request that only one backend can answer is refused only if that one has failed.",
+            "A request that only one backend can serve is refused only if that backend has failed.",
             of_balancers(|upstream| upstream.failed > 0, own_breaker),
         )
         .always(
             "out-left-alone",
-            "With `redispatch` and no `panic_threshold`, a backend that is down by checks, ejected \
-             or gone from the list gets no requests.",
+            "With `redispatch` and no `panic_threshold`, a backend that is marked down, ejected or deregistered gets no requests.",
             of_balancers(Upstream::is_out, out_left_alone),
         )
         .always(
             "ejection-limit",
-            "At most `outliers.max_ejection` of the backends are ejected at a time; one always may \
-             be.",
+            "At most `outliers.max_ejection` of the backends are ejected at a time, but one is always allowed.",
             of_balancers(Upstream::is_ejected, ejection_limit),
         )
         .always(
@@ -62,7 +60,7 @@ pub(super) fn properties() -> Properties<Balancing> {
         )
         .always(
             "newest-plan",
-            "A registry that answers by a plan does not go back to an older one.",
+            "A registry never reverts to an older plan.",
             newest_plan(),
         )
         .sometimes("backend-ejected", "A balancer ejects an outlier.", |world, moment| {
@@ -71,16 +69,16 @@ pub(super) fn properties() -> Properties<Balancing> {
         })
         .eventually(
             "lists-agree",
-            "Every balancer that gets its list from a registry knows the backends that serve.",
-            // A node that makes a mark is not at rest, and not seen.
+            "Every balancer that uses a registry lists exactly the backends that are serving.",
+            // Skip marks: the node that emits a mark is not at rest, so monitors cannot see it.
             |world, moment| matches!(moment, Moment::Rest(_)) && lists_agree(world),
         )
 }
 
 type Judge = fn(&dyn World<Balancing>, NodeId, &Balancer) -> Result<(), Breach>;
 
-/// A monitor that looks at balancers. A breach names since when the backends have been in the state
-/// that it is about.
+/// Builds a monitor that runs `check` on each balancer. A failure cites the events at which the
+/// balancer's backends entered `state`.
 fn of_balancers(
     state: fn(&Upstream) -> bool,
     judge: Judge,
@@ -102,12 +100,12 @@ fn of_balancers(
     }
 }
 
-/// How many requests try a backend whose breaker is half open.
+/// Returns the number of trial requests in flight to a backend whose breaker is half open.
 fn trying(upstream: &Upstream) -> u32 {
     upstream.breaker.as_ref().map_or(0, Breaker::trying)
 }
 
-/// The post that the node at rest has just done.
+/// Returns the backend and the post's tag if a backend has just executed a post.
 fn posted(world: &dyn World<Balancing>, moment: Moment) -> Option<(NodeId, u64)> {
     match moment.rested(world)? {
         (id, Member::Backend(backend)) => backend.posted.map(|tag| (id, tag)),
@@ -121,7 +119,7 @@ fn answered_once(world: &dyn World<Balancing>, id: NodeId, one: &Balancer) -> Re
     }
     let (asked, told, waiting) = one.books();
     let name = world.name(id);
-    let sentence = format!("{name} took {asked} requests, answered {told}, and {waiting} wait.");
+    let sentence = format!("{name} accepted {asked} requests, responded to {told} and has {waiting} pending.");
     Err(Breach::new("out-of-balance", sentence))
 }
 
@@ -203,7 +201,7 @@ fn update_loses_nothing(
     })
 }
 
-/// The plan by which each registry has answered since it started, and since when.
+/// Builds a monitor that checks that no registry reverts to an older plan between restarts.
 fn newest_plan() -> impl FnMut(&dyn World<Balancing>, Moment) -> Result<(), Breach> + 'static {
     let mut newest: BTreeMap<NodeId, (Plan, EventId)> = BTreeMap::new();
     move |world, moment| {
@@ -216,7 +214,7 @@ fn newest_plan() -> impl FnMut(&dyn World<Balancing>, Moment) -> Result<(), Brea
         if now < before {
             let (name, now, before) = (world.name(id), now.0, before.0);
             let sentence =
-                format!("{name} answers by plan {now} after it had answered by {before}.");
+                format!("{name} reverted to plan {now} after serving plan {before}.");
             return Err(Breach::new("went-back", sentence).witnessed([since]));
         }
         if now > before {

@@ -1,13 +1,14 @@
-//! Ejection of backends that fail more than others (gRPC A50).
+//! Outlier detection: ejects backends that fail more often than the rest (gRPC A50).
 //!
-//! The invariant: no more are ejected at a time than `max_ejection`, but one always may be.
+//! Invariant: at most `max_ejection` of the backends are ejected at a time, but one ejection is
+//! always allowed.
 
 use super::config::{Bug, Config, Outliers};
 use super::upstream::Upstream;
 use squall::prelude::*;
 
-/// Ejects the outliers among the backends, which it returns, and brings those back whose time is
-/// over.
+/// Ejects outliers and restores backends whose ejection has expired. Returns the indices of the
+/// newly ejected backends.
 pub(super) fn sweep(
     all: &mut [Upstream],
     config: &Config,
@@ -29,7 +30,7 @@ pub(super) fn sweep(
     ejected
 }
 
-/// Ejects a backend, unless it is ejected already or too many are.
+/// Ejects a backend unless it is already ejected or the limit is reached. Returns true on success.
 pub(super) fn eject(
     all: &mut [Upstream],
     index: usize,
@@ -46,12 +47,13 @@ pub(super) fn eject(
     true
 }
 
-/// Whether no more than these may be ejected.
+/// Returns true if `ejected` out of `total` backends already reaches the ejection limit.
 pub(super) fn is_full(out: usize, of: usize, settings: &Outliers) -> bool {
     out as u64 * 1_000_000 >= u64::from(settings.max_ejection.as_ppm()) * of as u64
 }
 
-/// Backends with so many requests at least, with the share of those that ended well, in millionths.
+/// Returns the index and success rate (in ppm) of each backend with at least `volume` recent
+/// requests.
 fn shares(all: &[Upstream], volume: u32) -> Vec<(usize, i64)> {
     let share = |(index, one): (usize, &Upstream)| {
         let [well, badly] = one.lately.map(i64::from);
@@ -61,7 +63,8 @@ fn shares(all: &[Upstream], volume: u32) -> Vec<(usize, i64)> {
     all.iter().enumerate().filter_map(share).collect()
 }
 
-/// Those whose share of successes is further below the mean than some standard deviations.
+/// Returns the backends whose success rate is more than `stdev_factor / 1000` standard deviations
+/// below the mean.
 fn beneath_the_others(all: &[Upstream], settings: &Outliers) -> Vec<usize> {
     let shares = shares(all, settings.success_rate_volume);
     let count = shares.len() as i64;
@@ -75,7 +78,7 @@ fn beneath_the_others(all: &[Upstream], settings: &Outliers) -> Vec<usize> {
     shares.into_iter().filter(|(_, share)| *share < least).map(|(index, _)| index).collect()
 }
 
-/// Those of which more fails than may.
+/// Returns the backends whose failure rate exceeds `failure`.
 fn failing(all: &[Upstream], settings: &Outliers) -> Vec<usize> {
     let shares = shares(all, settings.failure_volume);
     if shares.len() < settings.failure_hosts as usize {

@@ -1,38 +1,38 @@
-//! What clients ask for: pages, which are safe to repeat, and posts, which have an effect. An
-//! answer carries the tag of its request, which no other operation has.
+//! The client model: idempotent gets, and posts that have side effects. Each operation has a unique
+//! tag, which its response echoes.
 
 use squall::prelude::*;
 use std::fmt;
 
-/// Pages and posts.
+/// A model of a web service that handles gets and posts.
 #[derive(Clone, Copy, Debug)]
 pub struct Pages;
 
-/// What a client asks for.
+/// A client operation on the web service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum PageOp {
-    /// A page.
+    /// Fetches a page. This operation is idempotent.
     Get {
-        /// Which: what policies hash and shards are chosen by.
+        /// The key that hashing and sharding policies route by.
         key: u32,
-        /// The operation's own number.
+        /// The operation's unique id.
         tag: u64,
     },
-    /// Something to be done.
+    /// Submits a request that has a side effect.
     Post {
-        /// Where.
+        /// The key that hashing and sharding policies route by.
         key: u32,
-        /// The operation's own number.
+        /// The operation's unique id.
         tag: u64,
     },
 }
 
-/// An answer, with the tag of what it answers.
+/// A response, which contains the tag of its operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PageAnswer(pub u64);
 
 impl PageOp {
-    /// The operation's own number.
+    /// Returns the operation's unique id.
     #[must_use]
     pub fn tag(self) -> u64 {
         match self {
@@ -40,7 +40,7 @@ impl PageOp {
         }
     }
 
-    /// What it is about.
+    /// Returns the key that the operation is routed by.
     #[must_use]
     pub fn key(self) -> u32 {
         match self {
@@ -48,7 +48,7 @@ impl PageOp {
         }
     }
 
-    /// Whether doing it twice is as good as once.
+    /// Returns true if the operation is safe to execute more than once.
     #[must_use]
     pub fn is_idempotent(self) -> bool {
         matches!(self, PageOp::Get { .. })
@@ -81,7 +81,7 @@ impl Model for Pages {
         answer.is_none_or(|answer| answer.0 == operation.tag()).then_some(())
     }
 
-    /// No two operations have anything to do with each other.
+    /// Operations are independent, so each gets its own partition.
     fn partition(operation: &PageOp) -> u64 {
         operation.tag()
     }

@@ -1,6 +1,6 @@
-//! A registry: which backends there are, as far as it has heard.
+//! A service registry, which tracks the available backends through their heartbeats.
 //!
-//! The invariant: it answers by the newest plan that has come into force since it started.
+//! Invariant: the registry serves the newest plan that has been activated since it started.
 
 use super::config::{Bug, Config, Discovery};
 use super::message::{Message, News, Plan, Timer};
@@ -8,28 +8,28 @@ use super::{BACKEND, ENACTOR};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// How many plans older than the one in force are kept.
+/// Number of plans older than the active plan that are retained.
 const KEPT: u64 = 2;
 
-/// Knows the backends and tells balancers of them.
+/// A service registry that tracks backends and serves the backend list to balancers.
 #[derive(Debug)]
 pub struct Registry {
     settings: Discovery,
     bug: Bug,
     founded: bool,
-    /// Until when each backend counts as there.
+    /// The expiry time of each backend's registration.
     there: BTreeMap<NodeId, LocalTime>,
-    /// The number of the last message of each.
+    /// Sequence number of the last status report from each backend.
     heard: BTreeMap<NodeId, u64>,
     plans: BTreeMap<Plan, Vec<NodeId>>,
     newest: Plan,
-    /// The plan by which it answers.
+    /// The plan that the registry currently serves.
     in_force: Plan,
-    /// Balancers that wait for another plan, with the numbers of their questions.
+    /// Balancers waiting for the next plan, with the sequence numbers of their requests.
     waiting: BTreeMap<NodeId, u64>,
 }
 
-/// What a registry has on its disk.
+/// The registry state that is persisted on disk.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Saved {
     newest: Plan,
@@ -51,7 +51,6 @@ impl Registry {
         }
     }
 
-    /// The plan by which it answers.
     pub(super) fn in_force(&self) -> Plan {
         self.in_force
     }
@@ -67,8 +66,8 @@ impl Registry {
         self.plans.insert(self.newest, backends);
     }
 
-    /// The backends have changed. Enactors put the new plan in force, or the registry does if there
-    /// are none.
+    /// Creates a plan after the backends changed and sends it to the enactors. Without enactors,
+    /// the registry activates the plan itself.
     fn plan(&mut self, cx: &mut Context<'_, Registry>) {
         self.newest.0 += 1;
         self.save(cx);
@@ -82,7 +81,7 @@ impl Registry {
         }
     }
 
-    /// A plan comes into force, and those that are much older are deleted.
+    /// Activates a plan, deletes outdated plans and responds to the waiting balancers.
     fn enact(&mut self, cx: &mut Context<'_, Registry>, plan: Plan) {
         if plan <= self.in_force && self.bug != Bug::OlderPlanOverwrites {
             return;
@@ -139,7 +138,7 @@ impl Node for Registry {
     type Message = Message;
     type Timer = Timer;
 
-    /// At first it knows all backends, later those that are on its disk.
+    /// Registers all backends on the first boot, and the backends saved on disk after a restart.
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         let saved: Option<Saved> = cx.disk().slot("plan").read();
         let backends = match saved {

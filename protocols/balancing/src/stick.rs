@@ -1,21 +1,21 @@
-//! Which backend each client was given last.
+//! The stick table, which records the backend that each client used last.
 
 use super::config::Stick;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The table.
+/// Maps each client id to its last backend and the time of last use.
 #[derive(Debug, Default)]
 pub(super) struct Sticks(BTreeMap<u32, (usize, LocalTime)>);
 
 impl Sticks {
-    /// The backend of a client, if it was heard of lately.
+    /// Returns the client's backend, unless the entry has expired.
     pub(super) fn of(&self, settings: Stick, client: u32, now: LocalTime) -> Option<usize> {
         let (backend, at) = self.0.get(&client)?;
         (now.since(*at) < settings.expire).then_some(*backend)
     }
 
-    /// A client was given a backend.
+    /// Records the client's backend, evicting the least recently used entry if the table is full.
     pub(super) fn keep(&mut self, settings: Stick, client: u32, backend: usize, now: LocalTime) {
         if settings.size == 0 {
             return;

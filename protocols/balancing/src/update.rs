@@ -1,7 +1,7 @@
-//! How a backend is replaced: it leaves the list and is told to stop at the same time, finishes
-//! what it has begun, and its successor starts in its place.
+//! Rolling updates. A backend deregisters and starts terminating at the same time, finishes its
+//! open requests, and is then replaced by a new process.
 //!
-//! The invariant: a backend takes requests only while it serves or is about to stop.
+//! Invariant: a backend accepts requests only in the `Serving` and `Leaving` stages.
 
 use super::REGISTRY;
 use super::backend::Backend;
@@ -10,21 +10,22 @@ use squall::prelude::*;
 
 type Cx<'a, 'b> = &'a mut Context<'b, Backend>;
 
-/// What a backend is doing.
+/// A backend's stage in a rolling update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// It serves.
+    /// The backend is serving normally.
     Serving,
-    /// It serves, but not for long.
+    /// The backend has deregistered but still serves during the `pre_stop` delay.
     Leaving,
-    /// It takes nothing new, and finishes what it has begun.
+    /// The backend refuses new requests and finishes its open requests.
     Stopping,
-    /// Its successor starts.
+    /// The replacement process is starting.
     Starting,
 }
 
 impl Backend {
-    /// The process is there: at first, or after a crash, and then there is nothing left to replace.
+    /// Starts heartbeats and, on the first boot, schedules the update. A backend that restarts
+    /// after a crash is not replaced.
     pub(super) fn boot(&mut self, cx: Cx<'_, '_>) {
         if let Some(discovery) = self.discovery {
             cx.set_timer(Timer::Heartbeat, discovery.heartbeat);
@@ -36,7 +37,7 @@ impl Backend {
         }
     }
 
-    /// Tells all registries whether it serves.
+    /// Reports to all registries whether this backend is serving.
     fn tell(&mut self, cx: Cx<'_, '_>, serves: bool) {
         if self.discovery.is_some() {
             self.told += 1;
@@ -54,17 +55,17 @@ impl Backend {
         }
     }
 
-    /// Whether it is there to stay.
+    /// Returns true if the backend is serving and is not being replaced.
     pub(super) fn serves(&self) -> bool {
         self.stage == Stage::Serving
     }
 
-    /// Whether nobody listens.
+    /// Returns true if the backend is stopping or starting and therefore refuses connections.
     pub(super) fn refuses(&self) -> bool {
         matches!(self.stage, Stage::Stopping | Stage::Starting)
     }
 
-    /// The time for a stage is over.
+    /// Advances to the next stage when the stage timer fires.
     pub(super) fn next_stage(&mut self, cx: Cx<'_, '_>) {
         let Some(update) = self.update else { return };
         let grace = update.termination_grace_period;
@@ -89,14 +90,14 @@ impl Backend {
         }
     }
 
-    /// A backend that is to stop does so when it has finished everything.
+    /// Replaces a stopping backend as soon as it has finished all requests.
     pub(super) fn stop_if_idle(&mut self, cx: Cx<'_, '_>) {
         if self.stage == Stage::Stopping && self.is_idle() {
             self.replace(cx);
         }
     }
 
-    /// The process ends, and with it whatever it has not finished; another one starts.
+    /// Kills the process, aborting its unfinished requests, and starts the replacement.
     fn replace(&mut self, cx: Cx<'_, '_>) {
         let Some(update) = self.update else { return };
         for (caller, ticket, attempt) in self.start_anew(cx) {

@@ -1,4 +1,4 @@
-//! A backend as its balancer sees it: its load, its recent results, and whether it may be chosen.
+//! A balancer's state for one backend: its load, recent results and availability.
 
 use super::breaker::Breaker;
 use super::config::{Bug, Checks, Config};
@@ -8,55 +8,56 @@ use super::policy::round_robin::UNIT;
 use squall::prelude::*;
 use std::collections::VecDeque;
 
-/// A backend as its balancer sees it.
+/// A balancer's state for one backend.
 #[derive(Clone, Debug)]
 pub(super) struct Upstream {
     pub(super) node: NodeId,
     weight: u32,
-    /// Whether the balancer has no other.
+    /// Whether this is the balancer's only backend.
     only: bool,
     presence: Presence,
-    /// How many attempts are under way.
+    /// Number of attempts in flight.
     pub(super) active: u32,
-    /// Requests that wait for this backend and no other.
+    /// Requests queued for this specific backend.
     pub(super) waiting: VecDeque<Ticket>,
-    /// Failures in a row, when the last one was, and when it was last chosen to see whether it is
-    /// well again (Nginx's `fails`, `accessed` and `checked`).
+    /// Number of consecutive failures. As in Nginx, `accessed` is the time of the last failure and
+    /// `checked` is the time of the last failure or trial request.
     fails: u32,
     accessed: Option<LocalTime>,
     checked: Option<LocalTime>,
     pub(super) check: Check,
-    /// Since when it is back.
+    /// The time at which the backend last recovered, from which slow start is measured.
     back_since: Option<LocalTime>,
-    /// Until when it is ejected.
+    /// The time at which the current ejection ends.
     ejected: Option<LocalTime>,
-    /// How often it was ejected, less the intervals in which it was not.
+    /// The ejection time multiplier: incremented by each ejection, decremented by each interval
+    /// without one.
     ejections: u32,
     /// Failed attempts since the last successful one.
     pub(super) errors_in_a_row: u32,
-    /// Attempts that ended well and badly since outliers were last looked for.
+    /// Numbers of successful and failed attempts since outlier detection last ran.
     pub(super) lately: [u32; 2],
     pub(super) breaker: Option<Breaker>,
-    /// How many attempts at it have failed, ever.
+    /// Total number of failed attempts on this backend.
     pub(super) failed: u64,
 }
 
-/// Whether a backend is in the list that a registry has given.
+/// Whether a backend appears in the latest list from a registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Presence {
     Listed,
-    /// It is not any more, but its checks succeed.
+    /// Removed from the list, but still used while its health checks pass.
     Kept,
     Gone,
 }
 
-/// What active checks know.
+/// The state of a backend's active health checks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Check {
     pub(super) up: bool,
-    /// Checks in a row that say otherwise.
+    /// Number of consecutive check results that contradict `up`.
     streak: u32,
-    /// The check that has no answer yet.
+    /// Sequence number of the outstanding probe.
     pub(super) awaited: Option<u64>,
 }
 
@@ -83,7 +84,8 @@ impl Upstream {
         }
     }
 
-    /// What a policy may know of it. In a panic its failures and checks are ignored.
+    /// Returns the backend's state as input to the policy. In panic mode, its health status is
+    /// ignored.
     pub(super) fn candidate(&self, config: &Config, now: LocalTime, panic: bool) -> Candidate {
         let all_through = config.bug == Bug::HalfOpenLetsAllThrough;
         let breaker = self.breaker.as_ref();
@@ -95,23 +97,24 @@ impl Upstream {
         Candidate { usable, weight: self.weight_now(config, now), load }
     }
 
-    /// Whether nothing that it has done speaks against it.
+    /// Returns true if the backend passes its checks, is not ejected and is not excluded by
+    /// `max_fails`.
     pub(super) fn is_healthy(&self, config: &Config, now: LocalTime) -> bool {
         self.check.up && self.ejected.is_none() && !self.is_failing(config, now)
     }
 
-    /// Whether it is there, as far as the balancer was told.
+    /// Returns true unless service discovery has removed the backend.
     pub(super) fn is_present(&self) -> bool {
         self.presence != Presence::Gone
     }
 
-    /// Whether it is in the list.
+    /// Returns true if the backend is in the latest list from a registry.
     pub(super) fn is_listed(&self) -> bool {
         self.presence == Presence::Listed
     }
 
-    /// It is in the list from now on, or is not. If it `stays` for as long as its checks succeed,
-    /// the list alone does not take it away.
+    /// Records whether the backend is in the registry's list. With `keep_while_healthy`, an
+    /// unlisted backend stays in use until its health checks fail.
     pub(super) fn list(&mut self, listed: bool, stays: bool) {
         self.presence = match self.presence {
             _ if listed => Presence::Listed,
@@ -120,7 +123,7 @@ impl Upstream {
         };
     }
 
-    /// Its weight in hundredths, a part of it while it starts slowly.
+    /// Returns the backend's weight in hundredths, reduced during slow start.
     fn weight_now(&self, config: &Config, now: LocalTime) -> i64 {
         let full = i64::from(self.weight) * UNIT;
         let Some(since) = self.back_since else { return full };
@@ -135,14 +138,14 @@ impl Upstream {
         i64::try_from(part).unwrap_or(full).max(1)
     }
 
-    /// Whether its failures exclude it. They never do if there is no other (Nginx's
+    /// Returns true if `max_fails` excludes the backend. A sole backend is never excluded (Nginx's
     /// `peers->single`).
     fn is_failing(&self, config: &Config, now: LocalTime) -> bool {
         let lately = self.checked.is_some_and(|at| now.since(at) <= config.fail_timeout);
         !self.only && config.max_fails > 0 && self.fails >= config.max_fails && lately
     }
 
-    /// An attempt at it begins.
+    /// Records the start of an attempt on this backend.
     pub(super) fn begun(&mut self, config: &Config, now: LocalTime) {
         self.active += 1;
         if self.checked.is_none_or(|at| now.since(at) > config.fail_timeout) {
@@ -153,8 +156,8 @@ impl Upstream {
         }
     }
 
-    /// An attempt at it has ended, well or not; and whether it counts for `max_fails` if not.
-    /// Returns whether its breaker opens with that.
+    /// Records the result of an attempt, and returns true if the result opens the breaker.
+    /// `counts_as_failure` specifies whether the attempt counts towards `max_fails`.
     pub(super) fn ended(&mut self, now: LocalTime, well: bool, counts: bool) -> bool {
         self.lately[usize::from(!well)] += 1;
         self.failed += u64::from(!well);
@@ -168,7 +171,8 @@ impl Upstream {
         self.breaker.as_mut().is_some_and(|breaker| breaker.ended(now, well))
     }
 
-    /// A check was answered, or was not; whether it is up or down from now on, if that changes.
+    /// Records the result of a health check. Returns the new state (true for up) if the state
+    /// changed.
     pub(super) fn checked(
         &mut self,
         checks: &Checks,
@@ -198,7 +202,7 @@ impl Upstream {
         Some(well)
     }
 
-    /// When it is checked again.
+    /// Returns the delay until the next health check.
     pub(super) fn check_interval(&self, checks: &Checks) -> Span {
         match (self.check.streak, self.check.up) {
             (0, true) => checks.inter,
@@ -207,7 +211,7 @@ impl Upstream {
         }
     }
 
-    /// It is ejected, each time for longer.
+    /// Ejects the backend for a duration that grows with each ejection.
     pub(super) fn eject(&mut self, now: LocalTime, base: Span, most: Span) {
         self.ejections += 1;
         self.errors_in_a_row = 0;
@@ -215,7 +219,7 @@ impl Upstream {
         self.ejected = Some(now + time);
     }
 
-    /// It comes back if its time is over; one that was not ejected is forgiven an ejection.
+    /// Ends an expired ejection, or decrements the ejection count if the backend is not ejected.
     pub(super) fn forgive(&mut self, now: LocalTime) {
         match self.ejected {
             Some(until) if until <= now => {
@@ -231,26 +235,27 @@ impl Upstream {
         self.ejected.is_some()
     }
 
-    /// Whether it gets no new requests at all.
+    /// Returns true if the backend has weight 0 and therefore gets no new requests.
     pub(super) fn is_drained(&self) -> bool {
         self.weight == 0
     }
 
-    /// Whether it is down by checks, ejected, or gone from the list.
+    /// Returns true if the backend is marked down, ejected or deregistered.
     pub(super) fn is_out(&self) -> bool {
         !self.check.up || self.is_ejected() || !self.is_present()
     }
 
-    /// Whether it has as many requests as it may have at a time; 0: no limit.
+    /// Returns true if the backend has `max_conns` requests in flight. A limit of 0 means
+    /// unlimited.
     pub(super) fn is_full(&self, max_conns: u32) -> bool {
         max_conns > 0 && self.active >= max_conns
     }
 }
 
-/// An attempt that is under way.
+/// An attempt that is awaiting a response from a backend.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct UnderWay {
     pub(super) attempt: Attempt,
-    /// Which backend, in their order.
+    /// Index of the backend that the attempt was sent to.
     pub(super) backend: usize,
 }

@@ -1,5 +1,5 @@
-//! What it costs to check the clients' history at the end of a run, beside the run itself: Raft
-//! under cuts and crashes, 500 operations.
+//! Benchmarks the linearizability check relative to the run itself, using Raft with partitions,
+//! crashes and 500 operations.
 
 use crate::{TURNS, median};
 use cpu_time::ThreadTime;
@@ -30,17 +30,17 @@ const SCENARIO: &str = "
     timeout = '1s'
     retry = { attempts = 3, backoff = '50ms..1s' }";
 
-/// As many runs as anything else has turns, each with its check.
+/// Times several runs and their history checks, and prints the medians.
 pub(crate) fn measure() {
-    let document = Document::parse_in_test("history", SCENARIO, "raft").expect("it is TOML");
+    let document = Document::parse_in_test("history", SCENARIO, "raft").expect("scenario should be valid TOML");
     let subject = Of::<Raft>::new();
-    let planner = Planner::new(&subject, document.clone()).expect("it is a scenario");
+    let planner = Planner::new(&subject, document.clone()).expect("scenario should be valid");
     let (mut runs, mut checks, mut shares) = (Vec::new(), Vec::new(), Vec::new());
     let (mut operations, mut pending) = (0, 0);
     for seed in 0..TURNS as u64 {
-        let plan = planner.plan(seed).expect("nothing varies");
+        let plan = planner.plan(seed).expect("planning should succeed");
         let end = Time::ZERO + plan.scenario.duration;
-        let config = document.config().expect("it is a configuration of Raft");
+        let config = document.config().expect("Raft config should be valid");
         let mut sim: Sim<Raft> = Sim::new(plan, config);
         let start = ThreadTime::now();
         sim.run_until(end);
@@ -48,7 +48,7 @@ pub(crate) fn measure() {
         let start = ThreadTime::now();
         let verdict = linearizable::<<Raft as Protocol>::Model>(sim.history(), Budget::default());
         let check = start.elapsed().as_secs_f64();
-        assert!(matches!(verdict, Verdict::Ok(_)), "seed {seed} is of a Raft without bugs");
+        assert!(matches!(verdict, Verdict::Ok(_)), "seed {seed} should be linearizable");
         let history = &sim.history().operations;
         operations += history.len();
         pending += history.iter().filter(|one| one.completed().is_none()).count();
@@ -58,7 +58,6 @@ pub(crate) fn measure() {
     }
     let (run, check, share) = (median(runs), median(checks), median(shares));
     println!(
-        "\nhistory      {run:.2} ms a run, {check:.3} ms its check: {share:.1} % of the run; \
-         {operations} operations in {TURNS} runs, {pending} without an answer"
+        "\nhistory      {run:.2} ms per run, {check:.3} ms per check: {share:.1} % of the run; {operations} operations in {TURNS} runs, {pending} without a response"
     );
 }

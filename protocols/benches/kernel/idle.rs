@@ -1,4 +1,4 @@
-//! A Raft cluster without clients: how fast time passes when hardly anything happens.
+//! Benchmarks how fast simulated time advances in an idle Raft cluster without clients.
 
 use crate::{TURNS, median};
 use cpu_time::ThreadTime;
@@ -14,16 +14,16 @@ const SCENARIO: &str = "
     [limits]
     events = 1_000_000_000";
 
-/// Ten simulated minutes, as often as anything else.
+/// Times several runs of ten simulated minutes and prints the median speed.
 pub(crate) fn measure() {
-    let document = Document::parse_in_test("idle raft", SCENARIO, "raft").expect("it is TOML");
+    let document = Document::parse_in_test("idle raft", SCENARIO, "raft").expect("scenario should be valid TOML");
     let subject = Of::<Raft>::new();
-    let planner = Planner::new(&subject, document).expect("it is a scenario");
+    let planner = Planner::new(&subject, document).expect("scenario should be valid");
     let (mut rates, mut events) = (Vec::new(), 0);
     for seed in 0..TURNS as u64 {
-        let plan = planner.plan(seed).expect("nothing varies");
+        let plan = planner.plan(seed).expect("planning should succeed");
         let start = ThreadTime::now();
-        let report = subject.run(&plan, None).expect("it is a plan of Raft");
+        let report = subject.run(&plan, None).expect("plan should be valid for Raft");
         rates.push(600.0 / start.elapsed().as_secs_f64());
         events = report.outcome.events;
     }

@@ -1,8 +1,8 @@
-//! How fast the kernel is beside a bare event loop:
-//! `cargo bench -p squall-protocols --bench kernel`.
+//! Benchmarks the kernel against a bare event loop: `cargo bench -p squall-protocols --bench
+//! kernel`.
 //!
-//! Both do the same work, in turns, and CPU time alone is measured; of nine turns the median
-//! counts. An argument picks the workloads whose names contain it.
+//! The two alternate on the same work for nine rounds, and the median CPU time is reported. An
+//! argument selects the workloads whose names contain it.
 
 mod history;
 mod idle;
@@ -12,10 +12,10 @@ use cpu_time::ThreadTime;
 use squall_protocols::flood::{WORKLOADS, median};
 use std::time::Duration;
 
-/// How often each side has its turn.
+/// Number of measurement rounds per benchmark.
 const TURNS: usize = 9;
 
-/// The time that this thread has computed.
+/// Returns the CPU time used by the current thread.
 fn clock() -> Duration {
     ThreadTime::now().as_duration()
 }

@@ -1,12 +1,12 @@
-//! What faults cost that are configured and have not struck yet.
+//! Benchmarks the overhead of faults that are configured but not yet injected.
 //!
-//! Every kind of fault there is stands in the scenario, at an instant long after the measurement.
+//! The scenario contains every kind of fault, scheduled long after the measurement ends.
 
 use crate::{TURNS, clock};
 use squall::engine::scenario::fault::Fault;
 use squall_protocols::flood::{Kernel, WORKLOADS, Workload, median, rate};
 
-/// Each kind, and how a scenario asks for it.
+/// A TOML snippet for each kind of fault.
 const KINDS: [&str; 15] = [
     "partition = { shape = 'halves' }",
     "nodes = 'random 1'\ncrash = {}",
@@ -25,10 +25,10 @@ const KINDS: [&str; 15] = [
     "membership = { add = 'spare' }",
 ];
 
-/// Deliveries with all kinds configured beside deliveries without any, in turns.
+/// Compares delivery throughput with and without pending faults for each workload.
 pub(crate) fn measure() {
     for (kind, key) in KINDS.iter().zip(Fault::KINDS) {
-        assert!(kind.contains(&format!("{key} = ")), "{key} is not among them");
+        assert!(kind.contains(&format!("{key} = ")), "fault kind {key} is missing from KINDS");
     }
     assert_eq!(KINDS.len(), Fault::KINDS.len());
     let storm: String =

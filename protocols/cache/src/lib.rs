@@ -14,11 +14,12 @@ use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 use std::convert::identity;
 
-/// Web servers, a cache and a store.
+/// The cache protocol: web servers, a look-aside cache and a backing store.
 #[derive(Debug)]
 pub struct Cache;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the protocol as a type-erased `Subject`, so that its simulation code is compiled in this
+/// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Cache>::new() }
@@ -28,19 +29,19 @@ pub fn subject() -> &'static dyn Subject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// After how long a value expires in the cache.
+    /// The time to live of a cached value.
     pub expire: Span,
-    /// How long the lease of a key lasts: 10 s in the paper.
+    /// How long a lease on a key is valid. The paper uses 10 s.
     pub lease: Span,
-    /// How long a web server waits before it asks again for a key that another one is loading.
+    /// How long a web server waits before it retries a key that another web server is loading.
     pub wait: Span,
-    /// How long the store takes for a read or a write.
+    /// How long the store takes to process a read or a write.
     pub store_time: Span,
-    /// After how long a web server repeats a request that was not answered.
+    /// How long a web server waits for a response before it resends a request.
     pub resend: Span,
-    /// How long a web server tries to answer a client.
+    /// How long a web server works on a client request before it times out.
     pub deadline: Span,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
@@ -48,13 +49,14 @@ pub struct Config {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// The cache accepts a value without a valid lease, so that an old one can arrive after the
-    /// invalidation and stay (stale sets, NSDI 2013 §3.2.1).
+    /// The cache accepts a value without a valid lease, so a stale value can arrive after an
+    /// invalidation and remain cached (stale sets, NSDI 2013 §3.2.1).
     SetsWithoutLease,
-    /// Every web server that misses a key reads the store (thundering herds, NSDI 2013 §3.2.1).
+    /// Every web server that gets a cache miss reads the store (thundering herds, NSDI 2013
+    /// §3.2.1).
     EverybodyFills,
 }
 
@@ -72,67 +74,67 @@ impl Default for Config {
     }
 }
 
-/// The number under which a web server knows what it does.
+/// The id that a web server assigns to a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket {
-    /// How often it had booted.
+    /// The number of times the web server had restarted.
     pub boot: u32,
-    /// Which of its tasks.
+    /// The task's sequence number within that boot.
     pub number: u64,
 }
 
-/// The right to fill a key.
+/// A token that permits one web server to fill a key in the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lease(pub u64);
 
-/// A message.
+/// A message of the cache protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks.
+    /// A client request.
     Ask(Request<Kv>),
-    /// A client is told.
+    /// The response to a client request.
     Tell(Reply<Kv>),
-    /// What has the cache for this key?
+    /// Looks up a key in the cache.
     Get(Ticket, Key),
-    /// A value.
+    /// A cache hit, with the cached value.
     Hit(Ticket, Option<u64>),
-    /// Nothing; the lease of the key, unless another has it.
+    /// A cache miss, with a lease on the key unless another web server holds it.
     Miss(Ticket, Option<Lease>),
-    /// A value for the cache.
+    /// Stores a value in the cache under a lease.
     Set(Key, Option<u64>, Lease),
-    /// A key leaves the cache.
+    /// Invalidates a key in the cache.
     Delete(Ticket, Key),
-    /// It has left.
+    /// The cache's acknowledgement of a `Delete`.
     Deleted(Ticket),
-    /// What has the store for this key?
+    /// Reads a key from the store.
     Load(Ticket, Key),
-    /// That.
+    /// The store's response to a `Load`.
     Loaded(Ticket, Option<u64>),
-    /// Let the store have this value.
+    /// Writes a value to the store.
     Write(Ticket, Key, u64),
-    /// It has.
+    /// The store's acknowledgement of a `Write`.
     Written(Ticket),
 }
 
 /// A timer of a web server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
-    /// Something is sent again.
+    /// The task's current request is resent.
     Resend(Ticket),
-    /// A key is asked for again that another one fills.
+    /// The task retries a key that another web server was filling.
     Again(Ticket),
-    /// A client has waited long enough.
+    /// The client request's deadline expires.
     Deadline(Ticket),
 }
 
-/// A node of one of the kinds.
+/// A node in a cache scenario.
 #[derive(Debug)]
 pub enum Member {
-    /// Answers clients.
+    /// A web server, which handles client requests.
     Web(Web),
-    /// The cache.
+    /// The cache server.
     Cache(Server),
-    /// The store.
+    /// The backing store.
     Store(Store),
 }
 
@@ -184,7 +186,7 @@ impl Protocol for Cache {
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "gets",
-            about: "How often a web server asked the cache for a key.",
+            about: "How often a web server looked up a key in the cache.",
             unit: Unit::Number,
         },
         Measure { name: "hits", about: "How often the cache had the key.", unit: Unit::Number },
@@ -197,7 +199,7 @@ impl Protocol for Cache {
     const DERIVED: &'static [Derived] = &[
         Derived {
             name: "hit-ratio",
-            about: "The share of requests that the cache could answer.",
+            about: "The share of lookups that were cache hits.",
             formula: Formula::Ratio { part: "hits", whole: "gets" },
         },
         Derived {

@@ -1,4 +1,4 @@
-//! What is promised over web servers, cache and store.
+//! Cache properties: no thundering herds, and eventual agreement between the cache and the store.
 
 use super::server::Server;
 use super::store::Store;
@@ -11,7 +11,7 @@ pub(super) fn properties() -> Properties<Cache> {
     Properties::none()
         .always(
             "one-fill",
-            "Only one web server at a time reads the store for a key that nobody writes.",
+            "Only one web server at a time reads the store for a key that is never written.",
             move |world, moment| match moment {
                 Moment::Rest(_) => herds.watch(world),
                 Moment::Mark(..) | Moment::Down(_) => Ok(()),
@@ -27,12 +27,12 @@ pub(super) fn properties() -> Properties<Cache> {
         })
 }
 
-/// Who reads the store for which key, and since which event.
+/// Detects thundering herds by tracking the fills in progress and the event at which each began.
 #[derive(Default)]
 struct Herds {
     fills: BTreeMap<(NodeId, Key), EventId>,
-    /// The keys that were ever written: a write ends the lease, so that a second web server may
-    /// fill a key while the first one still does.
+    /// Keys that have ever been written. These are exempt: a write revokes the lease, so a second
+    /// web server may start a fill before the first has finished.
     written: BTreeSet<Key>,
 }
 
@@ -52,7 +52,7 @@ impl Herds {
             if !self.written.contains(key) {
                 let since = self.fills.get(&(other, *key)).copied().unwrap_or(since);
                 let sentence = if other == *id {
-                    format!("{} reads {key} from the store twice at once.", world.name(other))
+                    format!("{} reads {key} from the store twice concurrently.", world.name(other))
                 } else {
                     let (one, other) = (world.name(other), world.name(*id));
                     format!("{one} and {other} both read {key} from the store to fill the cache.")
@@ -64,13 +64,13 @@ impl Herds {
     }
 }
 
-/// Whether cache and store agree; none while somebody is busy or down.
+/// Returns whether all cached values match the store, or `None` while a node is busy or down.
 fn agrees(world: &dyn World<Cache>) -> Option<bool> {
     let (cache, store) = idle(world)?;
     Some(cache.values().all(|(key, value)| value == store.value(key)))
 }
 
-/// What the cache has and the store has not.
+/// Describes a cached value that differs from the store, if there is one.
 fn stale(world: &dyn World<Cache>) -> Option<String> {
     let (cache, store) = idle(world)?;
     let (key, value) = cache.values().find(|(key, value)| *value != store.value(*key))?;
@@ -79,7 +79,7 @@ fn stale(world: &dyn World<Cache>) -> Option<String> {
     Some(format!("for {key} the cache has {cached}, the store {stored}"))
 }
 
-/// Cache and store, if nobody is busy or down.
+/// Returns the cache and the store if all nodes are up and idle.
 fn idle(world: &dyn World<Cache>) -> Option<(&Server, &Store)> {
     let (mut cache, mut store, mut idle) = (None, None, true);
     for id in (0..world.size()).map(NodeId::node) {

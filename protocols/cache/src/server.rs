@@ -1,20 +1,20 @@
-//! The cache: values that expire, and leases.
+//! The cache server, which stores expiring values and grants leases.
 //!
-//! The invariant: a value is accepted only under the lease of its key, and deleting a key ends its
-//! lease.
+//! Invariant: a value is accepted only with the key's current lease, and deleting a key revokes
+//! that lease.
 
 use super::{Bug, Config, Key, Lease, Message, Timer};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The cache.
+/// A cache server that stores expiring values and grants leases on misses.
 #[derive(Debug)]
 pub struct Server {
     expire: Span,
     lease: Span,
     bug: Bug,
     values: BTreeMap<Key, (Option<u64>, LocalTime)>,
-    /// Who fills a key: the lease, and since when.
+    /// The current lease on each key and the time it was granted.
     leases: BTreeMap<Key, (Lease, LocalTime)>,
     granted: u64,
 }
@@ -31,12 +31,12 @@ impl Server {
         }
     }
 
-    /// What it has, by key.
+    /// Returns all cached keys and values.
     pub(super) fn values(&self) -> impl Iterator<Item = (Key, Option<u64>)> {
         self.values.iter().map(|(key, (value, _))| (*key, *value))
     }
 
-    /// The lease of a key that is missed, unless another has it.
+    /// Grants a lease after a cache miss, unless an unexpired lease on the key exists.
     fn grant(&mut self, key: Key, now: LocalTime) -> Option<Lease> {
         let held = self.leases.get(&key).is_some_and(|(_, at)| now.since(*at) < self.lease);
         if held && self.bug != Bug::EverybodyFills {

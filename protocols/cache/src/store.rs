@@ -1,11 +1,11 @@
-//! The store: one value for each key. It handles one request after another, and a write that it has
-//! confirmed is on disk.
+//! The backing key-value store. It processes requests one at a time and syncs each write to disk
+//! before acknowledging it.
 
 use super::{Config, Key, Message, Timer};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The store.
+/// A durable key-value store behind the cache.
 #[derive(Debug)]
 pub struct Store {
     time: Span,
@@ -17,7 +17,6 @@ impl Store {
         Store { time: config.store_time, values: BTreeMap::new() }
     }
 
-    /// The value of a key.
     pub(super) fn value(&self, key: Key) -> Option<u64> {
         self.values.get(&key).copied()
     }

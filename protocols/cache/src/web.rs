@@ -1,6 +1,7 @@
-//! A web server: reads through the cache, fills it, and deletes from it what it has written.
+//! A web server, which reads through the cache, fills it on a miss and invalidates keys after
+//! writing them.
 //!
-//! The invariant: a task waits for one answer at a time, and its client gets one reply.
+//! Invariant: a task waits for one response at a time, and its client gets one reply.
 
 use super::{Config, Key, Lease, Message, Ticket, Timer};
 use squall::prelude::*;
@@ -8,7 +9,7 @@ use std::collections::BTreeMap;
 
 type Cx<'a, 'b> = &'a mut Context<'b, Web>;
 
-/// Answers clients.
+/// A web server that handles client requests using the cache and the store.
 #[derive(Debug)]
 pub struct Web {
     wait: Span,
@@ -19,29 +20,29 @@ pub struct Web {
     tasks: BTreeMap<Ticket, Task>,
 }
 
-/// What it does for a client.
+/// A client request that the web server is processing.
 #[derive(Debug)]
 struct Task {
     client: NodeId,
     request: Request<Kv>,
     key: Key,
     step: Step,
-    /// Whether the client was told.
+    /// Whether the client has already been sent a reply.
     told: bool,
 }
 
-/// Which answer a task waits for.
+/// The response that a task is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// The cache's.
+    /// Waiting for the cache lookup.
     Get,
-    /// That another web server has filled the key.
+    /// Waiting for another web server to fill the key.
     Wait,
-    /// The store's, to fill the key under this lease.
+    /// Waiting for the store's value, to fill the cache under this lease.
     Fill(Lease),
-    /// The store's, to a write of this value.
+    /// Waiting for the store to acknowledge the write of this value.
     Write(u64),
-    /// The cache's, that the key has left it.
+    /// Waiting for the cache to acknowledge the invalidation.
     Delete,
 }
 
@@ -57,19 +58,19 @@ impl Web {
         }
     }
 
-    /// The keys that it fills.
+    /// Returns the keys that are being loaded from the store.
     pub(super) fn fills(&self) -> impl Iterator<Item = Key> {
         let fills = |task: &&Task| matches!(task.step, Step::Fill(_));
         self.tasks.values().filter(fills).map(|task| task.key)
     }
 
-    /// The keys that it writes or takes out of the cache.
+    /// Returns the keys that are being written or invalidated.
     pub(super) fn writes(&self) -> impl Iterator<Item = Key> {
         let writes = |task: &&Task| matches!(task.step, Step::Write(_) | Step::Delete);
         self.tasks.values().filter(writes).map(|task| task.key)
     }
 
-    /// Whether it does nothing.
+    /// Returns true if no task is in progress.
     pub(super) fn is_idle(&self) -> bool {
         self.tasks.is_empty()
     }
@@ -80,7 +81,7 @@ impl Web {
         let step = match *request.operation() {
             KvOp::Read { .. } => Step::Get,
             KvOp::Write { value, .. } => Step::Write(value),
-            // This store has none.
+            // The store does not support compare-and-set.
             KvOp::Cas { .. } => return cx.send(client, Message::Tell(request.failed())),
         };
         let key = request.operation().key();
@@ -89,7 +90,7 @@ impl Web {
         self.go(cx, ticket, step);
     }
 
-    /// A task takes a step: says what belongs to it, and says it again until it is answered.
+    /// Moves a task to `step`, sends the step's request and sets the timer to resend it.
     fn go(&mut self, cx: Cx<'_, '_>, ticket: Ticket, step: Step) {
         let Some(task) = self.tasks.get_mut(&ticket) else { return };
         task.step = step;
@@ -109,7 +110,7 @@ impl Web {
         cx.set_timer(Timer::Resend(ticket), self.resend);
     }
 
-    /// The client hears how its operation ended; the task may go on.
+    /// Replies to the client, unless a reply was already sent. The task is not removed.
     fn tell(&mut self, cx: Cx<'_, '_>, ticket: Ticket, answer: KvAnswer) {
         let Some(task) = self.tasks.get_mut(&ticket) else { return };
         if !std::mem::replace(&mut task.told, true) {
@@ -175,7 +176,8 @@ impl Web {
         }
     }
 
-    /// A client has waited long enough. A write goes on: the cache must not keep what is old.
+    /// Times out a client request. A write continues in the background, so that the stale value is
+    /// still invalidated.
     fn give_up(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(task) = self.tasks.get_mut(&ticket) else { return };
         cx.mark("gave-up");

@@ -1,66 +1,67 @@
-//! The `[config]` of a scenario. The defaults are those of `cassandra.yaml`; only `bug` breaks a
-//! rule.
+//! The `[config]` table of a Cassandra scenario. Defaults follow `cassandra.yaml`. Only `bug` makes
+//! the protocol deviate from Cassandra's rules.
 
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-/// The `[config]` of a Cassandra scenario. Names and defaults are those of `cassandra.yaml` and of
-/// a table, unless a line says otherwise.
+/// The `[config]` of a Cassandra scenario. Names and defaults follow `cassandra.yaml` and the table
+/// options, unless noted otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The number of nodes that store each row, at most the cluster's nodes and spares. In
-    /// Cassandra, a keyspace must set it.
+    /// The number of nodes that store each row. It cannot exceed the number of nodes plus spares.
+    /// Cassandra has no default: each keyspace sets it.
     #[schemars(range(max = 1000))]
     pub replication_factor: NonZeroU32,
-    /// The number of places in the ring that each node has: `num_tokens`.
+    /// The number of tokens that each node owns in the ring: `num_tokens`.
     #[schemars(range(max = 1536))]
     pub num_tokens: NonZeroU32,
-    /// How many replicas must answer a read. Drivers use `local_one` by default.
+    /// The consistency level of reads. Drivers use `local_one` by default.
     pub read_consistency: Level,
-    /// How many replicas must answer a write. Drivers use `local_one` by default.
+    /// The consistency level of writes. Drivers use `local_one` by default.
     pub write_consistency: Level,
-    /// Clients with other levels, such as `c2 = { read = "one" }`: each request names its own.
+    /// Per-client consistency levels, such as `c2 = { read = "one" }`. In Cassandra, each request
+    /// specifies its own level.
     pub clients: BTreeMap<String, Levels>,
-    /// Whose wall clock writes get their timestamps from. Most drivers use the client's.
+    /// Which wall clock provides write timestamps. Most drivers use the client's.
     pub timestamps: Timestamps,
-    /// How long a coordinator waits for the replicas of a read: `read_request_timeout`.
+    /// How long a coordinator waits for replicas to respond to a read: `read_request_timeout`.
     pub read_request_timeout: Span,
-    /// How long a coordinator waits for the replicas of a write: `write_request_timeout`.
+    /// How long a coordinator waits for replicas to acknowledge a write: `write_request_timeout`.
     pub write_request_timeout: Span,
-    /// How long a lightweight transaction competes with others before it gives up:
+    /// How long a lightweight transaction retries under contention before it times out:
     /// `cas_contention_timeout`.
     pub cas_contention_timeout: Span,
-    /// Whether a read brings replicas that differ up to date before it is answered: `read_repair`.
+    /// Whether a read repairs stale replicas before it returns: `read_repair`.
     pub read_repair: ReadRepair,
-    /// How long after a node has gone down the others keep hints of what it misses:
-    /// `max_hint_window`. 0s: no hints.
+    /// How long coordinators keep creating hints for a node that is down: `max_hint_window`. 0s
+    /// disables hints.
     pub max_hint_window: Span,
-    /// How often hints are written to disk and sent to nodes that are up again:
-    /// `hints_flush_period`.
+    /// How often hints are written to disk and sent to recovered nodes: `hints_flush_period`.
     pub hints_flush_period: Span,
-    /// When a write is durable: `commitlog_sync`.
+    /// When the commit log is synced to disk: `commitlog_sync`.
     pub commitlog_sync: CommitLogSync,
     /// How often a `periodic` commit log is synced: `commitlog_sync_period`.
     pub commitlog_sync_period: Span,
-    /// How long a deletion is remembered: `gc_grace_seconds`.
+    /// How long tombstones are retained: `gc_grace_seconds`.
     pub gc_grace: Span,
-    /// How often an operator makes each node repair its data: `nodetool repair`. Default: never.
+    /// How often an operator runs `nodetool repair` on each node. Default: never.
     pub repair_every: Option<Span>,
-    /// How long a joining node waits after announcing its tokens before it fetches its rows. By
-    /// then, all nodes must send it writes (`cassandra.ring_delay_ms`).
+    /// How long a joining node waits between announcing its tokens and fetching its rows. By then,
+    /// all nodes must be forwarding writes to it (`cassandra.ring_delay_ms`).
     pub ring_delay: Span,
-    /// How sure a node must be that another one is down: `phi_convict_threshold`.
+    /// The suspicion level at which the failure detector marks a node as down:
+    /// `phi_convict_threshold`.
     #[schemars(range(max = 1000))]
     pub phi_convict_threshold: NonZeroU32,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Validates the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let spans = [
             ("read_request_timeout", self.read_request_timeout),
@@ -88,7 +89,7 @@ impl Config {
         Ok(())
     }
 
-    /// Checks the keys that refer to nodes and clients.
+    /// Validates the keys that refer to nodes and clients.
     pub(super) fn check_cluster(&self, cluster: &Roster) -> Result<(), ConfigError> {
         if let Some(name) = self.clients.keys().find(|name| cluster.find(name).is_none()) {
             let message = format!("there is no `{name}` among {} clients", cluster.client_count());
@@ -98,12 +99,12 @@ impl Config {
         ConfigError::at_most("replication_factor", copies, nodes, "the number of nodes")
     }
 
-    /// The level of a read by this client.
+    /// Returns the consistency level of the given client's reads.
     pub(super) fn read_level(&self, client: u32) -> Level {
         self.levels(client).read.unwrap_or(self.read_consistency)
     }
 
-    /// The level of a write by this client.
+    /// Returns the consistency level of the given client's writes.
     pub(super) fn write_level(&self, client: u32) -> Level {
         self.levels(client).write.unwrap_or(self.write_consistency)
     }
@@ -116,13 +117,13 @@ impl Config {
     }
 }
 
-/// The levels of one client, where they differ from those of the others.
+/// Overrides of the default consistency levels for one client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Levels {
-    /// How many replicas must answer its reads.
+    /// The consistency level of the client's reads.
     pub read: Option<Level>,
-    /// How many replicas must answer its writes.
+    /// The consistency level of the client's writes.
     pub write: Option<Level>,
 }
 
@@ -165,35 +166,35 @@ impl Levels {
     }
 }
 
-/// Who gives a write its timestamp.
+/// The source of write timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Timestamps {
-    /// The node that coordinates it, as for a client that sends none.
+    /// The coordinator's clock, which Cassandra uses when the client sends no timestamp.
     #[default]
     Coordinator,
-    /// The client.
+    /// The client's clock.
     Client,
 }
 
-/// How many replicas have to answer.
+/// A consistency level: the number of replicas that must respond.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// For a write: a replica, or a hint for one.
+    /// Writes only: one replica must respond, or a hint must be stored.
     Any,
-    /// One.
+    /// One replica must respond.
     One,
-    /// More than half of them.
+    /// A majority of the replicas must respond.
     Quorum,
-    /// All.
+    /// All replicas must respond.
     All,
-    /// For a read: as many as for `quorum`, in order with conditional writes.
+    /// Reads only: a quorum read that is ordered with respect to conditional writes.
     Serial,
 }
 
 impl Level {
-    /// How many of so many replicas that are.
+    /// Returns the number of responses that this level requires from `replicas` replicas.
     pub(super) fn of(self, replicas: usize) -> usize {
         match self {
             Level::Any | Level::One => 1,
@@ -203,39 +204,39 @@ impl Level {
     }
 }
 
-/// What a read does about replicas that differ.
+/// How a read handles replicas that disagree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReadRepair {
-    /// It writes the newest row back, and waits for that.
+    /// The read writes the newest row to the stale replicas and waits for their acknowledgements.
     #[default]
     Blocking,
-    /// Nothing.
+    /// The read does not repair stale replicas.
     None,
 }
 
-/// When a write is durable.
+/// When the commit log is synced to disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum CommitLogSync {
-    /// From time to time, after it was answered.
+    /// The commit log is synced periodically, so writes are acknowledged before they are durable.
     #[default]
     Periodic,
-    /// Before it is answered.
+    /// The commit log is synced before each write is acknowledged.
     Batch,
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug that omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// A `serial` read, or a condition that does not hold, proposes nothing, so that an older
-    /// proposal may still be decided later: Cassandra before CASSANDRA-12126 was fixed.
+    /// A `serial` read or a failed condition skips the propose phase, so an older proposal can
+    /// still be decided later (Cassandra before the fix for CASSANDRA-12126).
     SerialReadDoesNotPropose,
-    /// While a node joins, writes go to it too, but no additional replica has to answer: Cassandra
-    /// before CASSANDRA-833 was fixed.
+    /// Writes are also sent to a joining node, but the number of required acknowledgements does not
+    /// increase (Cassandra before the fix for CASSANDRA-833).
     PendingReplicasDoNotCount,
 }

@@ -1,7 +1,7 @@
-//! Reads and writes as their coordinator leads them (service/StorageProxy.java, service/reads).
+//! The coordinator's side of reads and writes (service/StorageProxy.java, service/reads).
 //!
-//! The invariant: a client is told that its write is done, or what a read found, once as many
-//! replicas as the level asks for have it.
+//! Invariant: the coordinator acknowledges a write or returns a read result only after as many
+//! replicas as the consistency level requires have the data.
 
 use super::Timer;
 use super::config::{Bug, Level, ReadRepair};
@@ -11,25 +11,25 @@ use super::table::{Cell, Stamp, Table, TableOp, digest};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// A write, or the repair of what a read has found to differ.
+/// A client write or read repair that is waiting for acknowledgements from replicas.
 #[derive(Debug)]
 pub(super) struct Write {
     client: NodeId,
     key: Key,
     cell: Cell,
-    /// The reply, until the client has it.
+    /// The success reply, or `None` once it has been sent.
     reply: Option<Reply<Table>>,
-    /// The reply if too few answer.
+    /// The reply to send if too few replicas respond in time.
     otherwise: Reply<Table>,
-    /// How many still have to answer before the client is told.
+    /// Number of acknowledgements still required before replying to the client.
     needed: usize,
-    /// Who has not answered.
+    /// Replicas that have not acknowledged the write yet.
     missing: Vec<NodeId>,
-    /// Whether those get hints.
+    /// Whether unresponsive replicas get hints. True for client writes, false for read repairs.
     hinted: bool,
 }
 
-/// A read.
+/// A read that is waiting for rows and digests from replicas.
 #[derive(Debug)]
 pub(super) struct Read {
     client: NodeId,
@@ -40,13 +40,13 @@ pub(super) struct Read {
 }
 
 impl Server {
-    /// Those of some nodes that are up, as far as this one knows, and those that are down.
+    /// Splits `nodes` into live and down nodes according to the failure detector.
     fn parted(&self, cx: &Cx<'_>, nodes: Vec<NodeId>) -> (Vec<NodeId>, Vec<NodeId>) {
         nodes.into_iter().partition(|node| self.gossip.down_for(*node, cx.now()).is_none())
     }
 
-    /// How many more replicas have to have a write because some are joining: each may take the
-    /// place of one that has it.
+    /// Returns the number of extra acknowledgements that a write needs while nodes are joining.
+    /// Each joining node may replace a replica that has the write.
     fn extra(&self, level: Level, pending: &[NodeId]) -> usize {
         match (level, self.config.bug) {
             (Level::Any, _) | (_, Bug::PendingReplicasDoNotCount) => 0,
@@ -54,8 +54,8 @@ impl Server {
         }
     }
 
-    /// Whom a read that repairs has to write to beside those it asked, so that the newest row is on
-    /// as many replicas as after a write; `None` if too few are up.
+    /// Returns the additional replicas that a read repair must write to, so that the newest row
+    /// reaches as many replicas as a write would. Returns `None` if too few are up.
     fn also_repaired(
         &self,
         cx: &Cx<'_>,
@@ -109,7 +109,7 @@ impl Server {
         self.send_write(cx, call, write);
     }
 
-    /// Sends a cell to those that miss it, and waits for them.
+    /// Sends the cell to the replicas in `write.missing` and starts the write timeout.
     fn send_write(&mut self, cx: &mut Cx<'_>, call: Call, mut write: Write) {
         for replica in &write.missing {
             cx.send(*replica, Message::Mutate(call, write.key, write.cell));
@@ -119,7 +119,7 @@ impl Server {
         self.calls.insert(call, Pending::Write(write));
     }
 
-    /// Tells the client if enough replicas have answered.
+    /// Replies to the client once enough replicas have acknowledged the write.
     fn confirm(&mut self, cx: &mut Cx<'_>, write: &mut Write) {
         if write.needed > 0 {
             return;
@@ -158,7 +158,7 @@ impl Server {
             return node::tell(cx, client, request.failed());
         }
         cx.random().shuffle(&mut asked);
-        // The nearest replica is the coordinator, if it is one.
+        // If the coordinator is a replica, it is the nearest and is queried first.
         let own = cx.id();
         asked.sort_by_key(|node| *node != own);
         asked.truncate(needed);
@@ -185,8 +185,8 @@ impl Server {
         }
     }
 
-    /// Answers a read if all that were asked agree. If digests differ, all have to send the row; if
-    /// rows differ, those that have an older one are repaired first.
+    /// Completes a read once all queried replicas have responded. A digest mismatch triggers full
+    /// reads, and stale replicas are repaired before the client gets the result.
     fn compare(&mut self, cx: &mut Cx<'_>, call: Call) {
         let Some(Pending::Read(read)) = self.calls.get_mut(&call) else { return };
         let key = read.request.operation().key();
@@ -225,7 +225,7 @@ impl Server {
         self.send_write(cx, call, write);
     }
 
-    /// What a coordinator waited for has not come.
+    /// Handles the timeout of a pending write, read or Paxos round.
     pub(super) fn time_out(&mut self, cx: &mut Cx<'_>, call: Call) {
         match self.calls.remove(&call) {
             Some(Pending::Write(write)) => {

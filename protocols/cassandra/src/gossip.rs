@@ -1,5 +1,4 @@
-//! Gossip, and who it says is down: the phi accrual failure detector (gms/Gossiper.java,
-//! gms/FailureDetector.java).
+//! Gossip and the phi accrual failure detector (gms/Gossiper.java, gms/FailureDetector.java).
 
 use super::message::Message;
 use super::node::Cx;
@@ -7,30 +6,31 @@ use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
 
-/// How often a node gossips.
+/// Interval between gossip rounds.
 pub(super) const INTERVAL: Span = Span::secs(1);
-/// How many intervals between news are kept of each node.
+/// Number of heartbeat inter-arrival times retained per node.
 const WINDOW: usize = 1000;
-/// What the first interval counts as.
+/// The inter-arrival time assumed for a node's first heartbeat.
 const FIRST: Span = Span::secs(2);
-/// After a pause of its own of this length a node judges nobody for as long.
+/// A local pause longer than this suspends failure detection for the length of the pause.
 const PAUSE: Span = Span::secs(5);
-/// The natural logarithm of ten, in millionths: phi is a power of ten.
+/// ln(10) in millionths, which converts the base-10 phi threshold to a natural logarithm.
 const LN_10: u64 = 2_302_585;
 
-/// A node's last sign of life: how often it had booted, and its heartbeats since.
+/// A node's heartbeat state: its boot generation and a counter within that generation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Heartbeat {
-    /// How often it had booted before.
+    /// The number of times the node had restarted.
     pub generation: u32,
-    /// The heartbeat.
+    /// The number of heartbeats since the node booted.
     pub version: u64,
-    /// Whether it is not a member yet: its status is `BOOT`, not `NORMAL`.
+    /// Whether the node is still joining, i.e. its status is `BOOT` rather than `NORMAL`.
     pub joining: bool,
 }
 
 impl Hash for Heartbeat {
-    /// A member's status adds nothing: a run that nobody joins has the digest of one without.
+    /// Hashes `joining` only if it is true, so the field does not affect the digests of runs in
+    /// which no node joins.
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.generation, self.version).hash(state);
         if self.joining {
@@ -39,48 +39,48 @@ impl Hash for Heartbeat {
     }
 }
 
-/// What a node has heard of all, itself included.
+/// The latest known heartbeat of every node, including the local node.
 pub type States = BTreeMap<NodeId, Heartbeat>;
 
-/// What a node knows of the others.
+/// A node's gossip state and failure detector.
 #[derive(Debug, Default)]
 pub(super) struct Gossip {
     pub(super) states: States,
     arrivals: BTreeMap<NodeId, Arrivals>,
     began: LocalTime,
-    /// When the node last judged the others, and until when it judges nobody.
+    /// The time at which the failure detector last ran.
     judged_at: LocalTime,
     holds_until: LocalTime,
 }
 
-/// When news of a node has come.
+/// The recent heartbeat arrival times of one peer.
 #[derive(Debug)]
 struct Arrivals {
     last: LocalTime,
     intervals: VecDeque<Span>,
     sum: Span,
-    /// Since when it counts as down.
+    /// The time at which the peer was marked down, if it is down.
     down_since: Option<LocalTime>,
 }
 
 impl Gossip {
-    /// The node has booted.
+    /// Records the boot time of the local node.
     pub(super) fn begin(&mut self, now: LocalTime) {
         (self.began, self.judged_at) = (now, now);
     }
 
-    /// The node's own next heartbeat.
+    /// Increments the local node's heartbeat.
     pub(super) fn beat(&mut self, own: NodeId, generation: u32, joining: bool) {
         let own = self.states.entry(own).or_default();
         *own = Heartbeat { generation, version: own.version + 1, joining };
     }
 
-    /// Whether this is newer than what is known of a node.
+    /// Returns true if `heartbeat` is newer than the latest known heartbeat of `node`.
     pub(super) fn is_news(&self, node: NodeId, heard: &Heartbeat) -> bool {
         self.states.get(&node).is_none_or(|known| known < heard)
     }
 
-    /// Takes over what is newer, and returns the nodes that are up again.
+    /// Merges newer heartbeats from a peer and returns the nodes that have come back up.
     pub(super) fn hear(&mut self, own: NodeId, states: &States, now: LocalTime) -> Vec<NodeId> {
         let mut back = Vec::new();
         for (node, heard) in states.iter().filter(|(node, _)| **node != own) {
@@ -106,7 +106,7 @@ impl Gossip {
         back
     }
 
-    /// Looks for nodes that have been silent for too long, and returns those that now are down.
+    /// Marks nodes whose phi exceeds `threshold` as down, and returns the newly marked nodes.
     pub(super) fn judge(&mut self, threshold: u32, now: LocalTime) -> Vec<NodeId> {
         let since = now.since(std::mem::replace(&mut self.judged_at, now));
         if since > PAUSE {
@@ -125,13 +125,13 @@ impl Gossip {
             .collect()
     }
 
-    /// For how long there have been no news of a node; of one that was never heard of, since the
-    /// node itself has booted.
+    /// Returns the time since the last heartbeat from `node`, or since the local boot if there was
+    /// none.
     pub(super) fn silent_for(&self, node: NodeId, now: LocalTime) -> Span {
         now.since(self.arrivals.get(&node).map_or(self.began, |arrivals| arrivals.last))
     }
 
-    /// Sends something to those of some nodes that are not known to be down.
+    /// Sends `message` to each of `nodes` that is not marked down.
     pub(super) fn tell(&self, cx: &mut Cx<'_>, nodes: &[NodeId], message: &Message) {
         let now = cx.now();
         for node in nodes {
@@ -141,7 +141,7 @@ impl Gossip {
         }
     }
 
-    /// For how long a node has been down; `None` if it is up, as far as the node knows.
+    /// Returns how long `node` has been marked down, or `None` if it is considered up.
     pub(super) fn down_for(&self, node: NodeId, now: LocalTime) -> Option<Span> {
         Some(now.since(self.arrivals.get(&node)?.down_since?))
     }
@@ -158,7 +158,7 @@ impl Arrivals {
         }
     }
 
-    /// How unlikely it is that the node lives, in millionths of the natural logarithm.
+    /// Returns the suspicion level phi as a natural logarithm, in millionths.
     fn phi(&self, now: LocalTime) -> u64 {
         let mean = self.sum.as_nanos() / self.intervals.len() as u64;
         let silence = u128::from(now.since(self.last).as_nanos());

@@ -1,7 +1,8 @@
-//! How a node comes into the ring (service/StorageService.java, dht/BootStrapper.java).
+//! Bootstrapping: how a new node joins the ring (service/StorageService.java,
+//! dht/BootStrapper.java).
 //!
-//! The invariant: a node serves a row once it has what the replica had whose place it takes, and
-//! since before then every write has gone to both.
+//! Invariant: a new node serves a row only after it has copied the data of the replica that it
+//! replaces. Every write since before that copy has been sent to both nodes.
 
 use super::Timer;
 use super::gossip::States;
@@ -11,30 +12,30 @@ use super::paxos::Paxos;
 use squall::prelude::*;
 use std::collections::BTreeSet;
 
-/// The file of the ring: `system.peers` and `system.local`.
+/// Name of the file that stores ring membership (`system.peers` and `system.local`).
 const PEERS: &str = "peers";
 
-/// After how much silence a node that was joining is forgotten: `fatClientTimeout`.
+/// How long a joining node may be silent before it is removed from the ring (`fatClientTimeout`).
 const PATIENCE: Span = Span::secs(30);
 
-/// What that file says: the members, and who joins.
+/// The contents of the `PEERS` file: the members and the joining nodes.
 type Kept = (BTreeSet<NodeId>, BTreeSet<NodeId>);
 
-/// How far a node has come into the ring.
+/// A node's progress in joining the ring.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// Nobody knows it yet.
+    /// The node has not announced itself yet.
     New,
-    /// It has announced its tokens, and waits until everybody knows them.
+    /// The node has announced its tokens and is waiting for gossip to spread them.
     Announced,
-    /// It waits for the rows that these hand over.
+    /// The node is waiting for these members to stream their rows.
     Fetching(BTreeSet<NodeId>),
-    /// It serves.
+    /// The node is a full member and serves requests.
     Member,
 }
 
 impl Server {
-    /// Reads which nodes were in the ring when it was last written down.
+    /// Restores ring membership from disk.
     pub(super) fn load_ring(&mut self, cx: &mut Cx<'_>) {
         let (members, joining): Kept = cx.disk().slot(PEERS).read().unwrap_or_default();
         if members.contains(&cx.id()) {
@@ -44,14 +45,16 @@ impl Server {
         joining.into_iter().for_each(|node| _ = self.ring.place(node, true));
     }
 
-    /// Writes the ring down: by one that is out of date, writes would miss a replica.
+    /// Persists ring membership. With an outdated ring after a restart, writes would miss a
+    /// replica.
     fn keep_ring(&self, cx: &mut Cx<'_>) {
         let kept: Kept = (self.ring.members().clone(), self.ring.joining().clone());
         cx.disk().slot(PEERS).write(&kept);
         cx.disk().sync();
     }
 
-    /// Takes over what gossip says of the ring, before the news are known.
+    /// Updates the ring from newer heartbeats. Must run before those heartbeats are merged into the
+    /// gossip state.
     pub(super) fn learn_ring(&mut self, cx: &mut Cx<'_>, states: &States) {
         let own = cx.id();
         let news = states
@@ -66,8 +69,8 @@ impl Server {
         }
     }
 
-    /// Once a second: a new node announces itself once it has heard of the others and none of them
-    /// is joining; one that was joining and has been silent for too long is forgotten.
+    /// Runs once per second. Removes joining nodes that have timed out. A new node announces its
+    /// tokens once it has received gossip and no other node is joining.
     pub(super) fn look_at_ring(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         let silent = |node: &NodeId| self.gossip.silent_for(*node, now) > PATIENCE;
@@ -86,14 +89,15 @@ impl Server {
         }
     }
 
-    /// By now everybody sends it the writes to its rows; what was written before it fetches.
+    /// Requests existing rows from all members. By now, every node forwards new writes to this
+    /// node.
     pub(super) fn fetch(&mut self, cx: &mut Cx<'_>) {
         let members = self.ring.members().clone();
         members.iter().for_each(|node| cx.send(*node, Message::Fetch));
         self.standing = Standing::Fetching(members);
     }
 
-    /// A connection broke: what was to come over it has to be asked for again.
+    /// Repeats the request for rows if the connection to `from` broke before they arrived.
     pub(super) fn fetch_again(&self, cx: &mut Cx<'_>, from: NodeId) {
         if let Standing::Fetching(left) = &self.standing
             && left.contains(&from)
@@ -102,7 +106,7 @@ impl Server {
         }
     }
 
-    /// Hands over the rows in which a new node takes this one's place.
+    /// Sends a joining node the rows and Paxos state for which it replaces this node.
     pub(super) fn hand_over(&self, cx: &mut Cx<'_>, to: NodeId) {
         let own = cx.id();
         let is_handed = |key: &Key| self.ring.predecessor(*key, to) == Some(own);
@@ -113,7 +117,8 @@ impl Server {
         cx.send(to, Message::HandOver(rows, paxos));
     }
 
-    /// Takes rows over; with the last ones the node becomes a member.
+    /// Applies the rows that a member handed over. The node becomes a member after the last
+    /// handover.
     pub(super) fn take_over(
         &mut self,
         cx: &mut Cx<'_>,

@@ -1,4 +1,4 @@
-//! Cassandra: a ring without leaders, where each request says how many replicas have to answer.
+//! Cassandra: a leaderless replicated store on a token ring, with a consistency level per request.
 #![doc = include_str!("../page.md")]
 
 mod config;
@@ -27,16 +27,17 @@ use squall::engine::scenario::Roster;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
-/// The measure of what was lost.
+/// Name of the measure that counts lost writes.
 const LOST: &str = "lost-writes";
-/// The measure of successful compare-and-sets.
+/// Name of the measure that counts successful compare-and-sets.
 const APPLIED: &str = "applied-conditional-writes";
 
-/// Cassandra.
+/// The Cassandra protocol.
 #[derive(Debug)]
 pub struct Cassandra;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the protocol as a type-erased `Subject`, so that its simulation code is compiled in this
+/// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Cassandra>::new() }
@@ -45,19 +46,19 @@ pub fn subject() -> &'static dyn Subject {
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A coordinator has waited long enough.
+    /// A coordinator's pending call times out.
     Call(Call),
-    /// A light transaction tries again.
+    /// A lightweight transaction retries after its backoff.
     Again(Call),
-    /// It gossips.
+    /// The node starts a gossip round.
     Gossip,
-    /// It writes hints down and sends them.
+    /// The node persists its hints and sends them to live nodes.
     Hints,
-    /// It repairs what it has.
+    /// The node starts an anti-entropy repair.
     Repair,
     /// The commit log is synced.
     Sync,
-    /// Everybody knows the new node by now.
+    /// The ring delay ends, and the joining node fetches its rows.
     Join,
 }
 
@@ -113,7 +114,8 @@ impl Protocol for Cassandra {
         config.check_cluster(cluster)
     }
 
-    /// A conditional write expects what its client last saw, as an application's would.
+    /// Makes a conditional write expect the value that its client last observed, as a real
+    /// application would.
     fn adapt_operation(
         _: &Config,
         operation: TableOp,

@@ -1,7 +1,7 @@
-//! What clients and nodes say to each other.
+//! Messages exchanged by Cassandra clients and nodes.
 //!
-//! The invariant: the answer to a coordinator carries the number of its call, which no other call
-//! of any of its lives has.
+//! Invariant: every response to a coordinator carries the id of its call, and call ids are unique
+//! across the coordinator's restarts.
 
 use super::gossip::States;
 use super::paxos::{Ballot, Paxos, Promise, Proposal};
@@ -9,60 +9,61 @@ use super::table::{Cell, Stamp, Table};
 use squall::prelude::*;
 use std::fmt;
 
-/// The number of something that a coordinator waits for.
+/// The id of a coordinator's pending read, write or Paxos round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Call(pub u64);
 
-/// Rows with what a replica holds of them.
+/// A list of rows, each as a key and its cell.
 pub type Rows = Vec<(Key, Cell)>;
 
-/// A message.
+/// A message of the Cassandra protocol.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a coordinator.
+    /// A client request to a coordinator.
     Ask(Request<Table>),
-    /// A client is told.
+    /// The response to a client request.
     Tell(Reply<Table>),
-    /// A replica is to have this.
+    /// Writes a cell to a replica.
     Mutate(Call, Key, Cell),
-    /// It has.
+    /// A replica's acknowledgement of a `Mutate` or `Commit`.
     Mutated(Call),
-    /// What does a replica hold of this row? If not `true`, a digest will do.
+    /// Reads a row from a replica: the full row if the flag is true, otherwise only its digest.
     Read(Call, Key, bool),
-    /// This.
+    /// A replica's response with the full row.
     Row(Call, Option<Cell>),
-    /// Something with this digest.
+    /// A replica's response with the row's digest.
     Digest(Call, u64),
-    /// What a node has missed while it was down.
+    /// Hinted handoff: the writes that a node missed while it was down.
     Hints(Rows),
-    /// It has it now.
+    /// Acknowledges the hints that a node has applied.
     HintsTaken(Rows),
-    /// What a node has heard of all; with `true` it wants to hear what the other has.
+    /// The sender's gossip state. If the flag is true, the receiver replies with its own.
     Gossip(States, bool),
-    /// The leaves of the hash tree over the rows that both have.
+    /// The leaves of the Merkle tree over the rows that both nodes replicate.
     Tree(Vec<u64>),
-    /// The rows of these leaves; with `true` the other's are wanted as well.
+    /// The rows in the given Merkle tree leaves. If the flag is true, the receiver replies with its
+    /// own rows.
     Stream(Vec<usize>, Rows, bool),
-    /// A light transaction asks for a promise.
+    /// The Paxos prepare request of a lightweight transaction.
     Prepare(Call, Key, Ballot),
-    /// The answer.
+    /// A replica's response to `Prepare`.
     Promise(Call, Promise),
-    /// It proposes this.
+    /// The Paxos propose (accept) request.
     Propose(Call, Key, Proposal),
-    /// Whether it is accepted; if not, because of this ballot.
+    /// A replica's response to `Propose`. A rejection contains the higher ballot that it promised.
     Accepted(Call, Result<(), Ballot>),
-    /// It is decided.
+    /// Notifies a replica that a proposal was decided.
     Commit(Call, Key, Proposal),
-    /// A new node wants the rows in which it takes the other's place.
+    /// A joining node's request for the rows that it takes over from the receiver.
     Fetch,
-    /// These, and what is known of light transactions on them.
+    /// The response to `Fetch`: the rows and their Paxos state.
     HandOver(Rows, Vec<(Key, Paxos)>),
-    /// A client asks a coordinator, and says which timestamp a write gets.
+    /// A client request with a client-assigned write timestamp.
     AskAt(Request<Table>, Stamp),
 }
 
 impl Message {
-    /// What kind of message it is.
+    /// Returns the name of the message type.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -91,7 +92,7 @@ impl Message {
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {

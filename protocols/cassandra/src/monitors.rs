@@ -1,4 +1,4 @@
-//! What Cassandra promises over all its nodes, and what it loses.
+//! Cassandra's cluster-wide properties, and the measure of lost writes.
 
 use super::paxos::Ballot;
 use super::ring::Ring;
@@ -15,7 +15,7 @@ pub(super) fn properties() -> Properties<Cassandra> {
     Properties::none()
         .always(
             "writes-take-effect",
-            "An acknowledged write is newer than all that were acknowledged before it began.",
+            "An acknowledged write is newer than every write acknowledged before it began.",
             move |world, moment| match judged.watch(world, moment).into_iter().next() {
                 Some(breach) => Err(breach),
                 None => Ok(()),
@@ -23,8 +23,7 @@ pub(super) fn properties() -> Properties<Cassandra> {
         )
         .always(
             "serial-reads-are-final",
-            "If a serial read, or a condition that did not hold, was answered without an earlier \
-             proposal, that proposal is never decided.",
+            "If a serial read or a failed condition returned without seeing an earlier proposal, that proposal is never decided.",
             move |world, moment| decided.watch(world, moment),
         )
         .always(
@@ -47,8 +46,8 @@ pub(super) fn properties() -> Properties<Cassandra> {
         })
 }
 
-/// The newest cell of each row that was confirmed, and writes that are older than what was
-/// confirmed before they began.
+/// Detects lost writes: writes with an older timestamp than a write that was acknowledged before
+/// they began.
 #[derive(Default)]
 struct Confirmed {
     newest: BTreeMap<Key, (Cell, EventId)>,
@@ -56,7 +55,7 @@ struct Confirmed {
 }
 
 impl Confirmed {
-    /// The writes that were just confirmed and have no effect.
+    /// Returns a failure for each write that was just acknowledged but has no effect.
     fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Vec<Breach> {
         let Some((id, server)) = moment.rested(world) else { return Vec::new() };
         for (key, cell) in &server.seen.begun {
@@ -69,8 +68,7 @@ impl Confirmed {
             if let Some((newest, event)) = self.late.remove(&(*key, *cell)) {
                 let name = world.name(id);
                 let sentence = format!(
-                    "{name} confirmed {key}={cell}, but {newest} stays, which was confirmed at \
-                     {event}, before that write began."
+                    "{name} acknowledged {key}={cell}, but it loses to {newest}, which was acknowledged at {event}, before that write began."
                 );
                 lost.push(Breach::new("written-into-the-past", sentence).witnessed([event]));
             }
@@ -83,8 +81,8 @@ impl Confirmed {
     }
 }
 
-/// The last attempt of each row that was answered without a change, and all proposals that were
-/// decided, by the attempt in which they were born.
+/// Detects proposals that are decided after a serial read with a higher ballot. Tracks each row's
+/// latest serial read and the original ballots of all decided proposals.
 #[derive(Default)]
 struct Decided {
     read: BTreeMap<Key, (Ballot, EventId)>,
@@ -99,8 +97,7 @@ impl Decided {
             let later = self.read.get(key).filter(|(read, _)| is_new && read > born);
             if let Some((read, event)) = later {
                 let sentence = format!(
-                    "What was proposed for {key} with ballot {born} is decided now, though at \
-                     {event} a read with ballot {read} had gone past it."
+                    "The proposal for {key} with ballot {born} was decided, although a read with ballot {read} had superseded it at {event}."
                 );
                 return Err(Breach::new("older-revived", sentence).witnessed([*event]));
             }
@@ -115,7 +112,8 @@ impl Decided {
     }
 }
 
-/// The newest write of each row that a read has to see, and the largest ring so far.
+/// Detects acknowledged writes that reads can miss after a node joins. Tracks each row's newest
+/// write and the largest ring so far.
 #[derive(Default)]
 struct Kept {
     newest: BTreeMap<Key, (Cell, EventId)>,
@@ -124,10 +122,11 @@ struct Kept {
 }
 
 impl Kept {
-    /// Looks at every row when a node has joined, and later at those that are written.
+    /// Checks all rows when a node has joined, and afterwards each row that is written.
     fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), Breach> {
         let Some((_, server)) = moment.rested(world) else { return Ok(()) };
-        // A deletion may be forgotten before it is confirmed.
+        // Count deletions from their start, because a tombstone may be purged before it is
+        // acknowledged.
         let deleted = server.seen.begun.iter().filter(|(_, cell)| cell.deleted);
         let mut changed: BTreeSet<Key> = BTreeSet::new();
         for (key, cell) in server.seen.confirmed.iter().chain(deleted) {
@@ -149,7 +148,7 @@ impl Kept {
         changed.into_iter().try_for_each(|key| self.check(world, key))
     }
 
-    /// That no read can ask only replicas that miss a row's newest write.
+    /// Checks that every possible read set includes a replica with the row's newest write.
     fn check(&self, world: Cluster<'_>, key: Key) -> Result<(), Breach> {
         let Some(ring) = &self.ring else { return Ok(()) };
         let ((cell, event), replicas) = (self.newest[&key], ring.replicas(key));
@@ -162,15 +161,14 @@ impl Kept {
             return Ok(());
         }
         let sentence = format!(
-            "{key}={cell} was confirmed at {event}, but {} do not have it: a read that asks them \
-             misses it.",
+            "{key}={cell} was acknowledged at {event}, but {} do not have it, so a read from them misses it.",
             missing.join(" and "),
         );
         Err(Breach::new("confirmed-write-missed", sentence).witnessed([event]))
     }
 }
 
-/// A row whose replicas do not all hold the same, in words.
+/// Describes a row whose replicas differ, if there is one.
 fn disagreeing(world: Cluster<'_>) -> Option<String> {
     let nodes: Vec<(NodeId, &Server)> = at_rest(world).collect();
     let keys: BTreeSet<Key> =
@@ -191,6 +189,6 @@ fn disagreeing(world: Cluster<'_>) -> Option<String> {
             Some(Some(cell)) => format!("{} has {cell}", world.name(*id)),
         };
         let all: Vec<String> = replicas.iter().zip(&held).map(show).collect();
-        Some(format!("of {key} {}", all.join(", ")))
+        Some(format!("for {key}, {}", all.join(", ")))
     })
 }

@@ -1,7 +1,8 @@
-//! A node: a replica of some rows, and the coordinator of whoever asks it.
+//! A Cassandra node, which stores replicas of some rows and coordinates the requests that it
+//! receives.
 //!
-//! The invariant: of each row a replica keeps the greatest cell that it was ever given, until a
-//! deletion is old enough to be forgotten.
+//! Invariant: for each row, a replica retains the greatest cell that it has received, until a
+//! tombstone expires and is purged.
 
 use super::config::{CommitLogSync, Config, Level};
 use super::coordinator::{Read, Write};
@@ -19,20 +20,20 @@ use std::collections::BTreeMap;
 
 pub(super) type Cx<'a> = Context<'a, Server>;
 
-/// The commit log.
+/// Name of the commit log file.
 const COMMIT_LOG: &str = "commitlog";
-/// The file of light transactions: `system.paxos`.
+/// Name of the file that stores the Paxos state of lightweight transactions (`system.paxos`).
 const PAXOS: &str = "paxos";
 
-/// What the commit log says, in order.
+/// An entry in the commit log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 enum Record {
     Mutation(Key, Cell),
-    /// A deletion was forgotten.
+    /// The row's tombstone was purged.
     Purged(Key),
 }
 
-/// A node.
+/// A Cassandra node, which acts as both replica and coordinator.
 #[derive(Debug)]
 pub struct Server {
     pub(super) config: Config,
@@ -43,17 +44,17 @@ pub struct Server {
     pub(super) rows: BTreeMap<Key, Cell>,
     pub(super) paxos: BTreeMap<Key, Paxos>,
     pub(super) gossip: Gossip,
-    /// What others have missed.
+    /// Writes that other nodes have missed, stored for hinted handoff.
     pub(super) hints: BTreeMap<NodeId, BTreeMap<Key, Cell>>,
-    /// What it waits for as a coordinator.
+    /// The operations that this node is coordinating.
     pub(super) calls: BTreeMap<Call, Pending>,
     called: u64,
-    /// The latest stamp that it gave or heard of.
+    /// The highest timestamp that this node has issued or seen in a ballot.
     pub(super) latest: Stamp,
     pub(super) seen: Seen,
 }
 
-/// Something that a coordinator waits for.
+/// An operation for which the coordinator is awaiting replica responses.
 #[derive(Debug)]
 pub(super) enum Pending {
     Write(Write),
@@ -61,21 +62,21 @@ pub(super) enum Pending {
     Round(Round),
 }
 
-/// What the last handler did, for monitors.
+/// A record of the last handler's actions, for monitors.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
-    /// Writes that began here, and those that were confirmed.
+    /// Writes that this node started to coordinate.
     pub(super) begun: Vec<(Key, Cell)>,
     pub(super) confirmed: Vec<(Key, Cell)>,
-    /// Rows for which a serial read or a condition that did not hold was answered.
+    /// The row and ballot of each completed serial read or failed condition.
     pub(super) final_reads: Vec<(Key, Ballot)>,
-    /// Proposals that were decided, by the attempt that they were born in.
+    /// The row and original ballot of each decided proposal.
     pub(super) decided: Vec<(Key, Ballot)>,
-    /// How many conditional writes were acknowledged as applied.
+    /// Number of conditional writes acknowledged as applied.
     pub(super) applied: u64,
 }
 
-/// What the commit log adds up to.
+/// The rows that result from replaying the commit log.
 #[derive(Clone, Default, PartialEq)]
 struct Memtable(BTreeMap<Key, Cell>);
 
@@ -112,7 +113,7 @@ impl Server {
         }
     }
 
-    /// What it holds of a row.
+    /// Returns this replica's cell for a row.
     pub(super) fn row(&self, key: Key) -> Option<Cell> {
         self.rows.get(&key).copied()
     }
@@ -122,13 +123,13 @@ impl Server {
         Call(self.called)
     }
 
-    /// A stamp later than any that this node gave before.
+    /// Returns a timestamp that is greater than any this node has issued before.
     pub(super) fn stamp(&mut self, cx: &Cx<'_>) -> Stamp {
         self.latest = Stamp::at(cx.wall_clock()).max(Stamp(self.latest.0 + 1));
         self.latest
     }
 
-    /// As a replica: takes a cell over if it is greater than what is there.
+    /// Stores and logs a cell if it is greater than the row's current cell.
     pub(super) fn take(&mut self, cx: &mut Cx<'_>, key: Key, cell: Cell) {
         if self.rows.get(&key).is_some_and(|held| *held >= cell) {
             return;
@@ -140,7 +141,7 @@ impl Server {
         }
     }
 
-    /// Forgets deletions that are old enough: compaction drops them.
+    /// Drops tombstones older than `gc_grace`, as compaction would.
     pub(super) fn purge(&mut self, cx: &mut Cx<'_>) {
         let now = Stamp::at(cx.wall_clock()).0;
         let grace = self.config.gc_grace.as_nanos() / 1000;
@@ -153,7 +154,7 @@ impl Server {
         }
     }
 
-    /// Writes down what a replica knows of the light transactions on a row, before it answers.
+    /// Syncs a row's Paxos state to disk. A replica must do this before it responds.
     pub(super) fn keep_paxos(&mut self, cx: &mut Cx<'_>, key: Key) {
         cx.disk().log(PAXOS).append(&(key, self.paxos.get(&key).copied().unwrap_or_default()));
         cx.disk().sync_file(PAXOS);
@@ -166,7 +167,7 @@ impl Server {
         self.load_ring(cx);
     }
 
-    /// A client asks, and gives a write this timestamp if it gives one.
+    /// Handles a client request. `stamp` is the client-assigned write timestamp, if any.
     fn on_request(
         &mut self,
         cx: &mut Cx<'_>,
@@ -187,7 +188,7 @@ impl Server {
         }
     }
 
-    /// What others ask of it as a replica.
+    /// Handles a coordinator's request in this node's role as a replica.
     fn serve(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         let answer = match message {
             Message::Mutate(call, key, cell) => {
@@ -212,7 +213,6 @@ impl Server {
     }
 }
 
-/// Tells a client what became of its request.
 pub(super) fn tell(cx: &mut Cx<'_>, client: NodeId, reply: Reply<Table>) {
     cx.send(client, Message::Tell(reply));
 }

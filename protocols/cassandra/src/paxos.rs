@@ -1,7 +1,8 @@
-//! Light transactions: Paxos for each row (service/StorageProxy.java, service/paxos).
+//! Lightweight transactions, implemented with one Paxos instance per row
+//! (service/StorageProxy.java, service/paxos).
 //!
-//! The invariant: whatever is answered to a serial read or a condition that does not hold was
-//! proposed as well, so that nothing older can be decided after it.
+//! Invariant: a serial read or a failed condition also goes through the propose phase, so that no
+//! older proposal can be decided after it.
 
 use super::config::{Bug, Level};
 use super::message::{Call, Message};
@@ -12,25 +13,25 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How long a coordinator waits at most before it tries to get past others again.
+/// The maximum backoff before a coordinator retries after contention.
 const BACKOFF: Span = Span::millis(100);
 
-/// The number of an attempt: a time, and who made it.
+/// A Paxos ballot: a timestamp and the id of the coordinator that issued it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot(pub Stamp, pub NodeId);
 
-/// What is proposed for a row.
+/// A Paxos proposal to update a row.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Proposal {
-    /// In which attempt.
+    /// The ballot under which the update is proposed.
     pub ballot: Ballot,
-    /// In which it was proposed first; a later attempt may complete it.
+    /// The ballot under which the update was first proposed. A later ballot may complete it.
     pub born: Ballot,
-    /// What the row is to be; nothing if it is to stay.
+    /// The new cell, or `None` if the proposal leaves the row unchanged.
     pub cell: Option<Cell>,
 }
 
-/// What a replica knows of the transactions on a row.
+/// A replica's Paxos state for one row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Paxos {
     promised: Option<Ballot>,
@@ -39,7 +40,7 @@ pub struct Paxos {
 }
 
 impl Paxos {
-    /// What one replica knows that takes another's place.
+    /// Combines this state with the state handed over by the replica that this node replaces.
     pub(super) fn merged(self, other: Paxos) -> Paxos {
         let later = |one: Option<Proposal>, two: Option<Proposal>| {
             one.into_iter().chain(two).max_by_key(|proposal| proposal.ballot)
@@ -55,34 +56,34 @@ impl Paxos {
     }
 }
 
-/// What a replica answers to one who prepares.
+/// A replica's response to a Paxos prepare request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Promise {
-    /// The attempt that it has promised to heed: the asker's, or a later one.
+    /// The highest ballot that the replica has promised: the requested ballot or a later one.
     pub promised: Ballot,
-    /// The last proposal that it accepted and that is not decided, as far as it knows.
+    /// The replica's most recently accepted proposal, unless it is known to be decided.
     pub accepted: Option<Proposal>,
-    /// The last one that was decided.
+    /// The replica's most recently committed proposal.
     pub committed: Option<Proposal>,
-    /// The row.
+    /// The replica's current cell for the row.
     pub row: Option<Cell>,
 }
 
-/// A light transaction as its coordinator leads it.
+/// The coordinator's state for one lightweight transaction.
 #[derive(Debug)]
 pub(super) struct Round {
     client: NodeId,
     request: Request<Table>,
     ballot: Ballot,
-    /// The replicas of the row, those included that join.
+    /// The row's replicas, including joining nodes.
     voters: Vec<NodeId>,
     phase: Phase,
-    /// Whether what the client wants was proposed: then it may take effect.
+    /// Whether the client's update has been proposed and may therefore take effect.
     proposed: bool,
 }
 
 impl Round {
-    /// How many of the voters are a majority.
+    /// Returns the number of voters that form a majority.
     fn majority(&self) -> usize {
         Level::Serial.of(self.voters.len())
     }
@@ -93,20 +94,20 @@ enum Phase {
     Preparing(BTreeMap<NodeId, Promise>),
     Proposing(Proposal, usize, Then),
     Committing(usize, usize, Then),
-    /// It waits before it tries again.
+    /// The coordinator is backing off before it retries.
     Resting,
 }
 
-/// What follows when a proposal is decided.
+/// The coordinator's next step after a proposal is decided.
 #[derive(Clone, Copy, Debug)]
 enum Then {
     Answer(KvAnswer),
-    /// It was somebody else's.
+    /// The proposal came from an earlier round, so restart from the prepare phase.
     Again,
 }
 
 impl Server {
-    /// As a replica: promises to heed no attempt before this one, unless a later one has come.
+    /// Promises to reject ballots lower than `ballot`, unless a higher ballot was already promised.
     pub(super) fn on_prepare(&mut self, cx: &mut Cx<'_>, key: Key, ballot: Ballot) -> Promise {
         let row = self.rows.get(&key).copied();
         let paxos = self.paxos.entry(key).or_default();
@@ -116,7 +117,7 @@ impl Server {
         Promise { promised: promised.unwrap_or(ballot), accepted, committed, row }
     }
 
-    /// As a replica: accepts a proposal unless a later attempt was promised to be heeded.
+    /// Accepts a proposal, unless this replica has promised a higher ballot.
     pub(super) fn on_propose(
         &mut self,
         cx: &mut Cx<'_>,
@@ -132,7 +133,7 @@ impl Server {
         Ok(())
     }
 
-    /// As a replica: a proposal is decided.
+    /// Records a decided proposal and applies its update to the row.
     pub(super) fn on_commit(&mut self, cx: &mut Cx<'_>, key: Key, proposal: Proposal) {
         let paxos = self.paxos.entry(key).or_default();
         if paxos.committed.is_none_or(|committed| committed.ballot < proposal.ballot) {
@@ -145,7 +146,7 @@ impl Server {
         }
     }
 
-    /// A client wants a light transaction, or a read in order with those.
+    /// Starts a Paxos round for a lightweight transaction or a serial read.
     pub(super) fn begin_round(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Table>) {
         let call = self.next_call();
         let ballot = Ballot(self.stamp(cx), cx.id());
@@ -156,8 +157,8 @@ impl Server {
         self.prepare(cx, call);
     }
 
-    /// Makes the next attempt. Replicas that join vote as well; of two that do, each might take the
-    /// place of another voter, so there is no vote.
+    /// Starts the prepare phase with a new ballot. Joining replicas also vote. If more than one is
+    /// joining, the round fails, because each could replace a different voter.
     pub(super) fn prepare(&mut self, cx: &mut Cx<'_>, call: Call) {
         let ballot = Ballot(self.stamp(cx), cx.id());
         let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
@@ -175,7 +176,7 @@ impl Server {
     }
 
     fn rest(&mut self, cx: &mut Cx<'_>, call: Call, heeded: Ballot) {
-        // The next ballot has to be later than the one that was in the way.
+        // The next ballot must be higher than the conflicting ballot.
         self.latest = self.latest.max(heeded.0);
         if let Some(Pending::Round(round)) = self.calls.get_mut(&call) {
             round.phase = Phase::Resting;
@@ -208,7 +209,8 @@ impl Server {
         }
     }
 
-    /// A majority has promised: completes what is not complete, then does what the client wants.
+    /// Continues after a majority has promised: completes any unfinished earlier proposal first,
+    /// then proposes the client's operation.
     fn decide(&mut self, cx: &mut Cx<'_>, call: Call, promises: &BTreeMap<NodeId, Promise>) {
         let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
         let (ballot, operation) = (round.ballot, *round.request.operation());
@@ -285,7 +287,7 @@ impl Server {
         }
     }
 
-    /// A replica knows what was decided.
+    /// Counts a replica's commit acknowledgement and continues once enough have arrived.
     pub(super) fn on_committed(&mut self, cx: &mut Cx<'_>, call: Call) {
         let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
         let Phase::Committing(needed, count, then) = &mut round.phase else { return };
@@ -306,7 +308,7 @@ impl Server {
         } else {
             self.seen.final_reads.push((round.request.operation().key(), round.ballot));
         }
-        // An earlier attempt may have been completed by somebody else.
+        // Another coordinator may have completed this round's earlier proposal.
         let reply = match answer {
             KvAnswer::Swapped(false) if round.proposed => round.request.unknown(),
             answer => round.request.reply(answer),
@@ -314,7 +316,7 @@ impl Server {
         node::tell(cx, round.client, reply);
     }
 
-    /// A light transaction could not get past others in time.
+    /// Replies to the client of a lightweight transaction that timed out.
     pub(super) fn give_round_up(cx: &mut Cx<'_>, round: &Round) {
         let Round { request, proposed, .. } = round;
         let reply = if *proposed { request.unknown() } else { request.failed() };

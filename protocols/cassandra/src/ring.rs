@@ -1,23 +1,23 @@
-//! The ring: which nodes have a row, and which are about to get it.
+//! The token ring, which maps each row to its current and pending replicas.
 
 use super::table::mixed;
 use squall::prelude::*;
 use std::collections::BTreeSet;
 
-/// Tokens with the node that each belongs to, in order.
+/// A token ring: the sorted tokens of all nodes, each with its owner.
 #[derive(Clone, Debug)]
 pub struct Ring {
     tokens: Vec<(u64, NodeId)>,
     members: BTreeSet<NodeId>,
-    /// Nodes that have tokens, but no rows yet.
+    /// Nodes that own tokens but have not received their rows yet.
     joining: BTreeSet<NodeId>,
-    /// How many tokens each node has.
     share: u32,
     copies: usize,
 }
 
 impl Ring {
-    /// The ring of so many nodes, each with `tokens` places in it, and `copies` of each row.
+    /// Creates a ring in which each of `nodes` owns `tokens` tokens and each row has
+    /// `replication_factor` replicas.
     #[must_use]
     pub fn new(nodes: &[NodeId], tokens: u32, copies: u32) -> Ring {
         let (share, copies) = (tokens, copies as usize);
@@ -27,7 +27,8 @@ impl Ring {
         Ring { tokens, members, joining: BTreeSet::new(), share, copies }
     }
 
-    /// Gives a node its tokens, as a member or as one that joins. Returns whether that is news.
+    /// Adds a node as a member or as a joining node, or changes its status. Returns true if the
+    /// ring changed.
     pub fn place(&mut self, node: NodeId, joins: bool) -> bool {
         let (to, from) = match joins {
             true => (&mut self.joining, &mut self.members),
@@ -43,39 +44,42 @@ impl Ring {
         true
     }
 
-    /// Takes the tokens away from a node that was about to join.
+    /// Removes a joining node and its tokens.
     pub fn forget(&mut self, node: NodeId) {
         self.joining.remove(&node);
         self.tokens.retain(|(_, owner)| *owner != node);
     }
 
-    /// The nodes that have rows.
+    /// Returns the full members of the ring.
     #[must_use]
     pub fn members(&self) -> &BTreeSet<NodeId> {
         &self.members
     }
 
-    /// The nodes that are about to get some.
+    /// Returns the nodes that are joining the ring.
     #[must_use]
     pub fn joining(&self) -> &BTreeSet<NodeId> {
         &self.joining
     }
 
-    /// The replicas of a row: the next different members clockwise from its token.
+    /// Returns a row's replicas: the first distinct members clockwise from the row's token.
     #[must_use]
     pub fn replicas(&self, key: Key) -> Vec<NodeId> {
         self.clockwise(key, |node| !self.joining.contains(&node))
     }
 
-    /// The nodes that join and will be replicas of a row.
+    /// Returns the joining nodes that will become replicas of a row.
     #[must_use]
     pub fn pending(&self, key: Key) -> Vec<NodeId> {
         let joining = self.joining.iter().copied();
         joining.filter(|node| self.replicas_with(key, *node).contains(node)).collect()
     }
 
-    /// Who hands a row over to a node that joins: the replica that it takes the place of, or any if
-    /// there are too few nodes for all copies. Nobody if the node will not have the row.
+    /// Returns the replica that hands a row over to the joining `node`, or `None` if `node` will
+    /// not store the row.
+    ///
+    /// This is the replica that `node` replaces, or the first replica if the ring has fewer nodes
+    /// than the replication factor.
     #[must_use]
     pub fn predecessor(&self, key: Key, node: NodeId) -> Option<NodeId> {
         let (before, after) = (self.replicas(key), self.replicas_with(key, node));
@@ -85,7 +89,7 @@ impl Ring {
         before.iter().find(|replica| !after.contains(replica)).or(before.first()).copied()
     }
 
-    /// The replicas of a row once this node has joined.
+    /// Returns the replicas that a row will have after `node` has joined.
     fn replicas_with(&self, key: Key, node: NodeId) -> Vec<NodeId> {
         self.clockwise(key, |one| one == node || !self.joining.contains(&one))
     }
@@ -107,7 +111,7 @@ impl Ring {
     }
 }
 
-/// The tokens of a node, each with its name.
+/// Returns a node's tokens, each paired with the node's id.
 fn tokens_of(node: NodeId, share: u32) -> impl Iterator<Item = (u64, NodeId)> {
     let first = (node.index() as u64 + 1) << 32;
     (1..=u64::from(share)).map(move |place| (mixed(first | place), node))

@@ -1,48 +1,48 @@
-//! What clients do, and what a replica holds: rows of one number each.
+//! The client model and the replicas' data: a table whose rows each hold one integer.
 
 use squall::check_histories::{Access, Content};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Rows by key, at first none.
+/// A model of a table that maps keys to integers and starts empty.
 #[derive(Clone, Copy, Debug)]
 pub struct Table;
 
-/// What a client asks.
+/// A client operation on the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TableOp {
-    /// SELECT.
+    /// Reads a row (`SELECT`).
     Read {
-        /// The key.
+        /// The key of the row to read.
         key: Key,
     },
-    /// INSERT, which replaces what is there.
+    /// Inserts or overwrites a row (`INSERT`).
     Write {
-        /// The key.
+        /// The key of the row to write.
         key: Key,
-        /// The number it gets.
+        /// The value to write.
         value: u64,
     },
-    /// DELETE.
+    /// Deletes a row (`DELETE`).
     Delete {
-        /// The key.
+        /// The key of the row to delete.
         key: Key,
     },
-    /// UPDATE … IF, a light transaction.
+    /// A compare-and-set, executed as a lightweight transaction (`UPDATE … IF`).
     Cas {
-        /// The key.
+        /// The key of the row to update.
         key: Key,
-        /// The number it must have; `None` if there must be no row.
+        /// The value that the row must have, or `None` if the row must not exist.
         expected: Option<u64>,
-        /// The number it gets.
+        /// The value to write if the condition holds.
         new: u64,
     },
 }
 
 impl TableOp {
-    /// The key it is about.
+    /// Returns the key of the row that the operation accesses.
     #[must_use]
     pub fn key(&self) -> Key {
         match *self {
@@ -158,54 +158,54 @@ impl Generate for Table {
     }
 }
 
-/// When something was written, in microseconds by the wall clock of whoever coordinated it.
+/// A write timestamp in microseconds, taken from the wall clock of the coordinator or the client.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Stamp(pub u64);
 
 impl Stamp {
-    /// Now, by a wall clock.
+    /// Converts a wall clock time to a timestamp.
     #[must_use]
     pub fn at(now: WallTime) -> Stamp {
         Stamp(now.as_nanos() / 1000)
     }
 }
 
-/// What a replica holds of a row. Of two cells the greater one stays: the newer, of equally new
-/// ones a deletion, else the greater number (`Cells.reconcile`).
+/// A timestamped value or tombstone. The greater of two cells wins a conflict: the newer cell, then
+/// a tombstone, then the larger value (`Cells.reconcile`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Cell {
-    /// When it was written.
+    /// The write timestamp.
     pub stamp: Stamp,
-    /// Whether the row was deleted: the cell is a tombstone.
+    /// Whether the cell is a tombstone, which marks the row as deleted.
     pub deleted: bool,
-    /// The number; 0 in a tombstone.
+    /// The row's value, or 0 in a tombstone.
     pub value: u64,
 }
 
 impl Cell {
-    /// A cell with a value, or a tombstone.
+    /// Creates a cell with the given value, or a tombstone if `value` is `None`.
     #[must_use]
     pub fn new(stamp: Stamp, value: Option<u64>) -> Cell {
         Cell { stamp, deleted: value.is_none(), value: value.unwrap_or_default() }
     }
 
-    /// What a client is told of it.
+    /// Returns the value that a read sees, or `None` for a tombstone.
     #[must_use]
     pub fn seen(self) -> Option<u64> {
         (!self.deleted).then_some(self.value)
     }
 }
 
-/// A number that stands for a row: a digest, or a leaf of a hash tree together with others.
+/// Hashes a row, for digest reads and Merkle tree leaves.
 #[must_use]
 pub(super) fn digest(key: Key, cell: Option<Cell>) -> u64 {
     let Some(cell) = cell else { return 0 };
     mixed(mixed(u64::from(key.0) << 1 | u64::from(cell.deleted)) ^ cell.stamp.0 ^ cell.value << 40)
 }
 
-/// A number whose every bit depends on every bit of another (the end of SplitMix64).
+/// Mixes the bits of a 64-bit value using the SplitMix64 finalizer.
 #[must_use]
 pub(super) fn mixed(mut word: u64) -> u64 {
     word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

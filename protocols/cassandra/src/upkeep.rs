@@ -1,4 +1,4 @@
-//! How replicas come to agree without anybody who reads: gossip, hints, and repair by hash trees
+//! Background convergence of replicas: gossip, hinted handoff and Merkle tree repair
 //! (hints/HintsService.java, repair/Validator.java).
 
 use super::Timer;
@@ -10,21 +10,21 @@ use super::table::{Cell, digest, mixed};
 use squall::prelude::*;
 use std::collections::BTreeSet;
 
-/// The file of the hints.
+/// Name of the file that stores hints.
 const HINTS: &str = "hints";
-/// How many leaves a hash tree has.
+/// Number of leaves in a Merkle tree.
 const LEAVES: usize = 16;
 
-/// What the file of the hints says: by node what it has missed.
+/// The contents of the hints file: the writes that each node has missed.
 type Kept = Vec<(NodeId, Rows)>;
 
-/// The leaf of a row.
+/// Returns the index of the Merkle tree leaf that covers a key.
 fn leaf(key: Key) -> usize {
     mixed(u64::from(key.0) + 1) as usize % LEAVES
 }
 
 impl Server {
-    /// Once a second: tells another node what it has heard, and judges who is down.
+    /// Runs once per second: updates the failure detector and gossips with a random peer.
     pub(super) fn spread(&mut self, cx: &mut Cx<'_>, own: NodeId, restarts: u32) {
         cx.set_timer(Timer::Gossip, gossip::INTERVAL);
         self.look_at_ring(cx);
@@ -34,7 +34,8 @@ impl Server {
         for _ in self.gossip.judge(self.config.phi_convict_threshold.get(), cx.now()) {
             cx.mark("convicted");
         }
-        // Also to one that is down: nobody else may tell it that others live.
+        // Include peers that are marked down, since this gossip may be their only way to learn that
+        // other nodes are alive.
         let others = self.others(cx);
         if !others.is_empty() {
             let drawn = cx.random().below(others.len() as u64) as usize;
@@ -43,7 +44,7 @@ impl Server {
         self.purge(cx);
     }
 
-    /// Every other node that it knows, in order.
+    /// Returns all other known nodes in sorted order.
     fn others(&self, cx: &Cx<'_>) -> Vec<NodeId> {
         let heard = self.gossip.states.keys().copied().filter(|node| *node != cx.id());
         cx.peers().chain(heard).collect::<BTreeSet<_>>().into_iter().collect()
@@ -65,8 +66,8 @@ impl Server {
         }
     }
 
-    /// Keeps a cell for a node that misses it, unless that has been down for too long. Returns
-    /// whether it did.
+    /// Stores a hint for a node that missed a write, unless the node has been down for at least
+    /// `max_hint_window`. Returns true if the hint was stored.
     pub(super) fn hint(&mut self, cx: &mut Cx<'_>, node: NodeId, key: Key, cell: Cell) -> bool {
         let down_for = self.gossip.down_for(node, cx.now()).unwrap_or(Span::ZERO);
         if down_for >= self.config.max_hint_window {
@@ -91,7 +92,7 @@ impl Server {
         }
     }
 
-    /// From time to time: writes the hints down, and sends them to whoever is up.
+    /// Writes the hints to disk and sends them to the nodes that are up.
     pub(super) fn flush_hints(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Hints, self.config.hints_flush_period);
         let hints = self
@@ -113,7 +114,7 @@ impl Server {
             kept.into_iter().map(|(node, rows)| (node, rows.into_iter().collect())).collect();
     }
 
-    /// The rows that another node has as well, in some leaves.
+    /// Returns the rows in the given leaves that both nodes replicate.
     fn shared(&self, own: NodeId, other: NodeId, leaves: &[usize]) -> Rows {
         let rows = self.rows.iter().filter(|(key, _)| leaves.contains(&leaf(**key)));
         let both = rows.filter(|(key, _)| {
@@ -131,7 +132,7 @@ impl Server {
         leaves
     }
 
-    /// An operator has the node repair what it has: it compares hash trees with every other.
+    /// Starts a repair, as `nodetool repair` does, by sending Merkle trees to all peers.
     pub(super) fn repair(&mut self, cx: &mut Cx<'_>) {
         cx.mark("repair");
         if let Some(every) = self.config.repair_every {

@@ -1,14 +1,14 @@
-//! Choosing by a hash: of the client's address as Nginx's `ip_hash` does, or of a key on a ring as
-//! its `hash ... consistent` does.
+//! Hash-based backend selection: by client address (Nginx's `ip_hash`), or by key on a consistent
+//! hash ring (Nginx's `hash ... consistent`).
 //!
 //! The choice depends only on the key and on which backends are usable.
 
-/// Points on the ring for each unit of weight.
+/// Number of points on the hash ring per unit of weight.
 const POINTS: u32 = 160;
-/// How often `ip_hash` hashes on before it gives up.
+/// The number of times `ip_hash` rehashes before it gives up.
 const TRIES: u32 = 20;
 
-/// The backend for an address, if one is found among the usable within twenty tries.
+/// Returns the backend for an address, or `None` if 20 rehashes find no usable backend.
 ///
 /// Nginx hashes the first three octets of an address (`ngx_http_upstream_ip_hash_module.c`).
 pub(crate) fn by_address(
@@ -37,21 +37,22 @@ pub(crate) fn by_address(
     None
 }
 
-/// The first three octets of a client's address: clients live in networks of their own.
+/// Returns the first three octets of a client's address. Each client has its own /24 network.
 pub(crate) fn octets(client: u32) -> [u8; 3] {
     [10, (client >> 8) as u8, client as u8]
 }
 
-/// A ring of points, each of one backend.
+/// A consistent hash ring: sorted pairs of hash and backend index.
 #[derive(Clone, Debug)]
 pub(crate) struct Ring(Vec<(u32, usize)>);
 
 impl Ring {
-    /// The ring of backends with these names and weights.
+    /// Builds the ring for backends with the given names and weights.
     pub(crate) fn new(names: &[String], weights: &[u32]) -> Ring {
         let mut points = Vec::new();
         for (index, (name, weight)) in names.iter().zip(weights).enumerate() {
-            // Nginx hashes host, a zero byte and port, and then each time the hash before it.
+            // Nginx hashes the host, a zero byte and the port, followed by the previous point's
+            // hash.
             let mut base = name.clone().into_bytes();
             base.push(0);
             let mut before = 0u32;
@@ -66,7 +67,7 @@ impl Ring {
         Ring(points)
     }
 
-    /// The backend at or after a key's point that is usable.
+    /// Returns the first usable backend at or after the key's position on the ring.
     pub(crate) fn at(&self, key: u32, usable: impl Fn(usize) -> bool) -> Option<usize> {
         let hash = crc32(key.to_string().as_bytes());
         let first = self.0.partition_point(|(point, _)| *point < hash);
@@ -75,7 +76,7 @@ impl Ring {
     }
 }
 
-/// The checksum of IEEE 802.3.
+/// Computes the CRC-32 checksum (IEEE 802.3).
 fn crc32(bytes: &[u8]) -> u32 {
     let mut crc = u32::MAX;
     for byte in bytes {

@@ -1,4 +1,4 @@
-//! The policies: which of the usable backends gets a request.
+//! Load balancing policies, which choose one of the usable backends for each request.
 
 pub(super) mod hash;
 pub(super) mod round_robin;
@@ -10,27 +10,26 @@ use hash::Ring;
 use round_robin::{Fixed, Smooth, UNIT};
 use squall::engine::stream::Stream;
 
-/// What a policy may know of a backend at the moment.
+/// The current state of a backend, as input to a balancing policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Candidate {
-    /// Whether it may be chosen.
+    /// Whether the backend may be chosen.
     pub(super) usable: bool,
-    /// Its weight at the moment, in hundredths.
+    /// The backend's current weight, in hundredths.
     pub(super) weight: i64,
-    /// How many requests it has, under way or waiting for it.
+    /// Number of requests in flight to the backend or queued for it.
     pub(super) load: u32,
 }
 
-/// What a policy may know of a request.
+/// The request attributes that a policy can route by.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wanted {
-    /// Its key.
     pub(super) key: u32,
-    /// The number of its client.
+    /// The id of the client that sent the request.
     pub(super) client: u32,
 }
 
-/// A policy with its memory.
+/// A balancing policy and its state.
 #[derive(Debug)]
 pub(super) struct Chooser {
     policy: Policy,
@@ -38,13 +37,13 @@ pub(super) struct Chooser {
     smooth: Smooth,
     fixed: Fixed,
     ring: Option<Ring>,
-    /// The most that one has, in per cent of the mean load; 0: no bound.
+    /// The maximum load of a backend as a percentage of the mean load, or 0 for no bound.
     factor: u32,
     bug: Bug,
 }
 
 impl Chooser {
-    /// The policy of a configuration for backends with these names and weights.
+    /// Creates the configured policy for backends with the given names and weights.
     pub(super) fn new(config: &Config, names: &[String], weights: &[u32]) -> Chooser {
         let ring = config.policy == Policy::ConsistentHash;
         let units: Vec<i64> = weights.iter().map(|weight| i64::from(*weight) * UNIT).collect();
@@ -59,7 +58,7 @@ impl Chooser {
         }
     }
 
-    /// A backend for a request.
+    /// Chooses a backend for a request. Returns `None` if no suitable backend is usable.
     pub(super) fn choose(
         &mut self,
         all: &[Candidate],
@@ -93,7 +92,7 @@ impl Chooser {
         }
     }
 
-    /// A backend has failed.
+    /// Reduces a backend's round-robin weight after a failure.
     pub(super) fn failed(&mut self, index: usize, max_fails: u32) {
         self.smooth.failed(index, i64::from(self.weights[index]) * UNIT, max_fails);
     }
@@ -106,7 +105,8 @@ impl Chooser {
         self.smooth.next(&weights)
     }
 
-    /// The least load for its weight; of several the one whose turn it is.
+    /// Chooses the backend with the lowest load relative to its weight, breaking ties by round
+    /// robin.
     fn least(&mut self, all: &[Candidate]) -> Option<usize> {
         let usable = |one: &&Candidate| one.usable && one.weight > 0;
         let best = all
@@ -120,7 +120,8 @@ impl Chooser {
     }
 }
 
-/// The less loaded of two different ones drawn at random, for their weights.
+/// Samples two distinct backends at random and returns the one with the lower load relative to its
+/// weight.
 fn power_of_two(all: &[Candidate], random: &mut Stream) -> Option<usize> {
     let usable = |index: &usize| all[*index].usable && all[*index].weight > 0;
     let mut left: Vec<usize> = (0..all.len()).filter(usable).collect();
@@ -137,9 +138,11 @@ fn power_of_two(all: &[Candidate], random: &mut Stream) -> Option<usize> {
     Some(if heavier { second } else { first })
 }
 
-/// How many requests a backend may have with one more among them all, if there is a bound: as
-/// HAProxy's `hash-balance-factor`, after Mirrokni, Thorup and Zadimoghaddam ("Consistent Hashing
-/// with Bounded Loads", SODA 2018).
+/// Returns the maximum load per backend once the new request is counted, or `None` if there is no
+/// bound.
+///
+/// This is HAProxy's `hash-balance-factor`, based on Mirrokni, Thorup and Zadimoghaddam
+/// ("Consistent Hashing with Bounded Loads", SODA 2018).
 pub(super) fn bound(factor: u32, all: &[Candidate]) -> Option<u32> {
     let usable = all.iter().filter(|one| one.usable);
     let (count, load) =

@@ -1,12 +1,12 @@
-//! Smooth weighted round robin, as Nginx has it in `ngx_http_upstream_round_robin.c`.
+//! Smooth weighted round robin, as implemented in Nginx's `ngx_http_upstream_round_robin.c`.
 //!
-//! The invariant: while all are usable and none fails, the sum of the current weights is zero after
+//! Invariant: while all backends are usable and none fails, the current weights sum to zero after
 //! every choice.
 
-/// What a unit of weight is counted in, so that a backend that starts slowly has a part of one.
+/// The fixed-point scale of weights, which allows fractional weights during slow start.
 pub(crate) const UNIT: i64 = 100;
 
-/// The state of the round.
+/// The current and effective weight of each backend in smooth weighted round robin.
 #[derive(Clone, Debug)]
 pub(crate) struct Smooth {
     current: Vec<i64>,
@@ -14,13 +14,13 @@ pub(crate) struct Smooth {
 }
 
 impl Smooth {
-    /// A round of backends with these weights, in hundredths.
+    /// Creates the state for backends with the given weights, in hundredths.
     pub(crate) fn new(weights: &[i64]) -> Smooth {
         Smooth { current: vec![0; weights.len()], effective: weights.to_vec() }
     }
 
-    /// The next among those with a weight. A backend that failed regains a unit of its weight each
-    /// time.
+    /// Chooses the next backend, skipping entries whose weight is `None`. Each call restores one
+    /// unit of weight to backends that failed.
     pub(crate) fn next(&mut self, weights: &[Option<i64>]) -> Option<usize> {
         let mut total = 0;
         let mut best: Option<usize> = None;
@@ -40,7 +40,7 @@ impl Smooth {
         Some(best)
     }
 
-    /// A backend has failed: it loses a part of its weight.
+    /// Reduces a backend's effective weight by `weight / max_fails`.
     pub(crate) fn failed(&mut self, index: usize, weight: i64, max_fails: u32) {
         if max_fails > 0 {
             let lost = weight / i64::from(max_fails);
@@ -49,7 +49,7 @@ impl Smooth {
     }
 }
 
-/// Backends by weight in a fixed order.
+/// Weighted round robin over a precomputed order of backends.
 #[derive(Clone, Debug)]
 pub(crate) struct Fixed {
     order: Vec<usize>,
@@ -66,7 +66,7 @@ impl Fixed {
         Fixed { order: (0..most).flat_map(round).collect(), next: 0 }
     }
 
-    /// The next whose turn it is and that is usable.
+    /// Returns the next usable backend in the order.
     pub(crate) fn next(&mut self, usable: impl Fn(usize) -> bool) -> Option<usize> {
         for _ in 0..self.order.len() {
             let index = self.order[self.next];

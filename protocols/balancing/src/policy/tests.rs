@@ -1,4 +1,4 @@
-//! The policies by themselves, and what surrounds the choice.
+//! Unit tests of the balancing policies.
 
 use crate::config::{Config, Policy};
 use crate::policy::round_robin::{Smooth, UNIT};
@@ -22,7 +22,8 @@ fn candidates(loads: &[u32], weights: &[u32]) -> Vec<Candidate> {
     loads.iter().zip(weights).map(one).collect()
 }
 
-/// The order in which round robin takes backends `a`, `b`, … with these weights.
+/// Returns the first `count` round-robin choices as a string, naming the backends `a`, `b`, and so
+/// on.
 fn order(weights: &[i64], count: usize) -> String {
     let weights: Vec<i64> = weights.iter().map(|weight| weight * UNIT).collect();
     let mut smooth = Smooth::new(&weights);
@@ -33,8 +34,8 @@ fn order(weights: &[i64], count: usize) -> String {
 
 #[test]
 fn smooth_round_robin_has_the_published_sequences() {
-    // The commit that brought it to Nginx, "Upstream: smooth weighted round-robin balancing"
-    // (2012): `{ 5, 1, 1 }` gives `a, a, b, a, c, a, a` rather than `c, b, a, a, a, a, a`.
+    // From the Nginx commit "Upstream: smooth weighted round-robin balancing" (2012): `{ 5, 1, 1 }`
+    // gives `a, a, b, a, c, a, a` rather than `c, b, a, a, a, a, a`.
     assert_eq!(order(&[5, 1, 1], 14), "aabacaaaabacaa");
     assert_eq!(order(&[1, 1, 1], 6), "abcabc");
 }
@@ -48,8 +49,8 @@ fn a_backend_that_failed_regains_its_weight_step_by_step() {
     let first: Vec<usize> = (0..6).filter_map(|_| smooth.next(&all)).collect();
     let mut later = vec![0; 2];
     (0..60).filter_map(|_| smooth.next(&all)).for_each(|index| later[index] += 1);
-    assert_eq!(first[0], 1, "it has no weight at first");
-    assert_eq!(later, [50, 10], "and has it all in the end");
+    assert_eq!(first[0], 1, "the failed backend starts with zero weight");
+    assert_eq!(later, [50, 10], "the failed backend regains its full weight");
 }
 
 fn chosen(policy: Policy, loads: &[u32], weights: &[u32], count: usize) -> Vec<usize> {
@@ -74,7 +75,7 @@ fn the_least_loaded_for_its_weight_is_chosen_and_ties_take_turns() {
 #[test]
 fn of_two_drawn_the_less_loaded_is_chosen() {
     let times = chosen(Policy::PowerOfTwo, &[0, 1, 2, 3], &[1; 4], 6_000);
-    // Of the six pairs the idlest wins three, the next two, the next one.
+    // Of the six possible pairs, backend 0 wins three, backend 1 wins two and backend 2 wins one.
     let near = |times: usize, of: usize| times.abs_diff(of) < 200;
     assert!(near(times[0], 3_000) && near(times[1], 2_000) && near(times[2], 1_000), "{times:?}");
     assert_eq!(times[3], 0);
@@ -95,9 +96,9 @@ fn a_bound_passes_over_those_that_have_enough() {
     for _ in 0..100 {
         let all = candidates(&loads, &[1; 4]);
         let wanted = Wanted { key: 7, client: 1 };
-        loads[chooser.choose(&all, wanted, &mut stream).expect("somebody has room")] += 1;
+        loads[chooser.choose(&all, wanted, &mut stream).expect("some backend is below the bound")] += 1;
     }
-    // One key alone: without a bound one backend would have all hundred.
+    // All requests use the same key, so without the bound one backend would get all 100.
     assert!(loads.iter().all(|load| *load <= 32), "{loads:?}");
 }
 
