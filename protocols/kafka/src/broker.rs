@@ -1,7 +1,7 @@
-//! A broker: it leads some partitions, follows others, and keeps their logs on disk.
+//! The Kafka broker, which leads some partitions, follows others and stores their logs on disk.
 //!
-//! The invariant: whatever a producer with `acks = "all"` or a consumer is told lies below the high
-//! watermark of the partition's leader.
+//! Invariant: every record that is acknowledged with `acks = "all"` or returned to a consumer is
+//! below the high watermark of the partition leader.
 
 use super::config::{Acks, Bug, Config};
 use super::group::Coordinator;
@@ -16,21 +16,21 @@ use std::rc::Rc;
 
 pub(super) type Cx<'a> = Context<'a, Broker>;
 
-/// The file of all logs.
+/// Name of the file that stores the logs of all partitions.
 const LOG: &str = "log";
-/// The file of the high watermarks.
+/// Name of the file that stores the high watermarks.
 const CHECKPOINT: &str = "replication-offset-checkpoint";
 /// How long a follower waits after a failed fetch: `replica.fetch.backoff.ms`.
 const FETCH_BACKOFF: Span = Span::secs(1);
 
-/// What the file of the logs says, in order.
+/// An append or truncation, as recorded in the log file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Change {
     Append(Partition, Entry),
     Truncate(Partition, u64),
 }
 
-/// What the file of the logs adds up to.
+/// The partition logs, rebuilt by replaying the log file.
 #[derive(Clone, Default, PartialEq)]
 struct Logs(BTreeMap<Partition, Log>);
 
@@ -45,20 +45,20 @@ impl Replay for Logs {
     }
 }
 
-/// A broker.
+/// A Kafka broker.
 #[derive(Debug)]
 pub struct Broker {
     pub(super) config: Config,
     id: Incarnation,
     pub(super) metadata: Rc<Metadata>,
     pub(super) replicas: BTreeMap<Partition, Replica>,
-    /// The first entry of each end that the last handler cut off, with its epoch.
+    /// Offset and epoch of the first removed entry, for each truncation by the most recent handler.
     pub(super) cut_off: Vec<(Partition, Place)>,
-    /// Whether it has refused a record since its boot because too few replicas were in sync.
+    /// Whether the broker has rejected a record since boot because too few replicas were in sync.
     pub(super) has_refused_record: bool,
-    /// How many records were written since the logs were last made durable.
+    /// Number of records written since the last flush.
     unflushed: u64,
-    /// The group, as the log of its offsets has it.
+    /// Consumer group state, rebuilt from the offsets partition.
     pub(super) group: Coordinator,
 }
 
@@ -80,7 +80,7 @@ impl Broker {
         self.replicas.entry(partition).or_insert_with(|| Replica::new(partition))
     }
 
-    /// Adds an entry to a log, in memory and on disk.
+    /// Appends an entry to a partition's log, both in memory and on disk.
     fn write(&mut self, cx: &mut Cx<'_>, partition: Partition, entry: Entry) {
         cx.disk().log(LOG).append(&Change::Append(partition, entry.clone()));
         self.replica(partition).log.append(entry);
@@ -91,7 +91,7 @@ impl Broker {
         }
     }
 
-    /// Cuts a log off at an offset, unless it ends there.
+    /// Truncates a partition's log to offset `to`. Does nothing if the log is not longer than that.
     fn cut(&mut self, cx: &mut Cx<'_>, partition: Partition, to: u64) {
         let replica = self.replica(partition);
         if replica.log.end() <= to {
@@ -105,7 +105,7 @@ impl Broker {
         cx.mark("log-truncated");
     }
 
-    /// Goes by what the controller says of the partitions that are here.
+    /// Applies new metadata from the controller to the partitions that this broker hosts.
     fn on_metadata(&mut self, cx: &mut Cx<'_>, metadata: Rc<Metadata>) {
         let is_in = metadata.live.get(&self.id.node) == Some(&self.id);
         if !is_in || metadata.version <= self.metadata.version {
@@ -127,7 +127,8 @@ impl Broker {
         }
     }
 
-    /// Begins to lead or to follow in a new epoch. Whoever still waits for the last one is told so.
+    /// Becomes leader or follower in a new epoch. Requests still pending from the previous epoch
+    /// fail with `NotLeader`.
     fn change_role(&mut self, cx: &mut Cx<'_>, partition: Partition, known: &Leadership) {
         if let Some(leading) = self.replica(partition).leading.take() {
             for Waiting { producer, ticket, .. } in leading.waiting {
@@ -152,7 +153,7 @@ impl Broker {
         }
     }
 
-    /// Asks the leader for what follows.
+    /// Sends the next fetch request to the partition leader.
     fn follow(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let replica = self.replica(partition);
         let known = &replica.known;
@@ -167,7 +168,7 @@ impl Broker {
         cx.set_timer(Timer::Fetch(partition), self.config.request_timeout);
     }
 
-    /// The leader has answered.
+    /// Handles the leader's response to a follower fetch.
     fn on_fetched(&mut self, cx: &mut Cx<'_>, Fetched { fetch, found }: Fetched) {
         let partition = fetch.partition;
         let replica = self.replica(partition);
@@ -192,7 +193,7 @@ impl Broker {
         self.follow(cx, partition);
     }
 
-    /// Somebody asks what follows a place.
+    /// Handles a fetch request from a follower or a consumer.
     fn on_fetch(&mut self, cx: &mut Cx<'_>, asker: NodeId, fetch: Fetch) {
         let (now, partition) = (cx.now(), fetch.partition);
         let replica = self.replica(partition);
@@ -216,7 +217,7 @@ impl Broker {
         cx.send(asker, Message::Fetched(Fetched { fetch, found }));
     }
 
-    /// A producer sends a record.
+    /// Handles a produce request.
     fn on_produce(&mut self, cx: &mut Cx<'_>, producer: NodeId, record: Produce) {
         let Produce { partition, ticket, sequence, key, value } = record;
         let (acks, least) = (self.config.acks, self.config.min_insync_replicas.get() as usize);
@@ -262,7 +263,7 @@ impl Broker {
         self.settle(cx, partition);
     }
 
-    /// Appends entries of its own to a partition that it leads.
+    /// Appends broker-generated entries to a partition that this broker leads.
     pub(super) fn append(&mut self, cx: &mut Cx<'_>, partition: Partition, contents: Vec<Content>) {
         let epoch = self.replica(partition).known.epoch;
         for content in contents {
@@ -271,7 +272,8 @@ impl Broker {
         self.settle(cx, partition);
     }
 
-    /// As a leader: commits what can be committed, and answers whom that or a new entry concerns.
+    /// On the leader, advances the high watermark and completes the produce and fetch requests that
+    /// are now satisfied.
     fn settle(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let now = cx.now();
         let Some(replica) = self.replicas.get_mut(&partition) else { return };
@@ -298,7 +300,7 @@ impl Broker {
         self.read_group(cx, partition);
     }
 
-    /// Asks the controller for other replicas in sync, if need be.
+    /// Sends the controller an `AlterPartition` request if the ISR needs to change.
     fn alter(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let (now, config) = (cx.now(), self.config.clone());
         if let Some(wanted) = self.replica(partition).alter(&config, now) {
@@ -306,7 +308,7 @@ impl Broker {
         }
     }
 
-    /// A fetch was held for long enough: there is nothing new.
+    /// Sends an empty response to a delayed fetch whose maximum wait has elapsed.
     fn release(&mut self, cx: &mut Cx<'_>, partition: Partition, asker: NodeId) {
         let replica = self.replica(partition);
         let high_watermark = replica.high_watermark;
@@ -323,7 +325,7 @@ impl Broker {
         cx.set_timer(Timer::Beat, self.config.broker_heartbeat);
     }
 
-    /// Writes the high watermarks down.
+    /// Persists the high watermarks of all partitions.
     fn checkpoint(&mut self, cx: &mut Cx<'_>) {
         let marks = self.replicas.iter().map(|(partition, one)| (*partition, one.high_watermark));
         let marks: Vec<(Partition, u64)> = marks.collect();
@@ -332,7 +334,7 @@ impl Broker {
         cx.set_timer(Timer::Checkpoint, self.config.checkpoint_interval);
     }
 
-    /// Reads what a crash has left.
+    /// Restores the logs and high watermarks from disk after a restart.
     fn load(&mut self, cx: &mut Cx<'_>) {
         for (partition, log) in cx.disk().log(LOG).replay(Logs::default()).0 {
             self.replica(partition).log = log;
@@ -344,13 +346,13 @@ impl Broker {
         }
     }
 
-    /// What is committed of a partition, if it leads it.
+    /// Returns the committed entries of a partition, or `None` if this broker is not its leader.
     pub(super) fn committed(&self, partition: Partition) -> Option<&[Entry]> {
         let replica = self.replicas.get(&partition)?;
         replica.leading.as_ref().map(|_| replica.log.range(0, replica.high_watermark))
     }
 
-    /// Which epoch it leads the first partition in, if it does.
+    /// Returns the leader epoch of partition 0, or `None` if this broker is not its leader.
     fn leads_first(&self) -> Option<Epoch> {
         let replica = self.replicas.get(&Partition(0))?;
         replica.leading.as_ref().map(|_| replica.known.epoch)

@@ -1,90 +1,91 @@
-//! The `[config]` of a scenario. The defaults are those of Kafka; only `bug` breaks a rule.
+//! The `[config]` section of a Kafka scenario. The defaults match Kafka's, and only `bug` deviates
+//! from the protocol.
 
 use squall::prelude::*;
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
 
-/// The `[config]` of a Kafka scenario. Names and defaults are those of Kafka, unless a line says
-/// otherwise.
+/// The `[config]` of a Kafka scenario. Names and defaults match Kafka's unless noted otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How many partitions the topic has: `num.partitions`. A key goes to the partition of its
-    /// number.
+    /// Number of partitions in the topic: `num.partitions`. Each key maps to the partition given by
+    /// the key modulo this number.
     #[schemars(range(max = 1000))]
     pub partitions: NonZeroU32,
-    /// The number of brokers that store each partition, at most as many as the cluster has:
-    /// `default.replication.factor`.
+    /// Number of brokers that store each partition: `default.replication.factor`. Must not exceed
+    /// the number of brokers.
     #[schemars(range(max = 1000))]
     pub replication_factor: NonZeroU32,
     /// How many replicas must be in sync for a write with `acks = "all"`: `min.insync.replicas`.
     #[schemars(range(max = 1000))]
     pub min_insync_replicas: NonZeroU32,
-    /// Whether a replica that is not in sync may become leader if no other is left:
+    /// Whether an out-of-sync replica may become leader when no in-sync replica is alive:
     /// `unclean.leader.election.enable`.
     pub unclean_leader_election: bool,
-    /// How long a replica may lag behind before it is no longer in sync: `replica.lag.time.max.ms`.
+    /// How long a replica may lag before it is removed from the ISR: `replica.lag.time.max.ms`.
     pub replica_lag_time_max: Span,
-    /// How long a leader delays its answer to a fetch while there is nothing new:
+    /// How long a leader delays a fetch response while there is no new data:
     /// `replica.fetch.wait.max.ms` and `fetch.max.wait.ms`.
     pub fetch_max_wait: Span,
     /// How often a broker saves its high watermarks:
     /// `replica.high.watermark.checkpoint.interval.ms`.
     pub checkpoint_interval: Span,
-    /// The number of records after which a broker makes its logs durable:
-    /// `log.flush.interval.messages`. Default: never, which leaves it to `write_back`.
+    /// Number of records after which a broker flushes its logs to disk:
+    /// `log.flush.interval.messages`. Default: never, so only `write_back` flushes them.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub flush_messages: Option<NonZeroU64>,
-    /// How often the operating system makes durable what a broker wrote to its logs. Not a setting
-    /// of Kafka; Linux does so after half a minute.
+    /// How often the operating system flushes a broker's logs to disk. Not a Kafka setting; Linux
+    /// flushes after 30 seconds.
     pub write_back: Span,
     /// How often a broker sends the controller a heartbeat: `broker.heartbeat.interval.ms`.
     pub broker_heartbeat: Span,
-    /// How long a broker may be silent before the controller replaces it:
+    /// How long the controller waits for a heartbeat before it fences a broker:
     /// `broker.session.timeout.ms`.
     pub broker_session_timeout: Span,
-    /// When a producer considers a record written: `acks`.
+    /// The acknowledgement that a producer requires for each record: `acks`.
     pub acks: Acks,
-    /// Whether producers number their records, so that a repeated one is written once:
+    /// Whether producers attach sequence numbers, so that a retried record is written only once:
     /// `enable.idempotence`.
     pub idempotence: bool,
-    /// How many records a producer sends to a partition before the first is answered:
+    /// Maximum number of unacknowledged records that a producer sends to a partition:
     /// `max.in.flight.requests.per.connection`.
     #[schemars(range(max = 1_000_000))]
     pub max_in_flight: NonZeroUsize,
-    /// How long a client waits for an answer before it tries again: `request.timeout.ms`.
+    /// How long a client waits for a response before it retries: `request.timeout.ms`.
     pub request_timeout: Span,
-    /// How long a client waits after a refusal before it tries again: `retry.backoff.ms`.
+    /// How long a client waits before it retries a rejected request: `retry.backoff.ms`.
     pub retry_backoff: Span,
     /// How long a producer tries to deliver a record: `delivery.timeout.ms`.
     pub delivery_timeout: Span,
-    /// How long a consumer may be silent before it is removed from the group: `session.timeout.ms`.
+    /// How long the coordinator waits for a heartbeat before it removes a consumer from the group:
+    /// `session.timeout.ms`.
     pub session_timeout: Span,
     /// How often a consumer sends the group's coordinator a heartbeat: `heartbeat.interval.ms`.
     pub heartbeat: Span,
-    /// How long a consumer may go without a poll before it leaves the group, and how long the group
-    /// waits for its members to join again: `max.poll.interval.ms`.
+    /// Maximum time between polls before a consumer leaves the group: `max.poll.interval.ms`. Also
+    /// limits how long a rebalance waits for members to rejoin.
     pub max_poll_interval: Span,
-    /// How many records a poll returns: `max.poll.records`.
+    /// Maximum number of records that one poll returns: `max.poll.records`.
     #[schemars(range(max = 1_000_000_000))]
     pub max_poll_records: NonZeroUsize,
-    /// How long an empty group waits for more members: `group.initial.rebalance.delay.ms`.
+    /// How long the first rebalance of an empty group waits for more members:
+    /// `group.initial.rebalance.delay.ms`.
     pub initial_rebalance_delay: Span,
-    /// Whether consumers automatically commit what earlier polls returned: `enable.auto.commit`.
-    /// Otherwise, they commit after each poll, when its records are processed.
+    /// Whether consumers periodically commit the offsets of earlier polls: `enable.auto.commit`. If
+    /// false, consumers commit as soon as they have processed the records of each poll.
     pub auto_commit: bool,
-    /// How often they commit automatically: `auto.commit.interval.ms`.
+    /// Interval between automatic offset commits: `auto.commit.interval.ms`.
     pub auto_commit_interval: Span,
-    /// Where a consumer starts if there is no committed offset, or its record is gone:
-    /// `auto.offset.reset`.
+    /// Where a consumer starts reading if there is no valid committed offset: `auto.offset.reset`.
     pub auto_offset_reset: Reset,
-    /// How long a consumer works on a record. Not a setting of Kafka.
+    /// How long a consumer takes to process one record. Not a Kafka setting.
     pub work: Span,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Checks the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let spans = [
             ("replica_lag_time_max", self.replica_lag_time_max),
@@ -148,41 +149,41 @@ impl Default for Config {
     }
 }
 
-/// When a record counts as written.
+/// The acknowledgement that a producer requires for each record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Acks {
-    /// When it is sent: `acks=0`.
+    /// The producer does not wait for an acknowledgement: `acks=0`.
     None,
-    /// When the leader has it: `acks=1`.
+    /// The producer waits until the leader has written the record: `acks=1`.
     Leader,
-    /// When all replicas that are in sync have it: `acks=all`.
+    /// The producer waits until all in-sync replicas have written the record: `acks=all`.
     #[default]
     All,
 }
 
-/// Where a consumer begins that has no place to go on from.
+/// Where a consumer starts reading if it has no committed offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reset {
-    /// At the beginning of the partition.
+    /// Start at the beginning of the partition.
     Earliest,
-    /// At its end: what is there already is skipped.
+    /// Start at the end of the partition, skipping existing records.
     #[default]
     Latest,
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug. Each bug omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// A replica that follows a new leader truncates its log at its own high watermark, not where
-    /// the two logs diverge: Kafka before KIP-101.
+    /// After a leader change, a follower truncates its log to its own high watermark instead of the
+    /// point where the logs diverge, as Kafka did before KIP-101.
     TruncateToHighWatermark,
-    /// A consumer hands its records to another thread and keeps polling, so it commits records that
-    /// are not processed yet (`KafkaConsumer` warns of it under "Manual Offset Control").
+    /// A consumer passes records to another thread and keeps polling, so it commits the offsets of
+    /// unprocessed records. The `KafkaConsumer` docs warn about this under "Manual Offset Control".
     CommitsBeforeWork,
 }

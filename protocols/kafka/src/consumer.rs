@@ -1,7 +1,8 @@
-//! A consumer: a member of the group that reads its partitions, works on each record, and commits
-//! how far it is (clients/.../consumer/internals/ConsumerCoordinator.java).
+//! The Kafka consumer, which reads its assigned partitions, processes each record and commits its
+//! offsets (clients/.../consumer/internals/ConsumerCoordinator.java).
 //!
-//! The invariant: what it commits is done and on disk, so that a record is worked on at least once.
+//! Invariant: an offset is committed only after all earlier records have been processed and the
+//! results are on disk. This gives at-least-once processing.
 
 use super::config::{Bug, Config, Reset};
 use super::log::{Content, Entry, Incarnation, Partition, Place};
@@ -14,57 +15,59 @@ use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Consumer>;
 
-/// The file of what it has done.
+/// Name of the file that lists the processed records.
 pub(super) const DONE: &str = "done";
 
-/// A record that a consumer has worked on.
+/// A record that a poll returned. The consumer writes it to disk after processing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Done {
-    /// Which poll of which life returned it.
+    /// The poll that returned this record, as (restart count, poll number).
     pub(super) poll: (u32, u32),
     pub(super) offset: u64,
     pub(super) key: u32,
     pub(super) value: u64,
 }
 
-/// A consumer.
+/// A Kafka consumer that belongs to the consumer group.
 #[derive(Debug)]
 pub struct Consumer {
     config: Config,
     id: Incarnation,
     metadata: Rc<Metadata>,
     standing: Standing,
-    /// The partitions that it has.
+    /// Read state of each assigned partition.
     reading: BTreeMap<Partition, Reading>,
-    /// What the last polls returned and is not done.
+    /// Records that were polled but not yet processed.
     work: VecDeque<Done>,
     polls: u32,
     polled_at: LocalTime,
     committed_at: LocalTime,
-    /// Whether the coordinator has answered the last heartbeat.
+    /// Whether the coordinator has responded to the last heartbeat.
     is_heard: bool,
 }
 
-/// How it stands to the group.
+/// A consumer's membership status in the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
-    /// It joins with the next poll, and commits before if it was in this generation.
+    /// The consumer will join at its next poll. If it still has a generation, it first commits its
+    /// offsets in that generation.
     Out(Option<u32>),
-    /// It waits for the next generation.
+    /// The consumer is waiting for the next generation to start.
     Joining,
-    /// It is in this generation.
+    /// The consumer is a member of the given generation.
     In(u32),
 }
 
-/// A partition that a consumer reads.
+/// A consumer's read state for one assigned partition.
 #[derive(Debug, Default)]
 struct Reading {
-    /// From where it fetches; not known yet if it begins at the end.
+    /// Position of the next fetch, or `None` while the consumer is looking up the end of the
+    /// partition.
     next: Option<Place>,
-    /// Whose answer to a fetch it waits for.
+    /// The broker that is handling the outstanding fetch, if any.
     asked: Option<NodeId>,
     fetched: VecDeque<(u64, Entry)>,
-    /// All before it was returned by a poll.
+    /// Position just past the last record that a poll returned.
     position: Option<Place>,
     committed: Option<Place>,
 }
@@ -85,14 +88,15 @@ impl Consumer {
         }
     }
 
-    /// How far polls have returned a partition, if it reads it and has done all that they returned.
+    /// Returns the consumer's offset in `partition`, or `None` if the partition is not assigned or
+    /// polled records are still unprocessed.
     pub(super) fn position(&self, partition: Partition) -> Option<u64> {
         let position = self.reading.get(&partition)?.position?;
         self.work.is_empty().then_some(position.offset)
     }
 
-    /// Returns what has been fetched, once what was returned before is done. With it a consumer
-    /// commits and joins, if that is due.
+    /// Moves fetched records to the processing queue, once the previous batch has been processed.
+    /// Also commits offsets or rejoins the group when required.
     fn poll(&mut self, cx: &mut Cx<'_>) {
         if !self.work.is_empty() && self.config.bug != Bug::CommitsBeforeWork {
             return;
@@ -130,7 +134,7 @@ impl Consumer {
         }
     }
 
-    /// A record is done.
+    /// Persists the record that was just processed, then starts the next record or polls again.
     fn finish(&mut self, cx: &mut Cx<'_>) {
         if let Some(done) = self.work.pop_front() {
             cx.disk().log(DONE).append(&done);
@@ -142,7 +146,7 @@ impl Consumer {
         }
     }
 
-    /// Tells the coordinator how far the polls have returned each partition.
+    /// Sends the coordinator the position of each partition that has changed since the last commit.
     fn commit(&mut self, cx: &mut Cx<'_>, generation: u32) {
         self.committed_at = cx.now();
         let mut places = Vec::new();
@@ -159,7 +163,7 @@ impl Consumer {
         }
     }
 
-    /// Gives its partitions back and asks for a place in the next generation.
+    /// Releases all assigned partitions and requests to join the next generation.
     fn join(&mut self, cx: &mut Cx<'_>) {
         self.reading.clear();
         self.standing = Standing::Joining;
@@ -173,10 +177,11 @@ impl Consumer {
         }
     }
 
-    /// Says that it lives, and leaves if its last poll was too long ago.
+    /// Sends a heartbeat, or leaves the group if `max_poll_interval` has passed since the last
+    /// poll.
     fn beat(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Beat, self.config.heartbeat);
-        // An application polls whether there is something or not.
+        // A real application keeps polling even when no records are available.
         if self.work.is_empty() {
             self.poll(cx);
         }
@@ -231,7 +236,8 @@ impl Consumer {
         }
     }
 
-    /// Asks for what follows in a partition, unless there is something left to return.
+    /// Fetches more records from a partition, unless records are still buffered or a fetch is
+    /// outstanding.
     fn fetch(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let Some(reading) = self.reading.get_mut(&partition) else { return };
         let Some(known) = self.metadata.of(partition) else { return };
@@ -252,7 +258,7 @@ impl Consumer {
         cx.send(leader, message);
     }
 
-    /// Fetches again after a while, and asks meanwhile who leads.
+    /// Refreshes the metadata and retries the fetch after a backoff.
     fn ask_later(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         ask_metadata(cx);
         cx.set_timer(Timer::Fetch(partition), self.config.retry_backoff);

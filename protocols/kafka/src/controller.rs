@@ -1,9 +1,9 @@
-//! The controller: which brokers live, who leads each partition, and who is in sync.
+//! The Kafka controller, which tracks live brokers, partition leaders and in-sync replicas (ISR).
 //!
-//! The topic is created when all brokers live for the first time.
+//! The topic is created as soon as all brokers are registered at the same time.
 //!
-//! The invariant: a change is on disk before anybody hears of it, and each leader has an epoch of
-//! its own.
+//! Invariant: every metadata change is persisted before it is published, and every new leader gets
+//! a new epoch.
 
 use super::config::Config;
 use super::log::{Epoch, Incarnation, Partition};
@@ -15,17 +15,17 @@ use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Controller>;
 
-/// The file of the metadata.
+/// Name of the file that stores the cluster metadata.
 const METADATA: &str = "__cluster_metadata";
-/// On how many brokers the group's offsets are: `offsets.topic.replication.factor`.
+/// Replication factor of the offsets partition: `offsets.topic.replication.factor`.
 const OFFSETS_REPLICAS: usize = 3;
 
-/// The controller.
+/// The Kafka controller, which manages the cluster metadata.
 #[derive(Debug)]
 pub struct Controller {
     config: Config,
     metadata: Metadata,
-    /// When each broker that lives was heard last.
+    /// Time of the last heartbeat from each live broker.
     heard_at: BTreeMap<NodeId, LocalTime>,
 }
 
@@ -38,7 +38,7 @@ impl Controller {
         }
     }
 
-    /// The partitions of the topic and of the offsets: each has the next broker as its first.
+    /// Assigns replicas round-robin for the topic's partitions and the offsets partition.
     fn partitions(&self, brokers: &[NodeId]) -> Vec<Leadership> {
         let deal = |(number, copies): (usize, usize)| {
             let replicas = brokers.iter().cycle().skip(number % brokers.len());
@@ -52,7 +52,8 @@ impl Controller {
         topic.chain([offsets]).map(deal).collect()
     }
 
-    /// A broker lives. One that has restarted is let in when the session of its last life is over.
+    /// Handles a broker heartbeat. A restarted broker can register only after the session of its
+    /// previous incarnation has expired.
     fn on_heartbeat(&mut self, cx: &mut Cx<'_>, broker: Incarnation, version: u64) {
         let live = self.metadata.live.get(&broker.node);
         if live.is_some_and(|live| *live != broker) {
@@ -73,7 +74,7 @@ impl Controller {
         }
     }
 
-    /// Brokers that were silent for too long no longer live. The last replica in sync stays so.
+    /// Fences brokers whose session has expired. The last replica in an ISR is never removed.
     fn fence(&mut self, cx: &mut Cx<'_>) {
         let (now, timeout) = (cx.now(), self.config.broker_session_timeout);
         let silent = self.heard_at.iter().filter(|(_, heard_at)| now.since(**heard_at) > timeout);
@@ -96,8 +97,8 @@ impl Controller {
         self.publish(cx);
     }
 
-    /// Gives each partition whose leader does not live another one: the first replica that is in
-    /// sync and lives, or any that lives if that is allowed.
+    /// Elects a new leader for each partition without a live leader. Prefers the first live in-sync
+    /// replica, and falls back to any live replica if unclean election is enabled.
     fn elect(&mut self, cx: &mut Cx<'_>) {
         let Metadata { live, partitions, .. } = &mut self.metadata;
         for (number, one) in (0..).map(Partition).zip(partitions) {
@@ -122,7 +123,7 @@ impl Controller {
         }
     }
 
-    /// A leader asks for other replicas in sync.
+    /// Handles a leader's request to change the ISR.
     fn on_alter(&mut self, cx: &mut Cx<'_>, from: NodeId, wanted: AlterIsr) {
         let AlterIsr { partition, epoch, version, isr } = wanted;
         let Metadata { live, partitions, .. } = &mut self.metadata;
@@ -135,7 +136,7 @@ impl Controller {
         }
     }
 
-    /// Writes the metadata down and tells every broker that lives.
+    /// Persists the metadata and sends it to every live broker.
     fn publish(&mut self, cx: &mut Cx<'_>) {
         self.metadata.version += 1;
         cx.disk().slot(METADATA).write(&self.metadata);

@@ -1,8 +1,8 @@
-//! The group of consumers, as its coordinator leads it: the broker that leads the partition of its
-//! offsets (group-coordinator, `ClassicGroup`).
+//! The consumer group coordinator (group-coordinator, `ClassicGroup`), which runs on the broker
+//! that leads the offsets partition.
 //!
-//! The invariant: a generation and what it has worked on count once they are committed to that
-//! partition's log, so that the next coordinator goes on from there.
+//! Invariant: new generations and consumer offsets take effect only after they are committed to the
+//! offsets partition, so the next coordinator can resume from that log.
 
 use super::Timer;
 use super::broker::{Broker, Cx};
@@ -11,10 +11,10 @@ use super::message::{Group, Message};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The group.
+/// The coordinator's state for the consumer group.
 #[derive(Debug, Default)]
 pub(super) struct Coordinator {
-    /// How much of the log of offsets has been read.
+    /// Number of entries of the offsets partition that have been replayed.
     read: u64,
     generation: u32,
     members: BTreeMap<Incarnation, Member>,
@@ -26,28 +26,28 @@ pub(super) struct Coordinator {
 #[derive(Clone, Copy, Debug)]
 struct Member {
     heard_at: LocalTime,
-    /// Whether it waits for the next generation.
+    /// Whether the member has joined and is waiting for the next generation.
     joins: bool,
 }
 
-/// The next generation is being formed.
+/// A rebalance in progress.
 #[derive(Clone, Copy, Debug)]
 struct Rebalance {
     until: LocalTime,
-    /// Whether it waits to the end, for members that nobody knows of yet.
+    /// Whether this is the initial rebalance, which always waits until the deadline for more
+    /// members.
     is_first: bool,
-    /// Whether the new generation is written, and not yet committed.
+    /// Whether the new generation has been appended to the log and is awaiting commit.
     is_written: bool,
 }
 
 impl Coordinator {
-    /// The members of the present generation.
     fn present(&self) -> Vec<Incarnation> {
         self.members.keys().copied().collect()
     }
 }
 
-/// The partitions of one member of several: a range of them (`RangeAssignor`).
+/// Returns the contiguous range of partitions assigned to one member, like Kafka's `RangeAssignor`.
 fn assigned(partitions: u32, members: u32, member: u32) -> impl Iterator<Item = Partition> {
     let (each, more) = (partitions / members, partitions % members);
     let first = each * member + more.min(member);
@@ -55,15 +55,16 @@ fn assigned(partitions: u32, members: u32, member: u32) -> impl Iterator<Item = 
 }
 
 impl Broker {
-    /// Whether it coordinates the group.
+    /// Returns true if this broker is the active group coordinator.
     pub(super) fn coordinates(&self) -> bool {
         let offsets = self.replicas.get(&self.metadata.offsets());
-        // What the leaders before it have written has to be committed first.
+        // Entries from previous leaders must be committed and replayed first.
         let leading = offsets.and_then(|replica| replica.leading.as_ref());
         leading.is_some_and(|leading| self.group.read >= leading.since)
     }
 
-    /// It leads a partition now: if it is that of the offsets, it reads all of it.
+    /// Called on becoming leader of a partition. For the offsets partition, rebuilds the group
+    /// state from the start of the log.
     pub(super) fn begin_group(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         if partition == self.metadata.offsets() {
             self.group = Coordinator::default();
@@ -71,7 +72,7 @@ impl Broker {
         }
     }
 
-    /// Goes by what is committed to the log of offsets.
+    /// Applies newly committed entries of the offsets partition to the group state.
     pub(super) fn read_group(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         if partition != self.metadata.offsets() {
             return;
@@ -93,7 +94,8 @@ impl Broker {
         }
     }
 
-    /// A generation is committed: its members are told, if they wait for it.
+    /// Starts a committed generation. If this broker ran the rebalance, also sends each member its
+    /// assignment.
     fn begin_generation(&mut self, cx: &mut Cx<'_>, generation: u32, members: &[Incarnation]) {
         let now = cx.now();
         let is_own = self.group.rebalance.take().is_some();
@@ -159,8 +161,8 @@ impl Broker {
         }
     }
 
-    /// Begins to form a generation, or goes on with that: it is complete when all members have
-    /// joined, or no more time is left for those who have not.
+    /// Starts or continues a rebalance. The rebalance completes when all members have rejoined or
+    /// the deadline has passed.
     fn rebalance(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         let is_first = self.group.members.values().all(|member| member.joins)
@@ -187,14 +189,14 @@ impl Broker {
         self.append(cx, self.metadata.offsets(), vec![next]);
     }
 
-    /// A rebalance has taken long enough.
+    /// Completes the current rebalance when its deadline expires.
     pub(super) fn end_rebalance(&mut self, cx: &mut Cx<'_>) {
         if self.coordinates() && self.group.rebalance.is_some() {
             self.rebalance(cx);
         }
     }
 
-    /// From time to time: members that were silent for too long are out.
+    /// Periodically removes members whose session has expired.
     pub(super) fn look_after_group(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Sessions, self.config.heartbeat);
         if !self.coordinates() {

@@ -1,4 +1,4 @@
-//! Kafka: partitions that are replicated, producers, and a group of consumers.
+//! A simulated Kafka cluster with replicated partitions, producers and a consumer group.
 #![doc = include_str!("../page.md")]
 
 mod broker;
@@ -31,69 +31,70 @@ use squall_shared::requests::home;
 use std::borrow::Cow;
 use std::convert::identity;
 
-/// The kinds of node.
+/// Names of the node kinds.
 const CONTROLLER: &str = "controller";
 const BROKER: &str = "broker";
 const PRODUCER: &str = "producer";
 const CONSUMER: &str = "consumer";
 
-/// What is measured.
+/// Names of the measures.
 const LOST: &str = "lost-records";
 const SKIPPED: &str = "skipped-records";
 const DOUBLED: &str = "doubled-records";
 const AGAIN: &str = "records-done-again";
 
-/// Kafka.
+/// The Kafka protocol.
 #[derive(Debug)]
 pub struct Kafka;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol. Never inlined, so the simulator is monomorphised in this crate
+/// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Kafka>::new() }
 }
 
-/// A node of any kind.
+/// A node in the Kafka cluster.
 #[derive(Debug)]
 pub enum Member {
-    /// Says who leads.
+    /// The controller, which elects partition leaders.
     Controller(Box<Controller>),
-    /// Has partitions.
+    /// A broker, which stores partition replicas.
     Broker(Box<Broker>),
-    /// Sends what clients ask it to.
+    /// A producer, which sends records on behalf of clients.
     Producer(Box<Producer>),
-    /// Reads, as one of a group.
+    /// A consumer in the consumer group.
     Consumer(Box<Consumer>),
 }
 
-/// A node's timers.
+/// The timers of all Kafka node kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A node says that it lives.
+    /// A broker or consumer sends its next heartbeat.
     Beat,
-    /// The controller looks for silent brokers, a coordinator for silent consumers.
+    /// The controller expires broker sessions, or the coordinator expires consumer sessions.
     Sessions,
-    /// The next generation need not wait any longer.
+    /// The deadline of the current rebalance has passed.
     Rebalance,
-    /// A broker writes its high watermarks down.
+    /// A broker checkpoints its high watermarks.
     Checkpoint,
-    /// The operating system of a broker makes its logs durable.
+    /// The operating system flushes a broker's logs to disk.
     WriteBack,
-    /// A leader looks for followers that lag behind.
+    /// A leader checks for lagging followers.
     Isr,
-    /// A follower or consumer fetches again.
+    /// A follower or consumer retries a fetch.
     Fetch(Partition),
-    /// A leader has held this one's fetch for long enough.
+    /// A delayed fetch from the given node has reached its maximum wait.
     Hold(Partition, NodeId),
-    /// A producer sends again.
+    /// A producer resends records after a backoff.
     Retry(Partition),
-    /// A producer looks for what has waited too long.
+    /// A producer checks for request and delivery timeouts.
     Look,
-    /// A consumer has done a record.
+    /// A consumer has finished processing a record.
     Work,
 }
 
-/// Runs a handler of whichever kind the node is.
+/// Dispatches a handler call to the node inside a `Member`.
 macro_rules! each {
     ($member:expr, $cx:expr, $handler:ident $(, $argument:expr)*) => {
         match $member {

@@ -1,95 +1,95 @@
-//! A replica's log of one partition: its entries, the leader epochs in which they were written, and
-//! what it knows of the producers that wrote them.
+//! A replica's log for one partition, including leader epochs and idempotent producer state.
 //!
-//! The invariant: epochs never fall along a log, so two logs that have an entry of one epoch at one
-//! offset are equal up to there.
+//! Invariant: epochs never decrease within a log. If two logs have entries with the same epoch at
+//! the same offset, the logs are identical up to that offset.
 
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Of how many entries of each producer a replica remembers the offsets: `NUM_BATCHES_TO_RETAIN` of
-/// `ProducerStateEntry`.
+/// Number of recent entries per producer that are checked for duplicates: `NUM_BATCHES_TO_RETAIN`
+/// in Kafka's `ProducerStateEntry`.
 const REMEMBERED: usize = 5;
 
-/// The number of a partition. The last one holds the offsets that the group has committed.
+/// A partition index. The last partition stores the consumer group's committed offsets.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Partition(pub u32);
 
-/// The number of a leadership over a partition, from 1; 0 stands for none.
+/// The leader epoch of a partition. Epochs start at 1; 0 means that no leader has been elected yet.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Epoch(pub u32);
 
-/// A place in a log: the next offset, and the epoch of the entry before it.
+/// A position in a log, given by the next offset and the epoch of the preceding entry.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Place {
-    /// The offset.
+    /// Offset of the next entry.
     pub offset: u64,
-    /// The epoch; 0 at the beginning.
+    /// Epoch of the preceding entry, or 0 at the start of the log.
     pub epoch: Epoch,
 }
 
-/// A node between two crashes: a producer, consumer or broker is another one when it has restarted.
+/// Identifies one run of a node. A producer, consumer or broker gets a new incarnation on every
+/// restart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Incarnation {
-    /// The node.
+    /// The node's id.
     pub node: NodeId,
-    /// How often it had booted before.
+    /// Number of times the node has restarted.
     pub restarts: u32,
 }
 
-/// What a producer numbers its records with, so that a broker knows one that comes again.
+/// The sequence number of an idempotent producer's record, which brokers use to detect duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Sequence {
-    /// Who wrote it.
+    /// The producer that sent the record.
     pub producer: Incarnation,
-    /// Rises when the producer begins to count anew.
+    /// The producer epoch, which is incremented whenever the producer resets its sequence numbers.
     pub epoch: u32,
-    /// The number within the epoch, from 0.
+    /// Sequence number within the producer epoch, starting at 0.
     pub number: u32,
 }
 
-/// What an entry says.
+/// The payload of a log entry.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Content {
     /// A client's record.
     Record {
-        /// Its key.
+        /// The record's key.
         key: u32,
-        /// Its value, which no other record has.
+        /// The record's value, which is unique across all records.
         value: u64,
     },
-    /// The group begins a generation with these members.
+    /// A new consumer group generation and its members.
     Generation(u32, Vec<Incarnation>),
-    /// The group has worked on a partition up to this place.
+    /// The consumer group's committed position in a partition.
     Commit(Partition, Place),
 }
 
-/// An entry of a log.
+/// An entry in a partition log.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// The epoch of the leader that wrote it.
+    /// Epoch of the leader that appended the entry.
     pub epoch: Epoch,
-    /// How its producer numbered it, if that is idempotent.
+    /// The record's sequence number, if the producer is idempotent.
     pub sequence: Option<Sequence>,
-    /// What it says.
+    /// The entry's payload.
     pub content: Content,
 }
 
-/// What a log knows of a record that arrives.
+/// Result of checking an incoming record's sequence number against the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
-    /// It comes next.
+    /// The record has the next expected sequence number.
     Next,
-    /// It is in the log already, at this offset.
+    /// The record is already in the log at the given offset.
     Known(u64),
-    /// Others are missing before it.
+    /// Earlier records from the same producer are missing.
     Gap,
 }
 
-/// An idempotent producer's entry.
+/// Sequence number and offset of an entry from an idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Produced {
     epoch: u32,
@@ -97,33 +97,34 @@ struct Produced {
     offset: u64,
 }
 
-/// A log.
+/// The in-memory log of one partition replica.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Log {
     entries: Vec<Entry>,
-    /// All entries of each producer, although only the last few are consulted: truncation then
-    /// costs as much as it removes. No list is empty.
+    /// All entries of each producer; no list is empty. Only the last few are needed for
+    /// deduplication, but storing all of them makes truncation linear in the number of removed
+    /// entries.
     producers: BTreeMap<Incarnation, Vec<Produced>>,
 }
 
 impl Log {
-    /// The offset that the next entry gets.
+    /// Returns the log end offset, which is the offset of the next appended entry.
     pub(super) fn end(&self) -> u64 {
         self.entries.len() as u64
     }
 
-    /// The place after the last entry.
+    /// Returns the position after the last entry.
     pub(super) fn place(&self) -> Place {
         self.place_at(self.end())
     }
 
-    /// The place at an offset of this log.
+    /// Returns the position at `offset`, including the epoch of the preceding entry.
     pub(super) fn place_at(&self, offset: u64) -> Place {
         let before = offset.checked_sub(1).and_then(|before| self.entries.get(before as usize));
         Place { offset, epoch: before.map_or(Epoch::default(), |entry| entry.epoch) }
     }
 
-    /// The entries from one offset up to another.
+    /// Returns the entries in `from..to`, clamped to the end of the log.
     pub(super) fn range(&self, from: u64, to: u64) -> &[Entry] {
         let to = to.min(self.end());
         &self.entries[from.min(to) as usize..to as usize]
@@ -137,7 +138,7 @@ impl Log {
         self.entries.push(entry);
     }
 
-    /// Forgets all entries from an offset on.
+    /// Removes all entries at or after offset `to`.
     pub(super) fn truncate(&mut self, to: u64) {
         let kept = to.min(self.end()) as usize;
         let removed = self.entries.drain(kept..);
@@ -150,7 +151,8 @@ impl Log {
         }
     }
 
-    /// Whether a numbered record comes next. Any number will do of a producer that is not known.
+    /// Classifies a record as next in sequence, a duplicate or out of order. Any sequence number is
+    /// accepted from an unknown producer.
     pub(super) fn arrival(&self, sequence: Sequence) -> Arrival {
         let produced = self.producers.get(&sequence.producer).map_or(&[][..], Vec::as_slice);
         let Some(last) = produced.last() else { return Arrival::Next };
@@ -167,27 +169,28 @@ impl Log {
         }
     }
 
-    /// Where the log of somebody who stands at `other` parts from this one, as far as this one can
-    /// tell; `None` if it does not.
+    /// Returns the position where a fetcher's log diverges from this log, or `None` if no
+    /// divergence is detected. `other` is the end of the fetcher's log.
     pub(super) fn parting(&self, other: Place) -> Option<Place> {
         let end = self.end_of(other.epoch);
         let parts = end.epoch != other.epoch || end.offset < other.offset;
         parts.then_some(end)
     }
 
-    /// How much of this log is left if it parts there from that of a leader.
+    /// Returns the offset to truncate this log to, given the divergence point reported by the
+    /// leader.
     pub(super) fn shared(&self, parting: Place) -> u64 {
         self.end_of(parting.epoch).offset.min(parting.offset)
     }
 
-    /// Where the entries end that are of an epoch or of one before it.
+    /// Returns the position after the last entry whose epoch is at most `epoch`.
     fn end_of(&self, epoch: Epoch) -> Place {
         self.place_at(self.entries.partition_point(|entry| entry.epoch <= epoch) as u64)
     }
 }
 
 impl Place {
-    /// The place after this entry, which stands here.
+    /// Returns the position after `entry`, which must be the entry at this position.
     #[must_use]
     pub fn after(self, entry: &Entry) -> Place {
         Place { offset: self.offset + 1, epoch: entry.epoch }

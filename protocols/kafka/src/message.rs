@@ -1,4 +1,4 @@
-//! What clients, brokers, the controller, producers and consumers say to each other.
+//! Messages exchanged between clients, brokers, the controller, producers and consumers.
 
 use super::log::{Entry, Epoch, Incarnation, Partition, Place, Sequence};
 use super::records::Records;
@@ -7,53 +7,54 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
-/// Who leads each partition, and which brokers live: `Metadata`.
+/// Cluster metadata, which lists the live brokers and the leader of each partition (Kafka's
+/// `Metadata`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Metadata {
-    /// Rises with each change.
+    /// Version number, incremented on every change.
     pub version: u64,
-    /// The brokers that live.
+    /// The current incarnation of each live broker.
     pub live: BTreeMap<NodeId, Incarnation>,
-    /// By number of the partition.
+    /// State of each partition, indexed by partition number.
     pub partitions: Vec<Leadership>,
 }
 
-/// Who leads a partition and who follows.
+/// The leader, replicas and ISR of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Leadership {
-    /// Who leads; nobody while no replica may.
+    /// The current leader, or `None` while no replica is eligible.
     pub leader: Option<NodeId>,
-    /// The number of this leadership.
+    /// The current leader epoch.
     pub epoch: Epoch,
-    /// Who has the partition, in the order in which they are to lead.
+    /// The brokers that host the partition, in order of preference for leadership.
     pub replicas: Vec<NodeId>,
-    /// Who of them is in sync.
+    /// The in-sync replicas.
     pub isr: Vec<NodeId>,
-    /// Rises with each change of the two.
+    /// Version number, incremented whenever the leader or the ISR changes.
     pub version: u32,
 }
 
-/// A leader asks for other replicas in sync: `AlterPartition`.
+/// A leader's request to change the ISR (Kafka's `AlterPartition`).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterIsr {
-    /// Which partition.
+    /// The partition whose ISR should change.
     pub partition: Partition,
-    /// Its leadership as the leader knows it.
+    /// The leader epoch known to the sender.
     pub epoch: Epoch,
-    /// The version as the leader knows it.
+    /// The partition state version known to the sender.
     pub version: u32,
-    /// Who is to be in sync.
+    /// The proposed ISR.
     pub isr: Vec<NodeId>,
 }
 
-/// A record on its way to a partition: `Produce`.
+/// A request to append a record to a partition (Kafka's `Produce`).
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Produce {
-    /// Which partition.
+    /// The target partition.
     pub partition: Partition,
-    /// The producer's number for this record, which its answer has.
+    /// Correlation id, which the broker echoes in its response.
     pub ticket: u64,
-    /// How it is numbered, if its producer is idempotent.
+    /// The record's sequence number, if the producer is idempotent.
     pub sequence: Option<Sequence>,
     /// The record's key.
     pub key: u32,
@@ -61,123 +62,124 @@ pub struct Produce {
     pub value: u64,
 }
 
-/// What becomes of a record.
+/// The result of a produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Produced {
-    /// It stands at this offset.
+    /// The record was written at the given offset.
     At(u64),
     /// The broker does not lead the partition.
     NotLeader,
     /// Too few replicas are in sync.
     NotEnoughReplicas,
-    /// Records are missing before it.
+    /// Earlier records from the same producer are missing.
     OutOfOrder,
 }
 
-/// A replica or consumer asks what follows: `Fetch`.
+/// A follower's or consumer's request for log entries (Kafka's `Fetch`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fetch {
-    /// Which partition.
+    /// The partition to read.
     pub partition: Partition,
-    /// The leadership as the asker knows it.
+    /// The leader epoch known to the sender.
     pub leadership: Epoch,
-    /// Where the asker stands: it has all before.
+    /// The position to read from. The sender already has all earlier entries.
     pub from: Place,
-    /// A replica's high watermark; none of a consumer, which gets what lies below the leader's.
+    /// The follower's high watermark. `None` for a consumer, which receives only committed entries.
     pub high_watermark: Option<u64>,
 }
 
-/// The answer to a fetch.
+/// The response to a fetch request.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Fetched {
-    /// What was asked.
+    /// The original request.
     pub fetch: Fetch,
-    /// What follows.
+    /// The fetched entries, or the reason why the fetch failed.
     pub found: Found,
 }
 
-/// What a leader has for somebody who fetches.
+/// The result of a fetch request.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Found {
-    /// These entries, and its high watermark; perhaps nothing new.
+    /// The fetched entries, possibly none, and the leader's high watermark.
     Entries(Rc<[Entry]>, u64),
-    /// The asker's log parts there from the leader's.
+    /// The fetcher's log diverges from the leader's at the given position.
     Parting(Place),
-    /// The broker does not lead the partition, or in another epoch.
+    /// The broker is not the partition leader in the requested epoch.
     NotLeader,
 }
 
-/// Between the group's coordinator and its members.
+/// A message between the group coordinator and a consumer.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Group {
-    /// A consumer wants to be in the next generation: `JoinGroup`.
+    /// A consumer's request to join the next generation (`JoinGroup`).
     Join(Incarnation),
-    /// It is in this generation, has these partitions, and the group has worked on them up to
-    /// these places: `JoinGroup`, `SyncGroup` and `OffsetFetch`.
+    /// The response to a join, with the new generation, the assigned partitions and their committed
+    /// positions. Combines `JoinGroup`, `SyncGroup` and `OffsetFetch`.
     Joined(Incarnation, u32, Vec<(Partition, Option<Place>)>),
-    /// A member of this generation lives: `Heartbeat`.
+    /// A heartbeat from a member of the given generation (`Heartbeat`).
     Heartbeat(Incarnation, u32),
-    /// It goes: `LeaveGroup`.
+    /// A consumer's request to leave the group (`LeaveGroup`).
     Leave(Incarnation),
-    /// It has worked up to these places: `OffsetCommit`.
+    /// A consumer's request to commit its positions (`OffsetCommit`).
     Commit(Incarnation, u32, Vec<(Partition, Place)>),
-    /// Whoever is in this generation is to join again: `REBALANCE_IN_PROGRESS`.
+    /// Members of the given generation must rejoin (`REBALANCE_IN_PROGRESS`).
     Rebalance(u32),
-    /// It is not a member of this generation, or that is over: `UNKNOWN_MEMBER_ID`,
-    /// `ILLEGAL_GENERATION`.
+    /// The consumer is not a member of the given generation, or that generation has ended
+    /// (`UNKNOWN_MEMBER_ID`, `ILLEGAL_GENERATION`).
     Unknown(u32),
-    /// The broker is not the coordinator: `NOT_COORDINATOR`.
+    /// The broker is not the group coordinator (`NOT_COORDINATOR`).
     NotCoordinator,
-    /// All is well.
+    /// A successful heartbeat response.
     Fine,
 }
 
-/// A message.
+/// A message of the Kafka protocol.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a producer.
+    /// A client's request to a producer.
     Ask(Request<Records>),
-    /// A client is told.
+    /// A producer's reply to a client.
     Tell(Reply<Records>),
-    /// A broker lives, and has the metadata of this version: `BrokerHeartbeat`. With the first one
-    /// it registers.
+    /// A broker's heartbeat with its metadata version (`BrokerHeartbeat`). The first heartbeat also
+    /// registers the broker.
     Heartbeat(Incarnation, u64),
-    /// A leader asks the controller for other replicas in sync.
+    /// A leader's request to the controller to change the ISR.
     AlterIsr(AlterIsr),
-    /// Somebody asks a broker who leads.
+    /// A request for a broker's copy of the cluster metadata.
     AskMetadata,
-    /// This is so.
+    /// The cluster metadata, sent by the controller or a broker.
     Metadata(Rc<Metadata>),
-    /// A record for a leader.
+    /// A produce request to a partition leader.
     Produce(Produce),
-    /// What became of the record with this ticket.
+    /// The response to the produce request with the given correlation id.
     Produced(Partition, u64, Produced),
-    /// What follows this place?
+    /// A fetch request to a partition leader.
     Fetch(Fetch),
-    /// This.
+    /// The response to a fetch request.
     Fetched(Fetched),
-    /// Where does a partition end, for a consumer that begins there? `ListOffsets`.
+    /// A consumer's request for the end of a partition, where it will start reading
+    /// (`ListOffsets`).
     AskEnd(Partition),
-    /// There.
+    /// The response to `AskEnd`, with the position at the leader's high watermark.
     End(Partition, Place),
-    /// Of the consumers' group.
+    /// A consumer group message.
     Group(Group),
 }
 
 impl Metadata {
-    /// How a partition is led.
+    /// Returns the state of a partition, or `None` if the partition does not exist.
     #[must_use]
     pub fn of(&self, partition: Partition) -> Option<&Leadership> {
         self.partitions.get(partition.0 as usize)
     }
 
-    /// Who leads a partition.
+    /// Returns the leader of a partition, if it has one.
     #[must_use]
     pub fn leader(&self, partition: Partition) -> Option<NodeId> {
         self.of(partition)?.leader
     }
 
-    /// The partition of the group's offsets, whose leader is its coordinator.
+    /// Returns the offsets partition, whose leader is the group coordinator.
     #[must_use]
     pub fn offsets(&self) -> Partition {
         Partition((self.partitions.len() as u32).saturating_sub(1))
@@ -185,7 +187,7 @@ impl Metadata {
 }
 
 impl Message {
-    /// What kind of message it is.
+    /// Returns the name of the message type.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
@@ -215,7 +217,7 @@ impl Message {
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for failure reports.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {
@@ -267,7 +269,7 @@ impl fmt::Debug for Found {
         match self {
             Found::Entries(entries, high) if entries.is_empty() => write!(f, "committed to {high}"),
             Found::Entries(entries, high) => write!(f, "{entries:?}, committed to {high}"),
-            Found::Parting(place) => write!(f, "parts at {place:?}"),
+            Found::Parting(place) => write!(f, "diverges at {place:?}"),
             Found::NotLeader => f.write_str("not the leader"),
         }
     }

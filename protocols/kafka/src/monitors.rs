@@ -1,5 +1,5 @@
-//! What Kafka promises over all its nodes, judged at the end of a run by what clients sent, what is
-//! in the partitions, and what the consumers have done.
+//! Kafka's cluster-wide properties. Most are checked at the end of a run by comparing the records
+//! that clients sent, the partition logs and the records that consumers processed.
 
 use super::consumer::{DONE, Done};
 use super::log::{Content, Epoch, Partition};
@@ -15,7 +15,7 @@ use std::rc::Rc;
 
 type Cluster<'a> = &'a dyn World<Kafka>;
 type Sent = HistoryOf<Kafka>;
-/// What somebody read at once, by key.
+/// The offsets and values returned by one poll, grouped by key.
 type Read = BTreeMap<u32, Vec<(u64, Datum)>>;
 
 pub(super) fn properties() -> Properties<Kafka> {
@@ -35,7 +35,7 @@ pub(super) fn properties() -> Properties<Kafka> {
                 judge(sent, kept.of_partitions(world, sent), is_lost, |finding| {
                     (
                         "lost",
-                        format!("{}, and its partition is without it", confirmed(sent, finding)),
+                        format!("{}, but is missing from its partition", confirmed(sent, finding)),
                     )
                 })
             },
@@ -50,8 +50,8 @@ pub(super) fn properties() -> Properties<Kafka> {
                         begun.get(&key).is_none_or(|first| offset < *first)
                     });
                     let (reason, how) = match is_older {
-                        true => ("older-than-the-group", "the group began after it"),
-                        false => ("passed-over", "the group went on without it"),
+                        true => ("older-than-the-group", "the group started at a later offset"),
+                        false => ("passed-over", "the group skipped it"),
                     };
                     (reason, format!("{}, and {how}", confirmed(sent, finding)))
                 })
@@ -81,11 +81,12 @@ pub(super) fn properties() -> Properties<Kafka> {
         .eventually("caught-up", "The group has processed every committed record.", |world, _| {
             behind(world).is_none()
         })
-        .hindered_by(|world| behind(world).unwrap_or_else(|| "it never had all".to_string()))
+        .hindered_by(|world| behind(world).unwrap_or_else(|| "the group never caught up".to_string()))
         .measured_at_end(move |world, sent, gauge| measure(&reports, world, sent, gauge))
 }
 
-/// The checker's reports at the end of a run, each made once: several properties read each.
+/// Checker reports for the end of a run. Each report is computed once and shared by several
+/// properties.
 #[derive(Default)]
 struct Reports {
     partitions: OnceCell<KafkaReport>,
@@ -119,7 +120,7 @@ fn measure(reports: &Reports, world: Cluster<'_>, sent: &Sent, gauge: &mut Gauge
     gauge.count(AGAIN, (done.len() - different.len()) as u64);
 }
 
-/// The brokers at rest.
+/// Returns the brokers that are at rest, meaning that they have no pending effects.
 fn brokers<'a>(world: Cluster<'a>) -> impl Iterator<Item = &'a Broker> {
     at_rest(world).filter_map(|(_, member)| match member {
         Member::Broker(broker) => Some(&**broker),
@@ -127,7 +128,7 @@ fn brokers<'a>(world: Cluster<'a>) -> impl Iterator<Item = &'a Broker> {
     })
 }
 
-/// What somebody would read who begins at the beginning.
+/// Returns all committed records, as a consumer reading from offset 0 would see them.
 fn final_read(world: Cluster<'_>) -> Read {
     let mut read = Read::new();
     for partition in (0..world.config().partitions.get()).map(Partition) {
@@ -141,13 +142,13 @@ fn final_read(world: Cluster<'_>) -> Read {
     read
 }
 
-/// All that consumers have done, each with the index of the node.
+/// Returns every processed record together with the node index of its consumer.
 fn done(world: Cluster<'_>) -> impl Iterator<Item = (u32, Done)> {
     let list = |index| world.disk(NodeId::node(index)).durable_log::<Done>(DONE);
     (0..world.size()).flat_map(move |index| list(index).into_iter().map(move |one| (index, one)))
 }
 
-/// The same, by poll.
+/// Returns the processed records, grouped by the poll that returned them.
 fn polls(world: Cluster<'_>) -> Vec<Read> {
     let mut polls: BTreeMap<(u32, (u32, u32)), Read> = BTreeMap::new();
     for (consumer, Done { poll, offset, key, value }) in done(world) {
@@ -157,7 +158,7 @@ fn polls(world: Cluster<'_>) -> Vec<Read> {
     polls.into_values().collect()
 }
 
-/// What is wrong with the partitions if clients sent this, and members of a group polled that.
+/// Runs the Kafka checker on the clients' sends followed by the given consumer polls.
 fn report(sent: &Sent, polls: impl IntoIterator<Item = Read>) -> KafkaReport {
     let mut history = sent.clone();
     let mut at = u64::MAX / 2;
@@ -177,14 +178,14 @@ fn is_lost(kind: KafkaAnomaly) -> bool {
     kind == KafkaAnomaly::LostWrite
 }
 
-/// The record that a finding is about, in words.
+/// Describes the acknowledged send that a finding refers to.
 fn confirmed(sent: &Sent, finding: &KafkaFinding) -> String {
     let call = &sent.operations[finding.operations[0].get()];
     let answer = call.answer().map_or_else(String::new, ToString::to_string);
-    format!("{}'s `{}` was confirmed {answer}", call.process, call.operation)
+    format!("{}'s `{}` was acknowledged {answer}", call.process, call.operation)
 }
 
-/// Its key, and its offset if that was told.
+/// Returns the key and offset of the send that a finding refers to, if the offset was acknowledged.
 fn offset(sent: &Sent, finding: &KafkaFinding) -> Option<(u32, u64)> {
     let call = &sent.operations[finding.operations[0].get()];
     match (call.operation.0.first()?, call.answer()?.0.first()?) {
@@ -195,7 +196,7 @@ fn offset(sent: &Sent, finding: &KafkaFinding) -> Option<(u32, u64)> {
     }
 }
 
-/// The first offset that the group has worked on, by key.
+/// Returns the lowest offset that the group has processed for each key.
 fn first_done(world: Cluster<'_>) -> BTreeMap<u32, u64> {
     let mut first = BTreeMap::new();
     for (_, Done { key, offset, .. }) in done(world) {
@@ -207,7 +208,7 @@ fn first_done(world: Cluster<'_>) -> BTreeMap<u32, u64> {
     first
 }
 
-/// Whether anything else is wrong, of this kind.
+/// Fails on the first finding of a selected kind, using the checker's own description.
 fn judge_others(
     report: &KafkaReport,
     sent: &Sent,
@@ -216,7 +217,7 @@ fn judge_others(
     judge(sent, report, is_judged, |finding| (finding.kind.name(), finding.problem().to_string()))
 }
 
-/// The first finding of this kind; the operations of clients that show it are witnesses.
+/// Fails on the first finding of a selected kind, with the client operations involved as witnesses.
 fn judge(
     sent: &Sent,
     report: &KafkaReport,
@@ -236,7 +237,7 @@ fn judge(
     Err(breach.witnessed(events.flatten().map(EventId)))
 }
 
-/// The epoch of each entry that was committed, with the event at which that was seen.
+/// The epoch of each committed entry, and the event at which the commit was observed.
 #[derive(Default)]
 struct Committed(BTreeMap<Partition, Vec<(Epoch, EventId)>>);
 
@@ -248,7 +249,7 @@ impl Committed {
             if let Some((_, event)) = known.filter(|(epoch, _)| *epoch == first.epoch) {
                 let (name, offset) = (world.name(id), first.offset);
                 let sentence =
-                    format!("{name} cut off offset {offset} of {partition}, committed at {event}.");
+                    format!("{name} truncated offset {offset} of {partition}, committed at {event}.");
                 return Err(Breach::new("committed-cut-off", sentence).witnessed([*event]));
             }
         }
@@ -262,11 +263,12 @@ impl Committed {
     }
 }
 
-/// What the group has not done yet, if there is something.
+/// Describes how the group is lagging, or returns `None` if it has processed every committed
+/// record.
 fn behind(world: Cluster<'_>) -> Option<String> {
     (0..world.config().partitions.get()).map(Partition).find_map(|partition| {
         let Some(committed) = brokers(world).find_map(|broker| broker.committed(partition)) else {
-            return Some(format!("nobody leads {partition}"));
+            return Some(format!("{partition} has no leader"));
         };
         let done = at_rest(world).filter_map(|(_, member)| match member {
             Member::Consumer(consumer) => consumer.position(partition),
@@ -275,8 +277,8 @@ fn behind(world: Cluster<'_>) -> Option<String> {
         let (done, all) = (done.max(), committed.len() as u64);
         match done {
             Some(done) if done >= all => None,
-            Some(done) => Some(format!("{done} of {all} records of {partition} are done")),
-            None => Some(format!("no consumer has done what it read of {partition}")),
+            Some(done) => Some(format!("{done} of {all} records of {partition} are processed")),
+            None => Some(format!("no consumer has processed its polls of {partition}")),
         }
     })
 }

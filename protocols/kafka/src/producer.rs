@@ -1,8 +1,8 @@
-//! A producer: it sends the records of its clients to the leaders of their partitions, in order,
-//! until each is written or given up (clients/.../producer/internals/Sender.java).
+//! The Kafka producer, which sends client records to the partition leaders in order and retries
+//! until each record is acknowledged or times out (clients/.../producer/internals/Sender.java).
 //!
-//! The invariant: an idempotent producer numbers its records without gaps, and counts anew only
-//! once the leader has refused the oldest of them.
+//! Invariant: an idempotent producer assigns sequence numbers without gaps, and resets them only
+//! after the leader has rejected the oldest queued record as out of order.
 
 use super::config::{Acks, Config};
 use super::log::{Incarnation, Partition, Sequence};
@@ -17,10 +17,10 @@ use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Producer>;
 
-/// How often a producer looks for what has waited too long.
+/// Interval between checks for request and delivery timeouts.
 const LOOK: Span = Span::secs(1);
 
-/// A producer.
+/// A Kafka producer.
 #[derive(Debug)]
 pub struct Producer {
     config: Config,
@@ -31,18 +31,18 @@ pub struct Producer {
     tickets: u64,
 }
 
-/// The records for one partition.
+/// The producer's send queue and sequence state for one partition.
 #[derive(Debug, Default)]
 struct Lane {
-    /// How often it began to count anew, and the next number.
+    /// The producer epoch, which is incremented whenever sequence numbers are reset.
     epoch: u32,
     next: u32,
     queue: VecDeque<Outgoing>,
-    /// Whether it waits after a refusal.
+    /// Whether sending is paused for a retry backoff.
     rests: bool,
 }
 
-/// A record that is not known to be written.
+/// A record that has not been acknowledged yet.
 #[derive(Debug)]
 struct Outgoing {
     ticket: u64,
@@ -52,7 +52,7 @@ struct Outgoing {
     value: u64,
     number: Option<u32>,
     taken_at: LocalTime,
-    /// To whom it was sent and when, unless it is to be sent again.
+    /// Destination and time of the last send, or `None` if the record needs to be sent.
     sent: Option<(NodeId, LocalTime)>,
 }
 
@@ -64,7 +64,8 @@ impl Producer {
             metadata: Rc::default(),
             requests: Requests::new(boot),
             lanes: BTreeMap::new(),
-            // What an earlier life of the node is told is not taken for an answer to this one.
+            // Each incarnation uses its own ticket range, so responses from before a restart never
+            // match.
             tickets: u64::from(boot.restarts) << 32,
         }
     }
@@ -91,7 +92,7 @@ impl Producer {
         self.send(cx, partition);
     }
 
-    /// Sends what is to be sent to a partition, unless it waits after a refusal.
+    /// Sends a partition's queued records, unless the partition is in backoff.
     fn send(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let Some(lane) = self.lanes.get_mut(&partition).filter(|lane| !lane.rests) else { return };
         let Some(leader) = self.metadata.leader(partition) else { return self.rest(cx, partition) };
@@ -119,7 +120,7 @@ impl Producer {
         }
     }
 
-    /// Waits a little, and asks meanwhile who leads.
+    /// Starts a retry backoff for a partition and refreshes the metadata.
     fn rest(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let Some(lane) = self.lanes.get_mut(&partition) else { return };
         if !lane.rests {
@@ -129,7 +130,7 @@ impl Producer {
         }
     }
 
-    /// What became of a record.
+    /// Handles the response to a produce request.
     fn on_produced(
         &mut self,
         cx: &mut Cx<'_>,
@@ -156,7 +157,8 @@ impl Producer {
         self.rest(cx, partition);
     }
 
-    /// Gives up what has waited for too long, and sends again what was not answered.
+    /// Fails records that exceeded the delivery timeout, and resends requests that exceeded the
+    /// request timeout.
     fn look(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         let Config { delivery_timeout, request_timeout, .. } = self.config;
@@ -176,8 +178,8 @@ impl Producer {
         }
     }
 
-    /// A broker does not answer: all that it was sent is sent again, in order. It may have been
-    /// written or not.
+    /// Schedules all records in flight to `broker` to be resent in order. The broker may already
+    /// have written them.
     fn disconnect(&mut self, cx: &mut Cx<'_>, broker: NodeId) {
         let mut broken = Vec::new();
         for (partition, lane) in &mut self.lanes {
@@ -192,7 +194,8 @@ impl Producer {
     }
 }
 
-/// Tells a client what became of its record: the offset if it is known, nothing if it was given up.
+/// Replies to the client that submitted a record. `written` is `None` if delivery timed out, and
+/// otherwise contains the offset if it is known.
 fn answer(
     requests: &mut Requests<KafkaAnswer>,
     cx: &mut Cx<'_>,
@@ -207,7 +210,7 @@ fn answer(
     cx.send(one.client, Message::Tell(reply));
 }
 
-/// Asks some broker who leads.
+/// Requests the cluster metadata from a random broker.
 pub(super) fn ask_metadata<N: Node<Message = Message>>(cx: &mut Context<'_, N>) {
     let brokers = cx.members(BROKER).len() as u64;
     let drawn = cx.random().below(brokers) as usize;

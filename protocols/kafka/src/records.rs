@@ -1,9 +1,9 @@
-//! What clients do: they send records. Who reads them is the group of consumers.
+//! The client model for Kafka. Clients only send records; the consumer group reads them.
 
 use squall::check_histories::{Kafka, KafkaAnswer, KafkaOp};
 use squall::prelude::*;
 
-/// Partitioned logs to which clients send: [`Kafka`] without polls.
+/// The [`Kafka`] model of partitioned logs, restricted to send operations.
 #[derive(Clone, Copy, Debug)]
 pub struct Records;
 

@@ -1,8 +1,8 @@
-//! A broker's replica of a partition, and what a leader knows of the other ones
+//! A broker's replica of a partition, including the leader's view of its followers
 //! (core/src/main/scala/kafka/cluster/Partition.scala).
 //!
-//! The invariant: a leader's high watermark lies within the log of every replica that is in sync or
-//! about to be, so whoever of them leads next has all that was committed.
+//! Invariant: the leader's high watermark never exceeds the log end of any current or proposed ISR
+//! member, so the next leader elected from the ISR has every committed entry.
 
 use super::config::Config;
 use super::log::{Epoch, Log, Partition};
@@ -15,29 +15,29 @@ use std::collections::BTreeMap;
 pub(super) struct Replica {
     pub(super) partition: Partition,
     pub(super) log: Log,
-    /// All before it is committed.
+    /// Offset below which all entries are committed.
     pub(super) high_watermark: u64,
-    /// Who leads, as the broker knows it.
+    /// The partition state that the broker last received from the controller.
     pub(super) known: Leadership,
-    /// What it knows as a leader; nothing as a follower.
+    /// Leader-only state, or `None` on a follower.
     pub(super) leading: Option<Leading>,
 }
 
-/// What a leader knows.
+/// State that a replica maintains only while it is the leader.
 #[derive(Debug)]
 pub(super) struct Leading {
-    /// Where its epoch begins in the log.
+    /// Log offset at which the current leader epoch starts.
     pub(super) since: u64,
     followers: BTreeMap<NodeId, Follower>,
-    /// Whom it has asked the controller to take for in sync.
+    /// The ISR that was proposed to the controller and is not confirmed yet.
     proposed: Option<Vec<NodeId>>,
-    /// Records that are not committed, with who waits to hear of them.
+    /// Produce requests that are waiting for their record to be committed.
     pub(super) waiting: Vec<Waiting>,
-    /// Fetches that found nothing new.
+    /// Fetch requests that are waiting for new data.
     pub(super) held: BTreeMap<NodeId, Fetch>,
 }
 
-/// Somebody who waits until a record is committed.
+/// A produce request that is waiting for its record to be committed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Waiting {
     pub(super) offset: u64,
@@ -45,14 +45,14 @@ pub(super) struct Waiting {
     pub(super) ticket: u64,
 }
 
-/// A follower as its leader knows it.
+/// The leader's view of a follower's replication progress.
 #[derive(Debug, Default)]
 struct Follower {
-    /// It has all before this offset.
+    /// The follower's log end offset.
     end: u64,
-    /// When it fetched last, and where the log ended then.
+    /// Time of the follower's last fetch, and the leader's log end offset at that time.
     fetched: Option<(LocalTime, u64)>,
-    /// When it had the whole log last.
+    /// The last time at which the follower was fully caught up.
     caught_up_at: Option<LocalTime>,
 }
 
@@ -63,7 +63,7 @@ impl Replica {
         Replica { partition, log: Log::default(), high_watermark: 0, known, leading: None }
     }
 
-    /// Begins to lead: those in sync count as having caught up.
+    /// Initialises the leader state. Followers in the ISR are treated as caught up.
     pub(super) fn lead(&mut self, now: LocalTime) {
         let known = |id: &NodeId| {
             let caught_up_at = self.known.isr.contains(id).then_some(now);
@@ -79,7 +79,7 @@ impl Replica {
         });
     }
 
-    /// A follower fetches from an offset: it has all before.
+    /// Records a follower's fetch, which implies that the follower has all entries before `offset`.
     pub(super) fn heard(&mut self, follower: NodeId, offset: u64, now: LocalTime) {
         let end = self.log.end();
         let Some(leading) = &mut self.leading else { return };
@@ -94,8 +94,9 @@ impl Replica {
         (follower.end, follower.fetched) = (offset, Some((now, end)));
     }
 
-    /// Moves a leader's high watermark up to where all have the log who are in sync, are to be, or
-    /// are about to catch up. It stays while too few are in sync.
+    /// Advances the high watermark to the lowest log end among replicas that are in the ISR,
+    /// proposed for it or recently caught up. Does nothing while the ISR is smaller than
+    /// `min_insync_replicas`.
     pub(super) fn advance(&mut self, config: &Config, now: LocalTime) {
         let Some(leading) = &self.leading else { return };
         if self.known.isr.len() < config.min_insync_replicas.get() as usize {
@@ -110,7 +111,7 @@ impl Replica {
         self.high_watermark = self.high_watermark.max(least);
     }
 
-    /// What a leader asks of the controller, if others than now ought to be in sync.
+    /// Returns a request for the controller if the ISR should change and no proposal is pending.
     pub(super) fn alter(&mut self, config: &Config, now: LocalTime) -> Option<AlterIsr> {
         let (high_watermark, known) = (self.high_watermark, &self.known);
         let leading = self.leading.as_mut().filter(|leading| leading.proposed.is_none())?;
@@ -131,7 +132,8 @@ impl Replica {
         Some(AlterIsr { partition, epoch, version, isr })
     }
 
-    /// The controller has answered, or is taking too long.
+    /// Clears the pending ISR proposal after the controller has responded or the request has timed
+    /// out.
     pub(super) fn forget_proposal(&mut self) {
         if let Some(leading) = &mut self.leading {
             leading.proposed = None;

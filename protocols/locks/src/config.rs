@@ -1,33 +1,35 @@
-//! The `[config]` of a scenario. The default, a lease with fencing tokens, is safe.
+//! The `[config]` section of a locks scenario. The default, a lease with fencing tokens, is safe.
 
 use squall::prelude::*;
 
-/// The `[config]` of a scenario with locks.
+/// The `[config]` of a locks scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How the lock is taken.
+    /// The locking algorithm.
     pub algorithm: Algorithm,
-    /// Whether the resource refuses a worker whose token is older than one that it has seen.
+    /// Whether the resource rejects requests whose fencing token is lower than the highest it has
+    /// seen.
     pub fencing: bool,
-    /// The clock by which locks expire in stores.
+    /// The clock that stores use to expire locks.
     pub expiry: Expiry,
-    /// What a store remembers after a crash. Default: `always` for a lease, and `none` for Redlock,
-    /// like Redis without an append-only file.
+    /// Whether a store's state survives a crash. Default: `always` for a lease, and `none` for
+    /// Redlock, like Redis without an append-only file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub persistence: Option<Persistence>,
-    /// How long a lock is granted for.
+    /// Time to live of a granted lock.
     pub ttl: Span,
-    /// How long a holder computes between checking its lock and writing.
+    /// How long the lock holder computes between checking its lock and writing.
     pub work: SpanRange,
-    /// How long a worker waits for answers: 5 to 50 ms in Redlock's documentation.
+    /// How long a worker waits for the stores to respond. The Redlock documentation suggests 5 to
+    /// 50 ms.
     pub patience: Span,
-    /// How long a worker waits before it tries again.
+    /// How long a worker waits between attempts to acquire the lock.
     pub pause: SpanRange,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Checks the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         if self.ttl == Span::ZERO {
             return Err(ConfigError::new("ttl", "must be longer than 0s"));
@@ -42,7 +44,7 @@ impl Config {
         Ok(())
     }
 
-    /// What a store knows after a crash.
+    /// Returns the configured persistence mode, or the default for the algorithm.
     pub(super) fn persistence(&self) -> Persistence {
         self.persistence.unwrap_or(match self.algorithm {
             Algorithm::Lease => Persistence::Always,
@@ -66,34 +68,36 @@ impl Default for Config {
     }
 }
 
-/// How the lock is taken.
+/// The algorithm that workers use to acquire the lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Algorithm {
-    /// From the first store.
+    /// Acquire a lease from the first store only.
     #[default]
     Lease,
-    /// From a majority of all stores: "Distributed Locks with Redis", *The Redlock algorithm*.
+    /// Acquire the lock from a majority of stores ("Distributed Locks with Redis", *The Redlock
+    /// algorithm*).
     Redlock,
 }
 
-/// By which clock locks expire.
+/// The clock that stores use to expire locks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Expiry {
-    /// The wall clock, which may jump: Redis (Kleppmann 2016, *Making assumptions*).
+    /// The wall clock, which may jump. Redis uses this clock (Kleppmann 2016, *Making
+    /// assumptions*).
     #[default]
     Wall,
-    /// The monotonic clock. After a restart a lock lasts for its whole time to live again.
+    /// The monotonic clock. After a store restarts, a held lock gets its full time to live again.
     Monotonic,
 }
 
-/// What a store knows after a crash.
+/// Whether a store's state survives a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Persistence {
-    /// Nothing.
+    /// The store loses all state in a crash.
     None,
-    /// Everything that it has answered: Redis with `appendfsync always`.
+    /// The store syncs every change before responding, like Redis with `appendfsync always`.
     Always,
 }

@@ -1,4 +1,4 @@
-//! Locks that expire: leases with and without fencing tokens, and Redlock.
+//! Distributed locks with expiry: leases with and without fencing tokens, and Redlock.
 #![doc = include_str!("../page.md")]
 
 mod config;
@@ -16,45 +16,46 @@ use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 use std::convert::identity;
 
-/// The kind of lock servers.
+/// Node kind of the lock servers.
 const STORE: &str = "store";
-/// The kind of those who want the lock.
+/// Node kind of the workers that compete for the lock.
 const WORKER: &str = "worker";
-/// The kind of what it protects.
+/// Node kind of the resource that the lock protects.
 const RESOURCE: &str = "resource";
 
-/// Locks with a time limit.
+/// The protocol for distributed locks with expiry.
 #[derive(Debug)]
 pub struct Locks;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol. Never inlined, so the simulator is monomorphised in this crate
+/// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Locks>::new() }
 }
 
-/// What stores, workers and the resource say to each other.
+/// Messages exchanged between stores, workers and the resource.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A worker wants the lock, under a value that only it knows, for so long.
+    /// A worker requests the lock, with a unique attempt id and a time to live.
     Acquire(Value, Span),
-    /// It has it, with a token greater than all before.
+    /// The store grants the lock, with a fencing token greater than all earlier tokens.
     Granted(Value, Token),
-    /// Somebody else has it.
+    /// The store refuses the request because the lock is already held.
     Refused(Value),
-    /// It gives it back.
+    /// A worker releases the lock.
     Release(Value),
-    /// A worker wants to know the version of the resource.
+    /// A worker requests the current version of the resource.
     Read(Value, Option<Token>),
-    /// This one.
+    /// The resource responds to a read with its current version.
     Contents(Value, Version),
-    /// A worker writes what it made of a version.
+    /// A worker writes an update that is based on the given version.
     Write(Value, Option<Token>, Version),
-    /// Whether that was taken.
+    /// The resource reports whether it accepted a write. A fenced read also gets this response.
     Written(Value, bool),
 }
 
-/// What a worker knows an attempt by.
+/// A random value that identifies one attempt to acquire the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Value(pub u64);
 
@@ -68,27 +69,27 @@ pub struct Token(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u64);
 
-/// A node of any kind.
+/// A node in a locks scenario.
 #[derive(Debug)]
 pub enum Member {
-    /// Grants the lock.
+    /// A lock server, which grants the lock.
     Store(Store),
-    /// Wants it.
+    /// A worker, which competes for the lock.
     Worker(Worker),
-    /// Is protected by it.
+    /// The resource that the lock protects.
     Resource(Resource),
 }
 
 /// A worker's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// It tries to acquire the lock.
+    /// The worker starts a new attempt to acquire the lock.
     Try,
-    /// It has waited long enough for answers.
+    /// The worker has timed out waiting for the stores or the resource.
     Patience,
 }
 
-/// Runs a handler of whichever kind the node is.
+/// Dispatches a handler call to the node inside a `Member`.
 macro_rules! any {
     ($member:expr, $cx:expr, $handler:ident $(, $argument:expr)*) => {
         match $member {
@@ -142,7 +143,7 @@ impl Protocol for Locks {
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "held-for",
-            about: "How long a worker had held the lock when its write was answered.",
+            about: "How long a worker had held the lock when its write completed.",
             unit: Unit::Span,
         },
         Measure {

@@ -1,5 +1,5 @@
-//! What a lock is for, and that it can be acquired. The resource is judged, not who believes to
-//! hold the lock.
+//! Safety and liveness properties of the lock. Safety is checked by looking for lost updates at the
+//! resource, regardless of which workers believe that they hold the lock.
 
 use super::resource::LostUpdate;
 use super::{Locks, Member, Version};

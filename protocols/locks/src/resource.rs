@@ -1,11 +1,12 @@
-//! What the lock protects.
+//! The shared resource that the lock protects.
 //!
-//! The invariant: with `fencing`, a worker is let in only with the greatest token seen so far.
+//! Invariant: with `fencing`, a request is accepted only if its token is at least as high as every
+//! earlier token.
 
 use super::{Config, Message, Timer, Token, Version};
 use squall::prelude::*;
 
-/// A file, say, of which every version should be made of the one before.
+/// A shared resource, such as a file, where each write should be based on the previous version.
 #[derive(Debug)]
 pub struct Resource {
     fencing: bool,
@@ -14,11 +15,11 @@ pub struct Resource {
     pub(super) lost: Option<LostUpdate>,
 }
 
-/// A write that was based on another version than the one that it replaced.
+/// A write that replaced a different version than the worker had read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LostUpdate {
     pub(super) worker: NodeId,
-    /// The version that it replaced, which is now lost.
+    /// The overwritten version, whose update is lost.
     pub(super) replaced: Version,
     /// The version that the worker had read.
     pub(super) read: Version,
@@ -30,7 +31,7 @@ impl Resource {
         Resource { fencing: config.fencing, version, greatest, lost: None }
     }
 
-    /// Whether a worker with this token is let in.
+    /// Returns true if a request with this fencing token is accepted, and tracks the highest token.
     fn admit(&mut self, cx: &mut Context<'_, Resource>, token: Option<Token>) -> bool {
         let token = token.unwrap_or_default();
         if self.fencing && token < self.greatest {

@@ -1,22 +1,21 @@
-//! A store: grants the lock to one worker at a time.
+//! The lock server, which grants the lock to one worker at a time.
 //!
-//! The invariant: unless it forgets everything in a crash, each token is greater than all before
-//! it.
+//! Invariant: fencing tokens strictly increase, unless the store loses its state in a crash.
 
 use super::{Config, Expiry, Message, Persistence, Timer, Token, Value};
 use squall::prelude::*;
 
-/// The file of the lock.
+/// Name of the file that stores the lock state.
 const LOCK: &str = "lock";
 
-/// What is on disk, if anything is.
+/// The lock state that is written to disk when persistence is enabled.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct Durable {
     token: Token,
     held: Option<Held>,
 }
 
-/// Who has the lock, until when by the wall clock, and for how long it was granted.
+/// A granted lock, with the holder's attempt id, the wall-clock expiry time and the time to live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Held {
     value: Value,
@@ -24,13 +23,13 @@ struct Held {
     ttl: Span,
 }
 
-/// A store.
+/// A lock server.
 #[derive(Debug)]
 pub struct Store {
     expiry: Expiry,
     persistence: Persistence,
     durable: Durable,
-    /// Until when the lock is held by the monotonic clock.
+    /// Expiry time of the lock on the monotonic clock.
     until: LocalTime,
 }
 
@@ -51,7 +50,7 @@ impl Store {
         }
     }
 
-    /// Whether the lock is held by this store's clock.
+    /// Returns true if the lock is granted and has not expired on this store's clock.
     fn is_held(&self, cx: &Context<'_, Store>) -> bool {
         self.durable.held.is_some_and(|held| match self.expiry {
             Expiry::Wall => cx.wall_clock() < held.until,

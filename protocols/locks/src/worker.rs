@@ -1,33 +1,33 @@
-//! A worker: acquires the lock, reads, computes, writes, and releases the lock.
+//! The worker, which repeatedly acquires the lock, reads, computes, writes and releases the lock.
 //!
-//! It writes only after its monotonic clock has shown that the lock is still its own. What happens
-//! to it between that check and the write, it does not know.
+//! Before writing, the worker checks on its monotonic clock that the lock has not expired. It
+//! cannot detect a pause between that check and the write.
 
 use super::{Algorithm, Config, Message, RESOURCE, STORE, Timer, Token, Value};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// By which part of its time to live a lock is taken to end early, since clocks drift (redis.io,
-/// "The Redlock algorithm").
+/// To allow for clock drift, a worker treats its lock as expiring `ttl / DRIFT_DIVISOR` early
+/// (redis.io, "The Redlock algorithm").
 const DRIFT_PART: u64 = 100;
-/// And how much earlier still, since Redis's clock is coarse.
+/// Additional safety margin for the limited precision of Redis's clock.
 const CLOCK_GRAIN: Span = Span::millis(2);
 
-/// A worker.
+/// A worker that updates the resource while holding the lock.
 #[derive(Debug)]
 pub struct Worker {
     config: Config,
     attempt: Option<Attempt>,
 }
 
-/// An attempt to do something under the lock.
+/// One attempt to acquire the lock and update the resource.
 #[derive(Debug)]
 struct Attempt {
     value: Value,
     began: LocalTime,
-    /// What each store said.
+    /// Each store's response: a token if it granted the lock, or `None` if it refused.
     answers: BTreeMap<NodeId, Option<Token>>,
-    /// Until when the lock is held, once it is.
+    /// Expiry time of the lock, or `None` until the lock is acquired.
     until: Option<LocalTime>,
 }
 
@@ -36,7 +36,7 @@ impl Worker {
         Worker { config: config.clone(), attempt: None }
     }
 
-    /// Whether it believes to hold the lock.
+    /// Returns true if the worker believes that it holds the lock.
     fn holds(&self) -> bool {
         self.attempt.as_ref().is_some_and(|attempt| attempt.until.is_some())
     }
@@ -63,7 +63,7 @@ impl Worker {
         cx.set_timer(Timer::Patience, self.config.patience);
     }
 
-    /// Gives the lock back, or up, everywhere, and tries again later.
+    /// Releases the lock at every store and schedules the next attempt.
     fn end(&mut self, cx: &mut Context<'_, Worker>) {
         cx.cancel_timer(Timer::Patience);
         if let Some(attempt) = self.attempt.take() {
@@ -75,7 +75,7 @@ impl Worker {
         cx.set_timer(Timer::Try, pause);
     }
 
-    /// A store has answered: a majority within the time limit is the lock.
+    /// Handles a store's response. The lock is acquired if a majority grants it before it expires.
     fn on_answer(&mut self, cx: &mut Context<'_, Worker>, from: NodeId, token: Option<Token>) {
         let all = self.stores(cx).len();
         let (now, ttl) = (cx.now(), self.config.ttl);
@@ -92,7 +92,7 @@ impl Worker {
             let token = attempt.answers.values().flatten().max().copied();
             let value = attempt.value;
             cx.mark("acquired");
-            // From here on it waits for the resource, for as long as the lock lasts.
+            // Wait for the resource to respond until the lock expires.
             cx.set_timer(Timer::Patience, until.since(now));
             if let Some(resource) = Self::resource(cx) {
                 cx.send(resource, Message::Read(value, self.fencing(token)));
@@ -103,12 +103,13 @@ impl Worker {
         }
     }
 
-    /// The token that goes along with what is asked of the resource.
+    /// Returns the token to attach to resource requests, or `None` if fencing is disabled.
     fn fencing(&self, token: Option<Token>) -> Option<Token> {
         if self.config.fencing { token } else { None }
     }
 
-    /// The resource was read: looks at the clock, computes, and writes.
+    /// Handles the resource's read response. If the lock is still valid, computes and sends the
+    /// write.
     fn on_contents(&mut self, cx: &mut Context<'_, Worker>, base: super::Version) {
         let Some(attempt) = &self.attempt else { return };
         let token = self.fencing(attempt.answers.values().flatten().max().copied());

@@ -1,4 +1,4 @@
-//! Raft by the crate `openraft`, hosted as a node of async tasks.
+//! Runs the `openraft` crate in the simulator, with each server as a node of async tasks.
 #![doc = include_str!("../page.md")]
 
 mod machine;
@@ -18,31 +18,32 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Raft as the crate `openraft` has it.
+/// The Raft protocol as implemented by the `openraft` crate.
 #[derive(Debug)]
 pub struct OpenRaft;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol. Never inlined, so the simulator is monomorphised in this crate
+/// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<OpenRaft>::new() }
 }
 
-/// The `[config]` of a scenario: the library's settings by their names, with its defaults.
+/// The `[config]` of an openraft scenario. Names and defaults match the library's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The longest time between two messages from a leader, at least 1ms.
+    /// Maximum time between two messages from a leader. Must be at least 1ms.
     pub heartbeat_interval: Span,
-    /// How long a follower waits for its leader before it campaigns.
+    /// How long a follower waits for its leader before it starts an election.
     pub election_timeout: SpanRange,
-    /// Whether a server asks the others before it campaigns, so that one that returns does not
-    /// disturb them.
+    /// Whether a server runs a pre-vote before an election, so that a rejoining server does not
+    /// disrupt the cluster.
     pub enable_pre_vote: bool,
-    /// The number of entries after which a snapshot is taken.
+    /// Number of log entries between snapshots.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub snapshot_every: u64,
-    /// How many entries of a snapshot stay in the log, for servers that lag behind.
+    /// Number of entries that stay in the log after a snapshot covers them, for lagging followers.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub max_in_snapshot_log_to_keep: u64,
 }
@@ -74,7 +75,7 @@ impl Config {
     }
 }
 
-/// What a client asks, as an entry of the log.
+/// A client request, as stored in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command(Request<Kv>);
 
@@ -85,7 +86,7 @@ impl fmt::Display for Command {
 }
 
 openraft::declare_raft_types!(
-    /// What the library is about here.
+    /// The openraft type configuration for this protocol.
     pub Types:
         D = Command,
         R = Option<KvAnswer>,
@@ -97,7 +98,7 @@ openraft::declare_raft_types!(
 
 impl Protocol for OpenRaft {
     const NAME: &'static str = "openraft";
-    const ABOUT: &'static str = "Raft by the crate `openraft` 0.10, as async tasks";
+    const ABOUT: &'static str = "Raft with the `openraft` 0.10 crate, as async tasks";
     const PAGE: &'static str = include_str!("../page.md");
     const ROLES: &'static [&'static str] = &["leader", "follower", "candidate", "learner"];
     const MARKS: &'static [&'static str] =
@@ -116,7 +117,7 @@ impl Protocol for OpenRaft {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        // The library counts in whole milliseconds.
+        // openraft measures time in whole milliseconds.
         if config.heartbeat_interval < Span::millis(1) {
             return Err(ConfigError::new("heartbeat_interval", "must be at least 1ms"));
         }
@@ -154,7 +155,7 @@ impl Protocol for OpenRaft {
                 let Moment::Mark(id, "leader-elected") = moment else { return false };
                 *first_leader.get_or_insert(id) != id
             })
-            .eventually("all-applied", "All servers have applied the same.", |world, _| {
+            .eventually("all-applied", "All servers have applied the same entries.", |world, _| {
                 let mut applied = standings(world).map(|(_, standing)| standing.machine.borrow());
                 let Some(first) = applied.next() else { return false };
                 first.last.is_some() && applied.all(|other| *other == *first)
@@ -162,7 +163,7 @@ impl Protocol for OpenRaft {
     }
 }
 
-/// How the servers stand that are up.
+/// Returns the status of each running server that is at rest.
 fn standings(world: &dyn World<OpenRaft>) -> impl Iterator<Item = (NodeId, &Standing)> {
     at_rest(world).filter_map(|(id, node)| Some((id, node.exposed::<Standing>()?)))
 }

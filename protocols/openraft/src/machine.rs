@@ -1,4 +1,5 @@
-//! The state machine: the model that clients are judged by, and the last answer of each session.
+//! The replicated state machine: a key-value store, plus the last response of each client session
+//! for deduplication.
 
 use crate::Types;
 use openraft::type_config::alias::{LogIdOf, StoredMembershipOf};
@@ -6,7 +7,7 @@ use squall::check_histories::Serve;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The replicated state, with how far the log is applied in it.
+/// The replicated state, including the id of the last applied log entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
     values: <Kv as Model>::State,
@@ -15,18 +16,18 @@ pub struct Machine {
     pub(crate) members: StoredMembershipOf<Types>,
 }
 
-/// What became of a command.
+/// The result of applying a command to the state machine.
 pub(crate) enum Applied {
-    /// It was applied, with this answer.
+    /// The command was applied and produced this response.
     Now(KvAnswer),
-    /// It had been applied before, with this answer.
+    /// The command was already applied; this is the cached response.
     Before(KvAnswer),
-    /// Its session has gone on, so that nobody waits for it.
+    /// The session has moved on to a later request, so no client is waiting for this command.
     Passed,
 }
 
 impl Machine {
-    /// Applies a command unless that was done before.
+    /// Applies a command unless it is a duplicate or stale.
     pub(crate) fn apply(&mut self, request: &Request<Kv>) -> Applied {
         match self.sessions.get(&request.process) {
             Some((last, answer)) if *last == request.number => return Applied::Before(*answer),
@@ -38,7 +39,7 @@ impl Machine {
         Applied::Now(answer)
     }
 
-    /// Answers an operation that changes nothing.
+    /// Executes a read-only operation.
     pub(crate) fn read(&self, operation: &KvOp) -> KvAnswer {
         Kv::serve(&mut self.values.clone(), operation)
     }

@@ -1,4 +1,5 @@
-//! What servers and clients say to each other, and the library's calls to its peers.
+//! Messages between servers and clients, and the RPC transport that openraft uses to reach its
+//! peers.
 
 use crate::Types;
 use crate::machine::Machine;
@@ -13,16 +14,16 @@ use squall::prelude::*;
 use squall::{ByDebug, Handle};
 use std::fmt;
 
-/// What servers and clients say to each other.
+/// A message between two servers, or between a client and a server.
 #[derive(Clone, Hash)]
 pub enum Message {
-    /// A client asks.
+    /// A client's request to a server.
     Request(Request<Kv>),
-    /// A client is answered.
+    /// A server's reply to a client.
     Reply(Reply<Kv>),
-    /// The library calls a peer; the number is the call's own.
+    /// An RPC request to a peer, with a unique correlation id.
     Call(u64, ByDebug<Box<Call>>),
-    /// What the peer returns to that call.
+    /// The response to the RPC request with the given correlation id.
     Return(u64, ByDebug<Return>),
 }
 
@@ -37,16 +38,16 @@ impl fmt::Debug for Message {
     }
 }
 
-/// A call to a peer.
+/// A Raft RPC request.
 #[derive(Clone)]
 pub enum Call {
-    /// Append entries, or a heartbeat.
+    /// An `AppendEntries` request, which also serves as a heartbeat.
     Append(AppendEntriesRequest<Types>),
-    /// Vote for the sender.
+    /// A request to vote for the sender.
     Vote(VoteRequest<Types>),
-    /// Would you vote for the sender?
+    /// A request to check whether the peer would vote for the sender.
     PreVote(VoteRequest<Types>),
-    /// Install a snapshot.
+    /// A request to install a snapshot.
     Snapshot(VoteOf<Types>, SnapshotOf<Types, Machine>),
 }
 
@@ -61,14 +62,14 @@ impl fmt::Debug for Call {
     }
 }
 
-/// What a peer returns.
+/// A Raft RPC response.
 #[derive(Clone)]
 pub enum Return {
-    /// To [`Call::Append`].
+    /// The response to [`RpcRequest::Append`].
     Append(AppendEntriesResponse<Types>),
-    /// To [`Call::Vote`] and [`Call::PreVote`].
+    /// The response to [`RpcRequest::Vote`] or [`RpcRequest::PreVote`].
     Vote(VoteResponse<Types>),
-    /// To [`Call::Snapshot`].
+    /// The response to [`RpcRequest::Snapshot`].
     Snapshot(SnapshotResponse<Types>),
 }
 
@@ -82,10 +83,10 @@ impl fmt::Debug for Return {
     }
 }
 
-/// Makes a link to each peer.
+/// Factory that creates an RPC client for each peer.
 pub(crate) struct Peers(pub(crate) Handle<Message>);
 
-/// The link to a peer.
+/// An RPC client for one peer.
 pub(crate) struct Peer {
     cx: Handle<Message>,
     to: NodeId,
@@ -100,7 +101,7 @@ impl RaftNetworkFactory<Types> for Peers {
 }
 
 impl Peer {
-    /// Calls the peer and waits for what `returned` takes out of its answer.
+    /// Sends an RPC to the peer, waits for the response and unwraps it with `extract`.
     async fn call<R>(
         &self,
         action: RPCTypes,

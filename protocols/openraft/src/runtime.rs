@@ -1,5 +1,5 @@
-//! squall's tasks as the async runtime of `openraft`. Another library's runtime trait is filled in
-//! the same way.
+//! Implements openraft's `AsyncRuntime` on top of squall's tasks. The runtime traits of other
+//! libraries can be implemented in the same way.
 
 use futures_util::lock;
 use openraft::async_runtime::{
@@ -14,7 +14,7 @@ use std::cell::Ref;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 
-/// The runtime of the node whose task is running.
+/// The async runtime of the simulated node that is currently executing.
 #[derive(Debug)]
 pub struct Tasks;
 
@@ -51,7 +51,7 @@ impl AsyncRuntime for Tasks {
         Self::timeout(deadline - Reading::now(), future)
     }
 
-    /// A panic in a task ends the run.
+    /// Always returns false, because a panic in a task ends the whole run.
     fn is_panic(_: &channel::Closed) -> bool {
         false
     }
@@ -69,7 +69,7 @@ impl AsyncRuntime for Tasks {
     }
 }
 
-/// What the node's clock shows.
+/// An instant on the node's monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Reading(Duration);
 
@@ -139,7 +139,7 @@ impl<T> MpscWeakSender<Tasks, T> for channel::WeakSender<T> {
     }
 }
 
-/// The receiving end of a channel.
+/// The receiving half of an mpsc channel.
 #[derive(Debug)]
 pub struct Inbox<T>(channel::Receiver<T>);
 
@@ -167,7 +167,7 @@ impl Oneshot for Tasks {
     }
 }
 
-/// The sending end of a channel for one value.
+/// The sending half of a oneshot channel.
 #[derive(Debug)]
 pub struct Answer<T>(channel::OneshotSender<T>);
 
@@ -220,7 +220,7 @@ impl<T> WatchReceiver<Tasks, T> for channel::WatchReceiver<T> {
     }
 }
 
-/// A lock that is awaited.
+/// An async mutex.
 pub struct Lock<T>(lock::Mutex<T>);
 
 impl<T: 'static> Mutex<T> for Lock<T> {

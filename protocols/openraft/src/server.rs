@@ -1,4 +1,5 @@
-//! A server: the library with its disk and its peers, and what it is asked.
+//! The server task, which connects an openraft instance to its disk and peers and handles incoming
+//! requests.
 
 use crate::machine::Machine;
 use crate::network::{Call, Message, Peers, Return};
@@ -16,9 +17,9 @@ use std::sync::Arc;
 
 type Library = Raft<Types, Applier>;
 
-/// How a server stands, for monitors.
+/// The server state that is exposed to monitors.
 pub(crate) struct Standing {
-    /// What it is, in which term.
+    /// The server's Raft role and current term.
     pub(crate) role: Cell<(ServerState, u64)>,
     pub(crate) machine: RefCell<Machine>,
 }
@@ -36,7 +37,7 @@ pub(crate) async fn serve(cx: Handle<Message>, settings: openraft::Config) {
     };
     let members = cx.peers().into_iter().chain([cx.id()]);
     let members: BTreeMap<_, _> = members.map(|id| (id, EmptyNode::new())).collect();
-    // Refused by a server that has a log, and that is as it should be.
+    // Initialisation fails on a server that already has a log, which is expected after a restart.
     drop(raft.initialize(members).await);
     cx.spawn(show(cx.clone(), raft.clone(), standing.clone()));
     loop {
@@ -58,13 +59,14 @@ pub(crate) async fn serve(cx: Handle<Message>, settings: openraft::Config) {
                     }
                 });
             }
-            // An answer for which nobody waits any more.
+            // Ignore late responses to requests that are no longer pending.
             Message::Return(..) | Message::Reply(_) => {}
         }
     }
 }
 
-/// Does what a client asks. Who gets no answer asks again.
+/// Executes a client request. Returns `None` if there is no reply to send, in which case the client
+/// retries.
 async fn operate(raft: &Library, standing: &Standing, request: Request<Kv>) -> Option<Reply<Kv>> {
     let elsewhere = if matches!(request.operation(), KvOp::Read { .. }) {
         match raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
@@ -85,7 +87,7 @@ async fn operate(raft: &Library, standing: &Standing, request: Request<Kv>) -> O
     Some(request.redirect(elsewhere.leader_id))
 }
 
-/// Does what a peer calls for.
+/// Passes a peer's RPC request to openraft and returns the response.
 async fn obey(raft: &Library, call: Call) -> Option<Return> {
     match call {
         Call::Append(request) => raft.append_entries(request).await.ok().map(Return::Append),
@@ -97,7 +99,7 @@ async fn obey(raft: &Library, call: Call) -> Option<Return> {
     }
 }
 
-/// Shows what the server is, whenever that changes.
+/// Updates the server's status and view whenever openraft's metrics change.
 async fn show(cx: Handle<Message>, raft: Library, standing: Rc<Standing>) {
     let mut metrics = raft.metrics();
     loop {

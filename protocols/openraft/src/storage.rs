@@ -1,7 +1,7 @@
-//! What a server keeps on disk: one log of records, of which the library's own log, its vote and
-//! its snapshot follow.
+//! Persistent storage for openraft. The Raft log, the vote and the snapshot are all rebuilt from a
+//! single log of records on disk.
 //!
-//! The invariant: what the library is told is durable has been synced.
+//! Invariant: a write is reported to openraft as durable only after it has been synced.
 
 use crate::machine::{Applied, Machine};
 use crate::network::Message;
@@ -24,19 +24,19 @@ use std::io;
 use std::ops::RangeBounds;
 use std::rc::Rc;
 
-/// A change of what is kept.
+/// A change to the persistent state, as written to disk.
 #[derive(Clone, Serialize, Deserialize)]
 enum Record {
     Vote(VoteOf<Types>),
     Entry(EntryOf<Types>),
-    /// Entries after this one are void.
+    /// Discards all entries after the given log id.
     Truncate(Option<LogIdOf<Types>>),
-    /// Entries up to this one are in a snapshot.
+    /// Discards all entries up to the given log id, which a snapshot covers.
     Purge(LogIdOf<Types>),
     Snapshot(Machine),
 }
 
-/// What is kept, in memory.
+/// In-memory copy of the persistent state.
 #[derive(Default)]
 struct Kept {
     vote: Option<VoteOf<Types>>,
@@ -62,7 +62,7 @@ impl Kept {
     }
 }
 
-/// The disk of a server, as the library sees it. Its copies are of the same disk.
+/// A server's log storage for openraft. Clones share the same state and disk.
 #[derive(Clone)]
 pub(crate) struct Shelf {
     cx: Handle<Message>,
@@ -70,7 +70,7 @@ pub(crate) struct Shelf {
 }
 
 impl Shelf {
-    /// Reads what an earlier boot has left.
+    /// Rebuilds the store from the records on disk.
     pub(crate) async fn load(cx: &Handle<Message>) -> Shelf {
         let records = cx.disk(|disk| disk.log::<Record>("raft").read()).await;
         let mut kept = Kept::default();
@@ -78,12 +78,12 @@ impl Shelf {
         Shelf { cx: cx.clone(), kept: Rc::new(RefCell::new(kept)) }
     }
 
-    /// The state of the last snapshot.
+    /// Returns the state in the latest snapshot, or the initial state if there is no snapshot.
     pub(crate) fn snapshot(&self) -> Machine {
         self.kept.borrow().snapshot.clone().unwrap_or_default()
     }
 
-    /// Writes records, which are not durable yet.
+    /// Appends records to the log on disk without syncing them.
     async fn write(&self, records: Vec<Record>) {
         records.iter().for_each(|record| self.kept.borrow_mut().change(record.clone()));
         self.cx
@@ -137,7 +137,7 @@ impl RaftLogStorage<Types> for Shelf {
     ) -> io::Result<()> {
         self.write(entries.into_iter().map(Record::Entry).collect()).await;
         let shelf = self.clone();
-        // The library goes on while the disk is at work.
+        // Sync in the background so that openraft can continue in the meantime.
         self.cx.spawn(async move { callback.io_completed(shelf.sync().await) });
         Ok(())
     }
@@ -153,7 +153,7 @@ impl RaftLogStorage<Types> for Shelf {
     }
 }
 
-/// Applies entries, and takes and installs snapshots.
+/// Adapter that applies committed entries to the state machine, and builds and installs snapshots.
 #[derive(Clone)]
 pub(crate) struct Applier {
     pub(crate) shelf: Shelf,
@@ -161,7 +161,7 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// Keeps a state as the last snapshot.
+    /// Persists `machine` as the latest snapshot.
     async fn keep(&self, machine: Machine) -> io::Result<()> {
         self.shelf.write(vec![Record::Snapshot(machine)]).await;
         self.shelf.sync().await

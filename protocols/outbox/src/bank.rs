@@ -1,7 +1,7 @@
-//! A bank: takes payments, sends them until they are acknowledged, and credits those of others
-//! once.
+//! A bank, which debits outgoing payments, resends them until they are acknowledged, and credits
+//! each incoming payment exactly once.
 //!
-//! The invariant: replaying its log gives its accounts and what it has yet to send.
+//! Invariant: the bank's balances and outbox can be rebuilt by replaying its log.
 
 use super::config::{Bug, Config};
 use squall::engine::disk::Replay;
@@ -14,17 +14,17 @@ use std::fmt;
 
 type Cx<'a> = Context<'a, Bank>;
 
-/// The file of what was taken and given.
+/// Name of the file that logs all debits and credits.
 const LOG: &str = "log";
 
-/// Money on its way.
+/// A payment in transit between two accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Payment {
-    /// Its number, which no other has: the key.
+    /// The payment's unique number, which serves as its idempotency key.
     pub number: u64,
-    /// The account that is paid.
+    /// The account to credit.
     pub to: u32,
-    /// How much.
+    /// The amount to transfer.
     pub amount: u64,
 }
 
@@ -34,68 +34,69 @@ impl fmt::Display for Payment {
     }
 }
 
-/// What the log of a bank holds.
+/// A record in a bank's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Record {
-    /// A payment was taken from this account, and is to be sent.
+    /// The payment was debited from the given account and added to the outbox.
     Taken(u32, Payment),
-    /// It was acknowledged.
+    /// The payment with the given number was acknowledged.
     Sent(u64),
-    /// A payment was given.
+    /// The payment was credited.
     Given(Payment),
-    /// The key of a payment, apart from its effect: with the planted bug alone.
+    /// A payment's idempotency key, written separately from the credit. Used only by the planted
+    /// bug.
     Key(u64),
 }
 
-/// What is said.
+/// A message between two banks, or between a client and a bank.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a bank.
+    /// A client's request to a bank.
     Ask(Request<Accounts>),
-    /// A bank tells a client.
+    /// A bank's reply to a client.
     Tell(Reply<Accounts>),
-    /// Give this.
+    /// A request to credit a payment.
     Pay(Payment),
-    /// It is given.
+    /// The acknowledgement that the payment with the given number was credited.
     Paid(u64),
-    /// What is in your accounts?
+    /// An audit's request for all balances of a bank.
     Look(AuditId),
-    /// This.
+    /// The response to an audit request, with the bank's balances.
     Seen(AuditId, Balances),
 }
 
-/// What a bank waits for.
+/// A bank's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// Acknowledgements.
+    /// The bank resends unacknowledged payments.
     Retry,
-    /// Answers to an audit.
+    /// The bank resends the requests of an incomplete audit.
     Audit(AuditId),
 }
 
-/// Keeps accounts.
+/// A bank, which manages a subset of the accounts.
 #[derive(Debug)]
 pub struct Bank {
     config: Config,
     requests: Requests<AuditedBankAnswer>,
     audits: Audits,
     books: Books,
-    /// When this boot began to send each payment of the outbox.
+    /// When each payment in the outbox was first sent since the last boot.
     sent_at: BTreeMap<u64, LocalTime>,
 }
 
-/// What the log of a bank adds up to.
+/// A bank's durable state, rebuilt by replaying its log.
 #[derive(Clone, Debug, PartialEq)]
 struct Books {
     bug: Bug,
     ledger: Ledger,
-    /// The numbers of the payments that were taken here.
+    /// Numbers of the payments that this bank has debited.
     taken: BTreeSet<u64>,
-    /// What was not acknowledged.
+    /// Outgoing payments that have not been acknowledged yet.
     outbox: BTreeMap<u64, Payment>,
-    /// The keys of what was given.
+    /// Idempotency keys of the credited payments.
     keys: BTreeSet<u64>,
-    /// What was given, in order.
+    /// The credited payments, in order.
     given: Vec<Payment>,
 }
 
@@ -117,29 +118,29 @@ impl Bank {
         }
     }
 
-    /// What was given here, in order.
+    /// Returns the payments that this bank has credited, in order.
     pub(super) fn given(&self) -> &[Payment] {
         &self.books.given
     }
 
-    /// Whether everything that it has taken is known to have been given.
+    /// Returns true if every outgoing payment has been acknowledged.
     pub(super) fn is_idle(&self) -> bool {
         self.books.outbox.is_empty()
     }
 
-    /// What is in its accounts together.
+    /// Returns the sum of all balances at this bank.
     pub(super) fn total(&self) -> u64 {
         self.books.ledger.total()
     }
 
-    /// Pays within the bank or takes a payment for another.
+    /// Starts an audit, or debits a transfer from its source account and sends the payment.
     fn begin(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Accounts>) {
         let Some(transfer) = Transfer::of(request.operation()) else {
             let audit = self.audits.begin(client, request);
             return self.look(cx, audit);
         };
         let Transfer { number, from, to, amount } = transfer;
-        // The request arrived before a restart as well.
+        // This transfer was already debited before a restart.
         if self.books.taken.contains(&number) {
             return self.reply(cx, client, request.unknown());
         }
@@ -155,7 +156,7 @@ impl Bank {
         let payment = Payment { number, to, amount };
         self.write(cx, Record::Taken(from, payment));
         self.sent_at.insert(number, cx.now());
-        // The balance of the account that is paid is not known here.
+        // The destination account's balance is not known to the sending bank.
         let answer = AuditedBankAnswer::Moved { from: paying, to: Balance { amount: 0, by: None } };
         self.reply(cx, client, request.reply(answer));
         self.send(cx, payment);
@@ -180,7 +181,8 @@ impl Bank {
         cx.set_timer(Timer::Audit(audit), self.config.retry);
     }
 
-    /// Gives a payment unless it was given; the effect and its key are one write.
+    /// Credits a payment unless it is a duplicate. The credit and its idempotency key are stored in
+    /// one atomic write.
     fn give(&mut self, cx: &mut Cx<'_>, payment: Payment) {
         if self.books.keys.contains(&payment.number) {
             return cx.mark("heard-again");
@@ -245,7 +247,7 @@ impl Node for Bank {
     type Message = Message;
     type Timer = Timer;
 
-    /// Reads the log: what was taken and not acknowledged is sent again.
+    /// Replays the log and resends all unacknowledged payments.
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.books = cx.disk().log(LOG).replay(self.books.clone());
         self.sent_at = self.books.outbox.keys().map(|number| (*number, cx.now())).collect();
@@ -268,7 +270,7 @@ impl Node for Bank {
                     (self.sent_at.remove(&number), self.books.outbox.remove(&number))
                 {
                     cx.sample("under-way", cx.now().since(since).as_nanos());
-                    // Not durable: what was acknowledged may be sent again.
+                    // No sync is needed: if this record is lost, the payment is only sent again.
                     cx.disk().log(LOG).append(&Record::Sent(number));
                 }
             }

@@ -1,14 +1,15 @@
-//! The `[config]` of a scenario. The defaults are a correct outbox; only `bug` breaks a rule.
+//! The `[config]` section of an outbox scenario. The defaults give a correct outbox, and only `bug`
+//! deviates from the protocol.
 
 use squall::prelude::*;
 
-/// The `[config]` of a scenario of the outbox.
+/// The `[config]` of an outbox scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How long a bank waits for an acknowledgement before it repeats a payment.
+    /// How long a bank waits for an acknowledgement before it resends a payment.
     pub retry: Span,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
@@ -18,17 +19,17 @@ impl Default for Config {
     }
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug. Each bug omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// A bank writes a payment's effect first and its number later, so that a crash in between
-    /// makes it pay again (Helland 2007, §3, puts both into one transaction).
+    /// A bank writes a payment's credit and its idempotency key separately, so a crash between the
+    /// writes credits the payment twice. Helland 2007, §3, requires both in one transaction.
     KeyAfterEffect,
-    /// There is no outbox: a payment is sent once, after the money was taken (the dual write that
-    /// Richardson 2018, §3.3.7, warns of).
+    /// The bank has no outbox and sends each payment only once, after the debit. This is the dual
+    /// write that Richardson 2018, §3.3.7, warns about.
     DualWrite,
 }

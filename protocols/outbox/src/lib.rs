@@ -1,4 +1,5 @@
-//! A transactional outbox: payments between banks, each taken and given exactly once.
+//! A transactional outbox for payments between banks. Each payment is debited and credited exactly
+//! once.
 #![doc = include_str!("../page.md")]
 
 mod bank;
@@ -13,11 +14,12 @@ use squall::prelude::*;
 use squall_shared::accounts::{Accounts, Transfer, keeper};
 use squall_shared::requests::{check_retry, home};
 
-/// Transactional outbox.
+/// The transactional outbox protocol.
 #[derive(Debug)]
 pub struct Outbox;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol. Never inlined, so the simulator is monomorphised in this crate
+/// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Outbox>::new() }
@@ -25,8 +27,7 @@ pub fn subject() -> &'static dyn Subject {
 
 impl Protocol for Outbox {
     const NAME: &'static str = "outbox";
-    const ABOUT: &'static str = "transactional outbox with idempotent consumers: payments between \
-                                 banks, each taken and given exactly once";
+    const ABOUT: &'static str = "transactional outbox with idempotent consumers: payments between banks, each debited and credited exactly once";
     const PAGE: &'static str = include_str!("../page.md");
     const KINDS: &'static [&'static str] = &["bank"];
     const ROLES: &'static [&'static str] = &["idle", "sending"];
@@ -57,8 +58,8 @@ impl Protocol for Outbox {
         check_retry(config.retry)
     }
 
-    /// A transfer goes to the bank that keeps the paying account; an audit to any bank, always the
-    /// same for one client.
+    /// Routes a transfer to the bank that owns the source account, and an audit to the client's
+    /// home bank.
     fn ask(request: Request<Accounts>, cluster: &Cluster<'_>) -> (NodeId, Message) {
         let to = match Transfer::of(request.operation()) {
             Some(transfer) => keeper(cluster.members("bank"), transfer.from),

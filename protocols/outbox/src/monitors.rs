@@ -1,4 +1,4 @@
-//! What the outbox promises over all banks.
+//! Cluster-wide properties of the transactional outbox.
 
 use super::Outbox;
 use squall::prelude::*;
@@ -6,7 +6,6 @@ use squall_shared::accounts::{TOTAL, imbalance};
 use squall_shared::unseen::Unseen;
 use std::collections::BTreeMap;
 
-/// All properties.
 pub(super) fn properties() -> Properties<Outbox> {
     let mut given = Given::default();
     Properties::none()
@@ -15,13 +14,13 @@ pub(super) fn properties() -> Properties<Outbox> {
         })
         .eventually(
             "money-conserved",
-            "With no payment in transit, the accounts of all banks hold what they held at first.",
+            "With no payment in transit, the balances of all banks add up to the initial total.",
             |world, _| is_whole(world),
         )
         .hindered_by(|world| imbalance(at_rest(world).map(|(_, bank)| bank.total())))
 }
 
-/// The payments that were credited, and at which event.
+/// The event at which each payment was credited.
 #[derive(Default)]
 struct Given {
     unseen: Unseen,
@@ -31,7 +30,7 @@ struct Given {
 impl Given {
     fn watch(&mut self, world: &dyn World<Outbox>, moment: Moment) -> Result<(), Breach> {
         let Some((id, bank)) = moment.rested(world) else { return Ok(()) };
-        // What a bank at rest has credited is on its disk: after a crash it is all there again.
+        // A bank at rest has synced all its credits, so they survive a crash.
         for payment in self.unseen.of(id, bank.given().iter()) {
             if let Some(first) = self.payments.insert(payment.number, world.event()) {
                 let name = world.name(id);
@@ -43,7 +42,7 @@ impl Given {
     }
 }
 
-/// Whether no payment is in transit and the banks hold all the money.
+/// Returns true if no payment is in transit and the balances add up to the initial total.
 fn is_whole(world: &dyn World<Outbox>) -> bool {
     let idle = at_rest(world).all(|(_, bank)| bank.is_idle());
     idle && at_rest(world).map(|(_, bank)| bank.total()).sum::<u64>() == TOTAL

@@ -1,33 +1,35 @@
-//! The `[config]` of a scenario. The defaults are a correct Percolator; only `bug` breaks a rule.
+//! The `[config]` section of a Percolator scenario. The defaults give a correct Percolator, and
+//! only `bug` deviates from the protocol.
 
 use squall::prelude::*;
 use std::num::NonZeroU32;
 
-/// The `[config]` of a scenario of Percolator.
+/// The `[config]` of a Percolator scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How a transaction commits.
+    /// The commit protocol that transactions use.
     pub commit: CommitMode,
-    /// How long a lock is respected. A worker that finds an older lock ends its transaction. 3s in
-    /// TiKV.
+    /// Time to live of a lock. A worker that finds an expired lock resolves the transaction that
+    /// owns it. TiKV uses 3s.
     pub lock_ttl: Span,
-    /// How long a worker waits for answers before it repeats its requests.
+    /// How long a worker waits for responses before it resends its requests.
     pub retry: Span,
-    /// How long a worker tries to complete a transaction.
+    /// How long a worker tries to complete a transaction before giving up.
     pub patience: Span,
-    /// How many times a transaction is tried, if there are conflicts, before its client is told
-    /// that it failed.
+    /// Maximum number of attempts for a transaction that hits conflicts, before the worker reports
+    /// failure to the client.
     #[schemars(range(max = 1_000_000))]
     pub attempts: NonZeroU32,
-    /// How many timestamps the oracle reserves with one write to its disk.
+    /// Number of timestamps that the oracle reserves with each disk write.
     #[schemars(range(max = 1_000_000_000))]
     pub timestamps: NonZeroU32,
-    /// After this many operations, clients move on to fresh keys. Transactions read whole lists, so
-    /// without that a run costs the square of its length. Not a setting of Percolator; 0: never.
+    /// Number of operations after which clients switch to fresh keys, or 0 for never. Transactions
+    /// read whole lists, so without rotation the cost of a run is quadratic in its length. Not a
+    /// Percolator setting.
     #[schemars(range(max = 1_000_000_000))]
     pub rotate_keys_after: u32,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
@@ -46,29 +48,31 @@ impl Default for Config {
     }
 }
 
-/// How a transaction commits.
+/// The commit protocol that transactions use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum CommitMode {
-    /// With its primary key, at a timestamp of the oracle (Percolator §2.2).
+    /// A transaction commits when its primary key commits, at a timestamp from the oracle
+    /// (Percolator §2.2).
     #[default]
     Primary,
-    /// As soon as all keys are locked, at a timestamp that the stores agree on: TiKV's async
-    /// commit.
+    /// A transaction commits as soon as all its keys are locked, at a timestamp derived from the
+    /// stores' responses (TiKV's async commit).
     Async,
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug. Each bug omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// A primary commits without checking that its lock is still there ("aborted while working",
-    /// Percolator figure 6), although another worker may have rolled it back.
+    /// The primary key commits without checking that its lock still exists, although another worker
+    /// may have rolled the transaction back ("aborted while working", Percolator figure 6).
     NoPrimaryCheck,
-    /// With `commit = "async"`: a store promises a commit timestamp later than the transaction's
-    /// start, but not later than what has been read there (tikv issue 8589, 2020).
+    /// With `commit = "async"`, a store picks a minimum commit timestamp that is above the
+    /// transaction's start timestamp but ignores reads that the store has already served (tikv
+    /// issue 8589, 2020).
     AsyncCommitIgnoresReads,
 }

@@ -1,4 +1,4 @@
-//! Percolator: transactions with snapshot isolation over single rows.
+//! Percolator, which builds snapshot-isolated transactions on top of single-row atomic operations.
 #![doc = include_str!("../page.md")]
 
 mod config;
@@ -20,40 +20,41 @@ use squall::models::{Key, ListAppend, TransactOp, TransactStep};
 use squall::prelude::*;
 use squall_shared::requests::{check_retry, home};
 
-/// What each rotation adds to the numbers of the keys.
+/// Amount added to every key number on each key rotation.
 const KEY_STRIDE: u32 = 1000;
 
-/// Percolator.
+/// The Percolator protocol.
 #[derive(Debug)]
 pub struct Percolator;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol. Never inlined, so the simulator is monomorphised in this crate
+/// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Percolator>::new() }
 }
 
-/// A node of one of the kinds.
+/// A node in a Percolator cluster.
 #[derive(Debug)]
 pub enum Member {
-    /// Gives out timestamps.
+    /// The timestamp oracle.
     Oracle(Oracle),
-    /// Keeps rows.
+    /// A store, which holds a subset of the rows.
     Store(Store),
-    /// Runs transactions.
+    /// A worker, which runs transactions for clients.
     Worker(Worker),
 }
 
-/// What a node waits for.
+/// The timers of workers and stores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A worker: for answers to the transaction of this number.
+    /// A worker resends the outstanding requests of the given transaction.
     Retry(u64),
-    /// A store: for the oracle.
+    /// A store resends its timestamp request to the oracle.
     LearnTime,
 }
 
-/// The store that a key is on.
+/// Returns the store that holds `key`.
 fn store_of(cx: &Context<'_, Member>, key: Key) -> NodeId {
     let stores = cx.members("store");
     stores[key.0 as usize % stores.len()]
@@ -109,7 +110,7 @@ impl Protocol for Percolator {
         &["committed", "conflict", "rolled-back", "lock-resolved"];
     const MEASURES: &'static [Measure] = &[Measure {
         name: "attempts",
-        about: "How often a transaction was started until it committed.",
+        about: "How many attempts a transaction needed to commit.",
         unit: Unit::Number,
     }];
     const CONSISTENCY: Consistency = Consistency::None;

@@ -1,16 +1,16 @@
-//! Messages between clients, workers, stores and the oracle. A transaction is known by its start
-//! timestamp, which no other has.
+//! Messages between clients, workers, stores and the oracle. Each transaction is identified by its
+//! unique start timestamp.
 
 use squall::models::{Key, ListAppend};
 use squall::prelude::*;
 use std::fmt;
 
-/// A timestamp of the oracle, printed `@12`.
+/// A timestamp issued by the oracle, printed as `@12`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// The next one.
+    /// Returns the next higher timestamp.
     #[must_use]
     pub fn next(self) -> Timestamp {
         Timestamp(self.0 + 1)
@@ -29,75 +29,75 @@ impl fmt::Debug for Timestamp {
     }
 }
 
-/// What a transaction's lock says of it.
+/// The transaction metadata that is stored in a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Claim {
-    /// Its start.
+    /// The transaction's start timestamp.
     pub start: Timestamp,
-    /// The key that decides for all.
+    /// The primary key, whose state determines the outcome of the transaction.
     pub primary: Key,
-    /// On the primary's lock of an asynchronous commit: the other keys.
+    /// The secondary keys. Set only in the primary lock of an async commit.
     pub others: Vec<Key>,
-    /// Whether it commits asynchronously.
+    /// Whether the transaction uses async commit.
     pub asynchronous: bool,
 }
 
-/// What a store says of a transaction at a key.
+/// The status of a transaction at one key, as reported by a store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Status {
-    /// It has committed with this timestamp.
+    /// The transaction committed at the given timestamp.
     Committed(Timestamp),
-    /// It is rolled back here and never commits.
+    /// The transaction was rolled back at this key and can never commit.
     RolledBack,
-    /// Its lock is younger than its time to live, or may yet come.
+    /// The transaction's lock has not expired, or its prewrite may still arrive.
     Alive,
-    /// The lock of an asynchronous commit is there and old: it commits, no earlier than this, if
-    /// the locks of all the other keys are there.
+    /// An expired async-commit transaction still holds its lock. It commits if all the listed
+    /// secondary keys are locked too, no earlier than the given timestamp.
     Held(Timestamp, Vec<Key>),
 }
 
-/// What a store says to a lock that a transaction asks for.
+/// The result of a prewrite request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Prewrite {
-    /// It is there; an asynchronous commit comes no earlier than this.
+    /// The key is locked. Contains the minimum commit timestamp for an async commit.
     Locked(Timestamp),
-    /// Another was faster, or has rolled the transaction back.
+    /// Another transaction wrote or locked the key, or rolled this transaction back.
     Conflict,
-    /// It has committed already.
+    /// The transaction has already committed at the given timestamp.
     Committed(Timestamp),
 }
 
-/// What is said.
+/// A message of the Percolator protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a worker.
+    /// A client's request to a worker.
     Ask(Request<ListAppend>),
-    /// A worker tells a client.
+    /// A worker's reply to a client.
     Tell(Reply<ListAppend>),
-    /// Somebody wants a timestamp; the number names the question.
+    /// A timestamp request to the oracle, with a request id.
     Time(u64),
-    /// Here it is.
+    /// The oracle's response, with the request id and a new timestamp.
     Timed(u64, Timestamp),
-    /// What did this key hold at this instant?
+    /// A request to read a key at the given timestamp.
     Get(Key, Timestamp),
-    /// This.
+    /// The response to `Get`, with the key's value at the requested timestamp.
     Got(Key, Timestamp, Vec<u64>),
-    /// A lock of another transaction is in the way of the one that began then; and whether that
-    /// lock is older than its time to live.
+    /// The transaction with the given start timestamp is blocked by another transaction's lock. The
+    /// flag is true if that lock has expired.
     Blocked(Key, Timestamp, Claim, bool),
-    /// Lock this key and keep its new contents.
+    /// A request to lock a key and stage its new value.
     Prewrite(Key, Claim, Vec<u64>),
-    /// The answer to the transaction that began then.
+    /// The response to a prewrite by the transaction with the given start timestamp.
     Prewritten(Key, Timestamp, Prewrite),
-    /// The transaction of this start commits here with this timestamp.
+    /// A request to commit a key, with the transaction's start and commit timestamps.
     Commit(Key, Timestamp, Timestamp),
-    /// It has, or it was rolled back.
+    /// The response to `Commit`. The flag is false if the transaction was rolled back instead.
     Committed(Key, Timestamp, bool),
-    /// The transaction of this start is rolled back.
+    /// A request to roll back a key for the transaction with the given start timestamp.
     Rollback(Key, Timestamp),
-    /// What has become of the transaction of this start? And whether it is to be rolled back if it
-    /// is not known here.
+    /// A request for the status of the transaction with the given start timestamp. If the flag is
+    /// true, the store rolls the transaction back when it has no record of it.
     Check(Key, Timestamp, bool),
-    /// This.
+    /// The response to `Check`, with the transaction's status.
     Checked(Key, Timestamp, Status),
 }

@@ -1,15 +1,14 @@
-//! What Percolator promises over all its nodes.
+//! Cluster-wide properties of Percolator.
 
 use super::{Member, Percolator, Timestamp};
 use squall::prelude::*;
 use squall_shared::outcomes::Outcomes;
 
-/// All properties.
 pub(super) fn properties() -> Properties<Percolator> {
     let mut outcomes = Outcomes::<Timestamp>::default();
     Properties::none().always(
         "atomicity",
-        "A transaction that has committed at one key is rolled back at no key (Percolator §2.2).",
+        "A transaction that has committed at one key is not rolled back at any key (Percolator §2.2).",
         move |world, moment| {
             outcomes.watch(world, moment, |outcomes, id, node| match node {
                 Member::Store(store) => outcomes.look(world, id, store.ended().iter().copied()),

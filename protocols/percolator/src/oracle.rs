@@ -1,6 +1,6 @@
-//! The timestamp oracle: each timestamp once, in order.
+//! The timestamp oracle, which issues strictly increasing timestamps.
 //!
-//! The invariant: a timestamp that is given out is not above the limit on disk, and a restart
+//! Invariant: no issued timestamp exceeds the limit stored on disk, and a restarted oracle
 //! continues from that limit (Percolator §2.3).
 
 use super::Member;
@@ -8,10 +8,10 @@ use super::config::Config;
 use super::message::{Message, Timestamp};
 use squall::prelude::*;
 
-/// The file of the limit.
+/// Name of the file that stores the highest reserved timestamp.
 const LIMIT: &str = "limit";
 
-/// Gives out timestamps.
+/// The timestamp oracle.
 #[derive(Debug)]
 pub struct Oracle {
     at_once: u64,

@@ -1,8 +1,7 @@
-//! Locks of other transactions that are in the way: finding out what has become of those, and
-//! ending them if their worker is gone.
+//! Lock resolution. A worker that is blocked by another transaction's lock looks up that
+//! transaction's status, and rolls it forward or back if its owner has abandoned it.
 //!
-//! The invariant: a transaction is rolled forward only if it has committed, or can no longer fail
-//! to.
+//! Invariant: a transaction is rolled forward only if it has committed or is guaranteed to commit.
 
 use super::message::{Claim, Message, Status, Timestamp};
 use super::{Member, store_of};
@@ -12,24 +11,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Member>;
 
-/// What is being found out about one transaction.
+/// Progress of resolving the locks of one transaction.
 #[derive(Debug)]
 struct Resolution {
     primary: Key,
-    /// The keys at which it was met, and those that its primary says it has.
+    /// Keys where the transaction's locks were encountered, plus the secondaries listed in its
+    /// primary lock.
     keys: BTreeSet<Key>,
-    /// Of an asynchronous commit: the keys whose locks were seen, and the earliest commit so far.
+    /// For an async commit, the keys that are confirmed to be locked.
     seen: BTreeSet<Key>,
     at_least: Timestamp,
 }
 
-/// What is being found out, by the start of the transaction.
+/// Lock resolutions in progress, keyed by the transaction's start timestamp.
 #[derive(Debug, Default)]
 pub(super) struct Resolutions(BTreeMap<Timestamp, Resolution>);
 
 impl Resolutions {
-    /// A lock was found, and is older than its time to live or not: its primary is asked. A
-    /// transaction whose primary is not locked yet is rolled back only in the first case.
+    /// Starts resolving a lock by querying its primary key. If the primary is not locked yet, the
+    /// transaction is rolled back only when `expired` is true.
     pub(super) fn begin(&mut self, cx: &mut Cx<'_>, key: Key, claim: &Claim, expired: bool) {
         let resolution = self.0.entry(claim.start).or_insert_with(|| Resolution {
             primary: claim.primary,
@@ -41,7 +41,7 @@ impl Resolutions {
         cx.send(store_of(cx, claim.primary), Message::Check(claim.primary, claim.start, expired));
     }
 
-    /// A store has said what it knows; whether the transaction has thereby ended.
+    /// Handles a store's status response. Returns true if the transaction is now resolved.
     pub(super) fn checked(
         &mut self,
         cx: &mut Cx<'_>,
@@ -67,7 +67,7 @@ impl Resolutions {
                 for other in &unseen {
                     cx.send(store_of(cx, *other), Message::Check(*other, start, true));
                 }
-                // What other keys there are, the primary alone says.
+                // Only the primary lock lists all keys, so its response is required.
                 if !unseen.is_empty() || !resolution.seen.contains(&resolution.primary) {
                     return false;
                 }

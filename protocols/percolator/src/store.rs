@@ -1,8 +1,8 @@
-//! A store of rows: each key has data, a lock and writes by timestamp, and changes of one row are
-//! atomic and durable.
+//! A multi-version row store. Each row has Percolator's data, lock and write columns, and each
+//! single-row change is atomic and durable.
 //!
-//! The invariant: a transaction ends once at a key, committed or rolled back, and that is on disk
-//! before anybody is told.
+//! Invariant: a transaction either commits or rolls back at a key, never both, and the outcome is
+//! persisted before it is reported.
 
 use super::config::{Bug, Config};
 use super::message::{Claim, Message, Prewrite, Status, Timestamp};
@@ -15,17 +15,18 @@ use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Member>;
 
-/// The file of changes.
+/// Name of the file that logs row changes.
 const LOG: &str = "log";
 
-/// A change of a row.
+/// A change to one row, as recorded in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Change {
-    /// A lock, with new contents and the earliest timestamp of an asynchronous commit.
+    /// The row was locked. Includes the new value and the minimum commit timestamp for an async
+    /// commit.
     Locked(Claim, Vec<u64>, Timestamp),
-    /// The transaction of this start has committed with this timestamp.
+    /// A transaction committed. Contains its start and commit timestamps.
     Committed(Timestamp, Timestamp),
-    /// The transaction of this start is rolled back.
+    /// The transaction with the given start timestamp was rolled back.
     RolledBack(Timestamp),
 }
 
@@ -44,32 +45,35 @@ impl Lock {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Row {
-    /// Contents by the start of the transaction that wrote them.
+    /// Values, keyed by the start timestamp of the transaction that wrote them.
     data: BTreeMap<Timestamp, Rc<[u64]>>,
     lock: Option<Lock>,
-    /// Starts by commit.
+    /// Maps each commit timestamp to the transaction's start timestamp.
     writes: BTreeMap<Timestamp, Timestamp>,
-    /// How each transaction ended here: with which commit, if it did commit.
+    /// Maps the start timestamp of each finished transaction to its commit timestamp, or to `None`
+    /// after a rollback.
     ends: BTreeMap<Timestamp, Option<Timestamp>>,
 }
 
-/// What the log of a store adds up to.
+/// A store's durable state, rebuilt by replaying its log.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Table {
-    /// A row is shared with the replay cache until it changes.
+    /// Rows are copy-on-write, because the replay cache shares them.
     rows: BTreeMap<Key, Rc<Row>>,
-    /// How transactions ended at keys here, in order.
+    /// Start timestamp of each transaction that finished at a key of this store, in order, and
+    /// whether it committed.
     ended: Vec<(Timestamp, bool)>,
 }
 
-/// Keeps rows.
+/// A store, which holds a subset of the rows.
 #[derive(Debug)]
 pub struct Store {
     config: Config,
     table: Table,
-    /// The latest timestamp at which something was read, as far as is known in this boot.
+    /// The highest read timestamp known since the last boot.
     read: Timestamp,
-    /// Whether the oracle has said, after the boot, what it can have been before.
+    /// Whether the oracle has supplied an upper bound for reads that were served before the last
+    /// boot.
     is_known: bool,
     question: u64,
 }
@@ -85,14 +89,15 @@ impl Store {
         }
     }
 
-    /// How transactions ended at keys here, in order.
+    /// Returns the start timestamp of each transaction that finished at a key of this store, in
+    /// order, and whether it committed.
     pub(super) fn ended(&self) -> &[(Timestamp, bool)] {
         &self.table.ended
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.table = cx.disk().log(LOG).replay(Table::default());
-        // A recovered lock gets its whole time to live again.
+        // A recovered lock gets its full time to live again.
         for row in self.table.rows.values_mut().filter(|row| row.lock.is_some()) {
             if let Some(lock) = &mut Rc::make_mut(row).lock {
                 lock.placed = cx.now();
@@ -101,7 +106,8 @@ impl Store {
         self.learn_time(cx);
     }
 
-    /// Asks the oracle what may have been read here before the boot.
+    /// Requests a fresh timestamp from the oracle as an upper bound for reads that were served
+    /// before the last boot.
     pub(super) fn learn_time(&mut self, cx: &mut Cx<'_>) {
         if !self.is_known {
             cx.send(cx.members("oracle")[0], Message::Time(self.question));
@@ -143,7 +149,8 @@ impl Store {
         view.field("writes", self.table.rows.values().map(|row| row.writes.len()).sum::<usize>());
     }
 
-    /// The last contents that were committed by then, unless a lock may yet come before.
+    /// Responds with the latest value committed at or before `at`, unless the row is locked by a
+    /// transaction that could still commit by then.
     fn get(&mut self, cx: &mut Cx<'_>, from: NodeId, key: Key, at: Timestamp) {
         if self.config.bug != Bug::AsyncCommitIgnoresReads {
             self.read = self.read.max(at);
@@ -161,7 +168,8 @@ impl Store {
         cx.send(from, Message::Got(key, at, contents.unwrap_or_default()));
     }
 
-    /// Locks a row, if nobody has written or locked it since the transaction began.
+    /// Locks a row, unless another transaction holds its lock or has written it since this
+    /// transaction started.
     fn prewrite(
         &mut self,
         cx: &mut Cx<'_>,
@@ -177,14 +185,15 @@ impl Store {
             (Some(Some(commit)), _) => Prewrite::Committed(*commit),
             (Some(None), _) => Prewrite::Conflict,
             (None, Some(lock)) if lock.claim.start == start => Prewrite::Locked(lock.at_least),
-            // So that no two wait for each other, as in TiKV's client.
+            // Never wait for a younger transaction. This prevents deadlock, as in TiKV's client.
             (None, Some(lock)) if lock.claim.start > start => Prewrite::Conflict,
             (None, Some(lock)) => {
                 let expired = lock.is_expired(cx.now(), self.config.lock_ttl);
                 return cx.send(from, Message::Blocked(key, start, lock.claim.clone(), expired));
             }
             (None, None) if newer => Prewrite::Conflict,
-            // Nobody knows what was read here before the boot: the worker asks again.
+            // Reads from before the boot are still unknown, so drop the request. The worker will
+            // retry.
             (None, None) if claim.asynchronous && !self.is_known => return,
             (None, None) => {
                 let known = match self.config.bug {
@@ -220,15 +229,17 @@ impl Store {
         cx.send(from, Message::Committed(key, start, committed));
     }
 
-    /// Ends a transaction here that has not ended, also before it has begun.
+    /// Rolls back a transaction at `key` unless it has already finished there, even if its prewrite
+    /// has not arrived yet.
     fn roll_back(&mut self, cx: &mut Cx<'_>, key: Key, start: Timestamp) {
         if !self.table.rows.entry(key).or_default().ends.contains_key(&start) {
             self.change(cx, key, Change::RolledBack(start));
         }
     }
 
-    /// What has become of a transaction. It is rolled back if its lock here has expired, or is not
-    /// there although another one of it has `expired`. Of an asynchronous commit all locks decide.
+    /// Returns a transaction's status at `key`. Rolls the transaction back if its lock has expired,
+    /// or if the lock is missing and the caller found another of its locks `expired`. An existing
+    /// async-commit lock is never rolled back here, because the outcome depends on all locks.
     fn check(&mut self, cx: &mut Cx<'_>, key: Key, start: Timestamp, expired: bool) -> Status {
         let row = self.table.rows.entry(key).or_default();
         match (row.ends.get(&start), &row.lock) {
@@ -243,7 +254,7 @@ impl Store {
                     return Status::Held(lock.at_least, lock.claim.others.clone());
                 }
             }
-            // The worker may be about to lock it.
+            // The transaction's prewrite may still be in flight.
             (None, Some(_) | None) if !expired => return Status::Alive,
             (None, Some(_) | None) => {}
         }
@@ -252,7 +263,7 @@ impl Store {
         Status::RolledBack
     }
 
-    /// Changes a row, durably.
+    /// Persists a row change and applies it in memory.
     fn change(&mut self, cx: &mut Cx<'_>, key: Key, change: Change) {
         cx.disk().log(LOG).append(&(key, change.clone()));
         cx.disk().sync();

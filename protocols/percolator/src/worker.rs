@@ -1,6 +1,6 @@
-//! A worker: runs the transactions of clients against the stores.
+//! The worker, which runs client transactions against the stores.
 //!
-//! The invariant: a client is told of a commit only when nothing can undo it.
+//! Invariant: a commit is reported to the client only after it has become irreversible.
 
 use super::config::{CommitMode, Config};
 use super::message::{Claim, Message, Prewrite, Timestamp};
@@ -13,22 +13,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Member>;
 
-/// What a transaction waits for.
+/// The current phase of a transaction.
 #[derive(Debug)]
 enum Phase {
-    /// A timestamp to begin at: the question.
+    /// Waiting for a start timestamp. Contains the id of the oracle request.
     Starting(u64),
-    /// What these keys hold.
+    /// Waiting for the reads of the given keys.
     Reading(BTreeSet<Key>),
-    /// Locks on these keys, and no earlier commit than this so far.
+    /// Waiting for the prewrites of the given keys. Also contains the minimum commit timestamp so
+    /// far.
     Locking(BTreeSet<Key>, Timestamp),
-    /// A timestamp to commit at: the question.
+    /// Waiting for a commit timestamp. Contains the id of the oracle request.
     Stamping(u64),
-    /// The commit of the primary at this timestamp.
+    /// Waiting for the primary key to commit at the given timestamp.
     Committing(Timestamp),
 }
 
-/// A transaction under way.
+/// A transaction in progress.
 #[derive(Debug)]
 struct Flight {
     client: NodeId,
@@ -41,16 +42,16 @@ struct Flight {
     phase: Phase,
 }
 
-/// Runs transactions.
+/// A worker, which runs transactions for clients.
 #[derive(Debug)]
 pub struct Worker {
     config: Config,
     requests: Requests<TransactAnswer<List>>,
     flights: BTreeMap<u64, Flight>,
-    /// Which flight a start belongs to.
+    /// Maps each start timestamp to its transaction id.
     starts: BTreeMap<Timestamp, u64>,
     resolutions: Resolutions,
-    /// Numbers flights and questions, over boots too.
+    /// The last id assigned to a transaction or oracle request. Ids are unique across restarts.
     numbers: u64,
 }
 
@@ -98,11 +99,12 @@ impl Worker {
         }
     }
 
-    /// Asks again what was not answered, or gives up.
+    /// Resends a transaction's outstanding requests, or gives up if the transaction has timed out.
     pub(super) fn retry(&mut self, cx: &mut Cx<'_>, number: u64) {
         let Some(flight) = self.flights.get_mut(&number) else { return };
         if cx.now().since(flight.since) < self.config.patience {
-            // An answer to an old question for a timestamp may be a late copy of another.
+            // Use a new request id, so that a delayed response to an earlier timestamp request is
+            // ignored.
             if let Phase::Starting(question) | Phase::Stamping(question) = &mut flight.phase {
                 self.numbers += 1;
                 *question = self.numbers;
@@ -152,7 +154,7 @@ impl Worker {
         self.ask(cx, number);
     }
 
-    /// Asks whatever its phase waits for.
+    /// Sends the outstanding requests of a transaction's current phase.
     fn ask(&self, cx: &mut Cx<'_>, number: u64) {
         let flight = &self.flights[&number];
         let start = flight.start;
@@ -180,7 +182,8 @@ impl Worker {
         cx.set_timer(Timer::Retry(number), self.config.retry);
     }
 
-    /// A lock is out of the way, of whomever it was.
+    /// Resends the reads and prewrites of all transactions after a lock is resolved, since any of
+    /// them may have been blocked.
     fn ask_all(&self, cx: &mut Cx<'_>) {
         let waits =
             |flight: &&Flight| matches!(flight.phase, Phase::Reading(_) | Phase::Locking(..));
@@ -263,7 +266,8 @@ impl Worker {
         }
     }
 
-    /// The primary has committed, or was rolled back by somebody who found its lock old.
+    /// Handles the primary's commit response. The commit fails if another worker found the lock
+    /// expired and rolled it back.
     fn committed(&mut self, cx: &mut Cx<'_>, start: Timestamp, committed: bool) {
         let Some((number, flight)) = self.flight(start) else { return };
         let Phase::Committing(commit) = flight.phase else { return };
@@ -274,8 +278,8 @@ impl Worker {
         }
     }
 
-    /// It has committed: its client hears of it, and the stores of these keys. What they do not
-    /// hear others find out.
+    /// Sends commit requests for `keys` and replies to the client of a committed transaction. If a
+    /// request is lost, lock resolution commits that key later.
     fn commit_all(&mut self, cx: &mut Cx<'_>, number: u64, (commit, keys): (Timestamp, Vec<Key>)) {
         let start = self.flights[&number].start;
         for key in keys {
@@ -292,7 +296,8 @@ impl Worker {
         self.reply(cx, flight.client, reply);
     }
 
-    /// Another was faster: it is rolled back, and begins anew with a later start.
+    /// Rolls back a conflicting transaction and restarts it with a new start timestamp, up to the
+    /// attempt limit.
     fn conflict(&mut self, cx: &mut Cx<'_>, number: u64) {
         let Flight { client, request, attempt, start, writes, .. } = self.end(cx, number);
         cx.mark("conflict");
@@ -320,7 +325,7 @@ impl Worker {
 }
 
 impl Flight {
-    /// The key that decides for all.
+    /// Returns the primary key, which is the lowest written key.
     fn primary(&self) -> Key {
         *self.writes.first_key_value().expect("who commits writes").0
     }
@@ -334,7 +339,7 @@ impl Flight {
         Claim { start: self.start, primary, others, asynchronous }
     }
 
-    /// What its keys hold when it has done its steps.
+    /// Computes the new value of each written key by applying the appends to the values read.
     fn write(&mut self) {
         for step in &self.request.operation().0 {
             if let TransactStep::Write { key, value } = step {
@@ -344,7 +349,7 @@ impl Flight {
         }
     }
 
-    /// What each read of it finds, what it wrote before among it.
+    /// Returns the result of each read step, including the transaction's own earlier writes.
     fn answer(&self) -> TransactAnswer<List> {
         let (mut now, mut found) = (self.found.clone(), Vec::new());
         for step in &self.request.operation().0 {

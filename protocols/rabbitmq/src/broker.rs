@@ -1,7 +1,7 @@
-//! A broker: a server of the replicated queue, and the consumers that are connected to it.
+//! The broker, which runs a Raft replica of the queue and serves the consumers connected to it.
 //!
-//! The invariant: what the queue has given to a channel is sent until its broker has it, or the
-//! channel is closed.
+//! Invariant: a message assigned to a channel is resent until the channel's broker receives it or
+//! the channel is closed.
 
 use super::config::{Bug, Config};
 use super::operation::{Channel, Operation, Tag};
@@ -14,22 +14,22 @@ use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How often a broker looks for what has been silent for too long.
+/// Interval between checks for heartbeat and consumer timeouts.
 const LOOK_EVERY: Span = Span::millis(500);
 
-/// A broker.
+/// A RabbitMQ broker.
 #[derive(Debug)]
 pub struct Broker {
     config: Config,
     pub(super) raft: squall_raft::Server<Queue>,
     caller: Caller<Operation>,
-    /// The channels of the consumers that are connected to it, and when those were heard last.
+    /// Channels of the connected consumers, each with the time of its last heartbeat.
     channels: BTreeMap<Channel, LocalTime>,
-    /// When it heard other brokers last.
+    /// Time of the last message from each broker.
     heard: BTreeMap<NodeId, LocalTime>,
-    /// As the leader: up to where it has sent what each channel was given.
+    /// On the leader, the highest delivery tag sent to each channel.
     sent: BTreeMap<Channel, Tag>,
-    /// As the leader: until when channels may keep messages.
+    /// On the leader, the acknowledgement deadline of each unacknowledged delivery.
     deadlines: Deadlines<(Channel, Tag)>,
 }
 
@@ -48,20 +48,20 @@ impl Broker {
         }
     }
 
-    /// The queue as far as this broker knows.
+    /// Returns this broker's replica of the queue.
     #[must_use]
     pub fn queue(&self) -> &Queue {
         self.raft.service()
     }
 
-    /// Somebody asks, here or at a broker that has handed the question on.
+    /// Handles a direct or forwarded request, routing it to the leader if necessary.
     fn take(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         if let Some(request) = self.raft.route(cx, caller, request) {
             self.raft.serve(cx, caller, request);
         }
     }
 
-    /// Has channels closed. Whoever asks for too many does no harm.
+    /// Proposes closing the given channels. Redundant close requests are harmless.
     fn close(&mut self, cx: &mut Cx<'_>, channels: impl IntoIterator<Item = Channel>) {
         for channel in channels {
             cx.mark("channel-closed");
@@ -70,8 +70,8 @@ impl Broker {
         }
     }
 
-    /// Closes the channels of consumers that are silent, and as the leader those of brokers that
-    /// are, and those that have kept a message for too long.
+    /// Closes the channels of consumers that missed their heartbeats. The leader also closes the
+    /// channels of unresponsive brokers and channels that exceeded `consumer_timeout`.
     fn look(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Look, LOOK_EVERY);
         let (now, own) = (cx.now(), cx.id());
@@ -95,7 +95,8 @@ impl Broker {
         self.close(cx, over);
     }
 
-    /// What follows from what the consensus has just done.
+    /// Processes the effects of a Raft step: retries queued requests, updates deadlines and sends
+    /// new deliveries.
     fn settle(&mut self, cx: &mut Cx<'_>) {
         for (caller, request) in self.raft.take_waiting() {
             self.take(cx, caller, request);
@@ -121,7 +122,7 @@ impl Broker {
         }
     }
 
-    /// Sends what channels were given to their brokers.
+    /// Sends each channel's unsent deliveries to the channel's broker.
     fn deliver(&mut self, cx: &mut Cx<'_>) {
         let queue = self.raft.service();
         for (channel, consumer) in queue.consumers() {
@@ -133,7 +134,7 @@ impl Broker {
         }
     }
 
-    /// What a consumer says of its connection.
+    /// Handles a consumer heartbeat, and notifies the consumer if its channel is closed.
     fn on_heartbeat(&mut self, cx: &mut Cx<'_>, channel: Channel) {
         match self.channels.get_mut(&channel) {
             Some(heard) => *heard = cx.now(),
@@ -187,7 +188,8 @@ impl Broker {
         self.settle(cx);
     }
 
-    /// What was on its way to a broker when the connection broke is sent again.
+    /// When a connection breaks, drops the peer's channels and arranges to resend the deliveries
+    /// that may have been lost.
     pub(super) fn on_session(&mut self, peer: NodeId, session: Session) {
         if session == Session::Down {
             self.channels.retain(|channel, _| channel.consumer != peer);

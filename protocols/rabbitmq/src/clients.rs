@@ -1,9 +1,9 @@
-//! What clients do: they publish. Who takes what they have published are the consumers.
+//! The client model for RabbitMQ. Clients only publish messages; consumer nodes receive them.
 
 use super::operation::{Answer, Operation};
 use squall::prelude::*;
 
-/// Publishers, each of whose messages is another.
+/// A model of clients that publish unique messages.
 #[derive(Clone, Copy, Debug)]
 pub struct Publishers;
 

@@ -1,41 +1,42 @@
-//! The `[config]` of a scenario. Keys and defaults are RabbitMQ's, unless a line says otherwise.
+//! The `[config]` section of a RabbitMQ scenario. Keys and defaults match RabbitMQ's unless noted
+//! otherwise.
 
 use squall::prelude::*;
 use std::num::NonZeroU64;
 
-/// The `[config]` of a scenario with RabbitMQ.
+/// The `[config]` of a RabbitMQ scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How many times a message may be returned to the queue before it becomes a dead letter:
-    /// `x-delivery-limit`. -1: no limit, the default before RabbitMQ 4.0.
+    /// How many times a message may be requeued before it is dead-lettered: `x-delivery-limit`. -1
+    /// means no limit, which was the default before RabbitMQ 4.0.
     #[schemars(range(min = -1, max = 1_000_000_000))]
     pub delivery_limit: i32,
-    /// How many unacknowledged messages a consumer may have: `basic.qos`. 0: no limit.
+    /// Maximum number of unacknowledged messages per consumer: `basic.qos`. 0 means no limit.
     #[schemars(range(max = 65_535))]
     pub prefetch_count: u32,
-    /// Whether a message counts as acknowledged on delivery, not when it is processed: `no-ack` of
-    /// `basic.consume`.
+    /// Whether messages are acknowledged on delivery instead of after processing: the `no-ack` flag
+    /// of `basic.consume`.
     pub no_ack: bool,
-    /// How long a consumer may keep a message before its channel is closed.
+    /// How long a consumer may hold an unacknowledged message before its channel is closed.
     pub consumer_timeout: Span,
-    /// How long a consumer may be silent before its connection is closed.
+    /// How long a broker waits for a consumer's heartbeat before it closes the connection.
     pub heartbeat: Span,
-    /// How long a broker may be silent before it counts as gone, with its consumers: Erlang's
-    /// `net_ticktime`.
+    /// How long a broker may be unresponsive before it and its consumers are considered down:
+    /// Erlang's `net_ticktime`.
     pub net_ticktime: Span,
-    /// How long a consumer works on a message. Not a setting of RabbitMQ.
+    /// How long a consumer takes to process one message. Not a RabbitMQ setting.
     pub work: SpanRange,
-    /// Every message whose number is a multiple of this cannot be processed, and is returned to the
-    /// queue. Not a setting of RabbitMQ.
+    /// Messages whose value is a multiple of this number fail processing and are requeued. Not a
+    /// RabbitMQ setting.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub poison: Option<NonZeroU64>,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Checks the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let spans = [
             ("consumer_timeout", self.consumer_timeout),
@@ -69,18 +70,19 @@ impl Default for Config {
     }
 }
 
-/// A planted bug.
+/// A planted bug, modelled on a real RabbitMQ issue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// A new leader of the queue assumes that all deliveries of the previous leader have arrived.
-    /// Lost ones stay with a consumer that does not know of them: rabbitmq-server issue 15473,
-    /// 2026.
+    /// A new queue leader assumes that all of the previous leader's deliveries arrived. Lost
+    /// deliveries stay assigned to a consumer that never received them (rabbitmq-server issue
+    /// 15473, 2026).
     DeliveriesNotSentAgain,
-    /// A consumer that has reconnected acknowledges what it received before. Tags start at 1 in
-    /// each channel, so it acknowledges another message: rabbitmq-server pull request 4305, 2022.
+    /// After reconnecting, a consumer acknowledges a delivery from its old channel. Tags restart at
+    /// 1 in each channel, so the wrong message is acknowledged (rabbitmq-server pull request 4305,
+    /// 2022).
     AcksAfterReconnect,
 }

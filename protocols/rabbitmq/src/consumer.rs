@@ -1,7 +1,7 @@
-//! A consumer: works on one message after another, and acknowledges each.
+//! The consumer, which processes messages one at a time and acknowledges each of them.
 //!
-//! The invariant: what it has done is on its disk before it acknowledges it, unless it does so on
-//! arrival.
+//! Invariant: a message is recorded on disk as processed before it is acknowledged, unless `no_ack`
+//! is set.
 
 use super::config::{Bug, Config};
 use super::operation::{Answer, Channel, Operation, Subscription, Tag};
@@ -13,12 +13,12 @@ use std::collections::VecDeque;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// The file of what it has done.
+/// Name of the file that lists the processed messages.
 pub(super) const DONE: &str = "done";
-/// How long it waits for an answer before it asks again.
+/// How long a consumer waits for a response before it resends a request.
 const PATIENCE: Span = Span::secs(1);
 
-/// A message that it has received.
+/// A message that was delivered to the consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Delivery {
     channel: Channel,
@@ -26,22 +26,22 @@ struct Delivery {
     message: queue::Message,
 }
 
-/// A consumer.
+/// A RabbitMQ consumer.
 #[derive(Debug)]
 pub struct Consumer {
     config: Config,
     caller: Caller<Operation>,
-    /// Which broker it is connected to, and by which channel.
+    /// Index of the connected broker, modulo the number of brokers.
     broker: usize,
     channel: Channel,
-    /// The last message that it has received in this channel.
+    /// Tag of the last delivery on the current channel.
     last: Tag,
     inbox: VecDeque<Delivery>,
-    /// What it works on.
+    /// The delivery that is being processed.
     work: Option<Delivery>,
-    /// What it has to say, each with the message that it is about.
+    /// Acks and nacks waiting to be sent, each with the value of its message.
     outbox: VecDeque<(Operation, u64)>,
-    /// The last message of which it knows that the queue has its acknowledgement.
+    /// The most recent message whose acknowledgement the queue has confirmed.
     pub(super) acked: Option<u64>,
 }
 
@@ -60,13 +60,13 @@ impl Consumer {
         }
     }
 
-    /// The message that it works on.
+    /// Returns the value of the message that is being processed, if any.
     #[must_use]
     pub fn at_work_on(&self) -> Option<u64> {
         self.work.map(|delivery| delivery.message.value)
     }
 
-    /// The messages that it has received and not done.
+    /// Returns the values of all messages that were received but not yet fully processed.
     pub(super) fn held(&self) -> impl Iterator<Item = u64> {
         self.work.iter().chain(&self.inbox).map(|delivery| delivery.message.value)
     }
@@ -76,7 +76,8 @@ impl Consumer {
         brokers[self.broker % brokers.len()]
     }
 
-    /// Opens a channel at a broker. What came by the last one and is not begun comes again.
+    /// Opens a new channel. Buffered deliveries from the previous channel are dropped, because the
+    /// queue will redeliver them.
     fn connect(&mut self, cx: &mut Cx<'_>) {
         self.channel.number += 1;
         self.last = Tag::default();
@@ -91,7 +92,7 @@ impl Consumer {
         self.ask(cx);
     }
 
-    /// Asks the question that is open, or else the next one.
+    /// Resends the outstanding request, or sends the next queued request if none is outstanding.
     fn ask(&mut self, cx: &mut Cx<'_>) {
         if self.caller.open().is_none()
             && let Some((operation, _)) = self.outbox.front()
@@ -127,7 +128,7 @@ impl Consumer {
         self.begin(cx);
     }
 
-    /// Begins to work on the next message if it is idle.
+    /// Starts processing the next delivery if the consumer is idle.
     fn begin(&mut self, cx: &mut Cx<'_>) {
         if self.work.is_none() {
             self.work = self.inbox.pop_front();
@@ -138,7 +139,7 @@ impl Consumer {
         }
     }
 
-    /// It has come to the end of its work.
+    /// Finishes processing the current delivery, then acknowledges or requeues it.
     fn finish(&mut self, cx: &mut Cx<'_>) {
         let Some(Delivery { channel, tag, message }) = self.work.take() else { return };
         let is_poison = self.config.poison.is_some_and(|by| message.value.is_multiple_of(by.get()));
@@ -205,7 +206,7 @@ impl Consumer {
         }
     }
 
-    /// The connection is broken: it opens another, to the next broker.
+    /// Reconnects to the next broker when the current connection breaks.
     pub(super) fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
         if session == Session::Down && peer == self.broker(cx) {
             self.broker += 1;

@@ -1,4 +1,4 @@
-//! RabbitMQ: a queue that a majority of brokers keeps, and consumers that acknowledge.
+//! A simulated RabbitMQ cluster with a quorum queue and consumers that acknowledge messages.
 #![doc = include_str!("../page.md")]
 
 mod broker;
@@ -22,20 +22,21 @@ use squall_raft::{Host, Raft, joined};
 use std::borrow::Cow;
 use std::fmt;
 
-/// The kind of brokers.
+/// Node kind of the brokers.
 const RABBIT: &str = "rabbit";
-/// The kind of consumers.
+/// Node kind of the consumers.
 const CONSUMER: &str = "consumer";
 
-/// What is measured.
+/// Names of the measures.
 const AGAIN: &str = "messages-done-again";
 const DEAD: &str = "dead-letters";
 
-/// RabbitMQ.
+/// The RabbitMQ protocol.
 #[derive(Debug)]
 pub struct Rabbitmq;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol. Never inlined, so the simulator is monomorphised in this crate
+/// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Rabbitmq>::new() }
@@ -44,24 +45,25 @@ pub fn subject() -> &'static dyn Subject {
 /// A message between nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Somebody asks a broker.
+    /// A request to a broker.
     Ask(RequestOf<Operation>),
-    /// Somebody is answered: a publisher by a confirm.
+    /// A reply to a request. For a publisher, this is the publisher confirm.
     Tell(ReplyOf<Answer>),
-    /// A broker hands a question on to the leader, which answers whoever has asked.
+    /// A request that a broker forwards to the leader, which replies directly to the original
+    /// sender.
     Forward(NodeId, RequestOf<Operation>),
-    /// Between the brokers.
+    /// A Raft message between brokers.
     Raft(Box<squall_raft::Message<Queue>>),
-    /// A channel gets a message, by way of its broker: `basic.deliver`.
+    /// A delivery to a channel, relayed by the channel's broker (`basic.deliver`).
     Deliver(Channel, Tag, queue::Message),
-    /// A consumer is there.
+    /// A consumer's heartbeat for its channel.
     Heartbeat(Channel),
-    /// Its channel is not.
+    /// A notification to a consumer that its channel is closed.
     Closed(Channel),
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for failure reports.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Message::Ask(request) => {
@@ -86,27 +88,27 @@ impl fmt::Debug for Message {
     }
 }
 
-/// A node of either kind.
+/// A node in the RabbitMQ cluster.
 #[derive(Debug)]
 pub enum Participant {
-    /// Keeps the queue.
+    /// A broker, which stores a replica of the queue.
     Broker(Box<Broker>),
-    /// Works on messages.
+    /// A consumer, which processes messages.
     Consumer(Box<Consumer>),
 }
 
-/// A node's timers.
+/// The timers of brokers and consumers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// Of the consensus.
+    /// A timer of the broker's Raft server.
     Raft(squall_raft::Timer),
-    /// A broker looks for who has been silent for too long.
+    /// A broker checks for heartbeat and consumer timeouts.
     Look,
-    /// A consumer has worked on a message.
+    /// A consumer has finished processing a message.
     Work,
-    /// A consumer says that it is there.
+    /// A consumer sends its next heartbeat.
     Heartbeat,
-    /// A consumer has waited long enough for an answer.
+    /// A consumer's request has timed out.
     Patience,
 }
 
@@ -181,9 +183,9 @@ impl Host<Queue> for Participant {
     const TIMER: fn(squall_raft::Timer) -> Timer = Timer::Raft;
 }
 
-/// The points that brokers and consumers mark beside those of the consensus.
+/// Marks that brokers and consumers emit in addition to Raft's marks.
 const MARKS: &[&str] = &["channel-closed", "redelivered", "acknowledged-too-late"];
-/// What is measured beside what the consensus measures.
+/// Measures recorded in addition to Raft's measures.
 const MEASURES: &[Measure] = &[
     Measure {
         name: AGAIN,

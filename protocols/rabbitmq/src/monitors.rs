@@ -1,4 +1,5 @@
-//! What RabbitMQ promises of a queue, and what its users may take for a promise.
+//! Properties of the queue: those that RabbitMQ guarantees, and one that users often wrongly
+//! assume.
 
 use super::consumer::DONE;
 use super::operation::{Answer, Operation};
@@ -25,8 +26,7 @@ pub(super) fn properties() -> Properties<Rabbitmq> {
         )
         .always(
             "one-at-a-time",
-            "No two consumers are at work on the same message. RabbitMQ does not promise that: \
-             whoever it does not reach may still be at work.",
+            "No two consumers process the same message at once. RabbitMQ does not guarantee this: a disconnected consumer may still be processing it.",
             move |world, moment| judge_alone(&mut begun, world, moment),
         )
         .eventually("queue-drains", "In the calm the queue is empty.", |world, _| {
@@ -34,7 +34,7 @@ pub(super) fn properties() -> Properties<Rabbitmq> {
         })
         .hindered_by(|world| match waiting(world) {
             Some(messages) => format!("{messages} messages are not acknowledged"),
-            None => "nobody leads the queue".to_string(),
+            None => "the queue has no leader".to_string(),
         })
         .measured_at_end(measure)
 }
@@ -53,13 +53,14 @@ fn consumers<'a>(world: Cluster<'a>) -> impl Iterator<Item = (NodeId, &'a Consum
     })
 }
 
-/// How many messages are not acknowledged, as the leader knows.
+/// Returns the number of unacknowledged messages according to the leader, or `None` if there is no
+/// leader.
 fn waiting(world: Cluster<'_>) -> Option<usize> {
     let leader = brokers(world).find(|broker| broker.raft.is_leader())?;
     Some(leader.queue().open().count())
 }
 
-/// All that consumers have done, in no order.
+/// Returns the values of all messages that consumers have processed, in no particular order.
 fn done(world: Cluster<'_>) -> impl Iterator<Item = u64> {
     (0..world.size()).flat_map(|index| world.disk(NodeId::node(index)).durable_log::<u64>(DONE))
 }
@@ -70,7 +71,7 @@ fn judge_kept(world: Cluster<'_>, published: &HistoryOf<Rabbitmq>) -> Verdict {
     for broker in brokers(world) {
         let queue = broker.queue();
         kept.extend(queue.open().chain(queue.dead()).map(|message| message.value));
-        // A follower learns a moment later than the leader that an entry is committed.
+        // Followers learn of commits later than the leader, so count unapplied entries too.
         for entry in broker.raft.log().from(broker.raft.applied().next(), u64::MAX) {
             if let Command::Operate { operation: Operation::Publish(value), .. } = &entry.command {
                 kept.insert(*value);
@@ -84,16 +85,17 @@ fn judge_kept(world: Cluster<'_>, published: &HistoryOf<Rabbitmq>) -> Verdict {
         _ => None,
     });
     let Some((value, call)) = lost else { return Ok(()) };
-    let sentence = format!("message {value} was confirmed, and is gone, though nobody did it.");
+    let sentence = format!("message {value} was confirmed, but was lost without being processed.");
     let events = [Some(call.invoked), call.completed()];
     Err(Breach::new("lost", sentence).witnessed(events.into_iter().flatten().map(EventId)))
 }
 
-/// Which messages are acknowledged, as their consumers know, and at which event they learnt it.
+/// Tracks the messages whose acknowledgement was confirmed to a consumer, with the event of each
+/// confirmation.
 #[derive(Default)]
 struct Acked {
     known: BTreeMap<u64, EventId>,
-    /// How much the broker has applied that has applied most.
+    /// The highest number of entries that any broker has applied.
     furthest: u64,
 }
 
@@ -118,8 +120,7 @@ impl Acked {
                 });
                 let Some((value, event)) = back else { return Ok(()) };
                 let sentence = format!(
-                    "message {value} is in the queue, though its consumer was told at {event} that \
-                     it is acknowledged."
+                    "message {value} is in the queue, although its acknowledgement was confirmed at {event}."
                 );
                 Err(Breach::new("back", sentence).witnessed([event]))
             }
@@ -128,7 +129,8 @@ impl Acked {
     }
 }
 
-/// `begun` says what each consumer began to work on last, and at which event.
+/// Checks that no two consumers process the same message at the same time. `started` records each
+/// consumer's latest message and the event at which processing began.
 fn judge_alone(
     begun: &mut BTreeMap<NodeId, (u64, EventId)>,
     world: Cluster<'_>,
@@ -145,7 +147,7 @@ fn judge_alone(
         Some((other, _)) => {
             let since = begun.get(&other).map(|(_, event)| *event);
             let (one, other) = (world.name(id), world.name(other));
-            let sentence = format!("{one} and {other} are both at work on message {message}.");
+            let sentence = format!("{one} and {other} are both processing message {message}.");
             Err(Breach::new("two-at-work", sentence).witnessed(since))
         }
     }

@@ -1,57 +1,57 @@
-//! What is asked of the queue, by publishers, consumers and brokers.
+//! The operations that publishers, consumers and brokers submit to the queue.
 
 use squall::prelude::*;
 use std::fmt;
 
-/// A consumer's channel; none is used twice.
+/// The id of a consumer's channel. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Channel {
-    /// Whose it is.
+    /// The consumer that owns the channel.
     pub consumer: NodeId,
-    /// Its number there.
+    /// The channel's number, unique per consumer.
     pub number: u64,
 }
 
-/// The number of a delivery in its channel, from 1: the delivery tag.
+/// A delivery tag, which numbers the deliveries on a channel starting at 1.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Tag(pub u64);
 
-/// How a channel takes messages.
+/// The settings with which a channel consumes messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Subscription {
     /// The broker to which the consumer is connected.
     pub broker: NodeId,
-    /// How many messages it gets before it acknowledges one; 0: any number.
+    /// Maximum number of unacknowledged messages, or 0 for no limit.
     pub prefetch_count: u32,
-    /// How often a message of the queue may be returned; negative: any number of times.
+    /// How many times a message may be requeued. A negative value means no limit.
     pub delivery_limit: i32,
 }
 
-/// What is asked.
+/// An operation on the queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// `basic.publish`, of a client.
+    /// Publishes a client's message (`basic.publish`).
     Publish(u64),
-    /// `queue.declare` and `basic.consume`.
+    /// Subscribes a channel to the queue (`queue.declare` and `basic.consume`).
     Consume(Channel, Subscription),
-    /// `basic.ack`: it is done.
+    /// Acknowledges a delivery and removes its message from the queue (`basic.ack`).
     Ack(Channel, Tag),
-    /// `basic.nack` with `requeue`: somebody else may try.
+    /// Returns a delivery to the queue for redelivery (`basic.nack` with `requeue`).
     Requeue(Channel, Tag),
-    /// A channel is closed. What it has goes back to the queue.
+    /// Closes a channel and requeues its unacknowledged messages.
     Close(Channel),
 }
 
-/// What is answered.
+/// The result of a queue operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// It is so.
+    /// The operation succeeded.
     Done,
-    /// There is no such channel, or it has no such message: `PRECONDITION_FAILED`.
+    /// The channel or the delivery tag is unknown (`PRECONDITION_FAILED`).
     Refused,
 }
 

@@ -1,59 +1,59 @@
-//! The queue as all brokers have it (`rabbit_fifo.erl`).
+//! The queue state machine that all brokers replicate (`rabbit_fifo.erl`).
 //!
-//! The invariant: a message is in one place: it waits, was returned, is with one channel, or is a
-//! dead letter. An acknowledged one is nowhere.
+//! Invariant: each message is in exactly one state: ready, requeued, assigned to one channel, or
+//! dead-lettered. Acknowledged messages are removed.
 
 use super::operation::{Answer, Channel, Operation, Subscription, Tag};
 use serde::{Deserialize, Serialize};
 use squall_raft::Service;
 use std::collections::{BTreeMap, VecDeque};
 
-/// A message.
+/// A message in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// Its content: no two are equal.
+    /// The message's payload, which is unique.
     pub value: u64,
-    /// How often it was returned to the queue.
+    /// Number of times the message has been requeued.
     pub returns: u32,
 }
 
-/// A channel that takes messages.
+/// The queue's state for one subscribed channel.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Consumer {
-    /// How it takes them.
+    /// The channel's subscription settings.
     pub subscription: Subscription,
-    /// What it has and has not acknowledged.
+    /// Messages assigned to the channel and not yet acknowledged.
     pub unacked: BTreeMap<Tag, Message>,
     last: Tag,
 }
 
-/// A queue.
+/// The replicated state of a quorum queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Queue {
-    /// What nobody has had yet.
+    /// Messages that have never been assigned to a channel.
     ready: VecDeque<Message>,
-    /// What was returned. It goes first.
+    /// Requeued messages, which are delivered before those in `ready`.
     returned: VecDeque<Message>,
     consumers: BTreeMap<Channel, Consumer>,
-    /// Whose turn it is.
+    /// Round-robin order in which channels receive messages.
     turns: VecDeque<Channel>,
-    /// What was returned too often.
+    /// Messages that exceeded the delivery limit.
     dead: Vec<Message>,
 }
 
 impl Queue {
-    /// The channels that take messages.
+    /// Returns the subscribed channels and their state.
     pub fn consumers(&self) -> impl Iterator<Item = (Channel, &Consumer)> {
         self.consumers.iter().map(|(channel, consumer)| (*channel, consumer))
     }
 
-    /// All that is not acknowledged and no dead letter.
+    /// Returns all messages that are neither acknowledged nor dead-lettered.
     pub fn open(&self) -> impl Iterator<Item = &Message> {
         let with_consumers = self.consumers.values().flat_map(|consumer| consumer.unacked.values());
         self.ready.iter().chain(&self.returned).chain(with_consumers)
     }
 
-    /// The dead letters.
+    /// Returns the dead-lettered messages.
     #[must_use]
     pub fn dead(&self) -> &[Message] {
         &self.dead
@@ -82,7 +82,7 @@ impl Queue {
         Some((consumer.unacked.remove(&tag)?, consumer.subscription.delivery_limit))
     }
 
-    /// Deals what waits to the channels that may have more, in turn.
+    /// Assigns waiting messages round-robin to the channels that are below their prefetch limit.
     fn deal(&mut self) {
         let mut idle = 0;
         while idle < self.turns.len() && !(self.ready.is_empty() && self.returned.is_empty()) {
