@@ -1,7 +1,7 @@
-//! Times how a long run opens and one picture of a run of many nodes: `cargo bench -p squall-tests
-//! --bench frame`.
+//! Measures how long the replay viewer takes to open a long run and to render one frame of a large
+//! cluster: `cargo bench -p squall-tests --bench frame`.
 //!
-//! The cursor stands somewhere else in every picture, so nothing is drawn twice.
+//! The cursor is at a different event in every frame, so no frame is rendered twice.
 
 use cpu_time::ThreadTime;
 use squall_engine::ids::EventId;
@@ -19,21 +19,21 @@ fn main() {
     pictures();
 }
 
-/// Runs a scenario and takes the run down.
+/// Runs the scenario with the given `--set` overrides and records the run.
 fn record(sets: [&str; 3]) -> Recording {
-    let mut document = Document::parse("raft/steady.toml", SCENARIO).expect("it is a scenario");
+    let mut document = Document::parse("raft/steady.toml", SCENARIO).expect("a valid scenario");
     for set in sets {
         document.set(set).expect("the key is known");
     }
     let subject = Of::<Raft>::new();
-    let planner = Planner::new(&subject, document).expect("it fits the protocol");
-    let plan = planner.plan(1).expect("it has a plan");
+    let planner = Planner::new(&subject, document).expect("scenario is valid for the protocol");
+    let plan = planner.plan(1).expect("a valid plan");
     let mut taker = Taker::new(&plan, &subject.facts().kinds);
-    let report = subject.run(&plan, Some(&mut taker)).expect("it runs");
-    taker.finish(report).expect("something happened")
+    let report = subject.run(&plan, Some(&mut taker)).expect("run succeeds");
+    taker.finish(report).expect("at least one event")
 }
 
-/// A million events open while somebody waits.
+/// Checks that a run of a million events opens in under two seconds.
 fn opening() {
     let start = ThreadTime::now();
     let sets = ["cluster.nodes=5", "limits.events=1000000", "scenario.duration=600s"];
@@ -62,10 +62,10 @@ fn pictures() {
     let nodes = recording.header.nodes.len();
     println!("{} events, {nodes} nodes, 120x36", recording.last().0);
     println!(
-        "a picture: median {:?}, 99 % {:?}, most {:?}",
+        "frame time: median {:?}, p99 {:?}, max {:?}",
         at(50),
         at(99),
         times[times.len() - 1]
     );
-    assert!(times[times.len() - 1] < Duration::from_millis(16), "a picture takes too long");
+    assert!(times[times.len() - 1] < Duration::from_millis(16), "a frame takes too long to render");
 }

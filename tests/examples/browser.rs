@@ -1,8 +1,8 @@
-//! Opens the page of a report in headless Chromium and checks that it works:
+//! Opens an HTML report in headless Chromium and checks that it works:
 //! `cargo run -p squall-tests --example browser -- report.html [screenshot.png]`.
 //!
-//! Everything that is done to the page is done as a reader does it, by clicks and keys; any word on
-//! the console fails the check.
+//! The check interacts with the page as a user would, through clicks and key presses. Any console
+//! output fails the check.
 
 #![allow(clippy::disallowed_methods, reason = "it drives another program")]
 
@@ -11,8 +11,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-/// Chromium speaks on the descriptors 3 and 4: the shell puts our pipes there. It starts for root
-/// only without its sandbox.
+/// Shell script that launches Chromium. The DevTools protocol uses file descriptors 3 and 4, so the
+/// script redirects them to our pipes. Chromium only runs as root with its sandbox disabled.
 const START: &str = "[ \"$(id -u)\" != 0 ] || set -- --no-sandbox \"$@\"; \
                      exec chromium \"$@\" 3<&0 4>&1 1>&2";
 const OPTIONS: [&str; 9] = [
@@ -27,7 +27,8 @@ const OPTIONS: [&str; 9] = [
     "--remote-debugging-pipe",
 ];
 
-/// The words of the page that begin on one line and end on another. Longer ones may.
+/// JavaScript that returns the words on the page that are split across lines. Very long words are
+/// allowed to split.
 const BROKEN: &str = "(() => { \
     const texts = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT); \
     const broken = []; \
@@ -44,9 +45,9 @@ const BROKEN: &str = "(() => { \
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [page, rest @ ..] = arguments.as_slice() else {
-        panic!("which page? browser PAGE.html [SCREENSHOT.png [WIDTHxHEIGHT [dark]]]");
+        panic!("usage: browser PAGE.html [SCREENSHOT.png [WIDTHxHEIGHT [dark]]]");
     };
-    let page = std::fs::canonicalize(page).expect("the page is there");
+    let page = std::fs::canonicalize(page).expect("HTML file exists");
     let mut browser = Browser::start();
     let size = rest.get(1).map_or((1280, 900), |size| {
         let (width, height) = size.split_once('x').expect("a size is WIDTHxHEIGHT");
@@ -55,29 +56,29 @@ fn main() {
     browser.look(size, rest.get(2).is_some_and(|word| word == "dark"));
     browser.open(&page);
     check(&mut browser, size);
-    assert_eq!(browser.text(BROKEN), "", "words that break apart");
+    assert_eq!(browser.text(BROKEN), "", "words are split across lines");
     if let Some(path) = rest.first() {
         browser.shoot(path);
     }
     let told = browser.close();
-    assert!(told.is_empty(), "the console says: {told:#?}");
+    assert!(told.is_empty(), "unexpected console output: {told:#?}");
     println!("{}: events, keys, zoom and links work, and the console is silent", page.display());
 }
 
-/// Uses the page as a reader does.
+/// Exercises the report's clicks, keyboard shortcuts, zoom and links.
 fn check(browser: &mut Browser, (width, _): (u32, u32)) {
     let here = "document.querySelector('svg .here').id";
     let head = "document.querySelector('#state h3').textContent";
     let first = browser.text(here);
-    assert!(browser.text(head).contains(&first.replace('e', "#")), "it opens at {first}");
+    assert!(browser.text(head).contains(&first.replace('e', "#")), "the page should open at {first}");
 
     let rows = "[...document.querySelectorAll('svg.diagram .event')]";
     let above = format!("{rows}[{rows}.findIndex((row) => row.id === '{first}') - 2]");
     browser.click(&format!("{above}.querySelector('text')"));
     let second = browser.text(here);
     assert_eq!(second, browser.text(&format!("{above}.id").replace(&first, &first)));
-    assert_ne!(second, first, "a click on an event shows it");
-    assert!(browser.text(head).contains(&second.replace('e', "#")), "and its state");
+    assert_ne!(second, first, "clicking an event should select it");
+    assert!(browser.text(head).contains(&second.replace('e', "#")), "the state should follow the selection");
     let fields = "String(document.querySelectorAll('#state td').length)";
     assert_ne!(browser.text(fields), "0", "the state has fields");
 
@@ -112,7 +113,7 @@ fn check(browser: &mut Browser, (width, _): (u32, u32)) {
     assert_eq!(browser.text(here), linked, "a step of the story leads to its event");
     let seen = "(() => { const row = document.querySelector('svg .here').getBoundingClientRect(); \
                 return String(row.top >= 0 && row.bottom <= innerHeight); })()";
-    assert_eq!(browser.text(seen), "true", "and brings it into view");
+    assert_eq!(browser.text(seen), "true", "the link should scroll its event into view");
     browser.key("v");
 
     let overflow = browser.text("String(document.documentElement.scrollWidth)");
@@ -120,7 +121,7 @@ fn check(browser: &mut Browser, (width, _): (u32, u32)) {
     assert!(overflow <= width, "the page is {overflow} wide and the window {width}");
 }
 
-/// A browser with one page.
+/// A headless Chromium process with a single tab.
 struct Browser {
     child: Child,
     to: ChildStdin,
@@ -128,7 +129,7 @@ struct Browser {
     folder: PathBuf,
     session: Option<String>,
     number: u64,
-    /// What was said on the console.
+    /// Console messages and exceptions received so far.
     told: Vec<String>,
     loaded: bool,
 }
@@ -136,7 +137,7 @@ struct Browser {
 impl Browser {
     fn start() -> Browser {
         let folder = std::env::temp_dir().join(format!("squall-browser-{}", std::process::id()));
-        std::fs::create_dir(&folder).expect("the folder is new");
+        std::fs::create_dir(&folder).expect("profile directory can be created");
         let mut child = Command::new("sh")
             .args(["-c", START, "sh"])
             .args(OPTIONS)
@@ -145,9 +146,9 @@ impl Browser {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
-            .expect("there is a shell");
-        let to = child.stdin.take().expect("it is piped");
-        let from = BufReader::new(child.stdout.take().expect("it is piped"));
+            .expect("sh is installed");
+        let to = child.stdin.take().expect("stream is piped");
+        let from = BufReader::new(child.stdout.take().expect("stream is piped"));
         let (session, told) = (None, Vec::new());
         let mut browser =
             Browser { child, to, from, folder, session, number: 0, told, loaded: false };
@@ -162,14 +163,14 @@ impl Browser {
         browser
     }
 
-    /// Asks, and waits for the answer; what is told meanwhile is noted.
+    /// Sends a DevTools request and waits for the response, recording any events that arrive first.
     fn ask(&mut self, method: &str, params: Value) -> Value {
         self.number += 1;
         let mut message = json!({"id": self.number, "method": method, "params": params});
         if let Some(session) = &self.session {
             message["sessionId"] = session.as_str().into();
         }
-        write!(self.to, "{message}\0").and_then(|()| self.to.flush()).expect("chromium listens");
+        write!(self.to, "{message}\0").and_then(|()| self.to.flush()).expect("write to chromium");
         loop {
             let answer = self.hear();
             if answer["id"] == self.number {
@@ -181,9 +182,9 @@ impl Browser {
 
     fn hear(&mut self) -> Value {
         let mut bytes = Vec::new();
-        self.from.read_until(0, &mut bytes).expect("chromium speaks");
+        self.from.read_until(0, &mut bytes).expect("read from chromium");
         assert!(bytes.pop().is_some(), "chromium has ended: is it installed?");
-        let message: Value = serde_json::from_slice(&bytes).expect("it speaks JSON");
+        let message: Value = serde_json::from_slice(&bytes).expect("valid JSON");
         match message["method"].as_str() {
             Some("Runtime.consoleAPICalled" | "Runtime.exceptionThrown" | "Log.entryAdded") => {
                 self.told.push(message["params"].to_string());
@@ -211,7 +212,7 @@ impl Browser {
         }
     }
 
-    /// What an expression says.
+    /// Evaluates a JavaScript expression and returns its string value.
     fn text(&mut self, expression: &str) -> String {
         let asked = json!({"expression": expression, "returnByValue": true});
         let answer = self.ask("Runtime.evaluate", asked);
@@ -219,7 +220,7 @@ impl Browser {
         answer["result"]["value"].as_str().unwrap_or_default().to_string()
     }
 
-    /// Clicks into the middle of an element.
+    /// Clicks the centre of an element.
     fn click(&mut self, element: &str) {
         self.text(&format!("{element}.scrollIntoView({{ block: 'center' }})"));
         let place = format!(
@@ -241,26 +242,25 @@ impl Browser {
         }
     }
 
-    /// A picture of the whole page.
+    /// Saves a screenshot of the whole page as a PNG file.
     fn shoot(&mut self, path: &str) {
         self.text("window.scrollTo(0, 0)");
         let asked = json!({"format": "png", "captureBeyondViewport": true});
         let drawn = self.ask("Page.captureScreenshot", asked);
-        let bytes = unpacked(drawn["data"].as_str().expect("a picture is text"));
-        std::fs::write(path, bytes).expect("the picture can be written");
+        let bytes = unpacked(drawn["data"].as_str().expect("base64 image data"));
+        std::fs::write(path, bytes).expect("screenshot file is writable");
     }
 
-    /// Ends it and returns what was said on the console.
+    /// Closes the browser and returns its console messages.
     fn close(mut self) -> Vec<String> {
         self.session = None;
         self.ask("Browser.close", json!({}));
-        self.child.wait().expect("it ends");
-        std::fs::remove_dir_all(&self.folder).expect("the folder is ours");
+        self.child.wait().expect("chromium exits");
+        std::fs::remove_dir_all(&self.folder).expect("cleanup succeeds");
         self.told
     }
 }
 
-/// The bytes that base64 stands for.
 fn unpacked(text: &str) -> Vec<u8> {
     let value = |letter: u8| match letter {
         b'A'..=b'Z' => Some(letter - b'A'),

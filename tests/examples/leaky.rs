@@ -1,5 +1,5 @@
-//! A protocol through which the host leaks into a run, each way by a setting, and a program that
-//! runs it: what `--check-determinism` is tested with.
+//! Test binary for `--check-determinism`. Its protocol leaks host state into a run; the `leak`
+//! setting selects the source of nondeterminism.
 
 #![allow(unconditional_recursion, reason = "it fills the stack on purpose")]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it leaks on purpose")]
@@ -16,7 +16,7 @@ struct Leaky;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Config {
-    /// What leaks into the messages.
+    /// The kind of host state that leaks into messages.
     leak: Leak,
 }
 
@@ -31,25 +31,25 @@ enum Leak {
     Address,
     StaticCounter,
     Environment,
-    /// Into what a node shows, and nothing else.
+    /// The host clock leaks into a node's view, but not into messages.
     View,
-    /// Nothing leaks, and the third handler never returns.
+    /// No leak; the third message handler never returns.
     Endless,
-    /// The third handler never returns in a process that is told of another place.
+    /// The third message handler never returns, but only if `SQUALL_ELSEWHERE` is set.
     EndlessElsewhere,
-    /// Nothing leaks, and no node is ever dropped.
+    /// No leak; dropping a node never returns.
     EndlessDrop,
-    /// Nothing leaks, and whoever looks at a node never ends.
+    /// No leak; a node's `view` method never returns.
     EndlessView,
-    /// Nothing leaks, and the third answer is never printed.
+    /// No leak; formatting the third reply with `Debug` never returns.
     EndlessDebug,
-    /// Nothing leaks, and a property never says whether it holds.
+    /// No leak; a property check never returns.
     EndlessProperty,
-    /// Nothing leaks, and the properties are never told.
+    /// No leak; the protocol's `properties` function never returns.
     EndlessProperties,
-    /// Nothing leaks, and the process ends in the third handler.
+    /// No leak; the third message handler aborts the process.
     Abort,
-    /// Nothing leaks, and the third handler calls itself until the stack is full.
+    /// No leak; the third message handler recurses until the stack overflows.
     StackOverflow,
 }
 
@@ -84,19 +84,18 @@ fn endless() -> ! {
     }
 }
 
-/// Returns unless this is the place that never does.
+/// Blocks forever if the configured leak is `trigger`.
 fn unless_endless(leak: Leak, place: Leak) {
     if leak == place {
         endless()
     }
 }
 
-/// Adds up for ever, and never comes to it.
 fn deeper(depth: u64) -> u64 {
     std::hint::black_box(deeper(depth + 1)) + std::hint::black_box(depth)
 }
 
-/// What nobody can print.
+/// Message payload that makes the `Debug` implementation hang.
 const ENDLESS: &str = "and so on";
 
 #[derive(Clone, Hash)]
@@ -157,7 +156,7 @@ impl Protocol for Leaky {
         Talker { leak: config.leak, heard: 0 }
     }
 
-    /// The scenario has no clients. Whoever gives it some waits for ever.
+    /// Never returns. Only called if a test adds clients, since the scenario has none.
     fn ask(_: Request<Register>, _: &Cluster<'_>) -> (NodeId, Word) {
         endless()
     }
@@ -169,7 +168,7 @@ impl Protocol for Leaky {
     fn properties(config: &Config) -> Properties<Self> {
         let leak = config.leak;
         unless_endless(leak, Leak::EndlessProperties);
-        Properties::none().always("decided", "It is known whether this holds.", move |_, _| {
+        Properties::none().always("decided", "The check of this property returns.", move |_, _| {
             unless_endless(leak, Leak::EndlessProperty);
             Ok(())
         })

@@ -1,3 +1,3 @@
-//! What the end-to-end tests of squall have in common.
+//! Shared helpers for squall's end-to-end tests.
 
 pub mod workspace;

@@ -1,27 +1,27 @@
-//! Where the workspace is, its files, and cargo run in it.
+//! Helpers for locating the workspace, listing its files and running cargo in it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-/// The folder of the workspace.
+/// Returns the root directory of the workspace.
 pub fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();
-    root.expect("the tests are a folder of the workspace").to_path_buf()
+    root.expect("the tests crate is inside the workspace").to_path_buf()
 }
 
-/// The target folder in which this test was built, as `target/debug/deps/TEST`.
+/// Returns cargo's target directory, assuming that the test binary is `target/debug/deps/TEST`.
 fn target() -> PathBuf {
-    let test = std::env::current_exe().expect("a test knows its program");
-    test.ancestors().nth(3).expect("it is in the target folder").to_path_buf()
+    let test = std::env::current_exe().expect("path of the test binary");
+    test.ancestors().nth(3).expect("test binary is in the target directory").to_path_buf()
 }
 
-/// A text file of the workspace.
+/// Reads a text file, given its path relative to the workspace root.
 pub fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Every file that is part of the project, by its path in the workspace, in order.
+/// Returns the sorted paths of all project files, relative to the workspace root.
 pub fn files() -> Vec<String> {
     let mut files = Vec::new();
     gather(&root(), "", &mut files);
@@ -30,9 +30,9 @@ pub fn files() -> Vec<String> {
 }
 
 fn gather(folder: &Path, prefix: &str, files: &mut Vec<String>) {
-    let entries = fs::read_dir(folder).expect("a folder of the workspace can be read");
+    let entries = fs::read_dir(folder).expect("workspace directory is readable");
     for entry in entries {
-        let entry = entry.expect("a folder of the workspace can be read");
+        let entry = entry.expect("workspace directory is readable");
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = format!("{prefix}{name}");
         let is_folder = entry.file_type().expect("a file has a type").is_dir();
@@ -44,21 +44,21 @@ fn gather(folder: &Path, prefix: &str, files: &mut Vec<String>) {
     }
 }
 
-/// Runs the cargo that runs this test, in the workspace.
+/// Runs cargo in the workspace root, using the cargo binary that built this test.
 pub fn cargo(arguments: &[&str]) -> Output {
     cargo_in(&root(), arguments)
 }
 
-/// Runs the cargo that runs this test, in a folder; what it builds goes where these tests are.
+/// Runs cargo in `dir`, using the same cargo binary and target directory as this test.
 pub fn cargo_in(folder: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO"));
     command.args(arguments).current_dir(folder).env("CARGO_TARGET_DIR", target());
-    // What cargo tells this test about itself is not meant for another cargo.
+    // These variables describe this test's package and must not reach the nested cargo.
     command.env_remove("CARGO_MANIFEST_DIR").env_remove("CARGO_PKG_NAME");
     command.output().expect("cargo runs")
 }
 
-/// Runs cargo, which must succeed, and returns what it printed.
+/// Runs cargo and returns its standard output. Panics if cargo fails.
 pub fn cargo_prints(arguments: &[&str]) -> String {
     let output = cargo(arguments);
     let told = String::from_utf8_lossy(&output.stderr);

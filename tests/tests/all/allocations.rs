@@ -1,6 +1,7 @@
-//! The kernel allocates nothing per delivery, and a run uses the memory of the one before.
+//! Checks that the kernel does not allocate per delivery, and that a run reuses the buffers of the
+//! previous run.
 //!
-//! Allocations are counted on the thread of the test alone.
+//! Only allocations on the test's own thread are counted.
 
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Document;
@@ -10,7 +11,7 @@ use squall::prelude::*;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// The allocator of the system, counting.
+/// Wraps the system allocator and counts allocations.
 struct Counting;
 
 #[global_allocator]
@@ -21,35 +22,34 @@ thread_local! {
 }
 
 fn count() {
-    // A thread that is about to end has nothing left to count with.
+    // The thread-local counter may already be destroyed if the thread is exiting.
     let _ = ALLOCATIONS.try_with(|allocations| allocations.set(allocations.get() + 1));
 }
 
-#[expect(unsafe_code, reason = "an allocator is unsafe; this one hands on to the system's")]
-// SAFETY: every call goes unchanged to `System`, which keeps the contract.
+#[expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait; this impl delegates to `System`")]
+// SAFETY: every call is forwarded unchanged to `System`, which upholds the contract.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count();
-        // SAFETY: the caller keeps the contract of `alloc`.
+        // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: the caller keeps the contract of `dealloc`.
+        // SAFETY: the caller upholds the contract of `dealloc`.
         unsafe { System.dealloc(pointer, layout) }
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         count();
-        // SAFETY: the caller keeps the contract of `realloc`.
+        // SAFETY: the caller upholds the contract of `realloc`.
         unsafe { System.realloc(pointer, layout, size) }
     }
 }
 
-/// Nodes that hand messages on and arm a timer with each.
+/// A protocol whose nodes forward each message to a random node and set a timer.
 struct Flood;
 
-/// A node that hands messages on.
 struct Hand {
     nodes: u64,
 }
@@ -99,16 +99,16 @@ fn plan(nodes: u32) -> Plan {
         [limits]
         events = 1_000_000_000"
     );
-    let document = Document::parse_in_test("flood", &text, "flood").expect("it is TOML");
+    let document = Document::parse_in_test("flood", &text, "flood").expect("valid TOML");
     let subject = Of::<Flood>::new();
-    let planner = Planner::new(&subject, document).expect("it is a scenario");
-    planner.plan(1).expect("nothing varies")
+    let planner = Planner::new(&subject, document).expect("a valid scenario");
+    planner.plan(1).expect("a valid plan")
 }
 
 #[test]
 fn a_delivery_allocates_nothing() {
     let mut sim = Sim::<Flood>::new(plan(100), ());
-    // Until then the queue finds its size, and buffers grow.
+    // Warm up until the queue and the buffers reach their steady-state size.
     sim.run_until(Time::ZERO + Span::secs(15));
     let (delivered, before) = (sim.stats().delivered, ALLOCATIONS.get());
     sim.run_until(Time::ZERO + Span::secs(16));

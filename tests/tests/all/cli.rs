@@ -1,6 +1,7 @@
-//! The command line from end to end, in process: arguments in, streams and exit code out.
+//! End-to-end tests of the command line. Each test runs a command in-process and checks its output
+//! and exit code.
 //!
-//! No snapshot holds a digest or a wall time; `UPDATE_EXPECT=1` writes them anew.
+//! Snapshots contain no digests or wall-clock times. Set `UPDATE_EXPECT=1` to regenerate them.
 
 mod check;
 mod damaged;

@@ -1,8 +1,8 @@
-//! What is compiled by who depends on squall.
+//! Checks which crates a user of squall has to compile.
 
 use squall_tests::workspace::{cargo_prints, read};
 
-/// What a test never needs.
+/// Crates that only the command line needs, and that protocol tests must not compile.
 const COMMAND_LINE: [&str; 4] = ["clap", "ratatui", "crossterm", "squall-cli"];
 
 fn packages(features: &[&str]) -> Vec<String> {

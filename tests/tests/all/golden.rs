@@ -1,8 +1,8 @@
-//! Golden digests: what every scenario comes to, for some seeds.
+//! Golden tests that record the digest of every scenario for a few seeds.
 //!
-//! A digest in `golden.txt` changes only with a commit that means it to (`UPDATE_EXPECT=1 cargo
-//! test -p squall-tests golden` writes the file anew). Here runs come one after another on several
-//! threads; `.ci/run` compares them with runs that have a process of their own.
+//! A digest in `golden.txt` must only change intentionally. Regenerate the file with
+//! `UPDATE_EXPECT=1 cargo test -p squall-tests golden`. This test executes many runs per thread,
+//! and `.ci/run` compares the digests with runs in separate processes.
 
 use expect_test::expect_file;
 use squall::Catalogue;
@@ -16,11 +16,11 @@ use squall::engine::subject::Planner;
 use squall::engine::trace::{Reader, Scene};
 use squall_scenarios::catalogue;
 
-/// The seeds that every scenario is run with; a long one with the first alone.
+/// The seeds used for every scenario. Long scenarios use only the first seed.
 const SEEDS: [u64; 3] = [0, 7, 42];
 
 fn planner<'a>(catalogue: &'a Catalogue, name: &str) -> Planner<'a> {
-    let (name, text) = catalogue.text(name).expect("it is in the catalogue");
+    let (name, text) = catalogue.text(name).expect("scenario is in the catalogue");
     let document = Document::parse(name, text).expect("a scenario is TOML");
     let protocol = document.protocol().expect("a scenario names its protocol");
     let subject = catalogue.subject(protocol).expect("its protocol is in the catalogue");
@@ -28,27 +28,27 @@ fn planner<'a>(catalogue: &'a Catalogue, name: &str) -> Planner<'a> {
 }
 
 fn run(planner: &Planner<'_>, plan: &Plan, reader: Option<&mut dyn Reader>) -> Outcome {
-    planner.subject().run(plan, reader).expect("a plan of its own protocol").outcome
+    planner.subject().run(plan, reader).expect("a valid plan").outcome
 }
 
-/// Whether a scenario asks for more events than most need.
+/// Returns true if the scenario's event limit is above the default.
 fn is_long(planner: &Planner<'_>) -> bool {
-    let plan = planner.plan(SEEDS[0]).expect("every variation is possible");
+    let plan = planner.plan(SEEDS[0]).expect("every seed has a valid plan");
     plan.limits.events > Limits::default().events
 }
 
-/// The digest that is recorded for a run.
+/// Returns the digest stored in `golden.txt` for a scenario and seed.
 fn recorded(name: &str, seed: u64) -> Option<String> {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/all/golden.txt");
-    let all = std::fs::read_to_string(path).expect("it lies there");
+    let all = std::fs::read_to_string(path).expect("golden.txt exists");
     let run = format!("{name} {seed} ");
     all.lines().find_map(|line| line.strip_prefix(&run).map(str::to_string))
 }
 
-/// The digest of a run that somebody reads and no monitor sees.
+/// Returns the digest of a run with an observer attached and all monitors disabled.
 ///
-/// It is the one that is recorded, or else that of the run with its monitors: a violation ends a
-/// run that goes on without them.
+/// If that digest differs from the recorded one, returns the digest with monitors enabled instead.
+/// The two may differ only if a monitor ends the run early with a violation.
 fn watched(planner: &Planner<'_>, plan: &Plan, name: &str) -> Digest {
     let mut unseen = plan.clone();
     unseen.checks.always = Some(Vec::new());
@@ -59,7 +59,7 @@ fn watched(planner: &Planner<'_>, plan: &Plan, name: &str) -> Digest {
     let read = |plan| {
         let mut reader = Curious(0);
         let outcome = run(planner, plan, Some(&mut reader));
-        assert!(reader.0 > 0, "somebody shows something in {name}");
+        assert!(reader.0 > 0, "expected at least one node view in {name}");
         outcome
     };
     let digest = read(&unseen).digest;
@@ -68,12 +68,12 @@ fn watched(planner: &Planner<'_>, plan: &Plan, name: &str) -> Digest {
     }
     let seen = read(plan);
     let is_violated = matches!(seen.ending, Ending::Violated(_));
-    assert!(is_violated || seen.digest == digest, "monitors change {name}");
+    assert!(is_violated || seen.digest == digest, "monitors change the digest of {name}");
     seen.digest
 }
 
-/// The digests of the scenarios with these places, a line each. One of the seeds is run in another
-/// way than the others: watching changes nothing.
+/// Returns the digests of the scenarios at `indices`, one line per seed. One seed runs with an
+/// observer, to check that observing a run does not change it.
 fn digests(places: impl Iterator<Item = usize>) -> Vec<(usize, String)> {
     let catalogue = catalogue();
     let scenarios: Vec<&str> = catalogue.scenarios().map(|(name, _)| name).collect();
@@ -82,7 +82,7 @@ fn digests(places: impl Iterator<Item = usize>) -> Vec<(usize, String)> {
         let planner = planner(&catalogue, name);
         let seeds = if is_long(&planner) { 1 } else { SEEDS.len() };
         let line = |seed| {
-            let plan = planner.plan(seed).expect("every variation is possible");
+            let plan = planner.plan(seed).expect("every seed has a valid plan");
             let digest = match seed == SEEDS[1] {
                 true => watched(&planner, &plan, name),
                 false => run(&planner, &plan, None).digest,
@@ -105,7 +105,7 @@ fn digests_are_as_recorded() {
     expect_file!["golden.txt"].assert_eq(&lines);
 }
 
-/// Reads everything and looks at what can be seen.
+/// An observer that requests the node's view at every event and counts the views.
 struct Curious(u64);
 
 impl Reader for Curious {

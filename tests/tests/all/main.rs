@@ -1,6 +1,6 @@
-//! End-to-end tests: one binary, a module for each subject.
+//! End-to-end tests, built as one binary with one module per topic.
 
-#![allow(clippy::disallowed_methods, reason = "what is shown is that a host reaches no run")]
+#![allow(clippy::disallowed_methods, reason = "these tests use the host to show that it cannot affect a run")]
 
 mod allocations;
 mod cli;

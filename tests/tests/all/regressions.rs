@@ -1,4 +1,5 @@
-//! `scenarios/regressions`: shrunk repros, each of which passes, or fails as it expects to.
+//! Tests of the shrunk repros in `scenarios/regressions`, each of which must produce its expected
+//! result.
 
 use crate::cli::desk::say;
 use serde_json::Value;
@@ -11,9 +12,9 @@ use std::path::{Path, PathBuf};
 
 fn repros() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/regressions");
-    let entries = fs::read_dir(folder).expect("the folder of regressions can be read");
+    let entries = fs::read_dir(folder).expect("regressions directory is readable");
     let mut paths: Vec<PathBuf> =
-        entries.map(|entry| entry.expect("its entries can be read").path()).collect();
+        entries.map(|entry| entry.expect("entry is readable").path()).collect();
     paths.sort();
     paths
 }
@@ -29,24 +30,25 @@ fn every_regression_does_what_it_says() {
     }
 }
 
-/// The keys of `[config]` that plant a bug, with the values that take it out again: the first that
-/// a repro has.
+/// The `[config]` keys that plant a bug, each with the value that disables the bug. The first key
+/// found in a repro is used.
 const CURES: [(&str, &str); 3] =
     [("bug", "\"none\""), ("expiry", "\"monotonic\""), ("fencing", "true")];
 
-/// The text of a repro without its bug, and without the scenario that it came from, which has it.
+/// Returns the repro with its bug disabled. Also clears the original scenario, which still has the
+/// bug.
 fn cured(text: &str, path: &Path) -> String {
-    // A lease is of no use without fencing, whatever its clock; Redlock needs the clock.
+    // A lease needs fencing regardless of its clock, whereas Redlock needs the monotonic clock.
     let is_lease = text.contains("\"algorithm\": \"lease\"");
     let wanted = |(key, _): &&(&str, &str)| {
         text.contains(&format!("\"{key}\": ")) && !(is_lease && *key == "expiry")
     };
     let cure = CURES.iter().find(wanted);
     let (key, value) = cure.unwrap_or_else(|| panic!("{} plants no bug", path.display()));
-    let at = text.find(&format!("\"{key}\": ")).expect("it is there");
-    let end = at + text[at..].find(",\n").expect("a line ends");
+    let at = text.find(&format!("\"{key}\": ")).expect("key exists");
+    let end = at + text[at..].find(",\n").expect("end of the value");
     let cured = format!("{}\"{key}\": {value}{}", &text[..at], &text[end..]);
-    let mut repro: Value = serde_json::from_str(&cured).expect("it is JSON");
+    let mut repro: Value = serde_json::from_str(&cured).expect("valid JSON");
     repro["origin"]["text"] = "".into();
     repro.to_string()
 }
@@ -54,7 +56,7 @@ fn cured(text: &str, path: &Path) -> String {
 #[test]
 fn a_regression_fails_when_its_bug_is_gone() {
     for path in repros() {
-        let text = fs::read_to_string(&path).expect("it can be read");
+        let text = fs::read_to_string(&path).expect("path is readable");
         let fixed = cured(&text, &path);
         let folder = crate::cli::desk::Folder::new("fixed");
         let fixed = folder.with("fixed.json", fixed);
@@ -64,10 +66,10 @@ fn a_regression_fails_when_its_bug_is_gone() {
     }
 }
 
-/// How many faults and operations a shrunk run of a planted bug may have.
+/// Maximum number of faults and operations in the shrunk run of a planted bug.
 const FAULTS_MAX: usize = 3;
 const OPERATIONS_MAX: usize = 5;
-/// Those that need more operations by their nature: breakers and ejections count
+/// Regressions with a higher operation limit, because circuit breakers and outlier ejection count
 /// requests.
 const NEED_MORE: [(&str, usize); 3] = [
     ("balancing-ejects-without-limit", 60),
@@ -101,7 +103,7 @@ fn a_regression_needs_every_fault_and_operation() {
     let catalogue = catalogue();
     for path in repros() {
         let (plan, shown) = read(&path);
-        let subject = catalogue.subject(&plan.scenario.protocol).expect("it is there");
+        let subject = catalogue.subject(&plan.scenario.protocol).expect("protocol exists");
         assert_eq!(signature(subject, &plan), shown, "{}", path.display());
         for index in 0..plan.faults.len() {
             let mut less = plan.clone();
@@ -113,7 +115,7 @@ fn a_regression_needs_every_fault_and_operation() {
         for (client, list) in lists.iter().enumerate() {
             for index in 0..list.len() {
                 let mut less = plan.clone();
-                less.operations.as_mut().expect("listed")[client].remove(index);
+                less.operations.as_mut().expect("explicit operations")[client].remove(index);
                 let found = signature(subject, &less);
                 assert_ne!(found, shown, "{} without {index} of {client}", path.display());
             }
@@ -121,17 +123,17 @@ fn a_regression_needs_every_fault_and_operation() {
     }
 }
 
-/// The plan of a repro, and the signature that it showed.
+/// Returns a repro's plan and its recorded violation signature.
 fn read(path: &Path) -> (Plan, Option<String>) {
-    let text = fs::read_to_string(path).expect("it can be read");
-    let repro: Value = serde_json::from_str(&text).expect("it is JSON");
-    let plan = serde_json::from_value(repro["plan"].clone()).expect("it has a plan");
+    let text = fs::read_to_string(path).expect("path is readable");
+    let repro: Value = serde_json::from_str(&text).expect("valid JSON");
+    let plan = serde_json::from_value(repro["plan"].clone()).expect("a valid plan");
     (plan, repro["signature"].as_str().map(str::to_string))
 }
 
-/// What a plan shows.
+/// Runs a plan and returns the signature of its violation, if any.
 fn signature(subject: &dyn Subject, plan: &Plan) -> Option<String> {
-    match subject.run(plan, None).expect("the plan fits").outcome.ending {
+    match subject.run(plan, None).expect("a valid plan").outcome.ending {
         Ending::Violated(violation) => Some(violation.signature()),
         Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => None,
     }

@@ -1,18 +1,18 @@
-//! The house rules that a machine can check, over every file of the project.
+//! Automated style checks for every file in the project.
 //!
-//! A test reports all offenders, each with its place.
+//! Each test reports all offending locations, not just the first.
 
 mod architecture;
 mod text;
 
 use squall_tests::workspace::{files, read};
 
-/// The longest line of code, in characters.
+/// Maximum line length, in characters.
 const COLUMNS_MAX: usize = 100;
-/// The longest function, in lines.
+/// Maximum function length, in lines.
 const FUNCTION_LINES_MAX: usize = 70;
 
-/// Runs a rule over every file whose name ends so; nothing that it reports may be left.
+/// Applies `rule` to every file whose name ends with `suffix`, and asserts that it reports nothing.
 fn check(ending: &str, rule: impl Fn(&str, &str) -> Vec<String>) {
     let files = files();
     let texts = files.iter().filter(|path| path.ends_with(ending));
@@ -35,7 +35,7 @@ fn functions_are_short() {
         let functions = text::functions(text).into_iter();
         let long = functions.filter(|function| function.lines > FUNCTION_LINES_MAX);
         let told = |text::Function { name, line, lines }: text::Function| {
-            format!("{path}:{line}: {name} has {lines} lines of {FUNCTION_LINES_MAX}")
+            format!("{path}:{line}: {name} has {lines} lines; the limit is {FUNCTION_LINES_MAX}")
         };
         long.map(told).collect()
     });

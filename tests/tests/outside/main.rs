@@ -1,21 +1,21 @@
-//! Crates outside the workspace, as the authors of protocols have them: built and tested by a cargo
-//! of their own.
+//! Tests that build crates outside the workspace with a separate cargo process, as a protocol
+//! author would.
 //!
-//! That compiles squall anew, so these tests run only when asked for:
-//! `cargo test -p squall-tests --features outside --test outside`.
+//! These tests recompile squall, so they only run on request: `cargo test -p squall-tests
+//! --features outside --test outside`.
 
 mod tutorial;
 
 use squall_tests::workspace::{cargo_in, root};
 use std::path::Path;
 
-/// The crates of ours that a crate outside compiles.
+/// The workspace crates that an external crate compiles.
 const OURS: [&str; 6] =
     ["squall", "squall-check", "squall-cli", "squall-engine", "squall-explore", "squall-replay"];
 
-/// Runs cargo for a crate outside the workspace, in the folder of the crate, and returns what it
-/// prints and tells. Crates of ours are compiled once for all crates outside, and not optimised:
-/// that takes a fraction of the time, and these tests run few seeds.
+/// Runs cargo in the directory of an external crate and returns its stdout and stderr. The squall
+/// crates are compiled once for all external crates, without optimisation, which is much faster
+/// because these tests run few seeds.
 fn cargo_outside(arguments: &[&str], folder: &Path) -> String {
     let profile = |name: &str| {
         let package = format!("profile.dev.package.{name}");
@@ -24,7 +24,7 @@ fn cargo_outside(arguments: &[&str], folder: &Path) -> String {
     };
     let profiles: Vec<String> = OURS.iter().flat_map(|name| profile(name)).collect();
     let profiles: Vec<&str> = profiles.iter().map(String::as_str).collect();
-    let (command, rest) = arguments.split_first().expect("cargo is told what to do");
+    let (command, rest) = arguments.split_first().expect("a cargo subcommand");
     let arguments = [&[*command, "--offline"], profiles.as_slice(), rest].concat();
     let output = cargo_in(folder, &arguments);
     let (out, err) = (&output.stdout, &output.stderr);

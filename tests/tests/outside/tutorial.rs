@@ -1,7 +1,7 @@
-//! The tutorial of the guide, followed to the letter in a fresh folder.
+//! Executes the guide's tutorial step by step in an empty directory.
 //!
-//! What is typed, written and expected is what stands on the page; `…` on the page is whatever
-//! comes there.
+//! Commands, file edits and expected output all come from the tutorial page. In expected output,
+//! `…` is a wildcard.
 
 use crate::cargo_outside;
 use squall::{Catalogue, Console, run_command};
@@ -11,24 +11,24 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The page.
+/// Path of the tutorial, relative to the workspace root.
 const PAGE: &str = "sim/squall/guide/first-protocol.md";
 
 #[test]
 fn the_tutorial_does_what_it_says() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("tutorial");
     let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("a scratch folder can be made");
+    fs::create_dir_all(&folder).expect("scratch directory can be created");
     let mut reader = Follower { here: folder, ..Follower::default() };
     let page = read(PAGE);
     for block in blocks(&page) {
         reader.follow(&block);
     }
-    assert_eq!((reader.commands, reader.edits), (8, 6), "the page has other steps now");
+    assert_eq!((reader.commands, reader.edits), (8, 6), "the tutorial's steps have changed");
     reader.types_what_is_printed();
 }
 
-/// A fenced block, and the line before it.
+/// A fenced code block and the last non-empty line before it.
 struct Block<'a> {
     before: &'a str,
     info: &'a str,
@@ -50,11 +50,11 @@ fn blocks(page: &str) -> Vec<Block<'_>> {
     blocks
 }
 
-/// Somebody who does what the page says.
+/// Executes the tutorial's commands and file edits.
 #[derive(Default)]
 struct Follower {
     here: PathBuf,
-    /// What is to be replaced in which file.
+    /// The file and old text of a pending replacement, whose new text is in the next block.
     old: Option<(PathBuf, String)>,
     commands: usize,
     edits: usize,
@@ -65,36 +65,36 @@ impl Follower {
         match block.info {
             "text" => self.type_in(&block.lines),
             "rust,ignore" => self.write(block),
-            other => panic!("{PAGE}: a block of `{other}`"),
+            other => panic!("{PAGE}: unsupported block type `{other}`"),
         }
     }
 
-    /// Writes, adds or replaces what the line before the block says.
+    /// Writes, appends to or edits a file, as instructed by the line before the block.
     fn write(&mut self, block: &Block<'_>) {
         let text = block.lines.join("\n");
         if block.before == "with" {
             let (path, old) = self.old.take().expect("`replace` comes before `with`");
-            let whole = fs::read_to_string(&path).expect("the file is there");
+            let whole = fs::read_to_string(&path).expect("file exists");
             assert_eq!(whole.matches(&old).count(), 1, "{PAGE}: {old}");
             self.edits += 1;
-            return fs::write(path, whole.replace(&old, &text)).expect("it can be written");
+            return fs::write(path, whole.replace(&old, &text)).expect("file is writable");
         }
         let told = block.before.strip_prefix("In `").and_then(|rest| rest.split_once('`'));
-        let (path, what) = told.unwrap_or_else(|| panic!("{PAGE}: where? {}", block.before));
+        let (path, what) = told.unwrap_or_else(|| panic!("{PAGE}: expected a file name in: {}", block.before));
         let path = self.here.join(path);
         match what {
-            ":" => fs::write(path, text + "\n").expect("it can be written"),
+            ":" => fs::write(path, text + "\n").expect("file is writable"),
             ", add" => {
-                let whole = fs::read_to_string(&path).expect("the file is there");
-                fs::write(path, format!("{whole}\n{text}\n")).expect("it can be written");
+                let whole = fs::read_to_string(&path).expect("file exists");
+                fs::write(path, format!("{whole}\n{text}\n")).expect("file is writable");
             }
             ", replace" => return self.old = Some((path, text)),
-            other => panic!("{PAGE}: what is `{other}`?"),
+            other => panic!("{PAGE}: unknown instruction `{other}`"),
         }
         self.edits += 1;
     }
 
-    /// Types the commands of a block, and looks whether they print what follows them.
+    /// Runs each command in a block and checks that it prints the lines that follow it.
     fn type_in(&mut self, lines: &[&str]) {
         let mut rest = lines;
         while let Some((command, after)) = rest.split_first() {
@@ -104,14 +104,14 @@ impl Follower {
             let printed = self.run(command);
             assert!(
                 fits(wanted, &printed.lines().map(str::trim_end).collect::<Vec<_>>()),
-                "{PAGE}: `{command}` prints\n{printed}\nand not\n{}",
+                "{PAGE}: `{command}` printed\n{printed}\nexpected\n{}",
                 wanted.join("\n")
             );
             (rest, self.commands) = (next, self.commands + 1);
         }
     }
 
-    /// The commands that the program of the crate prints run as they stand.
+    /// Checks that the rerun command printed by the generated crate works unmodified.
     fn types_what_is_printed(&mut self) {
         let run = "cargo run --features cli -- run crashes --seed 1 --set limits.events=100";
         let printed = self.run(run);
@@ -126,9 +126,10 @@ impl Follower {
         match words.as_slice() {
             ["cd", folder] => {
                 self.here.push(folder);
-                // Versions are those of the workspace: what is not pinned would be looked up.
+                // Use the workspace's lock file, or cargo would have to look up dependency
+                // versions.
                 let lock = self.here.join("Cargo.lock");
-                fs::copy(root().join("Cargo.lock"), lock).expect("it can be copied");
+                fs::copy(root().join("Cargo.lock"), lock).expect("copy succeeds");
                 String::new()
             }
             ["squall", "new", name] => {
@@ -136,12 +137,12 @@ impl Follower {
                 new_crate(&path).replace(&path, name)
             }
             ["cargo", arguments @ ..] => cargo_outside(arguments, &self.here),
-            other => panic!("{PAGE}: nobody knows how to run {other:?}"),
+            other => panic!("{PAGE}: unsupported command {other:?}"),
         }
     }
 }
 
-/// What `squall new` prints.
+/// Runs `squall new` and returns its stdout.
 fn new_crate(path: &str) -> String {
     let mut out = Vec::new();
     let mut console = Console {
@@ -163,8 +164,8 @@ fn new_crate(path: &str) -> String {
     String::from_utf8(out).expect("all output is UTF-8")
 }
 
-/// Whether lines are those that are wanted: one of `…` alone stands for any lines, and `…` in a
-/// line for anything in it.
+/// Returns true if `lines` match `expected`. A line with only `…` matches any number of lines, and
+/// `…` within a line matches any substring.
 fn fits(wanted: &[&str], lines: &[&str]) -> bool {
     match (wanted.split_first(), lines.split_first()) {
         (None, None) => true,

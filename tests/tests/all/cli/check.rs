@@ -1,4 +1,4 @@
-//! `check`: histories that somebody recorded.
+//! Tests of `squall check`, which checks externally recorded histories.
 
 use super::desk::{Folder, say_to, squall};
 use super::office::catalogue;
@@ -27,7 +27,8 @@ const SKEW: &str = r#"
 {"index":3,"type":"ok","process":1,"f":"txn","value":[["r","y",[]],["append","x",2]]}
 "#;
 
-/// Compares what `check` says of standard input: data, then words marked with `!`, then the code.
+/// Runs `squall check` with `input` on stdin and compares stdout, stderr (each line prefixed with
+/// `!`) and the exit code with a snapshot.
 fn check(arguments: &str, input: &str, want: Expect) {
     let said = say_to(&catalogue(), &format!("check {arguments}"), input);
     let words: String = said.err.lines().map(|line| format!("! {line}\n")).collect();
@@ -143,7 +144,7 @@ fn a_spent_budget_has_a_code_of_its_own() {
 #[test]
 fn json_is_one_object_with_its_kind() {
     let said = say_to(&catalogue(), "check - --json", STALE);
-    let data: serde_json::Value = serde_json::from_str(&said.out).expect("it is JSON");
+    let data: serde_json::Value = serde_json::from_str(&said.out).expect("valid JSON");
     assert_eq!((data["version"].as_u64(), data["kind"].as_str()), (Some(1), Some("check")));
     assert_eq!((data["verdict"].as_str(), said.exit), (Some("violated"), 1));
 }
@@ -244,14 +245,15 @@ fn a_page_is_written() {
     let page = folder.path().join("out.html");
     let said = squall(&format!("check {path} --html {}", page.display()));
     assert_eq!(said.exit, 1, "{}", said.err);
-    let page = std::fs::read_to_string(page).expect("it was written");
+    let page = std::fs::read_to_string(page).expect("file was written");
     assert!(page.starts_with("<!doctype html>") && page.contains("class=\"bad\""));
     let said = squall(&format!("check {path} --html {}/no/out.html", folder.path().display()));
     assert_eq!(said.exit, 2);
     assert!(said.err.ends_with("/no/out.html: no such folder\n"), "{}", said.err);
 }
 
-/// What a command says of a folder, its path left out.
+/// Runs `squall check` and compares its output with a snapshot. `DIR` is a placeholder for the
+/// directory's path in both the arguments and the output.
 fn check_in(folder: &Folder, arguments: &str, want: Expect) {
     let path = folder.path().display().to_string();
     let said = squall(&format!("check {arguments}").replace("DIR", &path));
@@ -370,7 +372,7 @@ fn verdicts_are_compared_with_a_table() {
     );
 }
 
-/// What nobody reads in the file can be said: how far clocks are off, and which version came first.
+/// Options can supply facts that the history lacks, such as the clock error and the version order.
 #[test]
 fn what_is_known_besides_can_be_said() {
     let transactions = "\

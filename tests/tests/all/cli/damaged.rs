@@ -1,5 +1,6 @@
-//! Damaged traces, repros and sweep directories: every command works, or exits with 2 and names the
-//! file and the line. `SQUALL_MUTATIONS` sets the number of seeded mutations of each format.
+//! Tests with corrupted traces, repros and sweep directories. Every command must either succeed, or
+//! exit with code 2 and report the file and line. `SQUALL_MUTATIONS` sets the number of seeded
+//! mutations per format.
 
 use super::desk::{Folder, Said};
 use super::mutator::Mutator;
@@ -11,18 +12,18 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 const STORED: &str = "released/7ece5b9";
-/// Visits every panel, the story, the faults and both ends of a run.
+/// Key sequences that together visit every panel, the story, the faults and both ends of a run.
 const KEYS: [&str; 5] = ["2hs[v", "3<Home>l]", "4<End>V", "5kkd", "6<Home>jjjl"];
 
-/// The files of the stored sweep that end so and belong to a violation.
+/// Returns the stored sweep's violation files whose names end with `suffix`.
 fn violations(ending: &str) -> Vec<String> {
     let mut paths = files(&format!("{STORED}/sweep"), ending);
     paths.retain(|path| path.contains('+') && !path.contains("limit-"));
     paths
 }
 
-/// Runs `case` for each seed. It mutates a file, describes that in its second argument, and returns
-/// whether the file was accepted.
+/// Runs `case` once per seed. `case` mutates a file, describes the mutation in its second argument,
+/// and returns whether the file was accepted.
 fn for_each_mutation(count: u64, case: impl Fn(&mut Mutator, &mut String) -> bool) {
     let wanted = std::env::var("SQUALL_MUTATIONS").ok();
     let count = wanted.map_or(count, |count| count.parse().expect("SQUALL_MUTATIONS is a number"));
@@ -41,7 +42,8 @@ fn for_each_mutation(count: u64, case: impl Fn(&mut Mutator, &mut String) -> boo
     assert!((count / 10..count * 9 / 10).contains(&accepted), "{accepted} of {count} accepted");
 }
 
-/// Checks that a command was refused in one line that begins with a file under `path` and its line.
+/// Asserts that a command failed with a one-line error that starts with a file under `path` and a
+/// line number.
 fn assert_refused(said: &Said, path: &str) {
     assert_eq!(
         (said.exit, said.out.as_str(), said.err.lines().count()),
@@ -64,8 +66,8 @@ fn assert_exit(arguments: &str, allowed: &[u8]) {
 
 fn trace_lines(path: &str) -> Vec<Value> {
     let mut text = String::new();
-    let file = fs::File::open(path).expect("the trace is there");
-    flate2::read::GzDecoder::new(file).read_to_string(&mut text).expect("it is compressed text");
+    let file = fs::File::open(path).expect("trace file exists");
+    flate2::read::GzDecoder::new(file).read_to_string(&mut text).expect("gzipped text");
     text.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect()
 }
 
@@ -73,14 +75,14 @@ fn write_trace(folder: &Folder, lines: &[Value]) -> String {
     folder.with("damaged.trace", lines.iter().map(|line| format!("{line}\n")).collect::<String>())
 }
 
-/// A repro that stays short whatever else is changed in it.
+/// Loads a repro and caps its event limit, so that the run stays short under any mutation.
 fn bounded_repro(path: &str) -> Value {
     let mut repro = json(path);
     repro["plan"]["limits"]["events"] = json!(2_000);
     repro
 }
 
-/// The commands that show a run.
+/// Returns the `report`, `replay` and `export` command lines for the run in `path`.
 fn viewers(path: &str, folder: &Folder) -> Vec<String> {
     let html = folder.path().join("report.html");
     let mut commands = vec![format!("report {path} --quick --html {}", html.display())];
@@ -114,7 +116,7 @@ fn mutated_traces_open_or_are_refused() {
             return false;
         }
         viewers(&path, &folder).iter().for_each(|command| assert_exit(command, &[0]));
-        // Not every history can be written for Jepsen.
+        // Not every history can be exported in Jepsen's format.
         assert_exit(&format!("export {path} --format jepsen-edn"), &[0, 2]);
         true
     });
@@ -140,7 +142,7 @@ fn mutated_repros_run_or_are_refused() {
         }
         assert!([0, 1, 4].contains(&said.exit), "exit {}: {}", said.exit, said.err);
         assert_exit(mutator.pick(&viewers(&path, &folder)).as_str(), &[0]);
-        // These two are slow, so they get some of the shortest runs.
+        // `shrink` and `explain` are slow, so run them only on a sample of the shortest runs.
         if said.exit == 1 && source.contains("two-leaders") && mutator.below(4) == 0 {
             assert_exit(&format!("shrink {path} --out {path}"), &[0]);
             assert_exit(&format!("explain {path} --no-shrink"), &[0]);
@@ -153,7 +155,7 @@ fn mutated_repros_run_or_are_refused() {
 fn copy_shard(folder: &Folder) -> Vec<String> {
     let mut copies = Vec::new();
     for path in files(&format!("{STORED}/shard-1"), ".json") {
-        let name = path.rsplit('/').next().expect("it has a name");
+        let name = path.rsplit('/').next().expect("a name");
         if name.contains('+') {
             copies.push(folder.with(name, format!("{:#}", bounded_repro(&path))));
         } else if name == "summary.json" {
@@ -166,7 +168,7 @@ fn copy_shard(folder: &Folder) -> Vec<String> {
 fn edit(path: &str, change: impl FnOnce(&mut Value)) {
     let mut value = json(path);
     change(&mut value);
-    fs::write(path, format!("{value:#}")).expect("it can be written");
+    fs::write(path, format!("{value:#}")).expect("file is writable");
 }
 
 #[test]
@@ -195,9 +197,9 @@ fn mutated_sweep_directories_merge_or_are_refused() {
             if !said.err.contains("not another part of the sweep") {
                 assert_refused(&said, &directory);
             }
-            assert!(!out.exists(), "{} was begun", out.display());
+            assert!(!out.exists(), "{} should not have been created", out.display());
         } else {
-            // The shard has violations, and a part is missing unless it was added.
+            // The first shard has violations, and the sweep is incomplete without the second shard.
             assert!([1, 4].contains(&said.exit), "exit {}: {}", said.exit, said.err);
         }
         if is_killed {
@@ -231,9 +233,9 @@ fn an_error_in_a_plan_names_the_line_of_its_value() {
         ("/digest", "unheard-of"),
     ] {
         let mut repro = json(format!("{STORED}/shrunk.json"));
-        *repro.pointer_mut(pointer).expect("the key is there") = json!(value);
+        *repro.pointer_mut(pointer).expect("key exists") = json!(value);
         let text = format!("{repro:#}");
-        let line = text.lines().position(|line| line.contains(value)).expect("it was set") + 1;
+        let line = text.lines().position(|line| line.contains(value)).expect("value is in the text") + 1;
         let path = folder.with("wrong.json", text);
         let said = squall(&format!("run {path}"));
         assert!(said.exit == 2 && said.err.contains(&format!("{path}:{line}:")), "{}", said.err);
@@ -274,7 +276,8 @@ fn a_summary_that_has_lost_its_groups_does_not_pass() {
     assert!(said.err.contains("expected a group of these failures in `groups`"), "{}", said.err);
 }
 
-/// Merges a sweep of a bug that has been fixed since. Returns the words, and the merged summary.
+/// Merges a sweep after removing the planted bug from its repros. Returns stderr and the merged
+/// summary.
 fn merge_after_fix(name: &str, sweep_options: &str) -> (String, Value) {
     let (part, out) = (Folder::new(name), Folder::new(&format!("{name}-out")));
     let directory = part.path().display().to_string();

@@ -1,4 +1,4 @@
-//! The one way in which these tests call the command line.
+//! Test harness that runs the command line in-process and captures its output.
 
 use super::office::catalogue;
 use expect_test::ExpectFile;
@@ -8,39 +8,39 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A repro whose messages are long, as seen from the folder in which tests run.
+/// Path of a repro with long messages, relative to the tests' working directory.
 pub(crate) const WORDY: &str =
     "../scenarios/regressions/two-phase-commit-read-locks-released-early.json";
 
-/// What a command said.
+/// The captured stdout, stderr and exit code of a command.
 pub(crate) struct Said {
     pub(crate) out: String,
     pub(crate) err: String,
     pub(crate) exit: u8,
 }
 
-/// Calls the command line over a catalogue, with arguments as a shell would split them.
+/// Runs a command with the given catalogue. `arguments` is split on whitespace.
 pub(crate) fn say(catalogue: &Catalogue, arguments: &str) -> Said {
     say_to(catalogue, arguments, "")
 }
 
-/// The same, with a text for it to read.
+/// Runs a command with `input` on stdin.
 pub(crate) fn say_to(catalogue: &Catalogue, arguments: &str, input: &str) -> Said {
     say_in(catalogue, arguments, &World { input, ..World::default() })
 }
 
-/// What is around a command.
+/// The simulated process environment of a command.
 #[derive(Clone, Copy)]
 pub(crate) struct World<'a> {
-    /// What it may read.
+    /// The contents of stdin.
     pub(crate) input: &'a str,
-    /// Whether the user wants an end.
+    /// Whether the user has pressed Ctrl-C.
     pub(crate) interrupted: bool,
-    /// The environment.
+    /// Environment variables, as name-value pairs.
     pub(crate) variables: &'a [(&'a str, &'a str)],
-    /// The width of the terminal that it writes to, which has no colours; absent: it is a pipe.
+    /// The terminal width, or `None` if stdout is a pipe. Colours are disabled in both cases.
     pub(crate) columns: Option<u16>,
-    /// How much time has passed.
+    /// Returns the elapsed wall-clock time.
     pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
 }
 
@@ -56,7 +56,7 @@ impl Default for World<'_> {
     }
 }
 
-/// The same, somewhere else.
+/// Runs a command in the given environment.
 pub(crate) fn say_in(catalogue: &Catalogue, arguments: &str, world: &World<'_>) -> Said {
     let World { input, interrupted, variables, columns, clock } = *world;
     let words = std::iter::once("squall").chain(arguments.split_whitespace());
@@ -84,38 +84,39 @@ pub(crate) fn say_in(catalogue: &Catalogue, arguments: &str, world: &World<'_>) 
     Said { out: text(out), err: text(err), exit }
 }
 
-/// Calls the command line over the catalogue of these tests.
+/// Runs a command with the catalogue of the `office` test protocol.
 pub(crate) fn squall(arguments: &str) -> Said {
     say(&catalogue(), arguments)
 }
 
-/// Compares what a command says: data, then words marked with `!`, then the exit code.
+/// Runs a command and compares stdout, stderr (each line prefixed with `!`) and the exit code with
+/// a snapshot file.
 pub(crate) fn check(arguments: &str, want: ExpectFile) {
     let said = squall(arguments);
     let words: String = said.err.lines().map(|line| format!("! {line}\n")).collect();
     want.assert_eq(&masked(&format!("{}{words}exit {}\n", said.out, said.exit)));
 }
 
-/// A text without its digests.
+/// Replaces every digest in `text` with an ellipsis.
 pub(crate) fn masked(text: &str) -> String {
     let mut parts = text.split("digest ");
     let mut whole = parts.next().unwrap_or_default().to_string();
     for part in parts {
         whole.push_str("digest …");
-        // On a screen it may be cut short.
+        // The replay screen may truncate a digest with an ellipsis.
         let digest = |letter: char| letter.is_ascii_hexdigit() || letter == '…';
         whole.push_str(part.trim_start_matches(digest));
     }
     whole
 }
 
-/// A folder for one test, removed at its end.
+/// A temporary directory that is removed on drop.
 pub(crate) struct Folder(PathBuf);
 
 impl Folder {
     pub(crate) fn new(name: &str) -> Folder {
         let path = std::env::temp_dir().join(format!("squall-{}-{name}", std::process::id()));
-        fs::create_dir_all(&path).expect("the folder of temporary files can be written to");
+        fs::create_dir_all(&path).expect("temp directory is writable");
         Folder(path)
     }
 
@@ -126,13 +127,13 @@ impl Folder {
     /// Writes a file and returns its path.
     pub(crate) fn with(&self, name: &str, text: impl AsRef<[u8]>) -> String {
         let path = self.0.join(name);
-        fs::write(&path, text).expect("the folder can be written to");
+        fs::write(&path, text).expect("directory is writable");
         path.display().to_string()
     }
 
-    /// The names of its files.
+    /// Returns the sorted names of the files in the directory.
     pub(crate) fn names(&self) -> Vec<String> {
-        let entries = fs::read_dir(&self.0).expect("the folder can be read");
+        let entries = fs::read_dir(&self.0).expect("directory is readable");
         let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
         let mut names: Vec<String> = entries.filter_map(Result::ok).map(name).collect();
         names.sort();
@@ -142,7 +143,7 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // What cannot be removed is left to the host.
+        // Cleanup is best-effort, so errors are ignored.
         let _ = fs::remove_dir_all(&self.0);
     }
 }

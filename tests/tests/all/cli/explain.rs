@@ -1,9 +1,9 @@
-//! Explaining from end to end: the page, its parts as data, and what they say of a known bug.
+//! End-to-end tests of the text and JSON output of `squall explain`, using a known bug.
 
 use super::desk::{Folder, WORDY, World, say_in, squall};
 use serde_json::Value;
 
-/// The small repro of the bug that lets clerks answer by themselves.
+/// Shrinks a run with the stale-read bug and returns the path of the repro.
 fn small(folder: &Folder) -> String {
     let path = folder.path().join("small.json").display().to_string();
     let said = squall(&format!("shrink office/bugs/stale --seed 4 --out {path}"));
@@ -29,7 +29,7 @@ fn every_operation_of_a_shrunk_run_is_needed_and_at_its_end_nothing_can_be_drawn
     let folder = Folder::new("explain-json");
     let path = small(&folder);
     let said = squall(&format!("explain {path} --json"));
-    let value: Value = serde_json::from_str(&said.out).expect("one object on one line");
+    let value: Value = serde_json::from_str(&said.out).expect("a single JSON object");
     assert_eq!((&value["version"], &value["kind"]), (&1.into(), &"explain".into()));
     let ingredients = value["ingredients"].as_array().expect("a list");
     let operations = ingredients.iter().filter(|one| one["kind"] == "operation");
@@ -46,10 +46,10 @@ fn every_operation_of_a_shrunk_run_is_needed_and_at_its_end_nothing_can_be_drawn
     let nearest = &value["nearest"];
     assert!(nearest["change"].as_str().is_some_and(|change| change.starts_with("without ")));
     assert_ne!(nearest["fails"][0], nearest["passes"][0]);
-    // What it says of the story happened in the run.
+    // Every step of the story must appear in the run's event log.
     let log = squall(&format!("run {path} --events")).out;
     for step in value["story"].as_array().expect("a list") {
-        let text = step["text"].as_str().expect("words");
+        let text = step["text"].as_str().expect("a string");
         assert!(log.contains(text), "{text}");
     }
 }
@@ -75,9 +75,9 @@ fn the_nearest_run_passes() {
     let folder = Folder::new("explain-nearest");
     let path = small(&folder);
     let said = squall(&format!("explain {path} --json"));
-    let value: Value = serde_json::from_str(&said.out).expect("one object on one line");
-    let text = std::fs::read_to_string(&path).expect("it was written");
-    let mut repro: Value = serde_json::from_str(&text).expect("it is JSON");
+    let value: Value = serde_json::from_str(&said.out).expect("a single JSON object");
+    let text = std::fs::read_to_string(&path).expect("file was written");
+    let mut repro: Value = serde_json::from_str(&text).expect("valid JSON");
     repro["plan"] = value["nearest"]["plan"].clone();
     let near = folder.with("near.json", repro.to_string());
     let run = squall(&format!("run {near}"));

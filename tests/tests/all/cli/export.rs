@@ -1,4 +1,4 @@
-//! Exports and the page: what other tools read, and that ours reads its own back.
+//! Tests of the export formats and the HTML report.
 
 mod round_trip;
 
@@ -15,8 +15,8 @@ const STALE: &str = "office/bugs/stale --seed 4";
 
 #[test]
 fn perfetto_gets_a_track_for_each_and_flows_that_end() {
-    let trace: Value = serde_json::from_str(&exported("perfetto", STALE)).expect("it is JSON");
-    let events = trace["traceEvents"].as_array().expect("there are events");
+    let trace: Value = serde_json::from_str(&exported("perfetto", STALE)).expect("valid JSON");
+    let events = trace["traceEvents"].as_array().expect("a list of events");
     let phase = |wanted: &str| events.iter().filter(|event| event["ph"] == wanted).count();
     assert!(phase("M") > 3);
     assert!(phase("s") > 0);
@@ -24,12 +24,12 @@ fn perfetto_gets_a_track_for_each_and_flows_that_end() {
     assert!(events.iter().all(|event| event["tid"] != 0), "Perfetto hides thread 0");
 }
 
-/// Perfetto binds an arrow to the slice that it begins or ends in.
+/// Perfetto binds each end of a flow arrow to the slice that encloses its timestamp.
 #[test]
 fn the_ends_of_an_arrow_of_perfetto_are_in_the_slices_of_its_events() {
-    let trace: Value = serde_json::from_str(&exported("perfetto", STALE)).expect("it is JSON");
-    let events = trace["traceEvents"].as_array().expect("there are events");
-    let number = |event: &Value, key: &str| event[key].as_f64().expect("it is a number");
+    let trace: Value = serde_json::from_str(&exported("perfetto", STALE)).expect("valid JSON");
+    let events = trace["traceEvents"].as_array().expect("a list of events");
+    let number = |event: &Value, key: &str| event[key].as_f64().expect("a number");
     let slices: Vec<&Value> = events.iter().filter(|event| event["ph"] == "X").collect();
     let around = |end: &Value| {
         let holds = |slice: &&&Value| {
@@ -43,7 +43,7 @@ fn the_ends_of_an_arrow_of_perfetto_are_in_the_slices_of_its_events() {
     };
     for end in events.iter().filter(|event| event["ph"] == "f") {
         let begins = events.iter().find(|event| event["ph"] == "s" && event["id"] == end["id"]);
-        let (cause, effect) = (around(begins.expect("it begins")), around(end));
+        let (cause, effect) = (around(begins.expect("a flow start")), around(end));
         assert_eq!(effect["event"], format!("#{}", end["id"]));
         assert_eq!(effect["cause"], cause["event"]);
     }
@@ -71,8 +71,8 @@ fn diagrams_end_with_the_violation() {
     let dot = exported("dot", STALE);
     assert!(mermaid.starts_with("sequenceDiagram\n"));
     assert!(dot.starts_with("digraph past {\n") && dot.ends_with("}\n"));
-    let bold = dot.lines().find(|line| line.contains("penwidth=3")).expect("one is bold");
-    let number = bold.trim().trim_start_matches('e').split(' ').next().expect("it has a number");
+    let bold = dot.lines().find(|line| line.contains("penwidth=3")).expect("a bold node");
+    let number = bold.trim().trim_start_matches('e').split(' ').next().expect("an event number");
     let last = mermaid.lines().last().unwrap_or_default();
     assert!(last.contains(&format!("#35;{number} ")), "{last}");
     assert!(lines.lines().any(|line| line.contains(&format!("\"event\":{number},"))));
@@ -89,7 +89,7 @@ fn the_page_needs_nothing_from_anywhere() {
     assert!(lines[1].starts_with("changed: "), "{}", said.err);
     assert_eq!(lines.last(), Some(&format!("report written to {path}").as_str()));
     assert_eq!(folder.names(), ["page.html"]);
-    let page = std::fs::read_to_string(&path).expect("it was written");
+    let page = std::fs::read_to_string(&path).expect("file was written");
     for word in ["http://", "https://", "<link", "src=", "@import"] {
         assert!(!page.contains(word), "the page has {word}");
     }
@@ -110,7 +110,7 @@ fn the_page_needs_nothing_from_anywhere() {
     assert_eq!(folder.names(), ["page.html"]);
 }
 
-/// Whoever lacks the protocol's code makes the page from the trace.
+/// A user who lacks the protocol's code can still generate the report from a trace.
 #[test]
 fn the_page_of_a_trace_has_the_seed_of_the_repro_beside_it() {
     let folder = Folder::new("page-of-trace");
@@ -120,22 +120,22 @@ fn the_page_of_a_trace_has_the_seed_of_the_repro_beside_it() {
     assert_eq!(squall(&format!("run {repro} --trace {trace}")).exit, 0);
     let title = || {
         assert_eq!(squall(&format!("report {trace}")).exit, 0);
-        let page = std::fs::read_to_string(path("html")).expect("it was written");
+        let page = std::fs::read_to_string(path("html")).expect("file was written");
         let title = page.lines().find(|line| line.starts_with("<title>"));
-        title.expect("it has a title").to_string()
+        title.expect("a title").to_string()
     };
     assert_eq!(title(), "<title>office/bugs/stale · seed 4 · shrunk to seed 5</title>");
-    std::fs::remove_file(&repro).expect("it is there");
+    std::fs::remove_file(&repro).expect("path exists");
     assert_eq!(title(), "<title>office/bugs/stale · seed 5</title>");
 }
 
-/// Where letters wrap anywhere, a narrow screen makes columns as narrow as a letter.
+/// If text could wrap anywhere, a narrow screen would squeeze columns to a single character.
 #[test]
 fn only_values_and_sentences_of_the_page_may_break_within_words() {
     let folder = Folder::new("narrow-page");
     let path = folder.path().join("page.html").display().to_string();
     assert_eq!(squall(&format!("report {STALE} --quick --html {path}")).exit, 0);
-    let page = std::fs::read_to_string(&path).expect("it was written");
+    let page = std::fs::read_to_string(&path).expect("file was written");
     let breaking = page.lines().filter(|line| line.contains("-wrap:") || line.contains("-break:"));
     let want = "#state td:last-child, .story td:last-child { overflow-wrap: anywhere; }";
     assert_eq!(breaking.collect::<Vec<_>>(), [want]);

@@ -1,5 +1,5 @@
-//! Failures that are easily taken for one another, or for a bug of squall: a protocol that fails in
-//! a way that its scenario chooses.
+//! Tests of failures that are easily mistaken for each other or for a bug in squall. The `case`
+//! setting selects how the test protocol fails.
 
 use super::desk::{Folder, Said, World, say, say_in};
 use serde_json::Value;
@@ -12,7 +12,7 @@ use std::time::Duration;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Config {
-    /// What goes wrong.
+    /// The failure to trigger.
     case: String,
 }
 
@@ -23,9 +23,9 @@ struct Member {
 }
 
 thread_local! {
-    /// How many runs this thread has begun.
+    /// Number of runs started on this thread.
     static RUNS: Cell<u32> = const { Cell::new(0) };
-    /// How long everything has taken.
+    /// Mock wall clock, advanced by the slow property.
     static CLOCK: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -39,7 +39,7 @@ impl Node for Member {
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
         self.ticks += 1;
-        // No scenario has a single node; whoever shrinks one may.
+        // The scenario has three nodes, but the shrinker may try a single node, which panics here.
         let peer = cx.peers().next().expect("a cluster has several nodes");
         match (self.case.as_str(), self.ticks) {
             _ if !self.is_first => {}
@@ -95,9 +95,9 @@ impl Protocol for Fragile {
         let is_moody = config.case == "moody";
         let is_slow = config.case == "slow";
         Properties::<Self>::none()
-            .eventually("rests", "It comes to rest.", move |_, _| !is_moody || RUNS.get() % 2 == 1)
-            .always("quick", "This is checked at a glance.", |_, _| Ok(()))
-            .always("thorough", "This is checked with care.", move |_, _| {
+            .eventually("rests", "The cluster becomes idle.", move |_, _| !is_moody || RUNS.get() % 2 == 1)
+            .always("quick", "A property that is cheap to check.", |_, _| Ok(()))
+            .always("thorough", "A property that is slow to check.", move |_, _| {
                 CLOCK.set(CLOCK.get() + Duration::from_secs(u64::from(is_slow)));
                 Ok(())
             })
@@ -119,14 +119,14 @@ fn two_panics_are_two_groups_and_stay_what_they_are() {
     let path = folder.path().display().to_string();
     let sweep = "sweep fragile/small --seeds 60 --set config.case=two-panics --jobs 1";
     assert_eq!(squall(&format!("{sweep} --out {path}")).exit, 1);
-    let text = fs::read_to_string(folder.path().join("summary.json")).expect("it is there");
-    let summary: Value = serde_json::from_str(&text).expect("it is JSON");
+    let text = fs::read_to_string(folder.path().join("summary.json")).expect("path exists");
+    let summary: Value = serde_json::from_str(&text).expect("valid JSON");
     let groups = summary["groups"].as_array().expect("a list");
     let runs: u64 = groups.iter().filter_map(|group| group["runs"].as_u64()).sum();
     assert_eq!((groups.len(), runs), (2, 60), "{text}");
     for (group, words) in groups.iter().zip(["the common bug", "the rare bug"]) {
         assert!(group["sentence"].as_str().is_some_and(|told| told.contains(words)), "{group}");
-        let stem = group["stem"].as_str().expect("it has a name");
+        let stem = group["stem"].as_str().expect("a name");
         let again = squall(&format!("run {path}/{stem}.json"));
         assert!(again.exit == 1 && again.out.contains(words), "{}", again.out);
     }

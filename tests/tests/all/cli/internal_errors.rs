@@ -1,4 +1,5 @@
-//! A panic in squall's own code is exit code 70; a misuse of its API is a violation.
+//! Checks that a panic in squall's own code exits with code 70, while API misuse by a protocol is
+//! reported as a violation.
 
 use super::desk::Folder;
 use super::mirror::{Mirror, SCENARIO, squall};
@@ -51,8 +52,8 @@ fn failure_of_test(check: squall::Check, bug: &str) -> String {
     let folder = Folder::new(&format!("internal-test-{bug}"));
     let check = check.scenario(SCENARIO).named("writes").seeds(7..8).regressions(folder.path());
     let check = check.set(&format!("config.bug={bug}"));
-    let panic = catch_unwind(AssertUnwindSafe(|| check.holds())).expect_err("it fails");
-    panic.downcast_ref::<String>().expect("it has a message").clone()
+    let panic = catch_unwind(AssertUnwindSafe(|| check.holds())).expect_err("check should fail");
+    panic.downcast_ref::<String>().expect("a panic message").clone()
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Many runs: seeds, patterns, and what was never reached.
+//! Tests of `squall run` with multiple seeds or scenario patterns, including vacuity reports.
 
 use super::desk::{Folder, check, say, squall};
 use expect_test::expect_file;
@@ -42,7 +42,7 @@ fn patterns_run_every_scenario_that_matches() {
 #[test]
 fn json_has_an_object_a_run_and_one_that_sums_up() {
     let said = squall("run office/promoted --seeds 2 --json");
-    let read = |line: &str| serde_json::from_str::<serde_json::Value>(line).expect("it is JSON");
+    let read = |line: &str| serde_json::from_str::<serde_json::Value>(line).expect("valid JSON");
     let lines: Vec<serde_json::Value> = said.out.lines().map(read).collect();
     let kinds: Vec<&str> = lines.iter().filter_map(|line| line["kind"].as_str()).collect();
     assert_eq!(kinds, ["run", "run", "summary"]);

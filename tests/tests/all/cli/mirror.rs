@@ -1,5 +1,5 @@
-//! A protocol for the tests of shrinking and of internal errors: the first node takes writes, and
-//! copies the greatest value to the others after a delay.
+//! Test protocol for shrinking and internal errors. The first node accepts writes and replicates
+//! the largest value to the other nodes after a delay.
 
 use super::desk::{Said, World, say_in};
 use squall::Catalogue;
@@ -12,13 +12,13 @@ pub(super) struct Mirror;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Config {
-    /// What goes wrong; empty: nothing.
+    /// The bug to enable, or an empty string for none.
     bug: String,
-    /// After how many writes the buffer is full.
+    /// The number of writes that fit in the buffer.
     buffer: u64,
-    /// The smallest `buffer` that is allowed.
+    /// The minimum valid value of `buffer`.
     buffer_min: u64,
-    /// Has no effect.
+    /// Arbitrary labels that have no effect on the run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     labels: Vec<String>,
 }
@@ -43,11 +43,11 @@ pub(super) struct Replica {
 }
 
 thread_local! {
-    /// How many runs this thread has started.
+    /// Number of runs started on this thread.
     pub(super) static RUNS: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Breaks an invariant inside the engine, as a bug of squall would.
+/// Violates an engine invariant to simulate a bug in squall itself.
 fn panic_in_engine() {
     let _ = Fault::default().kind();
 }
@@ -130,7 +130,7 @@ impl Protocol for Mirror {
     }
 
     fn properties(_: &Config) -> Properties<Mirror> {
-        let about = "In the end all nodes have the same value.";
+        let about = "All nodes have the same value at the end of the run.";
         Properties::<Mirror>::none().always_at_end("copied", about, |world, _| {
             if world.config().bug == "engine-in-monitor" {
                 panic_in_engine();
@@ -144,7 +144,7 @@ impl Protocol for Mirror {
     }
 }
 
-/// The copies need most of the calm.
+/// The test scenario. Replication takes 900 ms, which is most of the 1 s calm phase.
 pub(super) const SCENARIO: &str = r#"
 format = 1
 [scenario]

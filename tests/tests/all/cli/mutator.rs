@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use squall_engine::stream::{Stream, StreamKind};
 
-/// Texts that are nearly right for some key.
+/// Replacement strings that are almost valid for at least one key.
 const TEXTS: [&str; 16] = [
     "",
     "0",
@@ -38,13 +38,13 @@ impl Mutator {
         &items[self.below(items.len())]
     }
 
-    /// Changes one value anywhere in a document, and says how.
+    /// Mutates one random value in `document` and returns a description of the change.
     pub(super) fn mutate(&mut self, document: &mut Value) -> String {
         let mut pointers = Vec::new();
         collect_pointers(document, "", &mut pointers);
-        // An id or a name from elsewhere in the document is a likely mistake.
-        let other = document.pointer(self.pick(&pointers).as_str()).expect("it was listed").clone();
-        // Long lists would get nearly all mutations, so the key is drawn before the element.
+        // An id or name copied from elsewhere in the document is a plausible corruption.
+        let other = document.pointer(self.pick(&pointers).as_str()).expect("pointer exists").clone();
+        // Choose the key before the element, or long arrays would get nearly all mutations.
         let without_indices = |pointer: &String| pointer.replace(char::is_numeric, "");
         let mut keys: Vec<String> = pointers.iter().map(without_indices).collect();
         keys.sort();
@@ -52,7 +52,7 @@ impl Mutator {
         let key = self.pick(&keys);
         pointers.retain(|pointer| without_indices(pointer) == *key);
         let pointer = self.pick(&pointers);
-        let value = document.pointer_mut(pointer).expect("it was listed");
+        let value = document.pointer_mut(pointer).expect("pointer exists");
         match value {
             _ if self.below(8) == 0 => *value = self.pick(&[Value::Null, other]).clone(),
             Value::Null => *value = self.number(0),
@@ -72,7 +72,7 @@ impl Mutator {
         format!("{pointer} = {:.200}", value.to_string())
     }
 
-    /// Removes, repeats or swaps items, and says how.
+    /// Removes, duplicates, swaps or truncates items, and returns a description of the change.
     pub(super) fn reorder<T: Clone>(&mut self, items: &mut Vec<T>) -> String {
         if items.is_empty() {
             return "nothing".to_string();
@@ -90,7 +90,7 @@ impl Mutator {
 
     fn number(&mut self, old: u64) -> Value {
         let near = [0, 1, old.wrapping_sub(1), old.wrapping_add(1), old.wrapping_add(7), old / 2];
-        // Clients are numbered from 2^31.
+        // Client ids start at 2^31.
         let far = [1 << 31, (1 << 31) + 99, u32::MAX.into(), 1 << 40, i64::MAX as u64, u64::MAX];
         let numbers = if self.below(2) == 0 { near } else { far };
         json!(self.pick(&numbers))

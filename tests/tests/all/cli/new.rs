@@ -1,5 +1,5 @@
-//! `squall new` as a newcomer uses it, the guide, and a catalogue of a folder, which a new crate
-//! has.
+//! Tests of `squall new`, the built-in guide, and loading a catalogue from a directory, as a
+//! generated crate does.
 
 use super::desk::{World, say, say_in};
 use super::office::catalogue;
@@ -8,15 +8,15 @@ use squall_tests::workspace::root;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// An empty folder of this name.
+/// Creates an empty scratch directory, removing any previous contents.
 fn scratch(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("a scratch folder can be made");
+    fs::create_dir_all(&folder).expect("scratch directory can be created");
     folder
 }
 
-/// That it builds and passes, the test of the tutorial says.
+/// The tutorial test checks that the generated crate builds and passes its tests.
 #[test]
 fn a_new_crate_has_everything_that_its_author_needs() {
     let path = scratch("new").join("one-keeper");
@@ -37,7 +37,7 @@ fn a_new_crate_has_everything_that_its_author_needs() {
     has(".github/workflows/storms.yml", "cargo clippy --all-targets --features cli ");
     has("clippy.toml", "std::collections::HashMap");
     has("Cargo.toml", "[profile.dev.package.\"*\"]\nopt-level = 3");
-    // Who gets this crate has another machine.
+    // A local path dependency does not work on other machines, so the user gets a hint.
     has("Cargo.toml", "Before you share this crate, name the repository:\n# squall = { git = ");
     assert!(said.out.ends_with("or create it with --squall URL\n"), "{}", said.out);
     has(".gitignore", "/target");
@@ -60,7 +60,7 @@ fn the_guide_is_there_without_a_network() {
     assert!(said.out.contains("\n  checks          Choosing checks\n"), "{}", said.out);
     assert!(said.out.contains("\n\n# A first protocol\n"), "{}", said.out);
     assert!(said.out.contains("# What squall cannot find"), "{}", said.out);
-    // What is there for the compiler of the examples alone is not shown.
+    // Hidden doctest lines are not printed.
     assert!(!said.out.contains("# drop("), "{}", said.out);
     assert_eq!(said.exit, 0);
     let page = say(&Catalogue::new(), "help guide checks");
@@ -70,18 +70,18 @@ fn the_guide_is_there_without_a_network() {
     assert_eq!(wrong.exit, 2);
 }
 
-/// Who reads a terminal gets a list to choose from, with the words of the README.
+/// On a terminal, the guide prints a page index whose descriptions match the README.
 #[test]
 fn on_a_terminal_the_guide_begins_with_a_list_of_its_pages() {
     let on_terminal = |arguments: &str| {
         let world = World { columns: Some(100), ..World::default() };
         say_in(&Catalogue::new(), arguments, &world)
     };
-    let readme = fs::read_to_string(root().join("README.md")).expect("it is there");
+    let readme = fs::read_to_string(root().join("README.md")).expect("path exists");
     let list = on_terminal("help guide").out;
     let mut pages = 0;
     for line in list.lines().filter_map(|line| line.strip_prefix("  ")) {
-        let (name, about) = line.split_once(' ').expect("a name and what it is about");
+        let (name, about) = line.split_once(' ').expect("a name and a description");
         let link = format!("[{name}](sim/squall/guide/{name}.md) ({})", about.trim_start());
         assert!(readme.contains(&link), "the README has no {link}");
         pages += 1;
@@ -95,7 +95,7 @@ fn on_a_terminal_the_guide_begins_with_a_list_of_its_pages() {
 #[test]
 fn the_lints_of_a_new_crate_are_those_of_this_project() {
     let lints = |path: &str| {
-        let text = fs::read_to_string(root().join(path)).expect("it is there");
+        let text = fs::read_to_string(root().join(path)).expect("path exists");
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         lines.map(str::to_string).collect::<Vec<_>>()
     };
@@ -122,16 +122,16 @@ fn what_cannot_be_made_is_refused() {
         &format!("new {here}/mine --squall {here}"),
         &format!("--squall {here}: expected a git address, or a folder with a checkout of squall"),
     );
-    assert_eq!(fs::read_dir(&folder).expect("it is there").count(), 0);
+    assert_eq!(fs::read_dir(&folder).expect("path exists").count(), 0);
 }
 
 #[test]
 fn a_catalogue_has_every_scenario_of_a_folder() {
     let folder = scratch("folder");
     let (_, text) = catalogue().scenarios().next().expect("the office has scenarios");
-    fs::create_dir(folder.join("deep")).expect("it can be made");
+    fs::create_dir(folder.join("deep")).expect("mkdir succeeds");
     for path in ["first.toml", "deep/second.toml", "deep/notes.txt"] {
-        fs::write(folder.join(path), text).expect("it can be written");
+        fs::write(folder.join(path), text).expect("file is writable");
     }
     let whole = catalogue().folder(&folder);
     let names: Vec<&str> = whole.scenarios().map(|(name, _)| name).collect();

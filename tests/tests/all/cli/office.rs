@@ -1,28 +1,28 @@
-//! A small protocol with bugs to switch on, and its scenarios: a register that a chief keeps while
-//! clerks hand on what they are asked.
+//! The `office` test protocol, its optional bugs and its scenarios. The first node (the chief)
+//! stores a register, and the other nodes (the clerks) forward client requests to the chief.
 
 use squall::Catalogue;
 use squall::prelude::*;
 
-/// The protocol.
+/// A single-leader register protocol, used as a test fixture.
 pub(crate) struct Office;
 
-/// What scenarios configure.
+/// Settings of the `office` protocol.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Config {
-    /// What is wrong with it; absent: nothing.
+    /// The bug to enable. By default, there is none.
     bug: Option<Bug>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum Bug {
-    /// Clerks answer reads by themselves.
+    /// Clerks serve reads locally instead of forwarding them.
     Stale,
-    /// The chief panics at the third write.
+    /// The chief panics on the third write.
     Panic,
-    /// The chief talks to itself for ever.
+    /// The chief sends messages to itself forever.
     Endless,
 }
 
@@ -90,11 +90,11 @@ impl Member {
 
 impl Protocol for Office {
     const NAME: &'static str = "office";
-    const ABOUT: &'static str = "a chief keeps a register, and clerks hand on what they are asked";
+    const ABOUT: &'static str = "a chief stores a register, and clerks forward requests to it";
     const ROLES: &'static [&'static str] = &["chief", "clerk"];
     const MARKS: &'static [&'static str] = &["written", "promoted"];
     const MEASURES: &'static [Measure] =
-        &[Measure { name: "writes", about: "How often the chief wrote.", unit: Unit::Number }];
+        &[Measure { name: "writes", about: "Number of writes by the chief.", unit: Unit::Number }];
     type Config = Config;
     type Node = Member;
     type Model = Register;
@@ -125,13 +125,13 @@ impl Protocol for Office {
                     None => Ok(()),
                 }
             })
-            .eventually("open", "Everybody is up.", |world, _| {
+            .eventually("open", "All nodes are up.", |world, _| {
                 at_rest::<Office>(world).count() == world.size() as usize
             })
     }
 }
 
-/// The catalogue of these tests.
+/// Returns the catalogue with the `office` protocol and its scenarios.
 pub(crate) fn catalogue() -> Catalogue {
     Catalogue::new()
         .protocol::<Office>()
@@ -146,7 +146,7 @@ pub(crate) fn catalogue() -> Catalogue {
         .scenario("office/bugs/none", NO_BUG)
 }
 
-/// A scenario from its other lines.
+/// Builds a scenario's TOML from a description, extra `[scenario]` keys and trailing tables.
 macro_rules! scenario {
     ($about:literal, $heading:literal, $rest:literal) => {
         concat!(

@@ -1,4 +1,4 @@
-//! One run: its verdict, its log, its JSON.
+//! Tests of `squall run` with a single seed: the verdict, the event log and the JSON output.
 
 use super::desk::{WORDY, World, check, masked, say_in, squall};
 use expect_test::expect_file;
@@ -42,7 +42,7 @@ fn an_unexpected_violation_fails() {
     );
     let said = squall("run office/panics --seed 4");
     assert_eq!((said.exit, said.err.as_str()), (1, ""), "{}", said.out);
-    assert!(said.out.contains("office.rs:"), "{}", said.out);
+    assert!(said.out.contains("fixture_protocol.rs:"), "{}", said.out);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn on_a_terminal_events_fit_without_their_middle() {
 fn json_is_one_object_on_one_line() {
     let said = squall("run office/bugs/stale --seed 4 --json");
     assert_eq!(said.out.lines().count(), 1);
-    let run: serde_json::Value = serde_json::from_str(&said.out).expect("it is JSON");
+    let run: serde_json::Value = serde_json::from_str(&said.out).expect("valid JSON");
     assert_eq!(run["version"], 1);
     assert_eq!(run["kind"], "run");
     assert_eq!(run["seed"], "4");
@@ -112,7 +112,7 @@ fn json_is_one_object_on_one_line() {
     let help = squall("help run").out;
     let words = help.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
     let words: Vec<&str> = words.collect();
-    let unknown = run.as_object().expect("it is an object").keys();
+    let unknown = run.as_object().expect("an object").keys();
     let unknown = unknown.filter(|key| !words.contains(&key.as_str()));
     assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&str>::new(), "the help names every field");
 }

@@ -1,4 +1,4 @@
-//! What is told of a run with phases: a table, JSON, and charts over time.
+//! Tests of the output for runs with phases: the phase table, the JSON fields and the time series.
 
 use super::desk::say;
 use serde_json::Value;
@@ -11,7 +11,7 @@ fn a_run_with_phases_has_a_table_of_them() {
     let rows: Vec<Vec<&str>> =
         said.out.lines().map(|line| line.split_whitespace().collect()).collect();
     let at = rows.iter().position(|row| row.first() == Some(&"phases"));
-    let at = at.unwrap_or_else(|| panic!("there is a table: {}", said.out));
+    let at = at.unwrap_or_else(|| panic!("expected a table of phases: {}", said.out));
     let header = &rows[at];
     assert_eq!(header[1..3], ["phase", "from"], "{}", said.out);
     for column in ["throughput", "goodput", "retry-ratio", "p50", "p99", "p99.9"] {
@@ -25,7 +25,7 @@ fn a_run_with_phases_has_a_table_of_them() {
 #[test]
 fn json_has_phases_and_windows_that_add_up() {
     let said = say(&squall_scenarios::catalogue(), &format!("{RUN} --json"));
-    let run: Value = serde_json::from_str(&said.out).expect("it is one object");
+    let run: Value = serde_json::from_str(&said.out).expect("a single JSON object");
     let sum = |list: &Value, key: &str| -> u64 {
         list.as_array().into_iter().flatten().filter_map(|one| one[key].as_u64()).sum()
     };

@@ -1,4 +1,4 @@
-//! Repros as files: a run is written as it happened, and runs as it did.
+//! Tests of `--pin`, which writes a repro file that reproduces a run exactly.
 
 use super::desk::{Folder, squall};
 
@@ -14,17 +14,17 @@ fn a_pinned_run_runs_as_it_did() {
     let run = squall(&format!("run office/storm --seed 4 --pin {path}"));
     assert_eq!((run.exit, run.err), (0, format!("repro written to {path}\n")));
     let text = std::fs::read_to_string(&path).expect("the repro was written");
-    // The fault that was skipped is gone from the plan.
+    // The skipped fault is omitted from the plan.
     assert!(text.contains("\"faint\"") && !text.contains("\"nobody\""), "{text}");
     let again = squall(&format!("run {path}"));
     assert_eq!(again.exit, 0, "{}", again.err);
     assert_eq!(digest(&again.out), digest(&run.out));
     assert_eq!(again.err, "");
     assert!(again.out.starts_with(&format!("seed 4 · {path} · ")), "{}", again.out);
-    // What is pinned is pinned already.
+    // Pinning is idempotent.
     let twice = squall(&format!("run {path} --pin {path}"));
     assert_eq!(twice.exit, 0, "{}", twice.err);
-    assert_eq!(std::fs::read_to_string(&path).expect("it is still there"), text);
+    assert_eq!(std::fs::read_to_string(&path).expect("repro still exists"), text);
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn a_violation_of_a_repro_says_how_to_run_it_again() {
     squall(&format!("run office/bugs/stale --seed 4 --pin {path}"));
     let again = squall(&format!("run {path}"));
     let place = again.out.split_once(" at #").and_then(|(_, rest)| rest.split_once(','));
-    let at = place.expect("it says where").0;
+    let at = place.expect("an event number").0;
     let want = format!(
         "again   squall run {path}\nwatch   squall replay {path} --at {at}\n\
          smaller squall shrink {path}\nwhy     squall explain {path}\n"

@@ -1,5 +1,5 @@
-//! What users are told: why a fault did not strike, what a sum was made of, what there was no time
-//! to try. The scenarios are those of the catalogue, or small ones of their own.
+//! Tests of user-facing diagnostics, such as why a fault was skipped or which analyses ran out of
+//! time. The tests use catalogue scenarios or small inline ones.
 
 use super::desk::{Folder, Said, World, say, say_in};
 use serde_json::Value;
@@ -13,12 +13,12 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Calls the command line over the whole catalogue.
+/// Runs a command with the built-in catalogue.
 fn squall(arguments: &str) -> Said {
     say(&squall_scenarios::catalogue(), arguments)
 }
 
-/// The words of an output, without their line breaks.
+/// Returns stdout with all whitespace, including line breaks, collapsed to single spaces.
 fn words(said: &Said) -> String {
     said.out.split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -58,21 +58,21 @@ fn a_planted_bug_that_shows_itself_in_another_way_is_still_the_planted_one() {
     assert!(said.exit == 0 && said.out.contains("as expected: state-machine"), "{}", said.out);
 }
 
-/// What is wrong at one moment, so that no earlier event shows it.
+/// Reason codes of violations that concern a single point in time, and so have no earlier witness.
 const OF_ONE_MOMENT: [&str; 4] = ["never", "out-of-bounds", "exceeded", "evicted"];
 
 #[test]
 fn a_broken_promise_names_the_events_on_both_sides() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/regressions");
-    let entries = std::fs::read_dir(folder).expect("the folder of regressions can be read");
-    let paths = entries.map(|entry| entry.expect("its entries can be read").path());
+    let entries = std::fs::read_dir(folder).expect("regressions directory is readable");
+    let paths = entries.map(|entry| entry.expect("entry is readable").path());
     let paths: Vec<String> = paths.map(|path| path.display().to_string()).collect();
     let said = squall(&format!("run {} --json", paths.join(" ")));
     let mut judged = 0;
     for line in said.out.lines() {
         let run: Value = serde_json::from_str(line).expect("each line is JSON");
         let violation = &run["violation"];
-        let reason = violation["reason"].as_str().expect("each of them fails");
+        let reason = violation["reason"].as_str().expect("a violation reason");
         let witnesses = violation["witnesses"].as_array().map_or(0, Vec::len);
         assert!(OF_ONE_MOMENT.contains(&reason) || witnesses > 0, "{violation}");
         judged += 1;
@@ -82,7 +82,7 @@ fn a_broken_promise_names_the_events_on_both_sides() {
 
 #[test]
 fn what_there_was_no_time_for_is_not_called_undecided() {
-    // Each look at the clock takes a while.
+    // The mock clock advances by 10 ms on every read.
     let looks = AtomicU64::new(0);
     let clock = || Duration::from_millis(10 * looks.fetch_add(1, Ordering::Relaxed));
     let explain = "explain raft/bugs/no-session-dedup --seed 1 --no-shrink --for 1s";
@@ -107,16 +107,16 @@ fn drawn_crashes_can_keep_what_was_not_synced() {
     let run =
         format!("run raft/crash-restart --seed 1 --set chaos.crash.unsynced=keep --pin {path}");
     assert_eq!(squall(&run).exit, 0);
-    let text = std::fs::read_to_string(&path).expect("it was written");
-    let repro: Value = serde_json::from_str(&text).expect("it is JSON");
+    let text = std::fs::read_to_string(&path).expect("file was written");
+    let repro: Value = serde_json::from_str(&text).expect("valid JSON");
     let faults = repro["plan"]["faults"].as_array().expect("a list");
     let drawn = faults.iter().filter(|fault| fault["name"].to_string().contains("chaos-crash-"));
     let kept = drawn.clone().filter(|fault| fault["crash"]["unsynced"] == "keep").count();
     assert!(kept > 0 && kept == drawn.count(), "{text}");
 }
 
-/// `clap_complete` writes no names for these shells. Two of them must not take the name of a
-/// scenario for that of a command, or they complete no flag behind it.
+/// `clap_complete` does not emit scenario names for these shells. Elvish and PowerShell must also
+/// not treat a scenario name as a subcommand, or they stop completing the flags after it.
 #[test]
 fn every_shell_completes_the_names_of_scenarios() {
     let needs = [
@@ -153,7 +153,7 @@ fn the_names_that_others_give_turn_no_text_around() {
     }
 }
 
-/// A sum to which only the first two additions count.
+/// A buggy counter that ignores every addition after the first two.
 struct Till(i64, u32);
 
 #[derive(Clone, Debug, Hash)]
@@ -240,13 +240,13 @@ fn a_page_has_nothing_of_what_its_protocol_has_not() {
     let said = say(&catalogue, &format!("report {trace}"));
     let path = trace.replace(".trace", ".html");
     assert_eq!((said.exit, said.err), (0, format!("report written to {path}\n")));
-    let page = std::fs::read_to_string(path).expect("it was written");
+    let page = std::fs::read_to_string(path).expect("file was written");
     for word in ["<h2>Properties</h2>", "\"role\""] {
         assert!(!page.contains(word), "the page has {word}");
     }
 }
 
-/// What a run said last.
+/// Records the most recent progress notification from a run.
 #[derive(Default)]
 struct Last(Cell<&'static str>);
 
@@ -272,9 +272,9 @@ impl Pulse for Last {
 fn who_watches_for_endless_loops_does_so_until_the_nodes_are_dropped() {
     let subject = Of::<Shop>::new();
     let text = "format = 1\n[scenario]\nprotocol = 'shop'\nduration = '1s'\n[cluster]\nnodes = 1\n";
-    let document = squall_engine::scenario::Document::parse("shop", text).expect("it is right");
-    let plan = Planner::new(&subject, document).and_then(|it| it.plan(1)).expect("it has a plan");
+    let document = squall_engine::scenario::Document::parse("shop", text).expect("a valid scenario");
+    let plan = Planner::new(&subject, document).and_then(|it| it.plan(1)).expect("a valid plan");
     let last = Rc::new(Last::default());
-    subject.judge(&plan, Some(last.clone())).expect("it runs");
+    subject.judge(&plan, Some(last.clone())).expect("run succeeds");
     assert_eq!(last.0.get(), "nodes are dropped");
 }

@@ -1,4 +1,5 @@
-//! The files that released versions wrote, in `tests/released`, still open and mean the same.
+//! Backward compatibility tests. Files written by earlier releases, stored in `tests/released`,
+//! must still open and keep their meaning.
 
 use super::desk::{Folder, Said, say};
 use serde_json::Value;
@@ -7,23 +8,23 @@ use std::fs;
 use std::path::Path;
 
 const RELEASES: [&str; 2] = ["d686107", "7ece5b9"];
-/// The formats of `export` that every run can be written in.
+/// The `export` formats that support every run.
 pub(super) const FORMATS: [&str; 5] = ["jsonl", "shiviz", "perfetto", "mermaid", "dot"];
 
-/// Calls the command line over the shipped protocols.
+/// Runs a command with the built-in catalogue.
 pub(super) fn squall(arguments: &str) -> Said {
     say(&squall_scenarios::catalogue(), arguments)
 }
 
 pub(super) fn json(path: impl AsRef<Path>) -> Value {
-    let text = fs::read_to_string(path).expect("the file is there");
-    serde_json::from_str(&text).expect("it is JSON")
+    let text = fs::read_to_string(path).expect("file exists");
+    serde_json::from_str(&text).expect("valid JSON")
 }
 
-/// The paths in a directory that end so, sorted.
+/// Returns the sorted paths in `directory` that end with `suffix`.
 pub(super) fn files(directory: &str, ending: &str) -> Vec<String> {
-    let entries = fs::read_dir(directory).expect("the directory is there");
-    let paths = entries.map(|entry| entry.expect("it can be read").path().display().to_string());
+    let entries = fs::read_dir(directory).expect("directory exists");
+    let paths = entries.map(|entry| entry.expect("path is readable").path().display().to_string());
     let mut paths: Vec<String> = paths.filter(|path| path.ends_with(ending)).collect();
     paths.sort();
     assert!(!paths.is_empty(), "{directory} has no {ending} files");
@@ -37,7 +38,7 @@ fn expect_exit(arguments: &str, exit: u8) -> Said {
     said
 }
 
-/// The shrunk and the pinned repro of a release, and those of its sweep.
+/// Returns the paths of a release's repros: shrunk, pinned and found by its sweep.
 fn repros(release: &str) -> Vec<String> {
     let mut repros = files(&format!("released/{release}/sweep"), ".json");
     repros.retain(|path| path.contains('+'));
@@ -45,7 +46,7 @@ fn repros(release: &str) -> Vec<String> {
     repros
 }
 
-/// Replays, reports and exports a run. Returns the report.
+/// Runs `replay`, `export` and `report` on a stored run. Returns the HTML report.
 fn view(path: &str, scratch: &Folder) -> String {
     expect_exit(&format!("replay {path} --headless"), 0);
     for format in FORMATS {
@@ -53,10 +54,10 @@ fn view(path: &str, scratch: &Folder) -> String {
     }
     let html = scratch.path().join("report.html");
     expect_exit(&format!("report {path} --quick --html {}", html.display()), 0);
-    fs::read_to_string(html).expect("it was written")
+    fs::read_to_string(html).expect("file was written")
 }
 
-/// Scenario, signature and runs of each group.
+/// Returns the scenario, signature and run count of each failure group in a sweep directory.
 fn groups(directory: &Path) -> Vec<String> {
     let summary = json(directory.join("summary.json"));
     let groups = summary["groups"].as_array().expect("a list").iter();
@@ -81,11 +82,11 @@ fn released_repros_reproduce_with_their_digest() {
     let scratch = Folder::new("released-repros");
     for path in RELEASES.into_iter().flat_map(repros) {
         let repro = json(&path);
-        let signature = repro["signature"].as_str().expect("it failed");
+        let signature = repro["signature"].as_str().expect("a recorded failure");
         let is_violation = signature.contains('/');
         let said = expect_exit(&format!("run {path} --json"), if is_violation { 1 } else { 4 });
         assert_eq!(said.err.lines().filter(|line| line.contains("no longer")).count(), 0, "{path}");
-        let run: Value = serde_json::from_str(&said.out).expect("it is JSON");
+        let run: Value = serde_json::from_str(&said.out).expect("valid JSON");
         if is_violation {
             assert_eq!(run["violation"]["signature"], signature, "{path}");
             assert_eq!(run["digest"], repro["digest"], "{path}");
@@ -118,7 +119,7 @@ fn released_traces_open() {
         for path in directories.iter().flat_map(|directory| files(directory, ".trace")) {
             let repro = json(Path::new(&path).with_extension("json"));
             let report = view(&path, &scratch);
-            let signature = repro["signature"].as_str().expect("it failed");
+            let signature = repro["signature"].as_str().expect("a recorded failure");
             let verdict = match signature.split_once('/') {
                 Some((property, _)) => format!("VIOLATED: {property}"),
                 None => format!("The run ended {signature}"),
@@ -149,7 +150,7 @@ fn released_sweeps_merge() {
     }
 }
 
-/// Sweeps scenarios as the releases did, with one's baseline. Returns the summary.
+/// Sweeps with a release's baseline and the same seeds as that release. Returns the summary.
 fn sweep_with_baseline(out: &Folder, release: &str, arguments: &str) -> Value {
     let directory = out.path().display();
     let options = format!("--seeds 6 --baseline released/{release}/baseline.json");
@@ -158,7 +159,7 @@ fn sweep_with_baseline(out: &Folder, release: &str, arguments: &str) -> Value {
     expect_exit(&format!("merge {directory} --out {directory}/merged"), said.exit);
     let [summary, merged] =
         ["", "merged"].map(|sub| json(out.path().join(sub).join("summary.json")));
-    assert_eq!(summary["groups"], merged["groups"], "merging keeps what was known");
+    assert_eq!(summary["groups"], merged["groups"], "merging should preserve the groups");
     summary
 }
 
@@ -176,7 +177,8 @@ fn every_known_failure_is_still_known() {
         }
         let baseline = json(format!("released/{release}/baseline.json"));
         assert_eq!(symptoms(&summary["groups"]), symptoms(&baseline["known"]));
-        // A group that was not shrunk would be known by its signature alone.
+        // An unshrunk group would match the baseline by signature only, which would weaken this
+        // test.
         assert!(summary["unshrunk"].is_null(), "{summary}");
     }
 }
@@ -197,7 +199,8 @@ fn a_released_baseline_does_not_hide_another_bug_with_the_same_signature() {
     }
 }
 
-/// The last step before a deadline depends on how the run was shrunk, and that has changed.
+/// The last event before a missed deadline depends on the shrinker, which has changed since the
+/// release.
 #[test]
 fn a_missed_deadline_stays_known() {
     let folder = Folder::new("released-deadline");

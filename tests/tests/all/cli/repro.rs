@@ -1,15 +1,15 @@
-//! Repros after a change: they run all the same, and say what differs.
+//! Tests of edited repros, which must still run and report how they differ from the recorded run.
 
 use super::desk::{Folder, squall};
 use serde_json::Value;
 
-/// A repro of the storm in the office, changed.
+/// Pins a run of `office/storm`, applies `change` to the repro and returns the new file's path.
 fn changed(folder: &Folder, change: impl Fn(&mut Value)) -> String {
     let path = folder.path().join("storm.json").display().to_string();
     let run = squall(&format!("run office/storm --seed 4 --pin {path}"));
     assert_eq!(run.exit, 0, "{}", run.err);
     let text = std::fs::read_to_string(&path).expect("the repro was written");
-    let mut value: Value = serde_json::from_str(&text).expect("it is JSON");
+    let mut value: Value = serde_json::from_str(&text).expect("valid JSON");
     change(&mut value);
     folder.with("changed.json", value.to_string())
 }
@@ -18,7 +18,7 @@ fn changed(folder: &Folder, change: impl Fn(&mut Value)) -> String {
 fn a_repro_that_goes_another_way_says_from_which_event_on_and_what_no_longer_applies() {
     let folder = Folder::new("repro-changed");
     let path = changed(&folder, |value| {
-        let faults = value["plan"]["faults"].as_array_mut().expect("it has faults");
+        let faults = value["plan"]["faults"].as_array_mut().expect("a list of faults");
         faults.remove(0);
         value["plan"]["overrides"] = serde_json::json!([
             { "from": "c1", "to": "n1", "kind": "Ask", "nth": 1, "fate": "drop" },
@@ -39,7 +39,7 @@ fn a_repro_that_goes_another_way_says_from_which_event_on_and_what_no_longer_app
 fn the_first_event_that_differs_is_the_first_that_a_log_has_otherwise() {
     let folder = Folder::new("repro-first");
     let path = changed(&folder, |value| {
-        value["plan"]["faults"].as_array_mut().expect("it has faults").remove(0);
+        value["plan"]["faults"].as_array_mut().expect("a list of faults").remove(0);
     });
     let log = |arguments: &str| squall(&format!("run {arguments} --events")).out;
     let old = folder.path().join("storm.json").display().to_string();
@@ -109,7 +109,7 @@ fn a_plain_list_of_operations_is_read_and_written() {
 fn a_mark_before_the_text_is_no_part_of_it() {
     let folder = Folder::new("repro-mark");
     let path = changed(&folder, |_| {});
-    let text = std::fs::read_to_string(&path).expect("it is there");
+    let text = std::fs::read_to_string(&path).expect("path exists");
     let marked = folder.with("marked.json", format!("\u{feff}{text}"));
     assert_eq!(squall(&format!("run {marked}")).exit, 0);
 }

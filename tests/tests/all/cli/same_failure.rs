@@ -1,4 +1,5 @@
-//! A shrunk run is the same failure under the same settings, and passes once the bug is fixed.
+//! Checks that a shrunk run shows the same failure under the same settings, and passes once the bug
+//! is fixed.
 
 use super::desk::{Folder, World, say};
 use super::mirror::{RUNS, squall, squall_in};
@@ -10,7 +11,7 @@ const OVERFLOW: &str = "mirror/writes --seed 1 --set config.bug=overflow";
 const NO_COPIES: &str = "mirror/writes --seed 1 --set config.bug=no-copies";
 
 struct Shrunk {
-    /// What `shrink --json` printed.
+    /// The output of `shrink --json`.
     result: Value,
     input: Value,
     repro: Value,
@@ -19,7 +20,7 @@ struct Shrunk {
 fn shrink(folder: &Folder, run: &str) -> Shrunk {
     let path = folder.path().join("small.json").display().to_string();
     let read = || -> Value {
-        serde_json::from_str(&fs::read_to_string(&path).expect("it was written")).expect("JSON")
+        serde_json::from_str(&fs::read_to_string(&path).expect("file was written")).expect("JSON")
     };
     squall(&format!("run {run} --pin {path}"));
     let input = read()["plan"].take();
@@ -33,7 +34,7 @@ fn shrink(folder: &Folder, run: &str) -> Shrunk {
 #[track_caller]
 fn assert_passes_without_bug(folder: &Folder, mut repro: Value) {
     repro["plan"]["config"]["bug"] = "".into();
-    // Only the plan itself is run then.
+    // Without a signature, only the shrunk plan is run, not the original run.
     repro.as_object_mut().expect("an object").remove("signature");
     let said = squall(&format!("run {}", folder.with("fixed.json", repro.to_string())));
     assert_eq!(said.exit, 0, "{}{}", said.out, said.err);
@@ -81,7 +82,7 @@ fn a_check_at_the_end_of_the_run_keeps_its_time() {
     assert_eq!(repro["plan"]["scenario"]["calm"], "1s");
     assert_eq!(result["after"]["operations"], 1);
     let nanos = result["after"]["simulated_ns"].as_u64().expect("a number");
-    assert!(nanos < 1_500_000_000, "the storm is shorter: {result}");
+    assert!(nanos < 1_500_000_000, "the storm should be shorter: {result}");
     assert_passes_without_bug(&folder, repro);
 }
 
@@ -125,7 +126,7 @@ fn the_result_does_not_depend_on_jobs() {
         let shrunk = squall(&format!("shrink {OVERFLOW} --jobs {jobs} --out {}", repro.display()));
         let explained = squall(&format!("explain {OVERFLOW} --jobs {jobs} --json"));
         squall(&format!("report {OVERFLOW} --jobs {jobs} --html {}", page.display()));
-        let read = |path| fs::read_to_string(path).expect("it was written");
+        let read = |path| fs::read_to_string(path).expect("file was written");
         [shrunk.out, explained.out, read(&repro), read(&page)]
     };
     assert_eq!(results(1), results(3));
@@ -139,7 +140,7 @@ fn the_result_does_not_depend_on_jobs() {
 fn for_bounds_the_runs_of_every_command() {
     let folder = Folder::new("same-for");
     let path = folder.path().display();
-    // With one job, all runs are on this thread, and each takes a second.
+    // With one job, all runs execute on this thread. The mock clock advances one second per run.
     let world = World { clock: &|| Duration::from_secs(RUNS.get()), ..World::default() };
     for (command, want) in [
         (format!("shrink {OVERFLOW} --out {path}/small.json"), "stopped, may not be minimal"),
@@ -197,6 +198,6 @@ fn a_tight_bound_on_service_keeps_the_fault_that_broke_it() {
     let (input, out) = (folder.with("outage.toml", scenario), folder.with("small.json", ""));
     let command = format!("shrink {input} --seed 0 --jobs 1 --out {out} --json");
     let said = say(&squall_scenarios::catalogue(), &command);
-    let shrunk: Value = serde_json::from_str(&said.out).expect("it prints JSON");
+    let shrunk: Value = serde_json::from_str(&said.out).expect("valid JSON");
     assert_eq!((&shrunk["after"]["faults"], &shrunk["after"]["nodes"]), (&json!(1), &json!(3)));
 }

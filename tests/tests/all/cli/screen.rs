@@ -1,6 +1,7 @@
-//! The screen of the replay at many moments: keys in, a picture as text out.
+//! Snapshot tests of the replay screen. Each test sends key presses and compares the rendered frame
+//! as text.
 //!
-//! Every moment is reached by keys alone, from the screen as it opens.
+//! Every test starts from the initial screen and navigates with key presses only.
 
 use super::desk::{Folder, masked, squall};
 use expect_test::{ExpectFile, expect_file};
@@ -10,20 +11,21 @@ use std::fs::File;
 const PLAIN: Look = Look { depth: Depth::None, ascii: false };
 
 fn recorded(run: &str) -> Recording {
-    // A folder for each test, whose name is that of its thread.
+    // Name the directory after the test's thread, so that each test gets its own.
     let name = std::thread::current().name().unwrap_or("screen").replace("::", "-");
     let folder = Folder::new(&name);
     let path = folder.path().join("run.trace").display().to_string();
     squall(&format!("run {run} --trace {path}"));
     let file = File::open(&path).expect("the trace was written");
-    read(file).expect("a trace that we write can be read")
+    read(file).expect("a valid trace")
 }
 
-/// Types keys into a bare trace, and waits.
+/// Opens a recording without the protocol's code, sends the keys in `text` and waits for the
+/// session to settle.
 fn typed(recording: Recording, text: &str) -> Session<'static> {
     let view = View::open(&recording, "squall replay office");
     let mut session = Session::new(recording, view, None);
-    for key in keys(text).expect("the keys have names") {
+    for key in keys(text).expect("valid key names") {
         let reply = session.press(key, 10);
         session.perform(reply);
     }
@@ -82,7 +84,7 @@ moments! {
     too_small: "office/bugs/stale --seed 4", "", (58, 14), PLAIN;
 }
 
-/// What `replay` shows of a run whose code is at hand.
+/// Compares the output of `replay` with a snapshot, for a run whose protocol code is available.
 fn shows(arguments: &str, want: ExpectFile) {
     let said = squall(&format!("replay office/{arguments} --headless"));
     assert_eq!((said.exit, said.err.as_str()), (0, ""), "{arguments}");
@@ -117,8 +119,8 @@ fn a_what_if_is_the_same_run_until_it_is_another() {
         let numbered = |line: &&str| line.get(1..).is_some_and(|line| line.trim().starts_with('#'));
         said.out.lines().filter(numbered).map(str::to_string).collect::<Vec<String>>()
     };
-    assert_ne!(lines("hG"), lines("hBdG"), "without its message it is another run");
-    assert_eq!(lines("h"), lines("hBdb"), "the way back leads to the very run");
+    assert_ne!(lines("hG"), lines("hBdG"), "dropping the message should change the run");
+    assert_eq!(lines("h"), lines("hBdb"), "going back should restore the original run");
 }
 
 #[test]
@@ -126,7 +128,7 @@ fn a_run_looks_the_same_taken_down_and_read_from_its_trace() {
     let run = "office/storm --seed 4";
     let mut session = typed(recorded(run), "");
     for event in (1..session.recording().last().0).step_by(40) {
-        for key in keys(&format!(":{event}<Enter>")).expect("the keys have names") {
+        for key in keys(&format!(":{event}<Enter>")).expect("valid key names") {
             session.press(key, 10);
         }
         let read = picture(session.recording(), session.view(), WIDE, PLAIN);
@@ -145,7 +147,7 @@ fn colour_carries_nothing_alone() {
     for depth in [Depth::Sixteen, Depth::Palette, Depth::True] {
         let drawn = draw(depth);
         assert_eq!(as_text(&drawn), text);
-        assert!(!looks.contains(&drawn), "{depth:?} looks like another");
+        assert!(!looks.contains(&drawn), "{depth:?} renders the same as another depth");
         looks.push(drawn);
     }
 }
@@ -160,8 +162,9 @@ fn a_count_moves_so_far_and_leaves_the_panel() {
     assert_eq!(at("jjjjj"), at("5j"));
     assert_eq!(at("12j"), at("5j7j"));
     assert_ne!(at("5").1, at("").1);
-    assert_eq!(at("5]"), (at("]").0, at("5").1), "a key that takes no count: it was the panel");
-    // Who waits sees the panel; who then moves has counted all the same.
+    assert_eq!(at("5]"), (at("]").0, at("5").1), "`]` takes no count, so 5 selects the panel");
+    // After a pause, the digit selects a panel, but a following motion key still uses it as a
+    // count.
     let mut session = typed(recorded(run), "5");
     session.press(Key::Char('j'), 10);
     assert_eq!((session.view().cursor, session.view().panel), at("5j"));
@@ -188,7 +191,7 @@ fn every_key_keeps_the_cursor_in_the_run_at_every_size() {
             session.settle();
         }
         let cursor = session.view().cursor;
-        assert!(session.recording().event(cursor).is_some(), "{cursor:?} is nowhere");
+        assert!(session.recording().event(cursor).is_some(), "{cursor:?} is out of bounds");
         let size = ((number >> 20) as u16 % 160 + 1, (number >> 40) as u16 % 60 + 1);
         let drawn = picture(session.recording(), session.view(), size, PLAIN);
         assert_eq!((drawn.area.width, drawn.area.height), size);
@@ -213,7 +216,7 @@ fn a_cut_or_foreign_trace_is_told() {
     let folder = Folder::new("foreign-trace");
     let whole = folder.path().join("whole.trace").display().to_string();
     squall(&format!("run office/quiet --seed 4 --trace {whole}"));
-    let bytes = std::fs::read(&whole).expect("it was written");
+    let bytes = std::fs::read(&whole).expect("file was written");
     let wrong = |name: &str, bytes: &[u8]| {
         let path = folder.with(name, bytes);
         let said = squall(&format!("replay {path} --headless"));

@@ -1,4 +1,5 @@
-//! What is listed and described.
+//! Tests of the informational commands: `list`, `describe`, `schema`, `completions`, `man` and
+//! `bench kernel`.
 
 use super::desk::{check, say, squall};
 use expect_test::expect_file;
@@ -34,7 +35,7 @@ fn faults_and_models_come_from_the_types() {
 fn the_schema_is_that_of_the_protocol() {
     let schema = squall("schema office").out;
     assert!(schema.contains("\"endless\""), "{schema}");
-    let any: serde_json::Value = serde_json::from_str(&squall("schema").out).expect("it is JSON");
+    let any: serde_json::Value = serde_json::from_str(&squall("schema").out).expect("valid JSON");
     assert_eq!(any["title"], "A squall scenario");
 }
 
@@ -59,7 +60,7 @@ fn everything_that_ships_can_be_listed_and_described() {
     for name in names.into_iter().chain(["raft", "relay", "faults", "checks", "models", "format"]) {
         let said = say(&shipped, &format!("describe {name}"));
         assert_eq!((said.exit, said.err.as_str()), (0, ""), "{name}");
-        // An argument of a program cannot be broken.
+        // Skip quoted program arguments, which cannot be wrapped.
         let wide = said.out.lines().filter(|line| !line.trim_start().starts_with('"'));
         let wide = wide.filter(|line| line.chars().count() > 104);
         assert_eq!(wide.collect::<Vec<_>>(), Vec::<&str>::new(), "{name}");
@@ -71,7 +72,7 @@ fn the_kernel_is_measured_beside_a_bare_loop() {
     let shipped = squall_scenarios::catalogue();
     let said = say(&shipped, "bench kernel pingpong --turns 1 --json");
     assert_eq!((said.exit, said.err.as_str()), (0, ""));
-    let value: serde_json::Value = serde_json::from_str(&said.out).expect("one object on one line");
+    let value: serde_json::Value = serde_json::from_str(&said.out).expect("a single JSON object");
     assert_eq!((&value["kind"], &value["workload"]), (&"kernel".into(), &"pingpong".into()));
     let rate = |key: &str| value[key].as_f64().unwrap_or_default();
     assert!(rate("deliveries_per_second") > 1000.0, "{value}");

@@ -1,4 +1,5 @@
-//! Shrinking from end to end: what is left is small, fails in the same way, and needs all it has.
+//! End-to-end tests of `squall shrink`. The result must be small, fail in the same way, and contain
+//! no unnecessary faults or operations.
 
 use super::desk::{Folder, say, squall};
 use super::office::catalogue;
@@ -7,17 +8,17 @@ use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::Subject;
 
-/// A shrunk repro of a scenario of the office.
+/// Shrinks a run of the `office` protocol and returns the repro's path and contents.
 fn shrunk(folder: &Folder, arguments: &str) -> (String, Value) {
     let path = folder.path().join("small.json").display().to_string();
     let said = squall(&format!("shrink {arguments} --out {path}"));
     assert_eq!((said.exit, said.err), (0, format!("repro written to {path}\n")), "{}", said.out);
     let text = std::fs::read_to_string(&path).expect("the repro was written");
-    (path, serde_json::from_str(&text).expect("it is JSON"))
+    (path, serde_json::from_str(&text).expect("valid JSON"))
 }
 
 fn signature(subject: &dyn Subject, plan: &Plan) -> String {
-    match subject.run(plan, None).expect("the plan fits").outcome.ending {
+    match subject.run(plan, None).expect("a valid plan").outcome.ending {
         Ending::Violated(violation) => violation.signature(),
         Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => "none".to_string(),
     }
@@ -31,17 +32,17 @@ fn a_shrunk_repro_fails_in_the_same_way_and_needs_every_fault_and_operation() {
     assert_eq!((again.exit, again.err.as_str()), (0, ""), "{}", again.out);
     assert!(again.out.contains("VIOLATED as expected: linearizable"), "{}", again.out);
     let catalogue = catalogue();
-    let subject = catalogue.subject("office").expect("it is there");
+    let subject = catalogue.subject("office").expect("protocol exists");
     let plan: Plan = serde_json::from_value(repro["plan"].clone()).expect("a plan");
-    let wanted = repro["signature"].as_str().expect("it shows one");
+    let wanted = repro["signature"].as_str().expect("a signature");
     assert_eq!(signature(subject, &plan), wanted);
-    let lists = plan.operations.clone().expect("they are listed");
+    let lists = plan.operations.clone().expect("explicit operations");
     let count: usize = lists.iter().map(Vec::len).sum();
     assert!((2..=3).contains(&count), "{lists:?}");
     for (client, list) in lists.iter().enumerate() {
         for index in 0..list.len() {
             let mut less = plan.clone();
-            less.operations.as_mut().expect("listed")[client].remove(index);
+            less.operations.as_mut().expect("explicit operations")[client].remove(index);
             assert_ne!(signature(subject, &less), wanted, "without {client} {index}");
         }
     }
@@ -76,7 +77,7 @@ fn shrinking_says_what_it_came_to_and_what_to_do_next() {
     );
     assert!(said.out.ends_with(&commands), "{}", said.out);
     let json = squall(&format!("shrink {path} --json --out {path}"));
-    let value: Value = serde_json::from_str(&json.out).expect("one object on one line");
+    let value: Value = serde_json::from_str(&json.out).expect("a single JSON object");
     assert_eq!((&value["kind"], &value["version"]), (&"shrink".into(), &1.into()));
     assert_eq!(value["before"]["operations"], value["after"]["operations"]);
     assert_eq!(value["repro"], path.as_str());
@@ -112,31 +113,31 @@ fn what_cannot_be_shrunk_is_told_in_a_line() {
     );
 }
 
-/// One write too many is something else than many too many.
+/// Exceeding a bound by one write is a different failure from exceeding it by many writes.
 #[test]
 fn a_count_that_was_far_too_high_stays_so() {
     let folder = Folder::new("shrink-count");
     let run = "office/quiet --seed 4 --set measures.writes.max=3";
     let ran: Value = serde_json::from_str(&squall(&format!("run {run} --json")).out).expect("JSON");
-    let before = ran["measures"]["writes"]["count"].as_u64().expect("it is counted");
+    let before = ran["measures"]["writes"]["count"].as_u64().expect("a count");
     assert!(before >= 8, "{before}");
     let (_, repro) = shrunk(&folder, run);
-    let sentence = repro["sentence"].as_str().expect("it was broken");
+    let sentence = repro["sentence"].as_str().expect("a violation message");
     let after = sentence.strip_prefix("writes is ").and_then(|told| told.split(';').next());
-    let after: u64 = after.expect("it says how many").parse().expect("a number");
+    let after: u64 = after.expect("a count").parse().expect("a number");
     assert!(after * 2 > before && after <= before, "{sentence}; before, it was {before}");
     assert!(sentence.ends_with("; it must be at most 3"), "{sentence}");
     assert_eq!(repro["plan"]["measures"]["writes"]["max"], 3);
 }
 
-/// What `shrink --json` says of a run of a protocol that squall ships.
+/// Returns the output of `shrink --json` for a run of a built-in protocol.
 fn shipped(folder: &Folder, run: &str) -> Value {
     let path = folder.path().join("small.json");
     let command = format!("shrink {run} --json --out {}", path.display());
     serde_json::from_str(&say(&squall_scenarios::catalogue(), &command).out).expect("JSON")
 }
 
-/// It needs a read just before the first fault, two seconds before the violation, and much luck.
+/// This bug is rare. It needs a read just before the first fault, two seconds before the violation.
 #[test]
 fn a_rare_bug_among_thousands_of_operations_is_left_with_a_few() {
     let told = shipped(&Folder::new("shrink-rare"), "raft/bugs/count-stale-acks --seed 4");
@@ -154,12 +155,12 @@ fn a_pinned_run_shrinks_as_its_seed_does_unless_it_was_edited() {
     let of_seed = shipped(&folder, run);
     assert_eq!(shipped(&folder, &path), of_seed);
 
-    let text = std::fs::read_to_string(&path).expect("it was pinned");
-    let mut edited: Value = serde_json::from_str(&text).expect("it is JSON");
+    let text = std::fs::read_to_string(&path).expect("repro was written");
+    let mut edited: Value = serde_json::from_str(&text).expect("valid JSON");
     for fault in edited["plan"]["faults"].as_array_mut().expect("a list") {
         fault["name"] = format!("mine-{}", fault["name"].as_str().expect("a name")).into();
     }
     shipped(&folder, &folder.with("edited.json", edited.to_string()));
-    let small = std::fs::read_to_string(folder.path().join("small.json")).expect("it was written");
+    let small = std::fs::read_to_string(folder.path().join("small.json")).expect("file was written");
     assert!(small.contains("\"mine-"), "{small}");
 }

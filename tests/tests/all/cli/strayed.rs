@@ -1,25 +1,26 @@
-//! Repros whose run passes only because it has changed: the run that they were made from decides.
+//! Tests of repros that pass only because their run has diverged from the recording. In that case,
+//! the original unshrunk run determines the verdict.
 
 use super::desk::{Folder, squall};
 use super::office::QUIET;
 use serde_json::{Value, json};
 
-/// A shrunk failure in which nobody asks anything any more, as if a change of the code had led the
-/// run elsewhere. `change` changes what is remembered of the run that it was shrunk from.
+/// Writes a shrunk repro with its operations removed, to simulate a code change that made the run
+/// diverge. `change` edits the repro's `origin`, which describes the unshrunk run.
 fn strayed(folder: &Folder, change: impl Fn(&mut Value)) -> String {
     let scenario = folder.with("stale.toml", format!("{QUIET}[config]\nbug = \"stale\"\n"));
     let path = folder.path().join("small.json").display().to_string();
     let said = squall(&format!("shrink {scenario} --seed 4 --out {path}"));
     assert_eq!(said.exit, 0, "{}", said.err);
     let text = std::fs::read_to_string(&path).expect("the repro was written");
-    let mut repro: Value = serde_json::from_str(&text).expect("it is JSON");
+    let mut repro: Value = serde_json::from_str(&text).expect("valid JSON");
     repro["plan"]["operations"] = json!([]);
     change(&mut repro["origin"]);
     folder.with("small.json", repro.to_string())
 }
 
 fn without_bug(origin: &mut Value) {
-    let text = origin["text"].as_str().expect("it has the scenario").replace("bug = ", "# ");
+    let text = origin["text"].as_str().expect("scenario text").replace("bug = ", "# ");
     origin["text"] = text.into();
 }
 
@@ -31,8 +32,8 @@ fn a_bug_that_is_still_there_is_not_called_passed() {
     assert_eq!(said.exit, 1, "{}", said.out);
     assert!(said.out.contains("\nseed 4 · "), "{}", said.out);
     assert!(said.out.contains("\nVIOLATED: linearizable at #"), "{}", said.out);
-    // What passed is told after it.
-    let place = |words: &str| said.out.find(words).expect("it is told");
+    // The passing run is reported after the violation.
+    let place = |words: &str| said.out.find(words).expect("text is in the output");
     assert!(place("VIOLATED") < place("(passed: the run in "), "{}", said.out);
     assert!(said.err.contains("no longer the recorded run ("), "{}", said.err);
 
@@ -42,7 +43,7 @@ fn a_bug_that_is_still_there_is_not_called_passed() {
     assert!(twice.exit == 1 && lines.len() == 2 && lines.iter().all(tells), "{}", twice.out);
 }
 
-/// The commands that `run` prints are about the run that it has shown.
+/// The commands suggested by `run` must refer to the run that it reported.
 #[test]
 fn what_is_done_next_is_done_with_the_run_that_fails() {
     let folder = Folder::new("strayed-next");
@@ -64,7 +65,7 @@ fn json_has_the_run_that_decides() {
     let folder = Folder::new("strayed-json");
     let run = |path: String| -> Value {
         let said = squall(&format!("run {path} --json"));
-        let run: Value = serde_json::from_str(&said.out).expect("it is one object");
+        let run: Value = serde_json::from_str(&said.out).expect("a single JSON object");
         assert_eq!(run["exit"], said.exit, "{run}");
         run
     };
@@ -95,7 +96,7 @@ fn a_pass_says_what_it_is_worth() {
     assert!(alone.contains("this does not show that the bug is gone."), "{alone}");
 }
 
-/// A scenario inside a test need not say its format, protocol and duration.
+/// A scenario embedded in a test may omit its format, protocol and duration.
 #[test]
 fn the_scenario_of_a_test_is_run_again_as_well() {
     let folder = Folder::new("strayed-test");

@@ -1,4 +1,5 @@
-//! Sweeps: groups of failures, their folder, parts and the whole, and what is known.
+//! Tests of `squall sweep`: failure groups, the output directory, sharding and merging, and
+//! baselines.
 
 use super::desk::{Folder, Said, World, say_in, squall};
 use super::office::{QUIET, catalogue};
@@ -6,7 +7,8 @@ use expect_test::{ExpectFile, expect_file};
 use serde_json::Value;
 use std::fs;
 
-/// Sweeps into a new folder and compares what is said; `OUT` stands for the folder.
+/// Sweeps into a new directory and compares the output with a snapshot, in which `OUT` replaces the
+/// directory's path.
 fn check(name: &str, arguments: &str, want: ExpectFile) -> Folder {
     let folder = Folder::new(name);
     let path = folder.path().display().to_string();
@@ -22,15 +24,15 @@ fn sweep(folder: &Folder, arguments: &str) -> Said {
 }
 
 fn json(folder: &Folder, name: &str) -> Value {
-    let text = fs::read_to_string(folder.path().join(name)).expect("the file is there");
-    serde_json::from_str(&text).expect("it is JSON")
+    let text = fs::read_to_string(folder.path().join(name)).expect("file exists");
+    serde_json::from_str(&text).expect("valid JSON")
 }
 
-/// What the files of the group of panics are called, without an ending.
+/// Returns the file stem shared by the files of the panic group.
 fn panics(folder: &Folder) -> String {
     let group = &json(folder, "summary.json")["groups"][0];
     assert_eq!(group["signature"], "panic/panicked", "{group}");
-    group["stem"].as_str().expect("it has a name").to_string()
+    group["stem"].as_str().expect("a name").to_string()
 }
 
 #[test]
@@ -45,7 +47,7 @@ fn failures_are_one_group_with_a_plan_and_a_trace() {
     let said = squall(&format!("run {}", folder.path().join(plan).display()));
     assert_eq!(said.exit, 1, "{}", said.err);
     assert!(said.out.contains("the third write was too much"), "{}", said.out);
-    let junit = fs::read_to_string(folder.path().join("junit.xml")).expect("it is there");
+    let junit = fs::read_to_string(folder.path().join("junit.xml")).expect("path exists");
     assert!(junit.contains("<failure type=\"panic/panicked\""), "{junit}");
 }
 
@@ -61,7 +63,7 @@ fn what_was_found_is_made_small_and_says_where_it_came_from() {
     assert_eq!(after["events"], groups[0]["events"]);
     assert!(after["operations"].as_u64() <= Some(3), "{after}");
     assert!(groups[0]["shrunk"]["fingerprint"].is_string());
-    let name = format!("{}.json", groups[0]["stem"].as_str().expect("it has a name"));
+    let name = format!("{}.json", groups[0]["stem"].as_str().expect("a name"));
     for folder in [&small, &whole] {
         let repro = json(folder, &name);
         assert_eq!(repro["origin"]["seed"], groups[0]["seed"]);
@@ -102,7 +104,7 @@ fn how_many_threads_there_are_changes_nothing() {
     assert_eq!(one.names(), three.names());
     for name in one.names().iter().filter(|name| !name.ends_with(".trace")) {
         let [one, three] = [&one, &three].map(|folder| fs::read(folder.path().join(name)));
-        assert_eq!(one.expect("it is there"), three.expect("it is there"), "{name}");
+        assert_eq!(one.expect("path exists"), three.expect("path exists"), "{name}");
     }
 }
 
@@ -130,13 +132,13 @@ fn who_is_interrupted_says_so() {
 fn a_sweep_that_was_killed_is_taken_up() {
     let folder = Folder::new("killed");
     assert_eq!(sweep(&folder, "office/panics --seeds 20").exit, 1);
-    // As a process leaves it that ends in the middle: a summary from before the last finding, a
-    // seed in hand, a file that was not whole yet.
+    // Recreate the files left by a killed process: an outdated summary, a marker for the seed in
+    // progress, and a partially written file.
     let summary = folder.path().join("summary.json");
     let mut told = json(&folder, "summary.json");
     told["state"] = "running".into();
     told["groups"] = Value::Array(Vec::new());
-    fs::write(&summary, told.to_string()).expect("it can be written");
+    fs::write(&summary, told.to_string()).expect("file is writable");
     folder.with("in-hand-1.seed", "office/panics, seed 7   \n");
     folder.with(".summary.json.part", "{");
     let said = sweep(&folder, "office/quiet --seeds 5");
@@ -217,7 +219,7 @@ fn github_is_told_where_it_asks() {
     let world = World { variables: &variables, ..World::default() };
     let arguments = format!("sweep office/panics --seeds 9 --out {}", folder.path().display());
     let said = say_in(&catalogue(), &arguments, &world);
-    let start = "::error file=tests/tests/all/cli/office.rs,line=81,title=panic/panicked::";
+    let start = "::error file=tests/tests/all/cli/fixture_protocol.rs,line=81,title=panic/panicked::";
     assert!(said.err.starts_with(start), "{}", said.err);
     let text = fs::read_to_string(steps).expect("the summary is written");
     assert!(text.contains("| `panic/panicked` | office/panics |"), "{text}");
@@ -227,7 +229,7 @@ fn github_is_told_where_it_asks() {
 fn json_has_an_object_a_group_and_one_that_sums_up() {
     let folder = Folder::new("json");
     let said = sweep(&folder, "office/panics --seeds 9 --json");
-    let read = |line: &str| serde_json::from_str::<Value>(line).expect("it is JSON");
+    let read = |line: &str| serde_json::from_str::<Value>(line).expect("valid JSON");
     let lines: Vec<Value> = said.out.lines().map(read).collect();
     assert_eq!(lines.iter().map(|line| &line["kind"]).collect::<Vec<_>>(), ["group", "sweep"]);
     assert_eq!((lines[1]["runs"].as_u64(), lines[1]["exit"].as_u64()), (Some(9), Some(1)));
@@ -265,7 +267,7 @@ fn what_a_strategy_finds_does_not_depend_on_threads() {
         }
         for name in one.names().iter().filter(|name| !name.ends_with(".trace")) {
             let [one, three] = [&one, &three].map(|folder| fs::read(folder.path().join(name)));
-            assert_eq!(one.expect("it is there"), three.expect("it is there"), "{name}");
+            assert_eq!(one.expect("path exists"), three.expect("path exists"), "{name}");
         }
     }
 }
@@ -280,7 +282,7 @@ fn what_a_strategy_decided_is_in_the_plan() {
     assert!(network["priorities"]["hold"].is_string(), "{network}");
     let path = folder.path().join(name);
     let said = squall(&format!("run {} --json", path.display()));
-    let ran: Value = serde_json::from_str(&said.out).expect("it is JSON");
+    let ran: Value = serde_json::from_str(&said.out).expect("valid JSON");
     assert_eq!(ran["events"], json(&folder, "summary.json")["groups"][0]["events"]);
 }
 
@@ -288,10 +290,10 @@ fn what_a_strategy_decided_is_in_the_plan() {
 fn a_crash_before_every_step_has_a_row() {
     let want = expect_file!["snapshots/sweep-office-quiet-crash-points.txt"];
     let folder = check("crash-points", "sweep office/quiet --crash-points n1,n2", want);
-    let text = fs::read_to_string(folder.path().join("crash-points.csv")).expect("it is there");
+    let text = fs::read_to_string(folder.path().join("crash-points.csv")).expect("path exists");
     let rows: Vec<Vec<&str>> = text.lines().map(|line| line.split(',').collect()).collect();
     assert_eq!(rows[0], ["node", "step", "at_ns", "outcome", "signature"]);
-    // Every step of the first node, then every step of the second.
+    // The steps of each node are numbered consecutively from 1.
     let steps = |node: &str| -> Vec<&str> {
         rows.iter().filter(|row| row[0] == node).map(|row| row[1]).collect()
     };
@@ -346,7 +348,7 @@ fn priorities_end_with_the_storm() {
     let answered = |name: &str, text: &str| {
         let path = folder.with(name, text);
         let said = squall(&format!("run {path} --seed 1 --json"));
-        let ran: Value = serde_json::from_str(&said.out).expect("it is JSON");
+        let ran: Value = serde_json::from_str(&said.out).expect("valid JSON");
         ran["operations"]["ok"].as_u64()
     };
     let calm = "calm = \"500ms\"";
@@ -355,14 +357,15 @@ fn priorities_end_with_the_storm() {
     assert!(answered("calm.toml", &waiting) > Some(5));
 }
 
-/// Every reader of JUnit's reports shows one failure a case, and some only its text.
+/// JUnit report viewers show only one failure per test case, and some show only the failure's body
+/// text.
 #[test]
 fn each_cell_and_each_failure_is_a_case_of_its_own() {
     let folder = Folder::new("junit");
     let path = folder
         .with("bugs.toml", QUIET.to_string() + "[vary]\n\"config.bug\" = [\"stale\", \"panic\"]\n");
     assert_eq!(sweep(&folder, &format!("{path} --grid --seeds 9 --no-shrink")).exit, 1);
-    let text = fs::read_to_string(folder.path().join("junit.xml")).expect("it is there");
+    let text = fs::read_to_string(folder.path().join("junit.xml")).expect("path exists");
     let cases: Vec<&str> = text.split("<testcase ").skip(1).collect();
     let of = |bug: &str| -> Vec<&&str> {
         cases.iter().filter(|case| case.contains(&format!("config.bug={bug}"))).collect()
@@ -371,8 +374,8 @@ fn each_cell_and_each_failure_is_a_case_of_its_own() {
     assert!(of("stale").iter().all(|case| case.contains("type=\"linearizable/")), "{text}");
     assert!(of("panic").iter().all(|case| case.contains("type=\"panic/panicked\"")), "{text}");
     for case in cases {
-        let (_, after) = case.split_once(" message=\"").expect("it failed");
-        let (sentence, after) = after.split_once("\">").expect("the element begins");
+        let (_, after) = case.split_once(" message=\"").expect("a recorded failure");
+        let (sentence, after) = after.split_once("\">").expect("end of the opening tag");
         assert!(after.starts_with(sentence) && case.matches("<failure").count() == 1, "{case}");
     }
 }
@@ -383,7 +386,7 @@ fn what_was_not_run_is_skipped_and_what_was_not_judged_is_an_error() {
     let world = World { interrupted: true, ..World::default() };
     let path = folder.path().display();
     say_in(&catalogue(), &format!("sweep office/quiet --out {path}"), &world);
-    let read = || fs::read_to_string(folder.path().join("junit.xml")).expect("it is there");
+    let read = || fs::read_to_string(folder.path().join("junit.xml")).expect("path exists");
     assert!(read().contains("skipped=\"1\"") && read().contains("<skipped/>"), "{}", read());
     assert_eq!(sweep(&folder, "office/undecided --seeds 2").exit, 4);
     assert!(read().contains(" errors=\"1\"") && read().contains("<error type=\"undecided\""));
@@ -405,14 +408,14 @@ fn github_is_told_of_a_violation_that_did_not_come() {
 fn what_cannot_be_written_is_told_all_the_same() {
     let folder = Folder::new("unwritten");
     let out = folder.path().join("out");
-    // A folder where a file has to go.
+    // Make the write fail by creating a directory at the repro's path.
     assert_eq!(sweep_to(&out, "office/bugs/stale --seeds 9 --no-shrink").exit, 0);
     let name = format!(
         "{}.json",
         json(&folder, "out/summary.json")["groups"][0]["stem"].as_str().expect("a name")
     );
-    fs::remove_dir_all(&out).expect("it can be removed");
-    fs::create_dir_all(out.join(&name).join("full")).expect("it can be made");
+    fs::remove_dir_all(&out).expect("cleanup succeeds");
+    fs::create_dir_all(out.join(&name).join("full")).expect("mkdir succeeds");
     let said = sweep_to(&out, "office/bugs/stale --seeds 9 --no-shrink");
     assert_eq!(said.exit, 2, "{}", said.out);
     assert!(said.err.contains(&name) && said.err.lines().count() == 1, "{}", said.err);

@@ -1,14 +1,14 @@
-//! Trace files: whole or not at all.
+//! Tests of trace files, which are written either completely or not at all.
 
 use super::desk::{Folder, squall};
 use squall_engine::trace::Line;
 use std::process::Command;
 
-/// The lines of a trace.
+/// Decompresses a trace file and parses its lines.
 fn lines(path: &str) -> Vec<Line> {
-    let unpacked = Command::new("gzip").args(["-dc", path]).output().expect("gzip is there");
+    let unpacked = Command::new("gzip").args(["-dc", path]).output().expect("gzip is installed");
     let text = String::from_utf8(unpacked.stdout).expect("a trace is UTF-8");
-    let read = |line: &str| serde_json::from_str(line).expect("a line is JSON of the format");
+    let read = |line: &str| serde_json::from_str(line).expect("a valid trace line");
     text.lines().map(read).collect()
 }
 

@@ -1,9 +1,9 @@
-//! Bad input: one clear line on the words' stream, nothing on the other, exit code 2.
+//! Checks that invalid input produces one line on stderr, nothing on stdout, and exit code 2.
 
 use super::desk::{Folder, squall};
 use super::office::QUIET;
 
-/// Compares the one line that is said about a wrong command.
+/// Asserts that a command fails with exactly the error line `want`.
 fn check(arguments: &str, want: &str) {
     let said = squall(arguments);
     assert_eq!((said.exit, said.out.as_str()), (2, ""), "{}", said.err);
@@ -11,7 +11,8 @@ fn check(arguments: &str, want: &str) {
     assert_eq!(said.err.trim_end(), want);
 }
 
-/// Compares the line that is said about a file in which a part of a good scenario was replaced.
+/// Replaces `from` with `to` in a valid scenario, and asserts that running it fails with the error
+/// `want`.
 fn check_file(name: &str, part: &str, by: &str, want: &str) {
     assert!(QUIET.contains(part));
     let folder = Folder::new(name);

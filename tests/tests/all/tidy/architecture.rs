@@ -1,12 +1,13 @@
-//! Which crate may stand on which, and that ARCHITECTURE.md says what is so.
+//! Checks the dependencies between workspace crates, and that ARCHITECTURE.md lists them correctly.
 //!
-//! An edge that is not allowed here does not land.
+//! A new dependency between crates must be allowed in this file before it can be merged.
 
 use serde_json::Value;
 use squall_tests::workspace::{cargo_prints, read};
 use std::collections::BTreeMap;
 
-/// What each crate may depend on, of our own; a crate of the command line only with a feature.
+/// The workspace crates that each crate may depend on. A name in parentheses is the feature that
+/// must gate the dependency.
 const ALLOWED: [(&str, &[&str]); 7] = [
     ("squall-check", &[]),
     ("squall-engine", &["squall-check"]),
@@ -17,22 +18,22 @@ const ALLOWED: [(&str, &[&str]); 7] = [
     ("squall-scenarios", &["squall-programs", "squall-protocols", "squall"]),
 ];
 
-/// What a protocol may depend on: some stand on the Raft and the gossip that are here.
+/// The crates that a protocol may depend on. Some protocols build on the Raft and SWIM crates.
 const PROTOCOL: &[&str] = &["squall", "squall-shared", "squall-raft", "squall-swim"];
 
-/// The crates that may depend on any: the list of all protocols, and the tests.
+/// The crates that may depend on any other crate: the protocol registry and the tests.
 const FREE: [&str; 2] = ["squall-protocols", "squall-tests"];
 
-/// Each crate with those of ours that it depends on, and the features that bring them.
+/// Maps each crate to its workspace dependencies, including the features that enable them.
 fn edges() -> BTreeMap<String, Vec<String>> {
     let printed = cargo_prints(&["metadata", "--no-deps", "--format-version", "1", "--locked"]);
     let metadata: Value = serde_json::from_str(&printed).expect("cargo prints JSON");
-    let packages = metadata["packages"].as_array().expect("there are packages");
+    let packages = metadata["packages"].as_array().expect("a list of packages");
     packages.iter().map(|package| (text(&package["name"]), own_dependencies(package))).collect()
 }
 
 fn own_dependencies(package: &Value) -> Vec<String> {
-    let dependencies = package["dependencies"].as_array().expect("there are dependencies");
+    let dependencies = package["dependencies"].as_array().expect("a list of dependencies");
     let own = dependencies.iter().filter(|dependency| {
         let counts =
             dependency["kind"].is_null() || FREE.contains(&text(&package["name"]).as_str());
@@ -43,7 +44,7 @@ fn own_dependencies(package: &Value) -> Vec<String> {
     names
 }
 
-/// The name of a dependency, with the feature that brings it if it is optional.
+/// Returns a dependency's name, followed by the feature that enables it if it is optional.
 fn named(package: &Value, dependency: &Value) -> String {
     let name = text(&dependency["name"]);
     if dependency["optional"] != Value::Bool(true) {
@@ -58,7 +59,7 @@ fn named(package: &Value, dependency: &Value) -> String {
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().expect("a text").to_string()
+    value.as_str().expect("a string").to_string()
 }
 
 #[test]
@@ -78,15 +79,15 @@ fn no_crate_stands_on_one_that_it_may_not() {
 #[test]
 fn the_page_lists_the_edges_that_are_there() {
     let page = read("ARCHITECTURE.md");
-    let (_, list) = page.split_once("```dependencies\n").expect("the page has a list");
-    let (list, _) = list.split_once("```").expect("the list ends");
+    let (_, list) = page.split_once("```dependencies\n").expect("a dependency list");
+    let (list, _) = list.split_once("```").expect("a closing code fence");
     let told: BTreeMap<String, Vec<String>> = list.lines().map(told_edge).collect();
     assert_eq!(told, edges());
 }
 
-/// A line of the page: `engine → check`.
+/// Parses a line of the dependency list in ARCHITECTURE.md, such as `engine → check`.
 fn told_edge(line: &str) -> (String, Vec<String>) {
-    let (name, dependencies) = line.split_once('→').expect("a line names what it stands on");
+    let (name, dependencies) = line.split_once('→').expect("an arrow in each line");
     let names = dependencies.split(',').map(|name| name.trim().to_string());
     let mut names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
     names.sort();
@@ -96,7 +97,7 @@ fn told_edge(line: &str) -> (String, Vec<String>) {
 #[test]
 fn every_dependency_has_its_reason() {
     let manifest = read("Cargo.toml");
-    let (_, table) = manifest.split_once("[workspace.dependencies]\n").expect("there is a table");
+    let (_, table) = manifest.split_once("[workspace.dependencies]\n").expect("a dependency table");
     let (table, _) = table.split_once("\n[").expect("another table follows");
     let lines = table.lines().filter(|line| !line.is_empty() && !line.contains("path ="));
     let bare: Vec<&str> = lines.filter(|line| !line.contains("# ")).collect();

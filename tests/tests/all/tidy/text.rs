@@ -1,8 +1,8 @@
-//! A look at Rust text as `rustfmt` lays it out.
+//! Line-based scanning of Rust source code that has been formatted by `rustfmt`.
 //!
-//! A function ends at the first line that closes a brace at its own indentation.
+//! A function ends at the first closing brace with the same indentation as its signature.
 
-/// A function in a file.
+/// The name, first line number and length of a function in a source file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Function {
     pub(super) name: String,
@@ -10,7 +10,7 @@ pub(super) struct Function {
     pub(super) lines: usize,
 }
 
-/// Every function with a body.
+/// Returns every function in `text` that has a body.
 pub(super) fn functions(text: &str) -> Vec<Function> {
     let lines: Vec<&str> = text.lines().collect();
     let named = lines.iter().enumerate().filter_map(|(index, line)| Some((index, name(line)?)));
@@ -21,7 +21,7 @@ pub(super) fn functions(text: &str) -> Vec<Function> {
     measured.collect()
 }
 
-/// The name of the function that a line begins.
+/// Returns the name of the function declared on `line`, if any.
 fn name(line: &str) -> Option<&str> {
     let code = line.trim_start();
     let (before, after) = code.split_once("fn ")?;
@@ -31,7 +31,8 @@ fn name(line: &str) -> Option<&str> {
     (declares && end > 0).then(|| &after[..end])
 }
 
-/// How many lines the function that the first of `lines` begins has, if it has a body.
+/// Returns the length in lines of the function that starts at `lines[0]`, or `None` if it has no
+/// body.
 fn length(lines: &[&str]) -> Option<usize> {
     let indent = lines[0].len() - lines[0].trim_start().len();
     let head = lines.iter().position(|line| line.ends_with(['{', ';', '}']))?;
@@ -46,9 +47,9 @@ fn length(lines: &[&str]) -> Option<usize> {
     Some(head + body + 2)
 }
 
-/// The lines that somebody wrote, each with its number: without the inside of a raw string over
-/// several lines and without a text that stands alone on its line, which are data or what a
-/// program printed and cannot be broken.
+/// Returns the lines of code with their line numbers. Skips the contents of multi-line raw strings
+/// and lines that hold only a string literal, since test data and recorded output cannot be
+/// wrapped.
 pub(super) fn written(text: &str) -> Vec<(usize, &str)> {
     let mut recorded = false;
     let mut lines = Vec::new();
@@ -72,7 +73,7 @@ fn a_recorded_text_is_not_written_by_anybody() {
     assert_eq!(numbers, [1, 5]);
 }
 
-/// Every place where a text holds one of these words.
+/// Returns a `path:line: pattern` entry for every line of `text` that contains one of `patterns`.
 pub(super) fn holding(path: &str, text: &str, words: &[String]) -> Vec<String> {
     let mut places = Vec::new();
     for (index, line) in text.lines().enumerate() {

@@ -1,4 +1,5 @@
-//! `export --format jepsen-edn | check -` gives the verdict of the run, or `export` refuses.
+//! Checks that `export --format jepsen-edn | check -` reproduces the verdict of the run, unless
+//! `export` rejects the run.
 
 use crate::cli::desk::{Folder, Said, say, say_to};
 use crate::cli::office;
@@ -90,7 +91,7 @@ fn a_trace_is_exported_without_its_protocol() {
     }
 }
 
-/// Knossos takes whatever is `:ok` for done, and reads keys from the values.
+/// Knossos treats every `:ok` operation as applied, and expects the key to be part of `:value`.
 #[test]
 fn keys_and_mismatches_are_written_as_knossos_reads_them() {
     let folder = Folder::new("knossos");
