@@ -1,5 +1,5 @@
-//! The protocols that squall ships. Each is a crate of its own, in a folder beside this one, so
-//! that a change of one compiles that one alone.
+//! The protocols that ship with squall. Each protocol is a separate crate in a sibling directory,
+//! so that changing one protocol does not recompile the others.
 
 pub use squall_alerting as alerting;
 pub use squall_balancing as balancing;
@@ -28,7 +28,7 @@ pub use squall_two_phase_commit as two_phase_commit;
 
 use squall::engine::subject::Subject;
 
-/// All of them.
+/// Returns all bundled protocols.
 #[must_use]
 pub fn subjects() -> Vec<&'static dyn Subject> {
     vec![

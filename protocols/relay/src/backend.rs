@@ -1,30 +1,30 @@
-//! A backend: works on one job after another.
+//! A backend, which processes jobs one at a time.
 //!
-//! A job is answered to whom it came from, under the ticket it came with.
+//! The result of a job goes back to the proxy that sent the job, with the same ticket.
 
 use super::{Config, Heard, Say, Ticket};
 use squall::prelude::*;
 
-/// A job on its way to a backend, or back.
+/// A message between a proxy and a backend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Job {
-    /// Do this.
+    /// Asks the backend to process a request.
     Do {
-        /// Under which the proxy knows it.
+        /// The proxy's identifier for the request.
         ticket: Ticket,
-        /// What a client said.
+        /// The client's operation.
         say: Say,
     },
-    /// It is done.
+    /// Returns the result of a request to the proxy.
     Done {
-        /// Under which the proxy knows it.
+        /// The proxy's identifier for the request.
         ticket: Ticket,
-        /// What the client is to hear.
+        /// The result to forward to the client.
         heard: Heard,
     },
 }
 
-/// Works on jobs.
+/// A node that processes the jobs sent by proxies.
 #[derive(Debug)]
 pub struct Backend {
     work: Span,

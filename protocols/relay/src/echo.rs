@@ -1,17 +1,17 @@
-//! A service without memory: what is said is heard.
+//! The model of a stateless echo service.
 
 use squall::prelude::*;
 use std::fmt;
 
-/// Answers everybody what they said.
+/// A service that responds to each request with the value in the request.
 #[derive(Clone, Copy, Debug)]
 pub struct Echo;
 
-/// What a client says.
+/// An echo request, with the value to send back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Say(pub u64);
 
-/// What a client hears.
+/// An echo response, with the value that was sent back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Heard(pub u64);
 
@@ -38,7 +38,7 @@ impl Model for Echo {
         heard.is_none_or(|heard| heard.0 == say.0).then_some(())
     }
 
-    /// No two operations have anything to do with each other.
+    /// Operations are independent of each other, so each is checked in its own partition.
     fn partition(say: &Say) -> u64 {
         say.0
     }

@@ -1,4 +1,4 @@
-//! Relay: proxies that hand requests to backends in turn.
+//! Relay: proxies that forward requests to backends in round-robin order.
 #![doc = include_str!("../page.md")]
 
 mod backend;
@@ -16,51 +16,53 @@ use squall::prelude::*;
 use std::convert::identity;
 use std::num::NonZeroU32;
 
-/// Clients, a proxy, and the backends that do its work.
+/// The relay protocol: clients send requests to a proxy, which forwards them to backends.
 #[derive(Debug)]
 pub struct Relay;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the generic simulator code is compiled in this crate
+/// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Relay>::new() }
 }
 
-/// The `[config]` of a relay scenario.
+/// The `[config]` section of a relay scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How long a backend works on a request.
+    /// Time that a backend takes to process one request.
     pub work: Span,
-    /// A backend that takes longer than the others.
+    /// Makes one backend slower than the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slow: Option<Slow>,
-    /// How long a proxy waits for a backend before it tells the client that the outcome is unknown.
+    /// How long a proxy waits for a backend before it reports an unknown outcome to the client.
     pub patience: Span,
-    /// A planted bug.
+    /// The planted bug to enable, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
 }
 
-/// A backend that takes longer than the others.
+/// A backend that is slower than the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Slow {
-    /// Its number, from 1 to the number of backends.
+    /// The number of the slow backend, from 1 to the number of backends.
     #[schemars(range(max = 1_000_000))]
     pub backend: NonZeroU32,
-    /// How many times as long it takes.
+    /// The factor by which the backend's processing time is multiplied.
     #[schemars(range(max = 1_000_000))]
     pub factor: NonZeroU32,
 }
 
-/// A planted bug.
+/// A bug that can be planted in the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// A proxy sends every answer to the client that has waited longest.
+    /// A proxy sends each response to the client that has waited longest.
     AnswersInOrder,
-    /// A proxy keeps a request that it has answered, and answers it again after `patience`.
+    /// A proxy leaves a completed request pending and responds again when the `patience` timeout
+    /// expires.
     AnswersTwice,
 }
 
@@ -70,23 +72,23 @@ impl Default for Config {
     }
 }
 
-/// What clients, proxies and backends say to each other.
+/// A message between clients, proxies and backends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a proxy.
+    /// A client's request to a proxy.
     Ask(Request<Echo>),
-    /// A proxy tells a client.
+    /// A proxy's reply to a client.
     Tell(Reply<Echo>),
-    /// A proxy and a backend speak about a job.
+    /// A job sent to a backend, or the job's result.
     Job(Job),
 }
 
-/// A node of either kind.
+/// A relay node: either a proxy or a backend.
 #[derive(Debug)]
 pub enum Member {
-    /// Hands requests to backends.
+    /// A proxy, which forwards requests to backends.
     Proxy(Proxy),
-    /// Does the work.
+    /// A backend, which processes requests.
     Backend(Backend),
 }
 
@@ -128,14 +130,14 @@ fn no_timer(never: Never) -> Ticket {
 impl Protocol for Relay {
     const NAME: &'static str = "relay";
     const ABOUT: &'static str =
-        "a proxy that hands requests to backends in turn and passes the answers back";
+        "a proxy that forwards requests to backends round-robin and relays the responses";
     const PAGE: &'static str = include_str!("../page.md");
     const KINDS: &'static [&'static str] = &["proxy", "backend"];
     const MARKS: &'static [&'static str] = &["gave-up"];
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "outstanding",
-            about: "How many requests a backend already had when it was given another.",
+            about: "How many requests were outstanding at a backend when it was sent another.",
             unit: Unit::Number,
         },
         Measure {

@@ -1,18 +1,18 @@
-//! A proxy: hands each request to the next backend and passes the answer back.
+//! A proxy, which forwards each request to the next backend and relays the response.
 
 use super::{Bug, Config, Echo, Heard, Job, Message};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The number under which a proxy knows a request. The boot is part of it, so that what was
-/// handed out before a crash answers nothing that was asked after it.
+/// A proxy's identifier for a request. The identifier includes the restart count, so that the
+/// result of a job sent before a crash never matches a request received after the crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket {
     boot: u32,
     number: u64,
 }
 
-/// A request that waits for its backend, the `backend`th.
+/// A request that is waiting for a response from the backend at index `backend`.
 #[derive(Debug)]
 struct Waiting {
     client: NodeId,
@@ -20,7 +20,7 @@ struct Waiting {
     request: Request<Echo>,
 }
 
-/// Hands requests to backends.
+/// A node that forwards client requests to backends.
 #[derive(Debug)]
 pub struct Proxy {
     patience: Span,
@@ -29,7 +29,7 @@ pub struct Proxy {
     pub(super) asked: u64,
     pub(super) told: u64,
     waiting: BTreeMap<Ticket, Waiting>,
-    /// How many jobs each backend has.
+    /// Number of outstanding jobs at each backend.
     jobs: Vec<u64>,
 }
 
@@ -71,12 +71,11 @@ impl Proxy {
         }
     }
 
-    /// How many requests wait for their backend.
     pub(super) fn waiting(&self) -> u64 {
         self.waiting.len() as u64
     }
 
-    /// How many more jobs the busiest backend has than the idlest.
+    /// Returns the difference in outstanding jobs between the busiest and the least busy backend.
     pub(super) fn spread(&self) -> u64 {
         let most = self.jobs.iter().max().copied().unwrap_or(0);
         most - self.jobs.iter().min().copied().unwrap_or(0)

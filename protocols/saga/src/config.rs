@@ -1,19 +1,21 @@
-//! The `[config]` of a scenario. The defaults are correct sagas; only `bug` breaks a rule.
+//! The `[config]` section of a saga scenario. The defaults give a correct implementation; only
+//! `bug` makes it incorrect.
 
 use squall::prelude::*;
 
-/// The `[config]` of a scenario of sagas.
+/// The `[config]` section of a saga scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How long an orchestrator waits for an answer before it repeats its request.
+    /// How long an orchestrator waits for a response before it resends its request.
     pub retry: Span,
-    /// How long a step may take before the saga is undone.
+    /// How long a step may take before the saga is rolled back.
     pub patience: Span,
-    /// The largest balance of an account. A deposit beyond it is refused, and the saga is undone.
+    /// The maximum balance of an account. A deposit that would exceed it is refused, and the saga
+    /// is rolled back.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub balance_max: u64,
-    /// A planted bug.
+    /// The planted bug to enable, if any.
     pub bug: Bug,
 }
 
@@ -28,20 +30,20 @@ impl Default for Config {
     }
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug. Each one omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug is planted.
     #[default]
     None,
-    /// A service that is asked to undo a step which it has not done agrees, keeps no record, and
-    /// does the step when the request for it arrives late. Seata's fence against empty rollbacks
-    /// prevents this.
+    /// A service acknowledges the compensation of a step that it has not executed, keeps no record,
+    /// and then executes the step when the delayed request arrives. Seata's fence against empty
+    /// rollbacks prevents this.
     CompensationBeforeAction,
-    /// A service repeats a step when it is asked for it again.
+    /// A service executes a step again when it receives a duplicate request.
     NoIdempotencyKey,
-    /// An orchestrator keeps no log, so that a saga in progress when it crashes never ends
-    /// (Garcia-Molina and Salem 1987, §4, log the beginning and end of each step).
+    /// An orchestrator keeps no log, so a saga that is in progress during a crash never finishes.
+    /// Garcia-Molina and Salem (1987, §4) log the beginning and end of each step.
     SagaNotLogged,
 }

@@ -1,4 +1,5 @@
-//! Sagas: transfers as steps at two services, with compensation in place of isolation.
+//! Sagas: each transfer runs as separate steps at two services, with compensation instead of
+//! isolation.
 #![doc = include_str!("../page.md")]
 
 mod config;
@@ -17,31 +18,32 @@ use squall::prelude::*;
 use squall_shared::accounts::{Accounts, AuditId};
 use squall_shared::requests::{check_retry, home};
 
-/// Sagas.
+/// The saga protocol (Garcia-Molina and Salem 1987).
 #[derive(Debug)]
 pub struct Saga;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the generic simulator code is compiled in this crate
+/// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Saga>::new() }
 }
 
-/// A node of either kind.
+/// A saga node: either an orchestrator or a service.
 #[derive(Debug)]
 pub enum Member {
-    /// Drives sagas.
+    /// An orchestrator, which drives sagas to completion.
     Orchestrator(Orchestrator),
-    /// Does their steps.
+    /// A service, which executes and compensates saga steps.
     Service(Service),
 }
 
-/// What a node waits for.
+/// An orchestrator's retry timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// An answer to the saga of this number.
+    /// Timeout for the response to the current step of the saga with this id.
     Answer(u64),
-    /// Answers to an audit.
+    /// Timeout for the services' responses to an audit.
     Audit(AuditId),
 }
 
@@ -97,7 +99,7 @@ impl Protocol for Saga {
     ];
     const MEASURES: &'static [Measure] = &[Measure {
         name: "saga-time",
-        about: "How long a saga took until it was complete or undone.",
+        about: "How long a saga took to complete or roll back.",
         unit: Unit::Span,
     }];
     const CONSISTENCY: Consistency = Consistency::None;

@@ -1,30 +1,30 @@
-//! Messages between clients, orchestrators and services. A step is identified by its saga, which is
-//! the number of the transfer, and its part in it, however often it is asked for.
+//! Messages between clients, orchestrators and services. A step is identified by its saga id (the
+//! transfer number) and its kind, so a retried request refers to the same step.
 
 use squall::models::Balance;
 use squall::prelude::*;
 use squall_shared::accounts::{Accounts, AuditId, Balances};
 use std::fmt;
 
-/// Which step of a saga.
+/// The two steps of a transfer saga.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Step {
-    /// Money is taken from the account that pays.
+    /// Debits the source account.
     Withdraw,
-    /// It is given to the account that is paid.
+    /// Credits the destination account.
     Deposit,
 }
 
-/// What a step does.
+/// A withdrawal or deposit that a saga performs on one account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Deed {
-    /// The saga: the number of its transfer.
+    /// The saga id, which is the number of the transfer.
     pub saga: u64,
-    /// The step.
+    /// Whether the step is the withdrawal or the deposit.
     pub step: Step,
-    /// The account.
+    /// The account to debit or credit.
     pub account: u32,
-    /// How much.
+    /// The amount to withdraw or deposit.
     pub amount: u64,
 }
 
@@ -38,23 +38,23 @@ impl fmt::Display for Deed {
     }
 }
 
-/// What is said.
+/// A message between clients, orchestrators and services.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks an orchestrator.
+    /// A client's request to an orchestrator.
     Ask(Request<Accounts>),
-    /// An orchestrator tells a client.
+    /// An orchestrator's reply to a client.
     Tell(Reply<Accounts>),
-    /// Do this step.
+    /// Asks a service to execute a step.
     Do(Deed),
-    /// It is done, or refused; and what the account held before.
+    /// Reports whether a step was executed (`true`) or refused, and the account's previous balance.
     Done(Deed, bool, Balance),
-    /// Undo this step.
+    /// Asks a service to compensate a step.
     Undo(Deed),
-    /// It is undone, or will never be done.
+    /// Confirms that a step has been compensated or will never be executed.
     Undone(Deed),
-    /// What is in your accounts?
+    /// Asks a service for its account balances, for an audit.
     Look(AuditId),
-    /// This.
+    /// Returns a service's account balances for an audit.
     Seen(AuditId, Balances),
 }

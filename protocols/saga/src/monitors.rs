@@ -1,4 +1,4 @@
-//! What sagas promise over all nodes.
+//! The cluster-wide properties of the saga protocol.
 
 use super::message::{Deed, Step};
 use super::service::Act;
@@ -10,23 +10,22 @@ use std::collections::BTreeMap;
 
 type Cluster<'a> = &'a dyn World<Saga>;
 
-/// All properties.
 pub(super) fn properties() -> Properties<Saga> {
     let (mut ends, mut effects) = (Ends::default(), Effects::default());
     Properties::none()
         .always(
             "all-or-nothing",
-            "Once a saga has completed, all of its steps stay done; once it was undone, none is.",
+            "All steps of a completed saga stay applied, and no step of a rolled-back saga does.",
             move |world, moment| ends.watch(world, moment),
         )
         .always(
             "effects-once",
-            "A step is done at most once, and undone at most once and only after it was done.",
+            "A step is executed at most once, and compensated at most once and only after it ran.",
             move |world, moment| effects.watch(world, moment),
         )
         .eventually(
             "money-conserved",
-            "With no saga in progress, the accounts of all services hold what they held at first.",
+            "With no saga in progress, the balances at all services add up to the initial total.",
             |world, _| is_whole(world),
         )
         .hindered_by(|world| {
@@ -37,8 +36,9 @@ pub(super) fn properties() -> Properties<Saga> {
         })
 }
 
-/// How sagas ended, and what was last done about each of their steps, each with its event. What a
-/// node at rest knows is on its disk, or happens again as it did.
+/// Checks `all-or-nothing` by tracking the outcome of each saga and the latest action on each step,
+/// along with the event of each. An idle node's state is either on disk or is reproduced
+/// identically after a crash.
 #[derive(Default)]
 struct Ends {
     ended: Recovered<(u64, bool)>,
@@ -67,7 +67,8 @@ impl Ends {
             }
             Member::Service(service) => {
                 let difference = self.acts.compare(id, service.acts().iter().copied());
-                // If a faulty disk has lost the undoing of a step, the step stands again.
+                // If a faulty disk has lost the compensation of a step, the step is in effect
+                // again.
                 let acts =
                     if difference.has_lost_items { service.acts() } else { difference.added };
                 for (deed, act) in acts {
@@ -90,7 +91,7 @@ impl Ends {
             let (reason, sentence) = if *completed {
                 ("step-missing", format!("Saga {saga} completed at {ended} without its {word}."))
             } else {
-                ("step-left", format!("Saga {saga} was undone at {ended}, but its {word} stands."))
+                ("step-left", format!("Saga {saga} was undone at {ended}, but its {word} remains."))
             };
             let events = [*ended].into_iter().chain(last.map(|(_, event)| *event));
             return Err(Breach::new(reason, sentence).witnessed(events));
@@ -99,7 +100,8 @@ impl Ends {
     }
 }
 
-/// How often each step was done and undone, and when it was first done.
+/// Checks `effects-once` by counting how often each step was executed and compensated. Also records
+/// the event at which each step was first executed.
 #[derive(Default)]
 struct Effects {
     unseen: Unseen,
@@ -116,7 +118,7 @@ struct Effect {
 impl Effects {
     fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), Breach> {
         let Some((id, Member::Service(service))) = moment.rested(world) else { return Ok(()) };
-        // What a service at rest has done is on its disk: after a crash it is all there again.
+        // An idle service has synced all its actions, so its list is intact after a crash.
         for (deed, act) in self.unseen.of(id, service.acts().iter()) {
             let effect = self.steps.entry((deed.saga, deed.step)).or_default();
             match act {
@@ -142,7 +144,7 @@ fn repeated(world: Cluster<'_>, id: NodeId, deed: &Deed, effect: Effect) -> Brea
     Breach::new("again", sentence).witnessed([first])
 }
 
-/// Whether no saga is in progress and the services hold all the money.
+/// Returns true if no saga is in progress and the balances add up to the initial total.
 fn is_whole(world: Cluster<'_>) -> bool {
     let mut total = 0;
     for (_, node) in at_rest(world) {

@@ -1,6 +1,7 @@
-//! An orchestrator: drives sagas forward, and back if they cannot go forward.
+//! An orchestrator, which runs the steps of each saga and compensates them if the saga cannot
+//! complete.
 //!
-//! The invariant: a saga that has begun is on disk, and is driven until it has ended.
+//! Invariant: every saga that has started is logged on disk and is driven until it ends.
 
 use super::config::{Bug, Config};
 use super::message::{Deed, Message, Step};
@@ -14,24 +15,24 @@ use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Member>;
 
-/// The file of sagas.
+/// Name of the orchestrator's log file.
 const LOG: &str = "sagas";
 
-/// What the log of an orchestrator holds.
+/// A record in the orchestrator's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Record {
-    /// The saga of a transfer has begun.
+    /// The saga for this transfer has started.
     Begun(Transfer),
-    /// It is being undone.
+    /// The saga with this id has started to roll back.
     TurnedBack(u64),
-    /// It is complete, or undone.
+    /// The saga with this id has completed (`true`) or has been rolled back (`false`).
     Ended(u64, bool),
 }
 
-/// What the log of an orchestrator adds up to.
+/// The orchestrator state that is recovered by replaying the log.
 #[derive(Clone, Default, PartialEq)]
 struct Journal {
-    /// Sagas that have not ended, and whether they are being undone.
+    /// Unfinished sagas, each with a flag that is true if the saga is rolling back.
     open: BTreeMap<u64, (Transfer, bool)>,
     ended: Vec<(u64, bool)>,
 }
@@ -57,41 +58,41 @@ impl Replay for Journal {
     }
 }
 
-/// What a saga waits for.
+/// The phase of a saga that is in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// The withdrawal.
+    /// Waiting for the result of the withdrawal.
     Withdrawing,
-    /// The deposit.
+    /// Waiting for the result of the deposit.
     Depositing,
-    /// The deposit's being barred.
+    /// Waiting for the service to confirm that the deposit will never be executed.
     BarringDeposit,
-    /// The withdrawal's being undone.
+    /// Waiting for the withdrawal to be compensated.
     Refunding,
 }
 
 #[derive(Debug)]
 struct Open {
-    /// Who asked, if that was in this boot.
+    /// The client and its request, or `None` if the saga was recovered after a restart.
     client: Option<(NodeId, Request<Accounts>)>,
     withdrawal: Deed,
     deposit: Deed,
     phase: Phase,
-    /// What the account that pays held before.
+    /// Balance of the source account before the withdrawal.
     paying: Balance,
     began: LocalTime,
-    /// Since when the present step has been asked for.
+    /// Time at which the current step was first requested.
     since: LocalTime,
 }
 
-/// Drives sagas.
+/// A node that drives sagas to completion or rolls them back.
 #[derive(Debug)]
 pub struct Orchestrator {
     config: Config,
     requests: Requests<AuditedBankAnswer>,
     open: BTreeMap<u64, Open>,
     audits: Audits,
-    /// How sagas ended, in order: whether they are complete.
+    /// Finished sagas in order, each with `true` if it completed and `false` if it was rolled back.
     ended: Vec<(u64, bool)>,
 }
 
@@ -106,17 +107,17 @@ impl Orchestrator {
         }
     }
 
-    /// How sagas ended, in order: whether they are complete.
+    /// Returns the finished sagas in order, each with `true` if it completed.
     pub(super) fn ended(&self) -> &[(u64, bool)] {
         &self.ended
     }
 
-    /// Whether no saga is under way.
+    /// Returns true if no saga is in progress.
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty()
     }
 
-    /// Goes on with what was under way.
+    /// Replays the log and resumes the unfinished sagas.
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         let Journal { open, ended } = cx.disk().log(LOG).replay(Journal::default());
         self.ended = ended;
@@ -160,7 +161,7 @@ impl Orchestrator {
                 let Some(open) = self.open.get(&saga) else { return };
                 let late = cx.now().since(open.since) >= self.config.patience;
                 match open.phase {
-                    // One that was taken up again after a crash may have been deposited before.
+                    // A recovered saga may have made its deposit before the crash.
                     Phase::Withdrawing | Phase::Depositing if late => {
                         self.turn_back(cx, saga, Phase::BarringDeposit);
                     }
@@ -190,7 +191,7 @@ impl Orchestrator {
             return self.look(cx, audit);
         };
         let saga = transfer.number;
-        // The request arrived before a restart as well: its saga is in progress, or over.
+        // Ignore a duplicate of a request whose saga was started before a restart.
         if self.open.contains_key(&saga) || self.ended.iter().any(|(ended, _)| *ended == saga) {
             return;
         }
@@ -212,7 +213,7 @@ impl Orchestrator {
         cx.set_timer(Timer::Audit(audit), self.config.retry);
     }
 
-    /// Asks for whatever its phase waits for.
+    /// Sends the request for the saga's current phase and sets the retry timer.
     fn ask(&self, cx: &mut Cx<'_>, saga: u64) {
         let open = &self.open[&saga];
         let (deed, message) = match open.phase {
@@ -282,7 +283,8 @@ impl Orchestrator {
         self.step(cx, saga, phase);
     }
 
-    /// A saga is over. That need not be durable: asked again, services say the same again.
+    /// Records the saga's outcome and replies to the client. The record needs no sync, because
+    /// services return the same results if the steps are retried after a crash.
     fn end(
         &mut self,
         cx: &mut Cx<'_>,

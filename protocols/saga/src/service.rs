@@ -1,7 +1,7 @@
-//! A service: keeps accounts, and does and undoes steps of sagas.
+//! A service, which stores accounts and executes and compensates saga steps.
 //!
-//! The invariant: a step takes effect at most once, its compensation at most once and only after
-//! it; the effect and the note of it are one write.
+//! Invariant: a step takes effect at most once, and its compensation at most once and only after
+//! the step. The effect and its deduplication record are a single log write.
 
 use super::Member;
 use super::config::{Bug, Config};
@@ -14,39 +14,39 @@ use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Member>;
 
-/// The file of what was done.
+/// Name of the service's log file.
 const LOG: &str = "log";
 
-/// What a service did.
+/// The action that a service took on a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Act {
-    /// A step.
+    /// The step was executed.
     Done,
-    /// It would not do it.
+    /// The step was refused.
     Refused,
-    /// A compensation of a step that was done.
+    /// The step was executed and then compensated.
     Undone,
-    /// A compensation of a step that was not done: it never will be.
+    /// The compensation arrived before the step, so the step will never be executed.
     Barred,
 }
 
-/// What is on the disk: what was done, and what the account held before.
+/// A log record: the step, the action taken, and the account's previous balance.
 type Record = (Deed, Act, Balance);
 
-/// Keeps accounts.
+/// A node that stores accounts and executes saga steps on them.
 #[derive(Debug)]
 pub struct Service {
     config: Config,
     books: Books,
 }
 
-/// What the log of a service adds up to.
+/// The service state that is rebuilt by replaying the log.
 #[derive(Clone, Debug, PartialEq)]
 struct Books {
     ledger: Ledger,
-    /// The last that was done of each step, and what the account held before.
+    /// The latest action on each step, and the account's balance before that action.
     steps: BTreeMap<(u64, Step), (Act, Balance)>,
-    /// Everything that was done, in order.
+    /// All actions that the service has taken, in order.
     acts: Vec<(Deed, Act)>,
 }
 
@@ -56,12 +56,12 @@ impl Service {
         Service { config: config.clone(), books }
     }
 
-    /// Everything that was done here, in order.
+    /// Returns all actions that the service has taken, in order.
     pub(super) fn acts(&self) -> &[(Deed, Act)] {
         &self.books.acts
     }
 
-    /// What is in its accounts together.
+    /// Returns the sum of the service's account balances.
     pub(super) fn total(&self) -> u64 {
         self.books.ledger.total()
     }
@@ -107,8 +107,9 @@ impl Service {
         cx.send(from, Message::Done(deed, possible, before));
     }
 
-    /// Undoes what was done; what was not done is barred, since it may yet arrive. A deposit that
-    /// was done stays, since the money may have been spent: the saga is then complete.
+    /// Compensates a step that was executed, or blocks a step that was not, since its request may
+    /// still arrive. An executed deposit is never reversed, because the money may have been spent;
+    /// the saga completes instead.
     fn undo(&mut self, cx: &mut Cx<'_>, from: NodeId, deed: Deed) {
         let act = match self.books.steps.get(&(deed.saga, deed.step)) {
             Some((Act::Done, before)) if deed.step == Step::Deposit => {
@@ -127,7 +128,7 @@ impl Service {
         cx.send(from, Message::Undone(deed));
     }
 
-    /// Does something, durably.
+    /// Appends the action to the log, syncs the log and applies the action.
     fn write(&mut self, cx: &mut Cx<'_>, deed: Deed, act: Act, before: Balance) {
         let record = (deed, act, before);
         cx.disk().log(LOG).append(&record);

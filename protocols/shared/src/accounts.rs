@@ -1,32 +1,32 @@
-//! Bank accounts spread over several nodes: of *n* nodes, number *a* mod *n* keeps account *a*.
+//! Bank accounts sharded across nodes: with *n* nodes, account *a* is stored on node *a* mod *n*.
 
 use squall::models::{AuditedBank, AuditedBankAnswer, AuditedBankOp, Balance};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// How many accounts there are.
+/// The number of accounts.
 pub const ACCOUNTS: u32 = 8;
 
-/// What each account holds at first.
+/// The initial balance of each account.
 pub const EACH: u64 = 100;
 
-/// What all accounts hold together.
+/// The sum of all initial balances.
 pub const TOTAL: u64 = ACCOUNTS as u64 * EACH;
 
-/// The model of the clients: transfers between accounts, and audits of all of them.
+/// The client model: transfers between accounts, and audits that read all accounts.
 pub type Accounts = AuditedBank<ACCOUNTS, EACH>;
 
-/// Accounts with their balances, present or future.
+/// A list of accounts with their current or new balances.
 pub type Balances = Vec<(u32, Balance)>;
 
-/// The node that keeps an account.
+/// Returns the node that stores `account`.
 #[must_use]
 pub fn keeper(nodes: &[NodeId], account: u32) -> NodeId {
     nodes[account as usize % nodes.len()]
 }
 
-/// Why the accounts never held [`TOTAL`] with no transfer in progress, given what each node holds
-/// in the end.
+/// Explains why the balances never added up to [`TOTAL`] while no transfer was in progress.
+/// `totals` yields each node's total at the end of the run.
 pub fn imbalance(totals: impl Iterator<Item = u64>) -> String {
     match totals.sum::<u64>() {
         TOTAL => "some transfer was always in progress".to_string(),
@@ -34,12 +34,12 @@ pub fn imbalance(totals: impl Iterator<Item = u64>) -> String {
     }
 }
 
-/// The accounts of one node.
+/// The accounts stored on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ledger(BTreeMap<u32, Balance>);
 
 impl Ledger {
-    /// The accounts that the booting node keeps, with their first balances.
+    /// Creates the ledger of the booting node, with each account at its initial balance.
     #[must_use]
     pub fn new(boot: &Boot) -> Ledger {
         let nodes = boot.members(boot.kind());
@@ -48,30 +48,30 @@ impl Ledger {
         Ledger((0..ACCOUNTS).filter(own).map(|account| (account, full)).collect())
     }
 
-    /// The balance of an account.
+    /// Returns the balance of `account`.
     #[must_use]
     pub fn get(&self, account: u32) -> Balance {
         self.0[&account]
     }
 
-    /// Changes the balance of an account.
+    /// Sets the balance of `account`.
     pub fn set(&mut self, account: u32, balance: Balance) {
         self.0.insert(account, balance);
     }
 
-    /// All balances.
+    /// Returns every account in the ledger with its balance.
     #[must_use]
     pub fn all(&self) -> Balances {
         self.0.iter().map(|(account, balance)| (*account, *balance)).collect()
     }
 
-    /// The sum of all balances.
+    /// Returns the sum of all balances.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.0.values().map(|balance| balance.amount).sum()
     }
 
-    /// The balances in one line: `a1=100 a5=80`.
+    /// Formats the balances on one line, such as `a1=100 a5=80`.
     #[must_use]
     pub fn shown(&self) -> String {
         let shown: Vec<String> = self
@@ -83,8 +83,8 @@ impl Ledger {
     }
 }
 
-/// Audits without isolation: every node is asked for its accounts, and the answers are put
-/// together.
+/// Audits in progress. An audit queries every node for its balances and merges the responses,
+/// without any isolation.
 #[derive(Debug, Default)]
 pub struct Audits(BTreeMap<AuditId, Audit>);
 
@@ -95,25 +95,25 @@ struct Audit {
     found: BTreeMap<u32, Balance>,
 }
 
-/// An audit is named by its process and its number there.
+/// Identifies an audit by its client process and request number.
 pub type AuditId = (Process, u64);
 
 impl Audits {
-    /// Begins an audit.
+    /// Starts an audit and returns its id.
     pub fn begin(&mut self, client: NodeId, request: Request<Accounts>) -> AuditId {
         let id = (request.process, request.number);
         self.0.insert(id, Audit { client, request, found: BTreeMap::new() });
         id
     }
 
-    /// Whether an audit still waits for answers.
+    /// Returns true if the audit is still waiting for responses.
     #[must_use]
     pub fn is_open(&self, id: AuditId) -> bool {
         self.0.contains_key(&id)
     }
 
-    /// Adds the answer of a node. With the last one the audit ends, and this returns the client and
-    /// its reply.
+    /// Records one node's balances. Once all accounts have been reported, ends the audit and
+    /// returns the client and the reply to send.
     pub fn add(&mut self, id: AuditId, balances: Balances) -> Option<(NodeId, Reply<Accounts>)> {
         let audit = self.0.get_mut(&id)?;
         audit.found.extend(balances);
@@ -126,21 +126,21 @@ impl Audits {
     }
 }
 
-/// A transfer that a client asks for.
+/// A transfer requested by a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transfer {
-    /// Its number, which no other transfer has.
+    /// The unique number of the transfer.
     pub number: u64,
-    /// The account that pays.
+    /// The source account.
     pub from: u32,
-    /// The account that is paid.
+    /// The destination account.
     pub to: u32,
-    /// How much.
+    /// The amount to transfer.
     pub amount: u64,
 }
 
 impl Transfer {
-    /// The transfer that an operation asks for; `None` for an audit.
+    /// Returns the transfer that `operation` requests, or `None` for an audit.
     #[must_use]
     pub fn of(operation: &AuditedBankOp) -> Option<Transfer> {
         match *operation {

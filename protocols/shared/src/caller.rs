@@ -1,26 +1,26 @@
-//! Nodes that ask a service as clients do, one question after another.
+//! Lets a node act as a client of a service, with one pending request at a time.
 
 use squall::prelude::*;
 
-/// The question that a node waits to have answered. The service may be asked again: the question
-/// keeps its number, so that it takes effect once.
+/// Tracks the pending request of a node that acts as a client. A retried request keeps its sequence
+/// number, so the service applies it only once.
 #[derive(Debug)]
 pub struct Caller<O> {
     process: Process,
-    /// Counts questions, over boots too.
+    /// Sequence number of the latest request. Keeps increasing across restarts.
     number: u64,
     open: Option<RequestOf<O>>,
 }
 
 impl<O: Clone> Caller<O> {
-    /// A node that has asked nothing yet.
+    /// Creates a caller with no pending request.
     #[must_use]
     pub fn new(boot: &Boot) -> Caller<O> {
         Caller::of(boot, 0)
     }
 
-    /// Another caller on the same node. A service that has had the later of two questions of one
-    /// caller does not answer the earlier one any more, so what is asked side by side needs two.
+    /// Creates a second, independent caller on the same node. A service ignores a caller's earlier
+    /// request once it has received a later one, so concurrent requests need separate callers.
     #[must_use]
     pub fn beside(boot: &Boot) -> Caller<O> {
         Caller::of(boot, 1 << 16)
@@ -31,33 +31,33 @@ impl<O: Clone> Caller<O> {
         Caller { process, number: u64::from(boot.restarts) << 32, open: None }
     }
 
-    /// A request that nobody waits for here.
+    /// Creates a request without tracking its reply.
     pub fn request(&mut self, operation: O) -> RequestOf<O> {
         self.number += 1;
         RequestOf::new(self.process, self.number, operation)
     }
 
-    /// The next question, in the place of the one that is open.
+    /// Creates a request and makes it the pending request, replacing any previous one.
     pub fn ask(&mut self, operation: O) -> RequestOf<O> {
         let request = self.request(operation);
         self.open = Some(request.clone());
         request
     }
 
-    /// Whether a reply is to a question of this caller.
+    /// Returns true if `reply` responds to one of this caller's requests.
     #[must_use]
     pub fn has_made<A>(&self, reply: &ReplyOf<A>) -> bool {
         reply.process == self.process
     }
 
-    /// The question that is open.
+    /// Returns the pending request, if any.
     #[must_use]
     pub fn open(&self) -> Option<&RequestOf<O>> {
         self.open.as_ref()
     }
 
-    /// The answer to the question that is open, which it closes. Whoever did not take effect has to
-    /// be asked again.
+    /// Completes the pending request and returns its result, if `reply` carries that result. A
+    /// request that did not take effect stays pending and must be retried.
     pub fn close<A: Clone>(&mut self, reply: &ReplyOf<A>) -> Option<A> {
         let asked =
             |open: &RequestOf<O>| (open.process, open.number) == (reply.process, reply.number);

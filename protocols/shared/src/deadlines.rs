@@ -1,12 +1,12 @@
-//! Deadlines that only a leader keeps: leases, sessions, times to live.
+//! Deadlines that only the leader tracks, for leases, sessions and TTLs.
 //!
-//! The invariant: nothing is due at a server that does not lead, and whoever comes to lead gives
-//! everything its whole time again: how much of it was left only the leader before it knew.
+//! Invariant: nothing expires on a server that is not the leader. A new leader restarts every
+//! deadline at its full duration, because only the previous leader knew the remaining time.
 
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// When what ends ends, by the clock of the server that leads.
+/// The expiry time of each key, measured on the leader's clock.
 #[derive(Debug)]
 pub struct Deadlines<K> {
     leads: bool,
@@ -20,9 +20,10 @@ impl<K> Default for Deadlines<K> {
 }
 
 impl<K: Copy + Ord> Deadlines<K> {
-    /// Looks at what there is and for how long each lasts, after anything that may have changed it
-    /// or the leader. What is new lasts from now on; what a new leader finds lasts longer by
-    /// `grace`. Returns whether this server has just come to lead.
+    /// Synchronises the deadlines with `durations`, which lists every existing key with its
+    /// lifetime. Call this whenever the keys or the leader may have changed. A new key's lifetime
+    /// starts at `now`, and a newly elected leader adds `grace` to every deadline. Returns true if
+    /// this server has just become the leader.
     pub fn update(
         &mut self,
         now: LocalTime,
@@ -43,20 +44,21 @@ impl<K: Copy + Ord> Deadlines<K> {
         promoted
     }
 
-    /// Moves a deadline, but never to an earlier time.
+    /// Extends the deadline of `key` to `until`. Never shortens a deadline.
     pub fn renew(&mut self, key: K, until: LocalTime) {
         if let Some(end) = self.ends.get_mut(&key) {
             *end = until.max(*end);
         }
     }
 
-    /// Whether this has ended, though nobody may know it yet.
+    /// Returns true if the deadline of `key` has passed, even if the expiry has not been processed
+    /// yet.
     #[must_use]
     pub fn is_due(&self, key: K, now: LocalTime) -> bool {
         self.ends.get(&key).is_some_and(|end| *end <= now)
     }
 
-    /// All that has ended.
+    /// Returns the keys whose deadlines have passed.
     #[must_use]
     pub fn due(&self, now: LocalTime) -> Vec<K> {
         self.ends.iter().filter(|(_, end)| **end <= now).map(|(key, _)| *key).collect()

@@ -1,46 +1,47 @@
-//! Leases and sessions as their owners see them, and whether they last as long as was promised.
+//! Checks that leases and sessions last for their full TTL, measured from the owner's last renewal.
 
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-/// Something that a node holds for as long as it renews it.
+/// A lease or session that a node holds for as long as the node keeps renewing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held<K> {
-    /// Its name.
+    /// The id of the lease or session.
     pub key: K,
-    /// When the node asked for what was granted last.
+    /// Local time at which the node requested the latest successful grant or renewal.
     pub since: LocalTime,
-    /// How long the answer took.
+    /// Round-trip time of the latest successful grant or renewal.
     pub took: Span,
 }
 
 impl<K> Held<K> {
-    /// What was granted now, and asked for then.
+    /// Creates a lease that was requested at `since` and granted at `now`.
     #[must_use]
     pub fn new(key: K, since: LocalTime, now: LocalTime) -> Held<K> {
         Held { key, since, took: now.since(since) }
     }
 }
 
-/// What each node holds, and since when by true time.
+/// Tracks each node's lease and the global simulated time of its last renewal request.
 #[derive(Debug)]
 pub struct Lasting<K> {
-    /// What it is, in a word.
+    /// The noun used in violation messages, such as "lease" or "session".
     what: &'static str,
     held: BTreeMap<NodeId, (Held<K>, Time, EventId)>,
-    /// How much the server has applied that has applied most.
+    /// The highest number of log entries that any server has applied.
     furthest: u64,
 }
 
 impl<K: Copy + Display> Lasting<K> {
-    /// Nobody holds anything yet; what they will hold is called so.
+    /// Creates an empty monitor. Violation messages refer to a lease as `noun`.
     #[must_use]
     pub const fn of(what: &'static str) -> Lasting<K> {
         Lasting { what, held: BTreeMap::new(), furthest: 0 }
     }
 
-    /// An owner is at rest, in the event that may have brought it an answer.
+    /// Records the lease held by `owner`. Call this whenever the owner becomes idle, so that a
+    /// renewal is recorded in the same event that delivered the response.
     pub fn look_at_owner<P: Protocol>(
         &mut self,
         world: &dyn World<P>,
@@ -53,10 +54,11 @@ impl<K: Copy + Display> Lasting<K> {
         }
     }
 
-    /// A server is at rest that has applied so many entries of its log, and knows what there is.
+    /// Checks the recorded leases against an idle server that has applied `applied` log entries.
+    /// `exists` reports whether a lease still exists on that server.
     ///
     /// # Errors
-    /// Something has ended before it had lasted for `ttl` since its owner asked for it last.
+    /// Returns an error if a lease ended less than `ttl` after its owner last requested a renewal.
     pub fn look_at_server<P: Protocol>(
         &mut self,
         world: &dyn World<P>,
@@ -75,7 +77,7 @@ impl<K: Copy + Display> Lasting<K> {
             return Ok(());
         };
         let sentence = format!(
-            "{} {} of {} has ended {} after it was renewed, and not after {ttl}.",
+            "{} {} of {} ended {} after it was renewed, but should last {ttl}.",
             self.what,
             held.key,
             world.name(*owner),

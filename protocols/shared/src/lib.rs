@@ -1,6 +1,6 @@
-//! What several protocols have in common: accounts, requests that arrive twice, nodes that ask as
-//! clients do, timers that a leader keeps, watches, and whether all nodes agree on how a
-//! transaction ended.
+//! Building blocks shared by several protocols: bank accounts, request deduplication, nodes that
+//! act as clients, leader-tracked deadlines, watches, and a check that all nodes agree on
+//! transaction outcomes.
 
 pub mod accounts;
 pub mod caller;

@@ -1,11 +1,11 @@
-//! Atomicity over many nodes: a transaction that one node has committed no other has aborted.
+//! Checks atomicity across nodes: if one node has committed a transaction, no other has aborted it.
 
 use crate::unseen::Recovered;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-/// How each transaction ended, according to the first node that knew.
+/// The outcome of each transaction, as reported by the first node to learn it.
 #[derive(Debug)]
 pub struct Outcomes<T> {
     first: BTreeMap<T, Outcome>,
@@ -32,10 +32,10 @@ impl<T> Default for Outcomes<T> {
 }
 
 impl<T: Copy + Ord + Display> Outcomes<T> {
-    /// Calls `look` for the node that has just come to rest.
+    /// Calls `check` on the node that has just become idle.
     ///
     /// # Errors
-    /// As [`Outcomes::look`].
+    /// Returns any error from `check`, which typically calls [`Outcomes::check_node`].
     pub fn watch<P: Protocol>(
         &mut self,
         world: &dyn World<P>,
@@ -51,16 +51,16 @@ impl<T: Copy + Ord + Display> Outcomes<T> {
         }
     }
 
-    /// Whether the first node that knew how a transaction ended had committed it.
+    /// Returns true if the first outcome reported for `txn` was a commit.
     pub fn has_committed(&self, txn: &T) -> bool {
         self.first.get(txn).is_some_and(|outcome| outcome.committed)
     }
 
-    /// Compares what a node knows with what others know: its transactions in the order in which it
-    /// learnt how they ended, and whether they committed.
+    /// Compares a node's transaction outcomes with those of the other nodes. `outcomes` yields each
+    /// transaction and whether it committed, in the order in which the node learnt the outcomes.
     ///
     /// # Errors
-    /// A transaction has committed in one place and aborted in another.
+    /// Returns an error if a transaction was committed on one node and aborted on another.
     pub fn look<P: Protocol>(
         &mut self,
         world: &dyn World<P>,

@@ -1,35 +1,35 @@
-//! Requests of clients that a node has begun, so that one which arrives twice is begun once.
+//! Deduplicates client requests, so that a request that arrives twice is executed only once.
 
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The last request of each process, with its answer once there is one. It is kept in memory by one
-/// node, so a client must always ask the same one.
+/// The latest request of each client process, with its reply once available. The table lives in one
+/// node's memory, so a client must always contact the same node.
 #[derive(Debug)]
 pub struct Requests<A> {
     boot: u32,
     last: BTreeMap<Process, (u64, Option<ReplyOf<A>>)>,
 }
 
-/// What a node knows of a request that arrives.
+/// The deduplication status of an incoming request.
 #[derive(Debug)]
 pub enum Received<A> {
-    /// Nothing: it is to be begun.
+    /// The request is new and should be executed.
     New,
-    /// It is in progress, or its client has given it up.
+    /// The request is still in progress, or its client has abandoned it.
     Known,
-    /// It was answered like this.
+    /// The request has already completed with this reply.
     Answered(ReplyOf<A>),
 }
 
 impl<A: Clone> Requests<A> {
-    /// No requests yet.
+    /// Creates an empty request table.
     #[must_use]
     pub fn new(boot: &Boot) -> Requests<A> {
         Requests { boot: boot.restarts, last: BTreeMap::new() }
     }
 
-    /// Looks up a request that has arrived; a new one counts as begun from now on.
+    /// Returns the status of an incoming request. A new request is recorded as in progress.
     pub fn receive<O>(&mut self, request: &RequestOf<O>) -> Received<A> {
         if let Some((last, answer)) = self.last.get(&request.process) {
             if request.number < *last {
@@ -43,7 +43,7 @@ impl<A: Clone> Requests<A> {
         Received::New
     }
 
-    /// Keeps an answer, in case the request arrives again.
+    /// Caches a reply in case the request arrives again.
     pub fn remember(&mut self, reply: &ReplyOf<A>) {
         if let Some((last, answer)) = self.last.get_mut(&reply.process)
             && *last == reply.number
@@ -52,24 +52,24 @@ impl<A: Clone> Requests<A> {
         }
     }
 
-    /// The answer to a request that had no effect here. A duplicate of it may have been begun
-    /// before a restart: then nobody knows.
+    /// Builds the reply for a request that had no effect. If the node has restarted, a duplicate
+    /// may have been executed before the restart, so the reply reports an unknown outcome.
     pub fn failed<O>(&self, request: &RequestOf<O>) -> ReplyOf<A> {
         if self.boot == 0 { request.failed() } else { request.unknown() }
     }
 }
 
-/// The node of a kind that a process always asks.
+/// Returns the node of the given `kind` to which the client always sends its requests.
 #[must_use]
 pub fn home<O>(request: &RequestOf<O>, cluster: &Cluster<'_>, kind: &str) -> NodeId {
     let members = cluster.members(kind);
     members[request.process.client as usize % members.len()]
 }
 
-/// Checks the key `retry`: how long a node waits before it asks again.
+/// Validates the `retry` config key, which sets how long a node waits before resending a request.
 ///
 /// # Errors
-/// It is 0s.
+/// Returns an error if `retry` is zero.
 pub fn check_retry(retry: Span) -> Result<(), ConfigError> {
     if retry == Span::ZERO {
         return Err(ConfigError::new("retry", "must be longer than 0s"));

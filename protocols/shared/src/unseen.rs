@@ -1,28 +1,28 @@
-//! Lists that nodes only ever add to, for monitors that want each item once.
+//! Tracks append-only lists on nodes, so that a monitor processes each item only once.
 
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// How much of each node's list has been read.
+/// A monitor's read position in each node's append-only list.
 #[derive(Debug, Default)]
 pub struct Unseen(BTreeMap<NodeId, usize>);
 
 impl Unseen {
-    /// The items that a node's list has gained since the last call.
+    /// Returns the items appended to the node's list since the previous call.
     pub fn of<I: ExactSizeIterator>(&mut self, node: NodeId, list: I) -> std::iter::Skip<I> {
         let read = self.0.entry(node).or_default();
         let before = std::mem::replace(read, list.len());
         list.skip(before)
     }
 
-    /// A node has crashed and may have lost the end of its list: all of it counts as unseen again.
+    /// Resets the read position after a crash, because the node may have lost the tail of its list.
     pub fn forget(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 }
 
-/// Like [`Unseen`], for lists that nodes rebuild from disk after a crash. It keeps a copy of each
-/// list, so that a monitor looks only at the part that came back different.
+/// Like [`ListCursors`], but for lists that nodes rebuild from disk after a crash. Stores a copy of
+/// each list, so that a monitor only processes the part that changed during recovery.
 #[derive(Debug)]
 pub struct Recovered<T>(BTreeMap<NodeId, NodeList<T>>);
 
@@ -32,10 +32,10 @@ struct NodeList<T> {
     has_crashed: bool,
 }
 
-/// How a node's list differs from what it was.
+/// The changes to a node's list since the previous comparison.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Difference<'a, T> {
-    /// The list from the first item that is new or has changed.
+    /// The tail of the list, starting at the first new or changed item.
     pub added: &'a [T],
     /// Whether a crash has removed or changed items.
     pub has_lost_items: bool,
@@ -48,15 +48,15 @@ impl<T> Default for Recovered<T> {
 }
 
 impl<T: PartialEq> Recovered<T> {
-    /// Notes that a node has crashed: its next list is compared from the start.
+    /// Records that a node has crashed, so that its list is next compared from the start.
     pub fn note_crash(&mut self, node: NodeId) {
         if let Some(list) = self.0.get_mut(&node) {
             list.has_crashed = true;
         }
     }
 
-    /// Compares a node's list with the one of the last call. `current` must skip in constant time,
-    /// as the iterators of slices do and `map` does not.
+    /// Compares a node's list with the list passed in the previous call. `current` must support
+    /// skipping in constant time, which slice iterators do and `map` does not.
     pub fn compare(&mut self, node: NodeId, current: impl Iterator<Item = T>) -> Difference<'_, T> {
         let empty = || NodeList { items: Vec::new(), has_crashed: false };
         let NodeList { items, has_crashed } = self.0.entry(node).or_insert_with(empty);

@@ -1,20 +1,20 @@
-//! Watches from a revision on: what has changed, and who wants to be told of it.
+//! A change log indexed by revision, and the watches that subscribe to the log.
 //!
-//! The invariant: who watches from a revision on is told of every change from there on that it
-//! wants, once and in order, or that some of them are gone.
+//! Invariant: a watcher receives every matching change from its start revision onwards, exactly
+//! once and in order, or is notified that some changes have been compacted.
 
 use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
-/// The number of a state of a store; each change leads to the next.
+/// A version number of the store. Each change increments the revision.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Revision(pub u64);
 
 impl Revision {
-    /// The next one.
+    /// Returns the next revision.
     #[must_use]
     pub const fn next(self) -> Revision {
         Revision(self.0 + 1)
@@ -27,10 +27,10 @@ impl fmt::Display for Revision {
     }
 }
 
-/// What has changed at which revision, since the last compaction.
+/// The log of changes since the last compaction, ordered by revision.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Changes<C> {
-    /// Changes of earlier revisions are gone.
+    /// The oldest revision that has not been compacted.
     first: Revision,
     changes: VecDeque<(Revision, C)>,
 }
@@ -42,28 +42,28 @@ impl<C> Default for Changes<C> {
 }
 
 impl<C> Changes<C> {
-    /// Adds a change, one of perhaps several that led to this revision.
+    /// Appends a change. Several changes may share one revision.
     pub fn add(&mut self, revision: Revision, change: C) {
         self.changes.push_back((revision, change));
     }
 
-    /// The first revision whose changes are known.
+    /// Returns the oldest revision that has not been compacted.
     #[must_use]
     pub fn first(&self) -> Revision {
         self.first
     }
 
-    /// Forgets the changes before a revision.
+    /// Discards all changes before revision `first`.
     pub fn compact(&mut self, first: Revision) {
         self.first = first.max(self.first);
         let gone = self.changes.partition_point(|(revision, _)| *revision < self.first);
         self.changes.drain(..gone);
     }
 
-    /// The changes from a revision on; the first known revision if some of them are gone.
+    /// Returns the changes at or after `revision`.
     ///
     /// # Errors
-    /// Some of them are gone.
+    /// Returns the oldest available revision as an error if `revision` has been compacted.
     pub fn since(
         &self,
         revision: Revision,
@@ -76,23 +76,24 @@ impl<C> Changes<C> {
     }
 }
 
-/// Who watches what, by node and the number that the node has given the watch.
+/// The active watches, keyed by the watching node and the watch id that the node chose.
 #[derive(Debug)]
 pub struct Watches<W>(BTreeMap<(NodeId, u64), Watch<W>>);
 
 #[derive(Debug)]
 struct Watch<W> {
     what: W,
-    /// Its node has been told of everything before.
+    /// The first revision that has not yet been sent to the watcher.
     next: Revision,
 }
 
-/// What a watch brings.
+/// A notification sent to a watcher.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Seen<C> {
-    /// These changes, and no others that it wants since what it brought before.
+    /// All matching changes since the previous notification.
     Changes(Vec<(Revision, C)>),
-    /// The changes before this revision are gone, some of which it wants. The watch is over.
+    /// Changes before this revision have been compacted, including some that the watcher needs. The
+    /// watch is cancelled.
     Compacted(Revision),
 }
 
@@ -103,23 +104,23 @@ impl<W> Default for Watches<W> {
 }
 
 impl<W> Watches<W> {
-    /// Begins a watch from a revision on, in the place of an earlier one of the same number.
+    /// Starts a watch at revision `from`, replacing any existing watch with the same id.
     pub fn open(&mut self, node: NodeId, number: u64, what: W, from: Revision) {
         self.0.insert((node, number), Watch { what, next: from });
     }
 
-    /// Ends a watch.
+    /// Cancels a watch.
     pub fn close(&mut self, node: NodeId, number: u64) {
         self.0.remove(&(node, number));
     }
 
-    /// Ends all watches of a node that cannot be reached any more.
+    /// Cancels all watches of a node that has become unreachable.
     pub fn forget(&mut self, node: NodeId) {
         self.0.retain(|(watcher, _), _| *watcher != node);
     }
 
-    /// What every watch brings that has been told of all before `since`: those that are further
-    /// behind are left for another time. `revision` is the present one.
+    /// Returns the pending notifications of every watch that has caught up to `since`. Watches that
+    /// are further behind are left for a later call. `revision` is the store's current revision.
     pub fn bring<C: Clone>(
         &mut self,
         changes: &Changes<C>,
@@ -160,7 +161,7 @@ mod tests {
         changes
     }
 
-    /// What a watch of everything but `b` brings.
+    /// Returns the next notification for a watch that matches every change except `b`.
     fn bring(watches: &mut Watches<()>, changes: &Changes<char>, since: u64) -> Option<Seen<char>> {
         let span = (Revision(since), Revision(5));
         let mut brought = watches.bring(changes, span, |(), _, letter| *letter != 'b');
@@ -171,7 +172,7 @@ mod tests {
     fn a_watch_brings_each_change_that_it_wants_once() {
         let (changes, mut watches) = (changes("abcde"), Watches::default());
         watches.open(NODE, 1, (), Revision(2));
-        assert_eq!(bring(&mut watches, &changes, 3), None, "it is behind");
+        assert_eq!(bring(&mut watches, &changes, 3), None, "the watch has not caught up");
         let wanted = [(3, 'c'), (4, 'd'), (5, 'e')].map(|(at, letter)| (Revision(at), letter));
         assert_eq!(bring(&mut watches, &changes, 0), Some(Seen::Changes(wanted.to_vec())));
         assert_eq!(bring(&mut watches, &changes, 0), None);

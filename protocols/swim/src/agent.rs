@@ -1,6 +1,7 @@
-//! One member of the cluster: what it remembers, and which message or timer goes where.
+//! A SWIM agent: the state of one cluster member, and the dispatch of its messages and timers.
 //!
-//! The invariant: its own record is its own alone to change; what others claim of it, it refutes.
+//! Invariant: only the agent itself changes its own member record. The agent refutes other nodes'
+//! claims about it.
 
 use super::config::Config;
 use super::members::{Member, Members};
@@ -15,72 +16,72 @@ use std::collections::BTreeMap;
 
 pub(super) type Cx<'a> = Context<'a, Agent>;
 
-/// A member of the cluster.
+/// A SWIM node, which probes other members and gossips membership updates.
 #[derive(Debug)]
 pub struct Agent {
     pub(super) id: NodeId,
     pub(super) boot: u32,
     pub(super) config: Config,
-    /// Whom it joins through.
+    /// The seed nodes through which the agent joins the cluster.
     pub(super) seeds: Vec<NodeId>,
     pub(super) presence: Presence,
     pub(super) members: Members,
     pub(super) rumours: Rumours,
     pub(super) suspicions: BTreeMap<NodeId, Suspicion>,
-    /// How bad its own health is, from 0: awareness, as memberlist calls it.
+    /// Local health score (memberlist's "awareness"). Zero is healthy, and higher is worse.
     pub(super) health: u32,
-    /// How many it has declared dead that lived all along.
+    /// Number of members that this node declared dead although they were alive.
     pub(super) false_deaths: u64,
     pub(super) sequence: Sequence,
     pub(super) probe: Option<Probe>,
-    /// The pings that it sends for others, by their number here.
+    /// Pings sent on behalf of other nodes, keyed by local sequence number.
     pub(super) relays: BTreeMap<Sequence, Relay>,
-    /// The members that it takes for dead and tries to reach, also those that are no longer in the
-    /// list.
+    /// Members that are considered dead and that the agent tries to reconnect to, including members
+    /// already removed from the member list.
     pub(super) failed: BTreeMap<NodeId, Member>,
-    /// The members whose records the last handler changed.
+    /// Members whose records were changed by the last handler.
     touched: Vec<NodeId>,
 }
 
-/// What a node is to its cluster.
+/// A node's progress in joining or leaving the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Presence {
-    /// No seed has answered it.
+    /// No seed node has responded yet.
     Joining,
     Joined,
-    /// It has said that it leaves.
+    /// The node has announced that it is leaving.
     Leaving,
     Left,
 }
 
-/// A node's timers.
+/// The timers of a SWIM agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A protocol period ends, and the next begins.
+    /// Ends the current protocol period and starts the next.
     Period,
-    /// A ping was not answered: others are asked.
+    /// Starts an indirect probe after a direct ping has timed out.
     Indirect,
-    /// A ping for another was not answered.
+    /// Timeout for a ping sent on behalf of another node.
     Relay(Sequence),
-    /// A suspicion ends.
+    /// Suspicion timeout, after which the suspected member is declared dead.
     Suspicion(NodeId),
-    /// Updates go out.
+    /// Gossips queued updates to random members.
     Gossip,
-    /// The whole state is exchanged with somebody.
+    /// Starts a full state exchange (push/pull) with a random member.
     PushPull,
-    /// The seeds are asked again.
+    /// Retries the join request to the seed nodes.
     Join,
-    /// One that is thought dead is asked again.
+    /// Tries to reconnect to a member that is considered dead.
     Reconnect,
-    /// Those who are told that it leaves have been told.
+    /// Completes a leave once the announcement has had time to propagate.
     Leave,
 }
 
-/// How long it takes to handle a message.
+/// CPU time needed to handle one message.
 const WORK: Span = Span::micros(100);
 
 impl Agent {
-    /// A node that boots.
+    /// Creates the agent for a booting node.
     #[must_use]
     pub fn new(config: &Config, boot: &Boot) -> Agent {
         let seeds = (0..config.seeds.get()).map(NodeId::node);
@@ -108,7 +109,7 @@ impl Agent {
         }
     }
 
-    /// Whether it is a member by its own account.
+    /// Returns true if the agent considers itself a cluster member.
     pub(super) fn is_present(&self) -> bool {
         match self.presence {
             Presence::Joining | Presence::Joined => true,
@@ -116,30 +117,30 @@ impl Agent {
         }
     }
 
-    /// What it believes of a node.
+    /// Returns the incarnation and status of `node` in this agent's member list.
     #[must_use]
     pub fn belief(&self, node: NodeId) -> Option<(Incarnation, Status)> {
         self.members.get(node).map(|member| (member.incarnation, member.status))
     }
 
-    /// In which incarnation it has itself declared a node dead that it holds for dead.
+    /// Returns the incarnation in which this agent itself declared `node` dead, if the agent still
+    /// considers the node dead.
     pub(super) fn condemned(&self, node: NodeId) -> Option<Incarnation> {
         let member = self.members.get(node)?;
         let condemned = member.condemned && member.status == Status::Dead;
         condemned.then_some(member.incarnation)
     }
 
-    /// Whose record the last handler has changed.
+    /// Returns the members whose records were changed by the last handler.
     pub(super) fn touched(&self) -> &[NodeId] {
         &self.touched
     }
 
-    /// Notes that a record has changed.
     pub(super) fn touch(&mut self, node: NodeId) {
         self.touched.push(node);
     }
 
-    /// A packet that carries as many updates as it has room for, `first` before all.
+    /// Builds a packet and piggybacks as many updates as fit, starting with `first`.
     pub(super) fn packet(&mut self, say: Say, first: Option<Update>) -> Message {
         let mut news: Vec<Update> = first.into_iter().collect();
         let limit = scale::transmits(&self.config, self.members.len());
@@ -188,7 +189,7 @@ impl Node for Agent {
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         self.touched.clear();
-        // Too short to be told apart from none on a processor that has time.
+        // The CPU time is negligible, so only simulate it when the processor is slowed down.
         if cx.work_time(WORK) > WORK {
             cx.work(WORK);
         }

@@ -1,70 +1,71 @@
-//! The `[config]` of a scenario. The defaults are those of a Consul agent on a local network; only
-//! `bug` breaks a rule.
+//! The `[config]` section of a SWIM scenario. The defaults match a Consul agent on a LAN; only
+//! `bug` makes the protocol incorrect.
 
 use squall::prelude::*;
 use std::num::NonZeroU32;
 
-/// The `[config]` of a SWIM scenario. Names and defaults are those of memberlist's
-/// `DefaultLANConfig` and, from `retry_join` on, of Serf and Consul, unless a line says otherwise.
+/// The `[config]` section of a SWIM scenario. Unless noted otherwise, names and defaults come from
+/// memberlist's `DefaultLANConfig`; `retry_join` and the keys after it come from Serf and Consul.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How often a node probes another.
+    /// How often a node probes another member.
     pub probe_interval: Span,
-    /// How long a node waits for an answer to its ping before it asks others to try.
+    /// How long a node waits for an ack to its ping before it starts an indirect probe.
     pub probe_timeout: Span,
-    /// How many other nodes it asks.
+    /// Number of nodes that are asked to perform an indirect probe.
     #[schemars(range(max = 1_000_000))]
     pub indirect_checks: u32,
-    /// An update is sent this many times for each decimal digit of the cluster's size.
+    /// Each update is sent this many times per decimal digit of the cluster size.
     #[schemars(range(max = 1000))]
     pub retransmit_mult: NonZeroU32,
-    /// A suspicion lasts at least this many periods, times the decimal logarithm of the cluster's
-    /// size.
+    /// The minimum suspicion timeout is this many probe intervals, multiplied by log10 of the
+    /// cluster size.
     #[schemars(range(max = 1000))]
     pub suspicion_mult: NonZeroU32,
-    /// How many times longer a suspicion lasts if no other node confirms it.
+    /// The factor by which the suspicion timeout is longer if no other node confirms the suspicion.
     #[schemars(range(max = 1000))]
     pub suspicion_max_timeout_mult: NonZeroU32,
-    /// The largest factor by which the timeouts of a node grow while its own health is bad.
+    /// The maximum factor by which a node lengthens its timeouts while it is unhealthy.
     #[schemars(range(max = 1000))]
     pub awareness_max_multiplier: NonZeroU32,
-    /// How often a node sends updates to other nodes, chosen at random.
+    /// How often a node gossips updates to random members.
     pub gossip_interval: Span,
-    /// To how many nodes it sends them.
+    /// Number of members that a node gossips to in each round.
     #[schemars(range(max = 1_000_000))]
     pub gossip_nodes: NonZeroU32,
-    /// How long updates are also sent to a dead member, so that it can refute. After that, it is
-    /// dropped from the list.
+    /// How long a dead member still receives gossip, so that it can refute its death. After that,
+    /// it is removed from the member list.
     pub gossip_to_the_dead: Span,
-    /// How often a node exchanges its whole state with another one, chosen at random; less often in
+    /// How often a node exchanges its full state with a random member. The interval is longer in
     /// clusters of more than 32 nodes.
     pub push_pull_interval: Span,
-    /// How many updates fit into a packet. Memberlist fills 1,400 bytes.
+    /// Maximum number of updates in one packet. Memberlist's limit is 1,400 bytes.
     #[schemars(range(max = 1_000_000))]
     pub packet_updates: NonZeroU32,
-    /// The number of seeds: the first nodes, through which all others join. In a smaller cluster,
-    /// every node is a seed.
+    /// The number of seed nodes. The seeds are the first nodes of the cluster, and all others join
+    /// through them. In a smaller cluster, every node is a seed.
     #[schemars(range(max = 1_000_000))]
     pub seeds: NonZeroU32,
-    /// How often a node asks the seeds until one has answered: 30s in Consul, which joins over TCP
-    /// and so repeats lost packets within a second.
+    /// How often a node retries joining until a seed responds. Consul uses 30s, but it joins over
+    /// TCP, which retransmits lost packets within a second.
     pub retry_join: Span,
-    /// How often a node tries to reach a dead member.
+    /// How often a node tries to reconnect to a dead member.
     pub reconnect_interval: Span,
-    /// How long a node tries to reach a dead member before it gives up.
+    /// How long a node tries to reconnect to a dead member before it gives up.
     pub reconnect_timeout: Span,
-    /// How long a leaving node keeps telling the others: Consul's `leave_propagate_delay`.
+    /// How long a leaving node keeps announcing its departure (Consul's `leave_propagate_delay`).
     pub leave_delay: Span,
-    /// A planted bug.
+    /// The planted bug to enable, if any.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Validates the constraints that the field types cannot express.
     ///
     /// # Errors
-    /// A value makes no sense.
+    /// Returns an error if an interval is zero, or if `probe_timeout` is not shorter than
+    /// `probe_interval`.
     pub fn check(&self) -> Result<(), ConfigError> {
         let intervals = [
             ("probe_interval", self.probe_interval),
@@ -83,7 +84,7 @@ impl Config {
         Ok(())
     }
 
-    /// Whether nodes mind their own health.
+    /// Returns true if Lifeguard's local health awareness is enabled.
     pub(super) fn lifeguard(&self) -> bool {
         self.bug != Bug::NoLifeguard
     }
@@ -115,20 +116,20 @@ impl Default for Config {
     }
 }
 
-/// A planted bug: one rule that is left out.
+/// A planted bug. Each one omits one rule of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No bug is planted.
     #[default]
     None,
-    /// SWIM without Lifeguard: suspicions are short and a node trusts its own health, so that one
-    /// that receives everything late declares all others dead. HashiCorp ran this before memberlist
-    /// 0.1 (Dadgar, Phillips and Currey 2018, §I).
+    /// SWIM without Lifeguard: suspicion timeouts are short and nodes assume that they are healthy,
+    /// so a node that receives all messages late declares all others dead. HashiCorp ran this
+    /// version before memberlist 0.1 (Dadgar, Phillips and Currey 2018, §I).
     NoLifeguard,
-    /// A suspected node refutes in the incarnation that is suspected, which no other node accepts
-    /// (Das, Gupta and Motivala 2002, §4.2).
+    /// A suspected node refutes the suspicion without incrementing its incarnation, so no other
+    /// node accepts the refutation (Das, Gupta and Motivala 2002, §4.2).
     NoIncarnationBump,
-    /// A claim that a node is alive is believed even if its incarnation is outdated (§4.2).
+    /// A node accepts an alive message even if its incarnation is outdated (§4.2).
     StaleAliveWins,
 }

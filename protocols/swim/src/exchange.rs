@@ -1,7 +1,7 @@
-//! How updates get round: gossip, exchanges of the whole state, joining, leaving and coming back.
+//! Dissemination of updates: gossip, push/pull state exchange, joining, leaving and rejoining.
 //!
-//! The invariant: an exchange never declares anybody dead; who is dead to one is suspect to the
-//! other, so that it may refute.
+//! Invariant: a state exchange never marks a member dead. A member that the sender considers dead
+//! is only suspected by the receiver, so that the member can refute.
 
 use super::agent::{Agent, Cx, Presence, Timer};
 use super::members::Member;
@@ -11,7 +11,7 @@ use squall::prelude::*;
 use std::rc::Rc;
 
 impl Agent {
-    /// Sends updates to some others at random, if there are any.
+    /// Sends any queued updates to a few random members.
     pub(super) fn gossip(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Gossip, self.config.gossip_interval);
         if self.rumours.is_empty() {
@@ -31,7 +31,7 @@ impl Agent {
         }
     }
 
-    /// Exchanges the whole state with another at random.
+    /// Exchanges the full state with a random live member.
     pub(super) fn push_pull(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::PushPull, scale::push_pull(&self.config, self.members.len()));
         let id = self.id;
@@ -43,7 +43,7 @@ impl Agent {
         }
     }
 
-    /// Exchanges the whole state with the seeds, until one has answered.
+    /// Exchanges the full state with the seed nodes, retrying until one responds.
     pub(super) fn join(&mut self, cx: &mut Cx<'_>) {
         if self.seeds.is_empty() {
             self.presence = Presence::Joined;
@@ -56,8 +56,8 @@ impl Agent {
         }
     }
 
-    /// Tries to reach a dead member, with a probability of the dead to the living, so that all
-    /// nodes together try about one at a time (`handleReconnect` of Serf).
+    /// Tries to reconnect to a dead member with probability `dead / alive`, so that the whole
+    /// cluster contacts each dead member about once per interval (Serf's `handleReconnect`).
     pub(super) fn reconnect(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Reconnect, self.config.reconnect_interval);
         let (now, patience) = (cx.now(), self.config.reconnect_timeout);
@@ -78,12 +78,12 @@ impl Agent {
         nodes.iter().for_each(|node| cx.send(*node, Message::Push(Rc::clone(&state))));
     }
 
-    /// Everything that it knows.
+    /// Returns a snapshot of the member list for a push/pull exchange.
     pub(super) fn state(&self) -> Rc<[Record]> {
         self.members.records().collect()
     }
 
-    /// Somebody answered with everything that it knows.
+    /// Handles a peer's response to a push, which contains the peer's full state.
     pub(super) fn on_pull(&mut self, cx: &mut Cx<'_>, state: &[Record]) {
         if self.presence == Presence::Joining {
             self.presence = Presence::Joined;
@@ -93,7 +93,7 @@ impl Agent {
         self.merge(cx, state);
     }
 
-    /// Takes over what another knows better.
+    /// Merges a peer's state into the member list, keeping the newer information.
     pub(super) fn merge(&mut self, cx: &mut Cx<'_>, state: &[Record]) {
         for Record { node, incarnation, boot, status } in state.iter().copied() {
             let claim = match status {
@@ -105,7 +105,8 @@ impl Agent {
         }
     }
 
-    /// An operator wants a node to join or to leave: the node itself does it.
+    /// Handles an operator's request to add or remove a node. Only the affected node can carry out
+    /// the change.
     pub(super) fn reconfigure(&mut self, cx: &mut Cx<'_>, operator: NodeId, change: Change) {
         let told = match change {
             Change::Add(node) | Change::Remove(node) if node != self.id => {
@@ -140,7 +141,7 @@ impl Agent {
     fn leave(&mut self, cx: &mut Cx<'_>, change: Change) -> Reconfigured {
         match self.presence {
             Presence::Left => return Reconfigured::Done(change),
-            // Nobody believes one that does not know how far its former life had got.
+            // Peers would ignore the leave until this node has learnt its pre-crash incarnation.
             Presence::Joining | Presence::Leaving => return Reconfigured::Refused(change),
             Presence::Joined => {}
         }

@@ -1,4 +1,4 @@
-//! SWIM with Lifeguard: who is in the cluster, by probes and gossip.
+//! SWIM with Lifeguard: cluster membership based on probes and gossip.
 #![doc = include_str!("../page.md")]
 
 mod agent;
@@ -20,11 +20,12 @@ pub use message::{Claim, Incarnation, Message, Record, Say, Sequence, Status, Up
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
-/// SWIM with Lifeguard.
+/// The SWIM membership protocol with the Lifeguard extensions.
 #[derive(Debug)]
 pub struct Swim;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the generic simulator code is compiled in this crate
+/// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Swim>::new() }

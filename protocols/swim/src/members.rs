@@ -1,24 +1,25 @@
-//! The member list: what a node believes of each member, and in which order it probes them.
+//! The member list: a node's record of each member, and the order in which members are probed.
 //!
-//! The invariant: whoever has a record is in the order once, and nobody else is.
+//! Invariant: the probe order contains each member that has a record exactly once, and no other
+//! node.
 
 use super::message::{Incarnation, Record, Status};
 use squall::prelude::*;
 
-/// What is believed of a member.
+/// A node's local record of one member.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Member {
     pub(super) incarnation: Incarnation,
     pub(super) boot: u32,
     pub(super) status: Status,
-    /// Whether this node itself declared it dead, because nobody refuted in time.
+    /// Whether this node itself declared the member dead after a suspicion timed out.
     pub(super) condemned: bool,
-    /// Since when it has this status.
+    /// Time of the last status change.
     pub(super) since: LocalTime,
 }
 
 impl Member {
-    /// Whether it is in the cluster, as far as known.
+    /// Returns true if the member is alive or suspect, and so still counts as part of the cluster.
     pub(super) fn is_present(&self) -> bool {
         match self.status {
             Status::Alive | Status::Suspect => true,
@@ -27,24 +28,23 @@ impl Member {
     }
 }
 
-/// All members that a node knows, itself among them.
+/// All members that a node knows about, including the node itself.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     table: Vec<Option<Member>>,
     order: Vec<NodeId>,
-    /// How many have each status.
+    /// Number of members with each status.
     counts: [u32; 4],
-    /// The place in the order of who is probed next.
+    /// Index in `probe_order` of the next member to probe.
     next: usize,
 }
 
 impl Members {
-    /// What is believed of a node, if it is known.
     pub(super) fn get(&self, node: NodeId) -> Option<&Member> {
         self.table.get(node.index())?.as_ref()
     }
 
-    /// What is believed of a node becomes this.
+    /// Replaces the record of a known member. Does nothing if the node is unknown.
     pub(super) fn set(&mut self, node: NodeId, member: Member) {
         if let Some(before) = self.table.get_mut(node.index()).and_then(Option::as_mut) {
             self.counts[before.status as usize] -= 1;
@@ -53,18 +53,17 @@ impl Members {
         }
     }
 
-    /// How many have this status.
+    /// Returns the number of members with the given status.
     pub(super) fn count(&self, status: Status) -> u32 {
         self.counts[status as usize]
     }
 
-    /// How many are known.
     pub(super) fn len(&self) -> u32 {
         self.order.len() as u32
     }
 
-    /// A node is heard of for the first time. Where it comes in the order is drawn, so that one
-    /// which has just joined is probed no later on average than any other (SWIM §4.3).
+    /// Adds a new member at a random position in the probe order, so that on average a new member
+    /// is probed no later than any other (SWIM §4.3).
     pub(super) fn insert(&mut self, node: NodeId, member: Member, stream: &mut Stream) {
         if self.table.len() <= node.index() {
             self.table.resize(node.index() + 1, None);
@@ -76,8 +75,9 @@ impl Members {
         self.order.swap(stream.below(last as u64 + 1) as usize, last);
     }
 
-    /// The next one to be probed: each in turn, in an order that is drawn anew for every round.
-    /// Whom `fit` refuses is passed over. A new round begins without those whom `keep` refuses.
+    /// Returns the next member to probe, in round-robin order that is reshuffled for every round.
+    /// Skips members that `eligible` rejects. At the start of a round, removes members that `keep`
+    /// rejects.
     pub(super) fn next_target(
         &mut self,
         stream: &mut Stream,
@@ -111,7 +111,8 @@ impl Members {
         *next = 0;
     }
 
-    /// Up to `count` of those who are `fit`, at random. With few of them it may find fewer.
+    /// Returns up to `count` random members that satisfy `eligible`. May return fewer if eligible
+    /// members are rare.
     pub(super) fn random(
         &self,
         count: u32,
@@ -132,7 +133,7 @@ impl Members {
         chosen
     }
 
-    /// Everything, to be told to somebody.
+    /// Returns the records of all members, for a push/pull exchange.
     pub(super) fn records(&self) -> impl Iterator<Item = Record> {
         self.order.iter().filter_map(|node| {
             let Member { incarnation, boot, status, .. } = *self.get(*node)?;
@@ -162,7 +163,7 @@ mod tests {
         for _ in 0..3 {
             let fit = |node, _: &Member| node != gone;
             let keep = |_, _: &Member| true;
-            let next = |_| members.next_target(&mut stream, fit, keep).expect("somebody fits");
+            let next = |_| members.next_target(&mut stream, fit, keep).expect("a member should be eligible");
             orders.push((0..8).map(next).collect::<Vec<_>>());
         }
         assert_ne!(orders[1], orders[2]);

@@ -1,13 +1,13 @@
-//! What nodes say to each other.
+//! The messages that SWIM nodes exchange.
 //!
-//! Whatever is said of a member carries its incarnation.
+//! Every claim about a member includes that member's incarnation number.
 
 use squall::prelude::*;
 use std::fmt;
 use std::rc::Rc;
 
-/// How often a member has had to say anew that it is alive. Only the member itself makes a greater
-/// one.
+/// A member's incarnation number, which increases each time the member has to reassert that it is
+/// alive. Only the member itself increments the number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u32);
 
@@ -17,99 +17,99 @@ impl Incarnation {
     }
 }
 
-/// The number of a probe, by which its answer is known.
+/// A probe's sequence number, used to match an ack to its ping.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Sequence(pub u32);
 
-/// What somebody claims of a member.
+/// A membership update: a claim about the status of one member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Update {
-    /// Whom it is about.
+    /// The member that the update is about.
     pub node: NodeId,
-    /// In which incarnation.
+    /// The incarnation of the member that the claim applies to.
     pub incarnation: Incarnation,
-    /// What is claimed.
+    /// The claimed status of the member.
     pub claim: Claim,
 }
 
-/// What is claimed of a member in an incarnation.
+/// The status that an update claims for one incarnation of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Claim {
-    /// It is alive.
+    /// The member is alive.
     Alive {
-        /// How often it booted before: a life begins with a boot. It stands for the metadata that
-        /// members of a memberlist publish; the protocol does not look at it.
+        /// The member's restart count. Stands in for the metadata that memberlist nodes publish;
+        /// the protocol does not interpret it.
         boot: u32,
     },
-    /// It did not answer this node.
+    /// The member is suspected because it did not respond to a probe.
     Suspect {
-        /// Who suspects it.
+        /// The node that suspects the member.
         by: NodeId,
     },
-    /// It is dead as this node says; if that is itself, it has left.
+    /// The member was declared dead. If `by` is the member itself, the member has left voluntarily.
     Dead {
-        /// Who says so.
+        /// The node that declared the member dead.
         by: NodeId,
     },
 }
 
-/// What a node believes of a member.
+/// The status of a member in a node's member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Status {
-    /// It is there.
+    /// The member is considered alive.
     Alive,
-    /// It may be gone.
+    /// The member is suspected to have failed.
     Suspect,
-    /// It is gone.
+    /// The member has been declared dead.
     Dead,
-    /// It went in good order.
+    /// The member has left the cluster gracefully.
     Left,
 }
 
-/// A member as an exchange of the whole state tells of it.
+/// One member's entry in a push/pull state exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Record {
-    /// The member.
+    /// The member's node id.
     pub node: NodeId,
-    /// Its latest incarnation.
+    /// The member's latest known incarnation.
     pub incarnation: Incarnation,
-    /// How often it booted before that.
+    /// The member's restart count in that incarnation.
     pub boot: u32,
-    /// What is believed of it.
+    /// The member's status according to the sender.
     pub status: Status,
 }
 
-/// What a packet is for.
+/// The type of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Say {
-    /// Answer me.
+    /// A probe that asks the receiver for an ack.
     Ping(Sequence),
-    /// Here is the answer.
+    /// The response to a ping.
     Ack(Sequence),
-    /// Ping this node for me.
+    /// Asks the receiver to ping the given node on the sender's behalf.
     IndirectPing(Sequence, NodeId),
-    /// I am here, but it did not answer me so far (Lifeguard §IV-A).
+    /// Reports that the target of an indirect ping has not responded yet (Lifeguard §IV-A).
     Nack(Sequence),
-    /// Only its updates.
+    /// A packet that carries only updates.
     Gossip,
 }
 
-/// A message.
+/// A message sent or received by a SWIM agent.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A datagram, and the updates that ride on it.
+    /// A datagram with piggybacked updates.
     Packet(Say, Vec<Update>),
-    /// One's whole state, to get the other's.
+    /// The sender's full state, which also requests the receiver's full state.
     Push(Rc<[Record]>),
-    /// The whole state of who was asked.
+    /// The sender's full state, in response to a `Push`.
     Pull(Rc<[Record]>),
-    /// An operator asks.
+    /// An operator's request to add or remove a node.
     Reconfigure(Change),
-    /// An operator is told.
+    /// The response to an operator's request.
     Reconfigured(Reconfigured),
 }
 
-/// The bytes of a packet without updates, and of an update, about as memberlist encodes them.
+/// Approximate sizes in bytes of an empty packet and of one update, in memberlist's encoding.
 const BYTES: (u64, u64) = (30, 60);
 
 impl Message {
@@ -150,7 +150,7 @@ impl fmt::Debug for Update {
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for failure stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {

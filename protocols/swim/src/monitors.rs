@@ -1,7 +1,7 @@
-//! What SWIM promises over all its nodes.
+//! The cluster-wide properties of SWIM.
 //!
-//! A monitor looks only at the records that the last handler changed; only a boot, a crash and a
-//! leave cost as much as there are nodes.
+//! A monitor inspects only the records that the last handler changed. Only boots, crashes and
+//! leaves take time proportional to the cluster size.
 
 use super::Swim;
 use super::agent::Agent;
@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 
 type Cluster<'a> = &'a dyn World<Swim>;
 
-/// All properties of SWIM.
 pub(super) fn properties() -> Properties<Swim> {
     let (mut beliefs, mut crashes) = (Beliefs::default(), Crashes::default());
     let (mut view, mut verdicts) = (Common::default(), Verdicts::default());
@@ -27,19 +26,19 @@ pub(super) fn properties() -> Properties<Swim> {
         )
         .always(
             "crash-known",
-            "All running nodes know of a crash within a bound that follows from the \
-             configuration. Not for scenarios that partition the network.",
+            "All running nodes detect a crash within a bound derived from the configuration. Does not apply to scenarios that partition the network.",
             move |world, moment| crashes.watch(world, moment),
         )
         .eventually(
             "membership-converges",
-            "All members agree that the running nodes are the members, and no others.",
+            "All members agree that the membership is exactly the set of running nodes.",
             move |world, moment| view.watch(world, moment),
         )
         .hindered_by(mistaken)
 }
 
-/// In which incarnation each node last declared each other dead.
+/// Counts false positives. Stores, for each pair of nodes, the incarnation in which the first last
+/// declared the second dead.
 #[derive(Default)]
 struct Verdicts(Vec<Vec<Option<Incarnation>>>);
 
@@ -64,13 +63,14 @@ impl Verdicts {
     }
 }
 
-/// Within which time of a crash everybody knows it.
+/// Returns an upper bound on the time until every node has detected a crash.
 ///
-/// Some survivor probes the node within 2n − 1 periods, since each has probed all others by then
-/// (SWIM §4.3), and but for one chance in 10^9 within 21: in each period a survivor of n − 1 picks
-/// it with probability 1 / (n − 1), so that nobody does with less than 1 / e (§3.1). A period in
-/// which a probe fails is longer by the health of the prober, once for each node that is down.
-/// Then comes the longest suspicion, and the gossip that it has ended.
+/// Some survivor probes the crashed node within 2n − 1 periods, since each has probed all others by
+/// then (SWIM §4.3). With probability at least 1 − 10^-9 this also happens within 21 periods: in
+/// each period, each of the n − 1 survivors picks the node with probability 1 / (n − 1), so the
+/// probability that none does is below 1 / e (§3.1). A period with a failed probe is lengthened by
+/// the prober's health multiplier, once for each node that is down. The bound then adds the maximum
+/// suspicion timeout and the time to gossip the death.
 fn bound(config: &Config, size: u32, down: u32) -> Span {
     let periods = u64::from((2 * size).saturating_sub(1).min(21));
     let held_up = u64::from(config.awareness_max_multiplier.get()) * u64::from(down);
@@ -79,7 +79,8 @@ fn bound(config: &Config, size: u32, down: u32) -> Span {
     probed + scale::suspicion_most(config, size) + told
 }
 
-/// What each node last believed of each other, and the event at which it came to that.
+/// Checks `incarnation-order`. Stores each node's latest state for every member, and the event that
+/// set the state.
 #[derive(Default)]
 struct Beliefs(Vec<Vec<Option<(Belief, EventId)>>>);
 
@@ -124,28 +125,28 @@ fn went_back(
     };
     let (name, node) = (world.name(id), world.name(node));
     let reason = if now.0 < before.0 { "older-incarnation" } else { "milder-claim" };
-    let sentence = format!("{name} believed {node} {}, and now {}.", words(before), words(now));
+    let sentence = format!("{name} had {node} as {}, but now as {}.", words(before), words(now));
     Breach::new(reason, sentence)
 }
 
-/// Who is up since when, and which crashes must be known when.
+/// Checks `crash-known` by tracking each node's uptime and the deadline for detecting each crash.
 #[derive(Default)]
 struct Crashes {
     lives: Vec<Life>,
     down: u32,
-    /// By when it must be known: who crashed, and when.
+    /// Maps each detection deadline and crashed node to the time of the crash.
     due: BTreeMap<(Time, NodeId), Time>,
 }
 
-/// A node as it was seen.
+/// The observed up or down state of one node.
 #[derive(Clone, Copy, Default)]
 struct Life {
     up: bool,
-    /// Since when it runs without a pause, or is down.
+    /// Time since which the node has been down, or has been running without a pause.
     since: Time,
-    /// When it was last at rest.
+    /// Time at which the node last became idle.
     rested: Time,
-    /// The event of its last crash.
+    /// The event of the node's last crash.
     crash: EventId,
 }
 
@@ -167,7 +168,8 @@ impl Crashes {
 
     fn rested(&mut self, config: &Config, id: NodeId, now: Time) {
         let life = &mut self.lives[id.index()];
-        // A node that runs gossips: one that does not was paused, and may have missed things.
+        // A running node gossips regularly. A longer gap means that the node was paused and may
+        // have missed updates.
         let paused = now.since(life.rested) > config.gossip_interval * 2;
         if !life.up {
             self.down = self.down.saturating_sub(1);
@@ -188,8 +190,8 @@ impl Crashes {
         }
     }
 
-    /// Whether all that had the time know that a node is gone. Those that were not there yet are
-    /// asked later.
+    /// Checks that every node that has been running long enough has detected the crash of `node`.
+    /// Schedules another check for the remaining nodes.
     fn judge(&mut self, world: Cluster<'_>, node: NodeId, at: Time) -> Result<(), Breach> {
         let crash = self.lives[node.index()];
         if crash.up || crash.since != at {
@@ -221,13 +223,13 @@ impl Crashes {
     }
 }
 
-/// Whether a node lists another as a member.
+/// Returns true if `agent` lists `node` as alive or suspect.
 fn holds(agent: &Agent, node: NodeId) -> bool {
     let status = agent.belief(node).map(|(_, status)| status);
     matches!(status, Some(Status::Alive | Status::Suspect))
 }
 
-/// Who is wrong about whom.
+/// Describes the first incorrect entry found in any node's member list.
 fn mistaken(world: Cluster<'_>) -> String {
     let present = |id| world.node(id).is_some_and(Agent::is_present);
     let members = || at_rest(world).filter(|(_, agent)| agent.is_present());
@@ -246,12 +248,13 @@ fn mistaken(world: Cluster<'_>) -> String {
     }
 }
 
-/// Which nodes are members by their own account, and which node lists which.
+/// Checks `membership-converges` by tracking which nodes consider themselves members and which
+/// nodes each member lists.
 #[derive(Default)]
 struct Common {
     present: Vec<bool>,
     held: Vec<Vec<bool>>,
-    /// How many entries of all members' lists are wrong, missing ones included.
+    /// Number of incorrect or missing entries across all members' lists.
     wrong: u64,
 }
 
@@ -277,7 +280,7 @@ impl Common {
         self.wrong == 0 && self.present.contains(&true)
     }
 
-    /// A member holds a node for one, or not any more.
+    /// Records whether `member` lists `node`, and updates the mismatch count.
     fn hold(&mut self, member: usize, node: usize, held: bool) {
         let before = std::mem::replace(&mut self.held[member][node], held);
         if self.present[member] && before != held {
@@ -286,7 +289,7 @@ impl Common {
         }
     }
 
-    /// A node is a member, or not any more.
+    /// Records whether `node` considers itself a member, and updates the mismatch count.
     fn appear(&mut self, node: usize, present: bool) {
         if self.present[node] == present {
             return;

@@ -1,41 +1,43 @@
-//! Probing: one member each period, first directly, then through others, and what that says of
-//! this node's own health.
+//! Failure detection: each period, a node probes one member directly and then indirectly, and
+//! updates its own health score from the result.
 //!
-//! The invariant: one probe is on its way at a time; a period is never shorter than
+//! Invariant: at most one probe is outstanding, and a period is never shorter than
 //! `probe_interval`.
 
 use super::agent::{Agent, Cx, Timer};
 use super::message::{Claim, Say, Sequence, Status, Update};
 use squall::prelude::*;
 
-/// A probe that has not been answered.
+/// A probe that has not been acknowledged yet.
 #[derive(Debug)]
 pub(super) struct Probe {
     target: NodeId,
     sequence: Sequence,
     sent: LocalTime,
-    /// How many others were asked to try.
+    /// Number of nodes that were asked to ping the target indirectly.
     helpers: u32,
-    /// How many of them said that they hear this node, though not the target.
+    /// Number of helpers that sent a nack, which shows that they can reach this node but not the
+    /// target.
     nacks: u32,
 }
 
-/// A ping that is sent for another.
+/// A ping sent on behalf of another node.
 #[derive(Debug)]
 pub(super) struct Relay {
     asker: NodeId,
-    /// Its number at the asker.
+    /// The requester's sequence number for the probe.
     sequence: Sequence,
-    /// Whether the asker was told that there is no answer so far.
+    /// Whether a nack has been sent to the requester.
     told: bool,
 }
 
-/// At how many percent of its timeout a helper says that it has no answer (Lifeguard §IV-A):
-/// memberlist says so at the end of it, which at a healthy node is too late.
+/// Percentage of the probe timeout after which a helper sends a nack (Lifeguard §IV-A). Memberlist
+/// waits for the full timeout, which is too late for a healthy requester.
 const NACK_PERCENT: u64 = 80;
 
 impl Agent {
-    /// The period is over: who has not answered is suspected, and the next one is probed.
+    /// Ends the protocol period: suspects the target if it has not responded, then starts the next
+    /// probe.
     pub(super) fn end_period(&mut self, cx: &mut Cx<'_>) {
         if let Some(probe) = self.probe.take() {
             self.probe_failed(cx, &probe);
@@ -65,7 +67,8 @@ impl Agent {
     fn begin_probe(&mut self, cx: &mut Cx<'_>, target: NodeId) {
         let sequence = self.next_sequence();
         self.probe = Some(Probe { target, sequence, sent: cx.now(), helpers: 0, nacks: 0 });
-        // One that is suspected hears of it first of all (Lifeguard §IV-C).
+        // Put the suspicion first in the ping, so that a suspected target can refute it quickly
+        // (Lifeguard §IV-C).
         let suspected = self.belief(target).filter(|(_, status)| *status == Status::Suspect);
         let first = suspected.filter(|_| self.config.lifeguard()).map(|(incarnation, _)| Update {
             node: target,
@@ -78,12 +81,12 @@ impl Agent {
         cx.set_timer(Timer::Period, self.patient(self.config.probe_interval));
     }
 
-    /// A timeout, longer the worse this node's health is (Lifeguard §IV-A).
+    /// Scales a timeout by the local health multiplier (Lifeguard §IV-A).
     fn patient(&self, timeout: Span) -> Span {
         timeout * u64::from(self.health + 1)
     }
 
-    /// The target has not answered: others try.
+    /// Asks other members to ping the target, which has not acknowledged the direct ping.
     pub(super) fn probe_indirectly(&mut self, cx: &mut Cx<'_>) {
         let Some(mut probe) = self.probe.take() else { return };
         let (id, target) = (self.id, probe.target);
@@ -100,7 +103,7 @@ impl Agent {
     }
 
     fn probe_failed(&mut self, cx: &mut Cx<'_>, probe: &Probe) {
-        // Helpers that do not even say that they have no answer: it is this node that is not heard.
+        // Missing nacks suggest that the problem is with this node rather than with the target.
         match probe.helpers {
             0 => self.worsen(cx, 1),
             helpers => self.worsen(cx, helpers.saturating_sub(probe.nacks)),
@@ -111,7 +114,7 @@ impl Agent {
         }
     }
 
-    /// This node's health is worse by so much.
+    /// Raises the local health score by `by`, up to the configured maximum.
     pub(super) fn worsen(&mut self, cx: &mut Cx<'_>, by: u32) {
         if by == 0 || !self.config.lifeguard() {
             return;
@@ -121,7 +124,7 @@ impl Agent {
         cx.mark("unhealthy");
     }
 
-    /// A ping was answered: its own, or one that it sent for another.
+    /// Handles an ack for this node's own probe or for a relayed ping.
     pub(super) fn on_ack(&mut self, cx: &mut Cx<'_>, sequence: Sequence) {
         if let Some(relay) = self.relays.remove(&sequence) {
             cx.cancel_timer(Timer::Relay(sequence));
@@ -139,14 +142,14 @@ impl Agent {
         cx.set_timer(Timer::Period, self.config.probe_interval.saturating_sub(gone));
     }
 
-    /// A helper has no answer either.
+    /// Counts a nack from a helper that could not reach the target either.
     pub(super) fn on_nack(&mut self, sequence: Sequence) {
         if let Some(probe) = self.probe.as_mut().filter(|probe| probe.sequence == sequence) {
             probe.nacks += 1;
         }
     }
 
-    /// Pings a node for another.
+    /// Pings `target` on behalf of another node.
     pub(super) fn relay(&mut self, cx: &mut Cx<'_>, asked: (NodeId, Sequence), target: NodeId) {
         let number = self.next_sequence();
         let relay = Relay { asker: asked.0, sequence: asked.1, told: false };
@@ -156,8 +159,8 @@ impl Agent {
         cx.set_timer(Timer::Relay(number), self.config.probe_timeout * NACK_PERCENT / 100);
     }
 
-    /// A ping for another was not answered so far: the asker is told, and in the end it is given
-    /// up.
+    /// Handles the timeout of a relayed ping. The first timeout sends a nack to the requester, and
+    /// the second abandons the ping.
     pub(super) fn relay_unanswered(&mut self, cx: &mut Cx<'_>, number: Sequence) {
         let Some(relay) = self.relays.get_mut(&number) else { return };
         if relay.told || !self.config.lifeguard() {

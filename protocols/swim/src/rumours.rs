@@ -1,20 +1,21 @@
-//! The updates that a node passes on: those sent least often first, and of these the newest.
+//! The queue of updates to gossip. The least transmitted updates are sent first, and ties go to the
+//! newest.
 //!
-//! The invariant: of each member only the latest update is ever sent, and none more often than the
-//! limit.
+//! Invariant: only the latest update about each member is sent, and no update is sent more often
+//! than the retransmit limit.
 
 use super::message::Update;
 
-/// What is being passed on.
+/// The updates that are waiting to be gossiped.
 #[derive(Debug, Default)]
 pub(super) struct Rumours {
-    /// By how often they were sent; in each, the newest last.
+    /// Queued updates, bucketed by transmit count. The newest update in each bucket is last.
     sent: Vec<Vec<Rumour>>,
-    /// How many there are, those that are out of date among them.
+    /// Number of queued updates, including superseded ones.
     count: u32,
-    /// By member: the number of its latest update.
+    /// Version of the latest update about each member, indexed by node.
     latest: Vec<u32>,
-    /// The place for what is being sent.
+    /// Scratch buffer for the updates that are being added to the current packet.
     going: Vec<(u32, Rumour)>,
 }
 
@@ -25,7 +26,7 @@ struct Rumour {
 }
 
 impl Rumours {
-    /// Passes on an update from now on; what else was passed on of this member is out of date.
+    /// Queues an update, superseding any earlier update about the same member.
     pub(super) fn push(&mut self, update: Update) {
         let place = update.node.index();
         if self.latest.len() <= place {
@@ -36,13 +37,12 @@ impl Rumours {
         self.keep(0, rumour);
     }
 
-    /// Whether there is nothing to pass on.
     pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Fills a packet up to `room` updates; each of them was sent once more then, and is forgotten
-    /// when that makes `limit` times.
+    /// Appends queued updates to `updates` until it holds `capacity` entries. An update is removed
+    /// from the queue once it has been sent `limit` times.
     pub(super) fn fill(&mut self, news: &mut Vec<Update>, room: usize, limit: u32) {
         if self.count == 0 {
             return;

@@ -1,23 +1,25 @@
-//! How timeouts and repetitions grow with the size of the cluster.
+//! Scales timeouts and retransmit counts with the cluster size.
 //!
-//! Integers alone, so that every machine waits as long.
+//! Uses only integer arithmetic, so that the results are identical on every machine.
 
 use super::config::Config;
 use squall::prelude::*;
 
-/// How often an update is sent in a cluster of this size: a multiple of ⌈log10(size + 1)⌉.
+/// Returns how often an update is sent in a cluster of `size` nodes, which is a multiple of
+/// ⌈log10(size + 1)⌉.
 pub(super) fn transmits(config: &Config, size: u32) -> u32 {
     config.retransmit_mult.get() * (size.max(1).ilog10() + 1)
 }
 
-/// How long a suspicion lasts at least: in proportion to the logarithm of the size, as long as
-/// a rumour takes to get round and back (SWIM §4.2).
+/// Returns the minimum suspicion timeout. The timeout grows with the logarithm of the cluster size,
+/// like the time that gossip needs to reach the suspect and return (SWIM §4.2).
 pub(super) fn suspicion_least(config: &Config, size: u32) -> Span {
     let scale = log10_thousandths(size.max(1)).max(1_000);
     config.probe_interval * u64::from(config.suspicion_mult.get()) * scale / 1_000
 }
 
-/// How long a suspicion lasts at most: while nobody confirms it (Lifeguard §IV-B).
+/// Returns the maximum suspicion timeout, which applies until another node confirms the suspicion
+/// (Lifeguard §IV-B).
 pub(super) fn suspicion_most(config: &Config, size: u32) -> Span {
     let least = suspicion_least(config, size);
     if config.lifeguard() {
@@ -26,8 +28,8 @@ pub(super) fn suspicion_most(config: &Config, size: u32) -> Span {
     least
 }
 
-/// How long a suspicion lasts that `confirmed` others of `wanted` share:
-/// most − (most − least) · log(confirmed + 1) / log(wanted + 1) (Lifeguard §IV-B).
+/// Returns the suspicion timeout after `confirmed` of the `expected` confirmations have arrived:
+/// max − (max − min) · log(confirmed + 1) / log(expected + 1) (Lifeguard §IV-B).
 pub(super) fn suspicion(least: Span, most: Span, confirmed: u32, wanted: u32) -> Span {
     if wanted == 0 {
         return least;
@@ -37,20 +39,21 @@ pub(super) fn suspicion(least: Span, most: Span, confirmed: u32, wanted: u32) ->
     most - Span::nanos((wide * u128::from(part) / u128::from(whole)) as u64)
 }
 
-/// How long it is between two exchanges of the whole state: beyond 32 nodes, longer by an interval
-/// with each doubling.
+/// Returns the time between push/pull exchanges. Above 32 nodes, each doubling of the cluster size
+/// adds one base interval.
 pub(super) fn push_pull(config: &Config, size: u32) -> Span {
     let doublings = if size > 32 { (size - 1).ilog2() - 4 } else { 0 };
     config.push_pull_interval * u64::from(doublings + 1)
 }
 
 fn log10_thousandths(number: u32) -> u64 {
-    // A hair more than the logarithm, so that powers of ten come out whole.
+    // Bias the logarithm slightly upwards, so that powers of ten give exact results.
     let scaled = (u128::from(log2(number)) + (1 << 12)) * 301_029_996;
     ((scaled / 1_000_000) >> 32) as u64
 }
 
-/// The binary logarithm in units of 2^-32, bit by bit: squaring doubles it.
+/// Returns the binary logarithm in units of 2^-32. Each squaring doubles the logarithm and so
+/// yields one more bit.
 fn log2(number: u32) -> u64 {
     let whole = number.ilog2();
     let mut rest = u128::from(number) << (63 - whole);
@@ -68,7 +71,7 @@ fn log2(number: u32) -> u64 {
 mod tests {
     use super::*;
 
-    /// The figures of memberlist's own tests.
+    /// The expected values come from memberlist's own tests.
     #[test]
     fn suspicions_last_as_long_as_in_memberlist() {
         let config = Config::default();

@@ -1,25 +1,26 @@
-//! A suspicion: how long a member has left to say that it is alive.
+//! The suspicion timeout: how long a suspected member has to prove that it is alive.
 //!
-//! The invariant: everybody confirms it once at most; each who does only shortens it.
+//! Invariant: each node confirms a suspicion at most once, and a confirmation can only shorten the
+//! timeout.
 
 use super::config::Config;
 use super::scale;
 use squall::prelude::*;
 
-/// Why a member is suspected, and for how long it will be.
+/// The confirmations and timeout bounds of the suspicion against one member.
 #[derive(Debug)]
 pub(super) struct Suspicion {
     pub(super) began: LocalTime,
-    /// Who suspects it, first the one that this node heard first.
+    /// The nodes that suspect the member, in the order in which their claims arrived.
     accusers: Vec<NodeId>,
-    /// How many must confirm it until it lasts no longer than the least.
+    /// Number of confirmations needed to reduce the timeout to its minimum.
     wanted: u32,
     least: Span,
     most: Span,
 }
 
 impl Suspicion {
-    /// Somebody suspects a member of a cluster of this size.
+    /// Starts a suspicion raised by node `by` in a cluster of `size` nodes.
     pub(super) fn new(config: &Config, size: u32, by: NodeId, began: LocalTime) -> Suspicion {
         let wanted = config.suspicion_mult.get().saturating_sub(2);
         let enough = config.lifeguard() && size.saturating_sub(2) >= wanted;
@@ -32,7 +33,8 @@ impl Suspicion {
         }
     }
 
-    /// Somebody suspects it too. Whether that shortens it.
+    /// Records a confirmation from node `by`. Returns true if the confirmation shortens the
+    /// timeout.
     pub(super) fn confirm(&mut self, by: NodeId) -> bool {
         let news = self.confirmed() < self.wanted && !self.accusers.contains(&by);
         if news {
@@ -41,7 +43,7 @@ impl Suspicion {
         news
     }
 
-    /// How much of it is left.
+    /// Returns the time until the suspicion expires.
     pub(super) fn left(&self, now: LocalTime) -> Span {
         let lasts = scale::suspicion(self.least, self.most, self.confirmed(), self.wanted);
         (self.began + lasts).since(now)

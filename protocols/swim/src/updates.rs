@@ -1,7 +1,7 @@
-//! Which claim about a member overrides which (SWIM §4.2).
+//! Applies membership updates according to SWIM's precedence rules (SWIM §4.2).
 //!
-//! The invariant: a record's incarnation never goes back; in one incarnation a member is first
-//! alive, then suspect, then gone.
+//! Invariant: a record's incarnation never decreases. Within one incarnation, a member only moves
+//! from alive to suspect to dead or left.
 
 use super::agent::{Agent, Cx, Timer};
 use super::config::Bug;
@@ -11,7 +11,7 @@ use super::suspicion::Suspicion;
 use squall::prelude::*;
 
 impl Agent {
-    /// Somebody claims something of a member, this node itself perhaps.
+    /// Applies an update about any member, including this node.
     pub(super) fn hear(&mut self, cx: &mut Cx<'_>, update: Update) {
         if update.node == self.id {
             return self.hear_of_itself(cx, update);
@@ -23,11 +23,11 @@ impl Agent {
         }
     }
 
-    /// What is claimed of this node itself: if it is not so, it says so in a later incarnation.
+    /// Refutes a false claim about this node by announcing a higher incarnation.
     fn hear_of_itself(&mut self, cx: &mut Cx<'_>, update: Update) {
         let Some((own, _)) = self.belief(self.id) else { return };
         let wrong = match update.claim {
-            // Of an earlier life, before a crash took what it knew.
+            // The claim may date from before a crash erased this node's state.
             Claim::Alive { boot } => update.incarnation > own || boot != self.boot,
             Claim::Suspect { .. } | Claim::Dead { .. } => true,
         };
@@ -38,7 +38,7 @@ impl Agent {
         }
     }
 
-    /// Says that it is alive, in the incarnation after this one.
+    /// Announces that this node is alive, with the incarnation that follows `last`.
     pub(super) fn announce(&mut self, cx: &mut Cx<'_>, last: Incarnation) {
         let now = cx.now();
         let Some(own) = self.members.get(self.id).copied() else { return };
@@ -51,7 +51,7 @@ impl Agent {
         self.rumours.push(Update { node: self.id, incarnation, claim });
     }
 
-    /// A member is said to be alive: believed if it says so itself since what is known.
+    /// Applies an alive claim if its incarnation is newer than the recorded one.
     fn alive(&mut self, cx: &mut Cx<'_>, update: Update, boot: u32) {
         let Update { node, incarnation, .. } = update;
         let known = self.members.get(node).copied();
@@ -90,7 +90,7 @@ impl Agent {
         }
     }
 
-    /// A member is suspected: believed if it has not been refuted.
+    /// Applies a suspect claim, unless a later incarnation has already refuted it.
     fn suspect(&mut self, cx: &mut Cx<'_>, update: Update, by: NodeId) {
         let Update { node, incarnation, .. } = update;
         let now = cx.now();
@@ -120,7 +120,8 @@ impl Agent {
         self.rumours.push(update);
     }
 
-    /// A member is said to be dead, or to have left: believed if it has not been refuted.
+    /// Applies a claim that a member is dead or has left, unless a later incarnation has already
+    /// refuted it.
     fn dead(&mut self, cx: &mut Cx<'_>, update: Update, by: NodeId) {
         let Update { node, incarnation, .. } = update;
         let now = cx.now();
@@ -141,7 +142,7 @@ impl Agent {
         self.rumours.push(update);
     }
 
-    /// A suspicion ends, and nobody has refuted it.
+    /// Declares a member dead after its suspicion has expired without a refutation.
     pub(super) fn condemn(&mut self, cx: &mut Cx<'_>, node: NodeId) {
         let Some(suspicion) = self.suspicions.remove(&node) else { return };
         let Some(member) = self.members.get(node).copied() else { return };

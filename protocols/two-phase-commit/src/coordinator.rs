@@ -1,7 +1,7 @@
-//! A coordinator: runs transactions and decides whether they commit.
+//! A coordinator, which runs transactions and decides whether they commit.
 //!
-//! The invariant: a commit is on its disk before anybody is told of it, and a transaction that it
-//! does not know is aborted.
+//! Invariant: a commit decision is on disk before it is sent to any node, and an unknown
+//! transaction is presumed to have aborted.
 
 use super::config::{Bug, CommitMode, Config};
 use super::locks::{Age, Mode};
@@ -17,22 +17,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Member>;
 
-/// The file of what was decided.
+/// Name of the log file for commit decisions.
 const DECISIONS: &str = "decisions";
 
-/// With three phases: the file of what was promised and accepted.
+/// Name of the log file for promised and accepted ballots (three-phase commit only).
 const BALLOTS: &str = "ballots";
 
-/// What the log of a coordinator holds.
+/// A record in the coordinator's decision log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Record {
-    /// It commits; these managers are to be told.
+    /// The transaction commits, and the listed managers must be notified.
     Commit(TxnId, Vec<NodeId>),
-    /// They have all acknowledged it.
+    /// All managers have acknowledged the commit.
     Ended(TxnId),
 }
 
-/// What the log of decisions adds up to. The fields are those of the coordinator.
+/// The state recovered from the decision log. The fields match those of `Coordinator`.
 #[derive(Clone, Default, PartialEq)]
 struct Decisions {
     commits: Vec<(TxnId, bool)>,
@@ -55,7 +55,7 @@ impl Replay for Decisions {
     }
 }
 
-/// A client's request, and how often it was begun.
+/// A client request, with the number of its current attempt.
 #[derive(Clone, Debug)]
 struct Task {
     client: NodeId,
@@ -65,41 +65,43 @@ struct Task {
     attempt: u32,
 }
 
-/// What is being waited for.
+/// The phase of an undecided transaction.
 #[derive(Debug)]
 enum Phase {
-    /// Work: what was found so far.
+    /// Waiting for the managers to lock and read. Holds the results received so far.
     Executing(BTreeMap<NodeId, (Stamp, Balances)>),
-    /// Votes: who has not voted, who has something to write, what the client will hear.
+    /// Waiting for votes. Holds the managers that have not voted, the managers that write, and the
+    /// result for the client.
     Preparing(BTreeSet<NodeId>, Vec<NodeId>, AuditedBankAnswer),
-    /// With three phases: a majority that accepts the commit.
+    /// Waiting for a majority to accept the commit (three-phase commit only).
     Proposing(Attempt, Vec<NodeId>, AuditedBankAnswer),
 }
 
 #[derive(Debug)]
 struct Open {
     task: Task,
-    /// The managers at work, with their accounts.
+    /// The participating managers, with the accounts accessed at each.
     parts: BTreeMap<NodeId, Vec<u32>>,
     phase: Phase,
 }
 
-/// Runs transactions.
+/// A node that runs transactions and decides their outcomes.
 #[derive(Debug)]
 pub struct Coordinator {
     config: Config,
     boot: u32,
-    /// How many transactions it began in this boot.
+    /// Number of transactions started since the last restart.
     begun: u32,
     open: BTreeMap<TxnId, Open>,
-    /// With three phases: what it has promised and accepted.
+    /// Promised and accepted ballots of each transaction (three-phase commit only).
     ballots: BTreeMap<TxnId, Acceptor>,
-    /// What commits, with the managers that have not acknowledged it.
+    /// Committed transactions, with the managers that have not acknowledged the commit yet.
     deciding: BTreeMap<TxnId, BTreeSet<NodeId>>,
     requests: Requests<AuditedBankAnswer>,
-    /// What gave way and begins again.
+    /// Requests that lost a lock conflict and are waiting to be retried.
     waiting: BTreeMap<u32, Task>,
-    /// What it has decided to commit, in order, in the form of a manager's outcomes: always `true`.
+    /// Committed transactions in order. The flag is always `true`; it is there to match the format
+    /// of a manager's outcomes.
     commits: Vec<(TxnId, bool)>,
 }
 
@@ -118,12 +120,12 @@ impl Coordinator {
         }
     }
 
-    /// What it has decided to commit, as far as it knows, in order.
+    /// Returns the transactions that the coordinator is known to have committed, in order.
     pub(super) fn commits(&self) -> &[(TxnId, bool)] {
         &self.commits
     }
 
-    /// Reads the log: decisions that not everybody has acknowledged are told again.
+    /// Replays the logs and resends every commit decision that has not been fully acknowledged.
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         let decisions = cx.disk().log(DECISIONS).replay(Decisions::default());
         (self.commits, self.deciding) = (decisions.commits, decisions.deciding);
@@ -270,8 +272,8 @@ impl Coordinator {
         }
     }
 
-    /// With three phases: asks managers to accept the commit, or aborts if it has itself promised
-    /// to take part in a later ballot.
+    /// Asks the managers to accept the commit (three-phase commit only). Aborts instead if the
+    /// coordinator promised a later ballot before it first proposed.
     fn propose(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let Some(open) = self.open.get_mut(&txn) else { return };
         let Phase::Proposing(attempt, writers, _) = &mut open.phase else { return };
@@ -292,7 +294,7 @@ impl Coordinator {
         cx.set_timer(Timer::Answers(txn), self.config.vote_timeout);
     }
 
-    /// Makes durable what it has promised and accepted.
+    /// Writes the transaction's promised and accepted ballots to disk and syncs.
     fn keep(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let acceptor = self.ballots.get(&txn).copied().unwrap_or_default();
         cx.disk().log(BALLOTS).append(&(txn, acceptor));
@@ -307,8 +309,8 @@ impl Coordinator {
         }
     }
 
-    /// A manager wants to end a transaction: it is told how it ended, or what this coordinator has
-    /// accepted of it.
+    /// Handles the first phase of a manager's ballot. Replies with the commit decision if there is
+    /// one, or else with the outcome that the coordinator has accepted.
     fn gather(&mut self, cx: &mut Cx<'_>, from: NodeId, txn: TxnId, ballot: Ballot) {
         if self.deciding.contains_key(&txn) {
             return cx.send(from, Message::Commit(txn));
@@ -321,7 +323,7 @@ impl Coordinator {
         }
     }
 
-    /// Nothing stands in the way of a transaction any more.
+    /// Commits a transaction that has all the required votes, and replies to the client.
     fn commit(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let Some(Open { task, phase, .. }) = self.open.remove(&txn) else { return };
         let (Phase::Preparing(_, writers, answer) | Phase::Proposing(_, writers, answer)) = phase
@@ -347,7 +349,7 @@ impl Coordinator {
         self.reply(cx, task.client, reply);
     }
 
-    /// Commits: on disk first, then to everybody who has something to write.
+    /// Logs the commit decision durably and then sends it to the managers that write.
     fn decide(&mut self, cx: &mut Cx<'_>, txn: TxnId, writers: Vec<NodeId>) {
         let told_first = self.config.bug == Bug::DecisionNotLogged;
         self.deciding.insert(txn, writers.iter().copied().collect());
@@ -371,7 +373,8 @@ impl Coordinator {
         cx.set_timer(Timer::Acknowledgements(txn), self.config.resend);
     }
 
-    /// That everybody has acknowledged need not be durable: else they are told once more.
+    /// Records an acknowledgement. The final `Ended` record needs no sync, because losing it only
+    /// causes the commit to be resent.
     fn acknowledged(&mut self, cx: &mut Cx<'_>, from: NodeId, txn: TxnId) {
         let Some(waiting) = self.deciding.get_mut(&txn) else { return };
         waiting.remove(&from);
@@ -382,8 +385,9 @@ impl Coordinator {
         }
     }
 
-    /// A manager is in doubt. What is neither open nor decided to commit is aborted; with three
-    /// phases, if it cannot have been decided without this coordinator, which has forgotten it.
+    /// Responds to a manager that asks for the decision. A transaction that is neither active nor
+    /// committed is presumed aborted. In three-phase commit, this only applies if the coordinator
+    /// has accepted no proposal, since a majority could otherwise have decided without it.
     fn answer(&mut self, cx: &mut Cx<'_>, from: NodeId, txn: TxnId) {
         let proposed = self.ballots.get(&txn).is_some_and(|own| own.accepted.is_some());
         if self.deciding.contains_key(&txn) {
@@ -393,7 +397,8 @@ impl Coordinator {
         }
     }
 
-    /// An older transaction was in the way: it begins again, unless it did so too often.
+    /// Aborts a transaction that conflicted with an older one and schedules a retry, unless the
+    /// attempt limit has been reached.
     fn give_way(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let Some(Open { task, .. }) = self.give_up(cx, txn) else { return };
         cx.mark("gave-way");
@@ -411,7 +416,7 @@ impl Coordinator {
         }
     }
 
-    /// Aborts a transaction that is not decided.
+    /// Aborts an undecided transaction and notifies its managers.
     fn give_up(&mut self, cx: &mut Cx<'_>, txn: TxnId) -> Option<Open> {
         let open = self.open.remove(&txn)?;
         cx.mark("aborted");
@@ -423,7 +428,7 @@ impl Coordinator {
     }
 }
 
-/// What an operation answers, given what is in the accounts, and what it writes.
+/// Computes an operation's result and writes from the balances that were read.
 fn done(
     operation: &AuditedBankOp,
     found: &BTreeMap<u32, Balance>,

@@ -1,4 +1,4 @@
-//! Two-phase commit: transactions over accounts that several managers keep.
+//! Two-phase commit: transactions over accounts that are spread across several resource managers.
 #![doc = include_str!("../page.md")]
 
 mod config;
@@ -22,37 +22,38 @@ use squall::prelude::*;
 use squall_shared::accounts::Accounts;
 use squall_shared::requests::home;
 
-/// Two-phase commit.
+/// The two-phase commit protocol.
 #[derive(Debug)]
 pub struct TwoPhaseCommit;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the generic simulator code is compiled in this crate
+/// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<TwoPhaseCommit>::new() }
 }
 
-/// A node of either kind.
+/// A two-phase commit node: either a coordinator or a resource manager.
 #[derive(Debug)]
 pub enum Member {
-    /// Runs transactions and decides what becomes of them.
+    /// A coordinator, which runs transactions and decides their outcomes.
     Coordinator(Coordinator),
-    /// Keeps accounts.
+    /// A resource manager, which stores accounts.
     Manager(Manager),
 }
 
-/// What a node waits for.
+/// The timers of coordinators and managers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A coordinator: for work or votes.
+    /// A coordinator's timeout for execution results or votes.
     Answers(TxnId),
-    /// A coordinator: for acknowledgements.
+    /// A coordinator's timeout for acknowledgements of a commit.
     Acknowledgements(TxnId),
-    /// A coordinator: to begin a transaction again.
+    /// A coordinator's backoff before it retries a transaction.
     Again(u32),
-    /// A manager that has not voted: for its coordinator.
+    /// A manager's timeout for a message from the coordinator before the manager has voted.
     Work(TxnId),
-    /// A manager that voted yes: for the decision.
+    /// A manager's timeout for the decision after the manager has voted yes.
     Decision(TxnId),
 }
 
@@ -114,12 +115,12 @@ impl Protocol for TwoPhaseCommit {
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "in-doubt",
-            about: "How long a manager that voted yes did not know the decision.",
+            about: "How long a manager that voted yes waited for the decision.",
             unit: Unit::Span,
         },
         Measure {
             name: "attempts",
-            about: "How often a transaction was started until it committed.",
+            about: "How many attempts a transaction needed to commit.",
             unit: Unit::Number,
         },
         Measure {

@@ -1,39 +1,39 @@
-//! Locks on accounts, shared and exclusive, with wait-die against deadlocks.
+//! Shared and exclusive account locks, with wait-die deadlock prevention.
 //!
-//! The invariant: a transaction waits only for younger ones, so that there is never a cycle.
+//! Invariant: a transaction waits only for younger transactions, so the wait-for graph has no
+//! cycles.
 
 use super::message::TxnId;
 use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 
-/// How old a transaction is: the earlier it first began, by its coordinator's wall clock, the
-/// older. It keeps its age when it begins again. A clock that is wrong makes it unfair, and nothing
-/// else.
+/// A transaction's wait-die priority, based on the coordinator's wall clock at the first attempt.
+/// An earlier start is older, and retries keep the original age. Clock skew affects only fairness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Age {
-    /// When it began.
+    /// Wall-clock time of the first attempt.
     pub began: WallTime,
-    /// Its coordinator.
+    /// The transaction's coordinator.
     pub coordinator: NodeId,
-    /// Its first number there.
+    /// The coordinator's sequence number for the first attempt.
     pub number: u32,
 }
 
-/// How an account is locked.
+/// The mode in which an account is locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Mode {
-    /// To read: others may read too.
+    /// A read lock, which is compatible with other read locks.
     Shared,
-    /// To write: nobody else may do anything.
+    /// A write lock, which excludes all other transactions.
     Exclusive,
 }
 
-/// What came of a request, at once or later.
+/// The immediate or deferred result of a lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Event {
-    /// The transaction has all that it asked for.
+    /// The transaction holds all the locks that it requested.
     Granted(TxnId),
-    /// It is younger than one in its way, and has nothing any more.
+    /// The transaction conflicted with an older one and has lost all its locks.
     Died(TxnId),
 }
 
@@ -47,26 +47,26 @@ struct Claim {
 #[derive(Debug, Default)]
 struct Lock {
     holders: Vec<Claim>,
-    /// Who waits, each older than all before it.
+    /// Waiting requests. Each is older than all requests ahead of it in the queue.
     queue: VecDeque<Claim>,
 }
 
 impl Lock {
-    /// Whether a claim gets on with those who hold.
+    /// Returns true if `request` is compatible with all current holders.
     fn admits(&self, claim: Claim) -> bool {
         let shared = claim.mode == Mode::Shared;
         self.holders.iter().all(|held| shared && held.mode == Mode::Shared)
     }
 }
 
-/// What a transaction has yet to lock, the next account last.
+/// The accounts that a transaction has yet to lock, in reverse order.
 #[derive(Debug)]
 struct Want {
     claim: Claim,
     left: Vec<u32>,
 }
 
-/// The locks of one manager.
+/// The lock table of one manager.
 #[derive(Debug, Default)]
 pub(super) struct Locks {
     accounts: BTreeMap<u32, Lock>,
@@ -74,7 +74,7 @@ pub(super) struct Locks {
 }
 
 impl Locks {
-    /// A transaction wants these accounts.
+    /// Requests locks on `accounts`, in order, and returns the resulting events.
     pub(super) fn request(
         &mut self,
         txn: TxnId,
@@ -89,7 +89,7 @@ impl Locks {
         events
     }
 
-    /// A transaction has these accounts for itself, as it had before a restart.
+    /// Restores the exclusive locks that a transaction held before a restart.
     pub(super) fn hold(&mut self, txn: TxnId, age: Age, accounts: impl Iterator<Item = u32>) {
         for account in accounts {
             let claim = Claim { txn, age, mode: Mode::Exclusive };
@@ -97,14 +97,14 @@ impl Locks {
         }
     }
 
-    /// A transaction gives up all that it has and waits for.
+    /// Releases all of a transaction's locks and cancels its waiting requests.
     pub(super) fn release(&mut self, txn: TxnId) -> Vec<Event> {
         let mut events = Vec::new();
         self.drop(txn, &mut events);
         events
     }
 
-    /// The transactions that hold something, with repetitions.
+    /// Returns the transactions that hold locks, once for each lock held.
     pub(super) fn holders(&self) -> impl Iterator<Item = TxnId> {
         self.accounts.values().flat_map(|lock| &lock.holders).map(|claim| claim.txn)
     }
@@ -146,7 +146,7 @@ impl Locks {
         }
     }
 
-    /// Lets those in who wait and now get on.
+    /// Grants the lock to the waiters at the front of the queue that are now compatible.
     fn serve(&mut self, account: u32, events: &mut Vec<Event>) {
         let Some(lock) = self.accounts.get_mut(&account) else { return };
         let mut granted = Vec::new();
@@ -174,7 +174,8 @@ mod tests {
         (TxnId { coordinator, boot: 0, number }, age)
     }
 
-    /// Who gets what when transactions ask and give back; the lower the number, the older.
+    /// Runs a script of lock requests and releases (`None`), and checks the events of each step.
+    /// Transactions with lower numbers are older.
     fn check(script: &[(u32, Option<Mode>, &[u32])], want: &[&str]) {
         let mut locks = Locks::default();
         let said = script.iter().map(|(number, mode, accounts)| {

@@ -1,8 +1,8 @@
-//! A resource manager: keeps accounts, does the work of transactions under locks, votes, and
-//! carries out the decision.
+//! A resource manager, which stores accounts, executes transactions under locks, votes, and applies
+//! the decision.
 //!
-//! The invariant: once a yes is durable, the transaction keeps its locks until its outcome is
-//! known, even over restarts. Replaying the log gives all that has committed.
+//! Invariant: once a yes vote is durable, the transaction holds its locks until its outcome is
+//! known, even across restarts. Replaying the log restores all committed writes.
 
 use super::config::{Bug, CommitMode, Config};
 use super::locks::{Age, Event, Locks, Mode};
@@ -16,21 +16,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Member>;
 
-/// The file of what was prepared and what became of it.
+/// Name of the log file for prepared transactions and their outcomes.
 const LOG: &str = "log";
 
-/// What is being done for a transaction.
+/// The state of an unfinished transaction at a manager.
 #[derive(Debug)]
 enum Work {
-    /// It waits for locks.
+    /// The transaction is waiting for locks.
     Waiting(Task),
-    /// It has them, and has read.
+    /// The transaction holds its locks and has read the accounts.
     Executed(Task, Stamp),
-    /// It voted yes at this instant.
+    /// The manager voted yes at the given time.
     Prepared(Prepared, LocalTime),
 }
 
-/// What a coordinator wants.
+/// A coordinator's request to lock and read accounts.
 #[derive(Clone, Debug)]
 struct Task {
     age: Age,
@@ -40,7 +40,7 @@ struct Task {
     since: LocalTime,
 }
 
-/// Keeps accounts.
+/// A resource manager: a node that stores accounts and takes part in transactions.
 #[derive(Debug)]
 pub struct Manager {
     config: Config,
@@ -49,15 +49,15 @@ pub struct Manager {
     locks: Locks,
     work: BTreeMap<TxnId, Work>,
     executions: u64,
-    /// Transactions that were aborted: their work may arrive later, or once more.
+    /// Aborted transactions, remembered so that a late or duplicate `Execute` message is ignored.
     barred: BTreeSet<TxnId>,
-    /// With three phases: what it has promised and accepted, and the ballots that it leads.
+    /// Promised and accepted ballots of each transaction (three-phase commit only).
     ballots: BTreeMap<TxnId, Acceptor>,
     attempts: BTreeMap<TxnId, Attempt>,
-    /// What became of transactions that it voted yes on, or that it ended by itself, in order.
+    /// Outcomes of the transactions that the manager voted yes on or finished itself, in order.
     ended: Vec<(TxnId, bool)>,
     outcomes: BTreeMap<TxnId, bool>,
-    /// The transfers that were done.
+    /// The numbers of the transfers that have been applied.
     transfers: BTreeSet<u64>,
 }
 
@@ -79,22 +79,22 @@ impl Manager {
         }
     }
 
-    /// What became of transactions here, in the order in which that was known.
+    /// Returns the transaction outcomes in the order in which the manager learnt them.
     pub(super) fn ended(&self) -> &[(TxnId, bool)] {
         &self.ended
     }
 
-    /// The transactions that hold locks.
     pub(super) fn holders(&self) -> impl Iterator<Item = TxnId> {
         self.locks.holders()
     }
 
-    /// What is in its accounts together.
+    /// Returns the sum of the manager's account balances.
     pub(super) fn total(&self) -> u64 {
         self.ledger.total()
     }
 
-    /// Reads the log: what committed is done again, what is in doubt gets its locks back.
+    /// Replays the log, which redoes committed writes, and reacquires the locks of in-doubt
+    /// transactions.
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         let recovery = cx.disk().log(LOG).replay(Recovery::new(self.ledger.clone()));
         let Recovery { ledger, ballots, ended, outcomes, transfers, in_doubt } = recovery;
@@ -180,8 +180,8 @@ impl Manager {
         self.happened(cx, events);
     }
 
-    /// A transaction that has not been voted on takes its time: its coordinator may have aborted
-    /// it, or be gone.
+    /// Handles a timeout before the vote, when the coordinator may have aborted or crashed. Queries
+    /// the coordinator, or aborts once `work_timeout` has passed.
     fn look_after(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let Some(Work::Waiting(task) | Work::Executed(task, _)) = self.work.get(&txn) else {
             return;
@@ -193,7 +193,8 @@ impl Manager {
         cx.set_timer(Timer::Work(txn), self.config.doubt_timeout);
     }
 
-    /// Does what locks make possible, and what that makes possible in turn.
+    /// Continues the transactions that were granted their locks, and aborts those that lost a
+    /// conflict.
     fn happened(&mut self, cx: &mut Cx<'_>, events: Vec<Event>) {
         for event in events {
             match event {
@@ -207,7 +208,8 @@ impl Manager {
         }
     }
 
-    /// A transaction has its locks.
+    /// Reads the accounts of a transaction that has acquired its locks, and sends the balances to
+    /// the coordinator.
     fn read(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let Some(Work::Waiting(task)) = self.work.get(&txn) else { return };
         let task = task.clone();
@@ -229,7 +231,7 @@ impl Manager {
         }
     }
 
-    /// Votes. What only reads has nothing to be decided on.
+    /// Votes on a transaction. A manager that only reads releases its locks and needs no decision.
     fn prepare(
         &mut self,
         cx: &mut Cx<'_>,
@@ -271,7 +273,8 @@ impl Manager {
                 }
                 self.end(cx, txn, true);
             }
-            // It only read here, and voted; this is a late copy of its work.
+            // The manager only read and has already voted, so this state comes from a late
+            // duplicate `Execute`.
             Some(Work::Waiting(_) | Work::Executed(..)) => self.drop_work(cx, txn),
             None => {}
         }
@@ -280,7 +283,7 @@ impl Manager {
         }
     }
 
-    /// Ends a transaction without effect; whether it was there.
+    /// Aborts a transaction. Returns true if the transaction was active on this manager.
     fn abort(&mut self, cx: &mut Cx<'_>, txn: TxnId) -> bool {
         self.barred.insert(txn);
         match self.work.get(&txn) {
@@ -291,8 +294,8 @@ impl Manager {
         true
     }
 
-    /// What was decided is done. An abort need not be durable: who has lost it asks again, and is
-    /// told the same.
+    /// Applies the decision to a prepared transaction. An abort needs no sync, because a manager
+    /// that loses the record asks again and receives the same decision.
     fn end(&mut self, cx: &mut Cx<'_>, txn: TxnId, committed: bool) {
         let Some(Work::Prepared(prepared, since)) = self.work.remove(&txn) else { return };
         cx.disk().log(LOG).append(&Record::Ended(txn, committed));
@@ -313,7 +316,7 @@ impl Manager {
         self.outcomes.insert(txn, committed);
     }
 
-    /// Gives up a transaction that it has not voted on.
+    /// Discards a transaction that is not prepared and releases its locks.
     fn drop_work(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         self.work.remove(&txn);
         cx.cancel_timer(Timer::Work(txn));
@@ -321,7 +324,7 @@ impl Manager {
         self.happened(cx, events);
     }
 
-    /// Asks everybody who may know.
+    /// Asks the coordinator and the other writing managers for the decision.
     fn ask(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let Some(Work::Prepared(prepared, _)) = self.work.get(&txn) else { return };
         cx.mark("asked");
@@ -339,15 +342,16 @@ impl Manager {
         }
     }
 
-    /// The others that have a say in a transaction with three phases.
+    /// Returns the other nodes that take part in the transaction's ballots (three-phase commit
+    /// only).
     fn members(&self, cx: &Cx<'_>, txn: TxnId) -> Vec<NodeId> {
         let Some(Work::Prepared(prepared, _)) = self.work.get(&txn) else { return Vec::new() };
         let all = members(txn, &prepared.writers);
         all.into_iter().filter(|id| *id != cx.id()).collect()
     }
 
-    /// Tries to end a transaction with whoever can be reached. Who leads at the same time as others
-    /// waits for as long as it likes before it tries again.
+    /// Starts a ballot to finish the transaction with any reachable majority. The retry delay is
+    /// random, so that competing leaders do not keep pre-empting each other.
     fn lead(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let acceptor = self.ballots.entry(txn).or_default();
         let ballot = acceptor.next(cx.id());
@@ -365,7 +369,7 @@ impl Manager {
         self.gathered(cx, cx.id(), txn, (ballot, accepted));
     }
 
-    /// Makes durable what it has promised and accepted.
+    /// Writes the transaction's promised and accepted ballots to disk and syncs.
     fn keep(&mut self, cx: &mut Cx<'_>, txn: TxnId) {
         let acceptor = self.ballots.get(&txn).copied().unwrap_or_default();
         cx.disk().log(LOG).append(&Record::Ballot(txn, acceptor));
@@ -429,7 +433,8 @@ impl Manager {
         self.end(cx, txn, commit);
     }
 
-    /// Another manager asks. If this one has not voted yes it never will, and that is an answer.
+    /// Tells another manager the outcome of a transaction. If this manager has not voted yes, it
+    /// aborts the transaction and reports the abort.
     fn tell(&mut self, cx: &mut Cx<'_>, from: NodeId, txn: TxnId) {
         let committed = match (self.outcomes.get(&txn), self.work.get(&txn)) {
             (Some(committed), _) => *committed,

@@ -1,5 +1,4 @@
-//! Messages between clients, coordinators and managers. Each names its transaction, and no two
-//! transactions have one name.
+//! Messages between clients, coordinators and managers. Transactions are identified by unique ids.
 
 use super::locks::{Age, Mode};
 use super::termination::{Accepted, Ballot};
@@ -7,14 +6,15 @@ use squall::prelude::*;
 use squall_shared::accounts::{Accounts, Balances};
 use std::fmt;
 
-/// The name of a transaction, printed `t1.0.7`: its coordinator, the boot, and a number in it.
+/// A transaction id, displayed as `t1.0.7`: the coordinator, its restart count, and a sequence
+/// number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TxnId {
-    /// Who runs it.
+    /// The coordinator that runs the transaction.
     pub coordinator: NodeId,
-    /// The coordinator's boot.
+    /// The coordinator's restart count.
     pub boot: u32,
-    /// Its number in that boot.
+    /// The transaction's sequence number since the coordinator's last restart.
     pub number: u32,
 }
 
@@ -30,91 +30,93 @@ impl fmt::Debug for TxnId {
     }
 }
 
-/// Which time a manager did the work of a transaction: what it read then is what it votes on.
+/// Identifies one execution of a transaction at a manager, so that the manager votes on the same
+/// reads that the coordinator used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stamp {
-    /// The manager's boot.
+    /// The manager's restart count.
     pub boot: u32,
-    /// How many works it did in it before.
+    /// Number of earlier executions since the manager's last restart.
     pub count: u64,
 }
 
-/// What a manager says to a coordinator's question whether it can commit.
+/// A manager's response to a `Prepare` message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Vote {
-    /// It can and, whatever happens to it, will if told so.
+    /// The manager is prepared and guarantees that it can commit, even after a crash.
     Yes,
-    /// It has only read, and does not mind.
+    /// The manager only read, so the outcome does not affect it.
     ReadOnly,
-    /// It cannot.
+    /// The manager cannot commit.
     No,
 }
 
-/// What is said.
+/// A message between clients, coordinators and managers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A client asks a coordinator.
+    /// A client's request to a coordinator.
     Ask(Request<Accounts>),
-    /// A coordinator tells a client.
+    /// A coordinator's reply to a client.
     Tell(Reply<Accounts>),
-    /// A coordinator wants accounts locked and read.
+    /// Asks a manager to lock and read accounts.
     Execute {
-        /// The transaction.
+        /// The transaction id.
         txn: TxnId,
-        /// How old it is.
+        /// The transaction's age, for wait-die.
         age: Age,
-        /// How they are locked.
+        /// The lock mode for all the accounts.
         mode: Mode,
-        /// Which.
+        /// The accounts to lock and read.
         accounts: Vec<u32>,
-        /// The number of the transfer, if it is one.
+        /// The transfer number, or `None` for an audit.
         transfer: Option<u64>,
     },
-    /// They are, and this is in them.
+    /// Reports that the accounts are locked, and returns their balances.
     Executed {
-        /// The transaction.
+        /// The transaction id.
         txn: TxnId,
-        /// Which time.
+        /// Identifies this execution of the transaction at the manager.
         stamp: Stamp,
-        /// What is in the accounts.
+        /// The balances that the manager read.
         found: Balances,
     },
-    /// An older transaction is in the way.
+    /// Reports that the transaction lost a lock conflict with an older transaction.
     GaveWay(TxnId),
-    /// The transfer was done before.
+    /// Reports that the transfer has already been applied.
     Repeated(TxnId),
-    /// Can you commit these writes?
+    /// Asks a manager to vote on committing the given writes.
     Prepare {
-        /// The transaction.
+        /// The transaction id.
         txn: TxnId,
-        /// Which time the work was done on which this builds.
+        /// Identifies the execution whose reads the writes are based on.
         stamp: Stamp,
-        /// What is to be written, if anything.
+        /// The new balances to write. Empty if the manager only read.
         writes: Balances,
-        /// All managers that have something to write.
+        /// All managers that write in this transaction.
         writers: Vec<NodeId>,
     },
-    /// The answer.
+    /// A manager's vote, in response to `Prepare`.
     Voted {
-        /// The transaction.
+        /// The transaction id.
         txn: TxnId,
-        /// The vote.
+        /// The manager's vote.
         vote: Vote,
     },
-    /// The transaction commits.
+    /// Announces the decision to commit the transaction.
     Commit(TxnId),
-    /// The transaction aborts.
+    /// Announces the decision to abort the transaction.
     Abort(TxnId),
-    /// It has committed here, durably.
+    /// Confirms that the manager has durably committed the transaction.
     Acknowledge(TxnId),
-    /// What became of it?
+    /// Asks for the outcome of a transaction.
     Inquire(TxnId),
-    /// With three phases: take part in no earlier ballot, and say what you have accepted.
+    /// Asks a node to reject earlier ballots and to report the outcome it has accepted (three-phase
+    /// commit only).
     Gather(TxnId, Ballot),
-    /// This.
+    /// The promise in response to `Gather`, with the outcome that the sender has accepted.
     Gathered(TxnId, Ballot, Accepted),
-    /// With three phases: accept that it commits, or aborts.
+    /// Asks a node to accept a commit (`true`) or an abort (three-phase commit only).
     Propose(TxnId, Ballot, bool),
-    /// Accepted.
+    /// Confirms that the sender has accepted the proposal of this ballot.
     Accepted(TxnId, Ballot),
 }

@@ -1,4 +1,4 @@
-//! What two-phase commit promises over all its nodes.
+//! The cluster-wide properties of two-phase commit.
 
 use super::message::TxnId;
 use super::{Member, TwoPhaseCommit};
@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 type Cluster<'a> = &'a dyn World<TwoPhaseCommit>;
 
-/// All properties.
 pub(super) fn properties() -> Properties<TwoPhaseCommit> {
     let (mut outcomes, mut locks) = (Outcomes::default(), Held::default());
     let mut applied = Outcomes::default();
@@ -28,8 +27,7 @@ pub(super) fn properties() -> Properties<TwoPhaseCommit> {
         )
         .eventually(
             "money-conserved",
-            "With no transaction half committed, the accounts of all managers hold what they held \
-             at first.",
+            "With no transaction partly committed, the balances at all managers add up to the initial total.",
             move |world, moment| is_whole(&mut applied, world, moment),
         )
         .hindered_by(|world| {
@@ -40,7 +38,8 @@ pub(super) fn properties() -> Properties<TwoPhaseCommit> {
         })
 }
 
-/// Looks at what the node that has come to rest has committed and aborted.
+/// Checks the commits and aborts of the node that has just become idle against those of other
+/// nodes.
 fn decided(
     outcomes: &mut Outcomes<TxnId>,
     world: Cluster<'_>,
@@ -54,7 +53,8 @@ fn decided(
     })
 }
 
-/// Since when and since which event transactions have held locks, by manager.
+/// Checks `no-lock-forever`. Stores, per manager, the time and event at which each transaction
+/// first held a lock.
 #[derive(Default)]
 struct Held(BTreeMap<NodeId, BTreeMap<TxnId, (Time, EventId)>>);
 
@@ -78,10 +78,10 @@ impl Held {
     }
 }
 
-/// Whether the managers hold all the money, with nothing locked by a transaction that another of
-/// them has committed already.
+/// Returns true if the balances add up to the initial total, and no transaction that one manager
+/// has committed still holds locks at another.
 fn is_whole(applied: &mut Outcomes<TxnId>, world: Cluster<'_>, moment: Moment) -> bool {
-    // Whether they agree is for `atomicity` to say.
+    // Ignore disagreements here, because the `atomicity` property reports them.
     let _ = applied.watch(world, moment, |applied, id, node| match node {
         Member::Manager(manager) => applied.look(world, id, manager.ended().iter().copied()),
         Member::Coordinator(_) => Ok(()),

@@ -1,4 +1,4 @@
-//! The log of a manager, and the state that a restart recovers from it.
+//! A manager's log records, and the state that is recovered from the log after a restart.
 
 use super::locks::Age;
 use super::message::TxnId;
@@ -8,18 +8,18 @@ use squall::prelude::*;
 use squall_shared::accounts::{Balances, Ledger};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the log of a manager holds.
+/// A record in a manager's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Record {
-    /// It voted yes.
+    /// The manager voted yes on the transaction.
     Prepared(Prepared),
-    /// What it has promised and accepted.
+    /// The manager's promised and accepted ballots for the transaction.
     Ballot(TxnId, Acceptor),
-    /// What was decided: whether it committed.
+    /// The transaction's outcome: `true` if it committed.
     Ended(TxnId, bool),
 }
 
-/// A transaction that may commit.
+/// A transaction that the manager has voted yes on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Prepared {
     pub(super) txn: TxnId,
@@ -29,7 +29,7 @@ pub(super) struct Prepared {
     pub(super) transfer: Option<u64>,
 }
 
-/// What the log adds up to. The fields are those of the manager.
+/// The state recovered by replaying the log. The fields match those of `Manager`.
 #[derive(Clone, PartialEq)]
 pub(super) struct Recovery {
     pub(super) ledger: Ledger,
@@ -77,7 +77,7 @@ impl Replay for Recovery {
 }
 
 impl Prepared {
-    /// Makes the writes of a committed transaction, and notes that its transfer was done.
+    /// Applies the writes of a committed transaction and records its transfer as applied.
     pub(super) fn apply(&self, ledger: &mut Ledger, transfers: &mut BTreeSet<u64>) {
         for (account, balance) in &self.writes {
             ledger.set(*account, *balance);

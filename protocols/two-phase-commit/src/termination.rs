@@ -1,33 +1,37 @@
-//! The third phase: a majority of a transaction's members, its coordinator and the managers that
-//! have something to write, accept the commit before anybody does it, and can end the transaction
-//! without the others.
+//! The quorum-based termination protocol of three-phase commit. A transaction's acceptors are its
+//! coordinator and the managers that write. A majority of them must accept the commit before any
+//! node applies it, and any majority can finish the transaction without the others.
 //!
-//! The invariant: of one transaction no two majorities accept different outcomes, since each ballot
-//! has one leader, who proposes what the highest ballot before it may have accepted.
+//! Invariant: two majorities never accept different outcomes for a transaction, because each ballot
+//! has one leader, which proposes the outcome of the highest earlier ballot that may have been
+//! accepted.
 
 use super::message::TxnId;
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One try to end a transaction. The first is its coordinator's.
+/// Identifies one attempt to decide a transaction. The first ballot belongs to the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot {
-    /// How many tries were known when it began.
+    /// The round number, which exceeds every round that the leader had seen when it started the
+    /// ballot.
     pub round: u32,
-    /// Who leads it.
+    /// The node that leads the ballot.
     pub leader: NodeId,
 }
 
-/// What a member has accepted: in which ballot, and whether the transaction is to commit.
+/// The proposal that a node has accepted, if any: the ballot, and `true` for commit or `false` for
+/// abort.
 pub type Accepted = Option<(Ballot, bool)>;
 
-/// Who has a say in a transaction: its coordinator and those who write, of whom a single one alone.
+/// Returns the nodes that take part in a transaction's ballots: the writing managers and the
+/// coordinator. If only one manager writes, that manager decides alone.
 pub(super) fn members(txn: TxnId, writers: &[NodeId]) -> Vec<NodeId> {
     let coordinator = (writers.len() > 1).then_some(txn.coordinator);
     writers.iter().copied().chain(coordinator).collect()
 }
 
-/// What a member has promised and accepted of one transaction.
+/// A node's promised and accepted ballots for one transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Acceptor {
     promised: Option<Ballot>,
@@ -35,7 +39,8 @@ pub(super) struct Acceptor {
 }
 
 impl Acceptor {
-    /// Takes part in no earlier ballot from now on; false if it is in a later one already.
+    /// Promises to reject ballots lower than `ballot`. Returns false if a higher ballot has already
+    /// been promised.
     pub(super) fn promise(&mut self, ballot: Ballot) -> bool {
         let fits = self.promised.is_none_or(|promised| promised <= ballot);
         if fits {
@@ -44,7 +49,7 @@ impl Acceptor {
         fits
     }
 
-    /// Accepts an outcome, unless it is in a later ballot.
+    /// Accepts an outcome and returns true, unless a higher ballot has been promised.
     pub(super) fn accept(&mut self, ballot: Ballot, commit: bool) -> bool {
         let fits = self.promise(ballot);
         if fits {
@@ -53,13 +58,13 @@ impl Acceptor {
         fits
     }
 
-    /// A ballot later than all that it knows of.
+    /// Returns a ballot that is higher than any this acceptor has promised.
     pub(super) fn next(&self, leader: NodeId) -> Ballot {
         Ballot { round: self.promised.map_or(1, |promised| promised.round + 1), leader }
     }
 }
 
-/// A ballot as its leader sees it.
+/// The leader's state for one ballot.
 #[derive(Debug)]
 pub(super) struct Attempt {
     pub(super) ballot: Ballot,
@@ -70,20 +75,21 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// A ballot that first has to find out what was accepted before.
+    /// Starts a ballot that must first collect promises to learn of previously accepted outcomes.
     pub(super) fn new(ballot: Ballot, members: usize) -> Attempt {
         let (gathered, accepted) = (BTreeMap::new(), BTreeSet::new());
         Attempt { ballot, members, gathered, accepted, outcome: None }
     }
 
-    /// The first ballot, before which nothing can have been accepted.
+    /// Starts the coordinator's initial ballot, which needs no promises because no earlier ballot
+    /// exists.
     pub(super) fn first(coordinator: NodeId, members: usize) -> Attempt {
         let ballot = Ballot { round: 0, leader: coordinator };
         Attempt { outcome: Some(true), ..Attempt::new(ballot, members) }
     }
 
-    /// A member has promised; what to propose, once that is known: what was accepted in the highest
-    /// ballot, or else to abort.
+    /// Records a promise. Once a majority has promised, returns the outcome to propose: the one
+    /// accepted in the highest ballot, or abort if there is none.
     pub(super) fn gathered(
         &mut self,
         from: NodeId,
@@ -102,7 +108,7 @@ impl Attempt {
         self.outcome
     }
 
-    /// A member has accepted; the outcome, once a majority has.
+    /// Records an acceptance. Returns the outcome once a majority has accepted it.
     pub(super) fn accepted(&mut self, from: NodeId, ballot: Ballot) -> Option<bool> {
         if ballot != self.ballot {
             return None;
