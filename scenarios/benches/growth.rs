@@ -1,9 +1,9 @@
-//! Checks that the cost of a run grows with its length: `cargo bench -p squall-scenarios --bench
-//! growth [-- PROTOCOL...]`.
+//! Checks that the cost of a run grows roughly linearly with its length. Run it with `cargo bench
+//! -p squall-scenarios --bench growth [-- PROTOCOL...]`.
 //!
-//! Each protocol's general scenario runs at two lengths a factor of ten apart, each in a process of
-//! its own. Faults and operations keep their rates. The benchmark fails if CPU time or peak memory
-//! grows more than 15 times.
+//! Each protocol's `everything` scenario runs at two lengths that differ by a factor of ten, each
+//! in a separate process and with the same fault and operation rates. The benchmark fails if CPU
+//! time or peak memory grows by a factor of more than 15.
 
 use cpu_time::ProcessTime;
 use squall::Catalogue;
@@ -14,19 +14,20 @@ use squall_scenarios::catalogue;
 use std::collections::BTreeSet;
 use std::process::{Command, ExitCode, Stdio};
 
-/// The two lengths, as multiples of the scenario's own duration.
+/// The short and the long run length, as multiples of the scenario's duration.
 const SCALES: [u64; 2] = [4, 40];
 const GROWTH_MAX: f64 = 15.0;
 const SEED: u64 = 1;
-/// Load on the host only adds time, so a protocol over the limit is measured again, up to this many
-/// times in all, and the least cost at each length counts.
+/// Maximum number of measurements for a protocol that exceeds the limit. Host load can only add
+/// time, so the lowest CPU time at each length is used.
 const ATTEMPTS: u32 = 3;
-/// Makes this program run one scenario and print its cost.
+/// Command-line flag that makes this program run one scenario and print its cost.
 const CHILD_FLAG: &str = "--measure";
 
 const CRASHES: &str = r#"chaos.crash={ every = "5s", down = "500ms..3s" }"#;
 
-/// For protocols without an `everything`: another scenario, and settings that make faults recur.
+/// Replacement scenarios for protocols without an `everything` scenario, with settings that make
+/// faults recur.
 const SUBSTITUTES: [(&str, &[&str]); 7] = [
     ("cache/hot-key", &[CRASHES, "measures={}"]),
     (
@@ -37,7 +38,8 @@ const SUBSTITUTES: [(&str, &[&str]); 7] = [
     ("openraft/partition", &[]),
     ("redis/crashes", &[]),
     ("relay/slow-backend", &[CRASHES, "measures={}"]),
-    // Each snapshot rewrites the entries that are kept; by default the short run never has as many.
+    // Each snapshot rewrites the retained log entries. With the default limit, the short run would
+    // never retain as many entries as the long run.
     ("tikv-raft/partition", &["config.keep_entries=200"]),
 ];
 
@@ -64,7 +66,7 @@ fn main() -> ExitCode {
     let mut protocols: Vec<&str> = arguments.iter().map(String::as_str).collect();
     protocols.retain(|argument| !argument.starts_with("--"));
     if let Some(unknown) = protocols.iter().find(|protocol| !all.contains(*protocol)) {
-        eprintln!("there is no protocol `{unknown}`; there are {all:?}");
+        eprintln!("unknown protocol `{unknown}`; expected one of {all:?}");
         return ExitCode::from(2);
     }
     if protocols.is_empty() {
@@ -79,7 +81,8 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Measures a protocol at both lengths and prints a row.
+/// Measures a protocol at both lengths, prints a table row, and returns true if the growth is
+/// within the limit.
 fn is_within_limit(protocol: &str) -> bool {
     let within = |[short, long]: [Cost; 2]| {
         ratio(short.cpu_micros, long.cpu_micros) <= GROWTH_MAX
@@ -111,7 +114,7 @@ fn ratio(short: u64, long: u64) -> f64 {
     long as f64 / short as f64
 }
 
-/// Runs a scenario in a child process, whose peak memory is then that of this run alone.
+/// Measures a scenario in a child process, so that peak memory reflects only that run.
 fn measure(protocol: &str, scale: u64) -> Cost {
     let mut child = Command::new(std::env::current_exe().expect("the benchmark has a path"));
     child.args([CHILD_FLAG, protocol, &scale.to_string()]).stderr(Stdio::inherit());
@@ -124,12 +127,12 @@ fn measure(protocol: &str, scale: u64) -> Cost {
 }
 
 fn run(catalogue: &Catalogue, protocol: &str, scale: u64) -> Cost {
-    let subject = catalogue.subject(protocol).expect("scenarios are in their protocol's folder");
+    let subject = catalogue.subject(protocol).expect("scenarios are grouped by protocol");
     let planner = Planner::new(subject, scaled_scenario(catalogue, protocol, scale));
     let plan = planner.and_then(|planner| planner.plan(SEED));
     let plan = plan.unwrap_or_else(|error| panic!("{error}"));
     let outcome = subject.run(&plan, None).expect("the plan is for this protocol").outcome;
-    // A run that ends early would look cheap.
+    // A run that ends early would understate the cost.
     assert_eq!(outcome.ending, Ending::Passed);
     let cpu_micros = ProcessTime::now().as_duration().as_micros() as u64;
     Cost { events: outcome.events, cpu_micros, peak_kib: peak_kib() }
@@ -150,8 +153,8 @@ fn scaled_scenario(catalogue: &Catalogue, protocol: &str, scale: u64) -> Documen
         format!("limits.events={}", scenario.limits.events * scale),
         format!("limits.check={}", scenario.limits.check * scale),
     ]);
-    // Every kind of fault, whatever the seed. With all of them at once, etcd's history has too many
-    // transactions of unknown outcome for the checker to decide.
+    // Disable swarm testing so that every seed enables every fault kind. etcd is exempt because its
+    // history would then have too many indeterminate transactions for the checker to decide.
     if protocol != "etcd" {
         settings.push("chaos.swarm=false".to_string());
     }
@@ -164,7 +167,7 @@ fn scaled_scenario(catalogue: &Catalogue, protocol: &str, scale: u64) -> Documen
     document
 }
 
-/// The peak resident set size of this process.
+/// Returns the peak resident set size of this process in KiB.
 fn peak_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("the benchmark needs Linux");
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

@@ -1,6 +1,6 @@
-//! The scenarios that squall ships, compiled in.
+//! The scenarios that ship with squall, embedded at compile time.
 //!
-//! The invariant: every scenario file in this folder is in the catalogue; a test looks.
+//! A test checks that the catalogue lists every scenario file in this crate.
 
 use squall::Catalogue;
 use squall_protocols::flood::WORKLOADS;
@@ -191,7 +191,7 @@ scenarios! {
     "two-phase-commit/three-phase"
 }
 
-// What comes of these depends on the programs of a machine.
+// These scenarios run real programs, so their results depend on the binaries installed on the host.
 scenarios! {
     PROGRAMS
     "programs/etcd"
@@ -204,7 +204,7 @@ scenarios! {
     "programs/redis-fsync-everysec"
 }
 
-/// The protocols and scenarios that squall ships, but for those with real programs.
+/// Returns the built-in protocols and scenarios, except those that run real programs.
 #[must_use]
 pub fn catalogue() -> Catalogue {
     let catalogue = Catalogue::new().with_protocols(squall_protocols::subjects());
@@ -214,7 +214,8 @@ pub fn catalogue() -> Catalogue {
     SCENARIOS.iter().fold(catalogue, |all, (name, text)| all.scenario(name, text))
 }
 
-/// All that squall ships. A binary that offers it calls [`squall_programs::take_part`] first.
+/// Returns all built-in protocols and scenarios, including those that run real programs. A binary
+/// that uses this catalogue must call [`squall_programs::take_part`] first.
 #[must_use]
 pub fn with_programs() -> Catalogue {
     let catalogue = catalogue()
@@ -247,12 +248,12 @@ mod tests {
     }
 
     fn collect(root: &Path, folder: &Path, found: &mut Vec<String>) {
-        for entry in fs::read_dir(folder).expect("the folder of scenarios can be read") {
-            let path = entry.expect("its entries can be read").path();
+        for entry in fs::read_dir(folder).expect("cannot read the scenario directory") {
+            let path = entry.expect("cannot read a directory entry").path();
             if path.is_dir() {
                 collect(root, &path, found);
             } else if path.extension().is_some_and(|end| end == "toml") && folder != root {
-                let name = path.strip_prefix(root).expect("it is below").with_extension("");
+                let name = path.strip_prefix(root).expect("path is under root").with_extension("");
                 found.push(name.to_string_lossy().replace('\\', "/"));
             }
         }

@@ -1,4 +1,4 @@
-//! The squall binary.
+//! Entry point of the `squall` binary.
 
 fn main() -> std::process::ExitCode {
     squall_programs::take_part().unwrap_or_else(|| squall::main(&squall_scenarios::with_programs()))

@@ -1,5 +1,5 @@
-//! Alerting under its scenarios: the pager is told once and in time, what keeps it from that does,
-//! and every planted bug is found.
+//! Runs the alerting scenarios: alerts page once and on time, known failure modes cause duplicate
+//! or missed pages, and every planted bug is found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::alerting::Alerting;

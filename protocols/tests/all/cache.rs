@@ -1,4 +1,4 @@
-//! The cache under its scenarios, and its planted bugs.
+//! Runs the cache scenarios and checks that every planted bug is found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::cache::Cache;

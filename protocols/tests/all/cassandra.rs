@@ -1,7 +1,5 @@
-//! Cassandra under its scenarios: the correct one holds, every planted bug is found, and what is
-//! lost or stale under some settings is not under others.
-//!
-//! The invariant: a scenario is run as it stands in its file; a test changes only what it names.
+//! Runs the Cassandra scenarios: the correct implementation passes, every planted bug is found, and
+//! lost writes and stale reads occur only with unsafe settings.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::cassandra::Cassandra;

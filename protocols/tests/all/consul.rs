@@ -1,4 +1,4 @@
-//! Consul under its scenarios: what it promises holds, what a lock alone does not protect is lost,
+//! Runs the Consul scenarios: the properties hold, a lock without a sequencer allows lost updates,
 //! and every planted bug is found.
 
 use crate::trial::{check_bug, scenario};
@@ -29,7 +29,8 @@ fn stale_reads_are_not_linearizable() {
     reads.set("config.consistency=consistent").seeds(0..5).holds();
 }
 
-/// Without the servers nobody gets the lock, and nobody learns that an instance is there.
+/// While the servers are unreachable, no client acquires the lock and no consumer discovers a
+/// service instance.
 #[test]
 fn who_is_cut_off_gets_no_lock_and_no_news() {
     let cut = r#"faults=[{at="0s",for="30s",through_calm=true,partition={isolate="server"}}]"#;
@@ -48,7 +49,7 @@ fn finds_anti_entropy_replaces_warm_node() {
     check_bug::<Consul>("anti-entropy-replaces-warm-node", 0, "instance-stays/deregistered");
 }
 
-/// The delay goes by the clock of whoever leads.
+/// The lock delay is measured on the current leader's clock.
 #[test]
 fn a_fast_clock_shortens_the_lock_delay() {
     let pause = scenario::<Consul>("lock-after-pause").set("config.sequencer=true");

@@ -1,4 +1,4 @@
-//! etcd under its scenarios: what it promises holds, what a lock alone does not protect is lost,
+//! Runs the etcd scenarios: the properties hold, a lock without guarded writes allows lost updates,
 //! and every planted bug is found.
 
 use crate::trial::{check_bug, scenario};
@@ -14,7 +14,8 @@ fn it_survives_everything() {
     scenario::<Etcd>("everything").seeds(0..20).holds();
 }
 
-/// The scenario of the real program; a model takes another `[config]`, and has its own marks.
+/// Reuses the scenario for the real etcd binary. The simulated etcd has a different `[config]`
+/// table and different marks, so the test overrides both.
 #[test]
 fn it_survives_what_real_etcd_does() {
     let real = squall::check::<Etcd>().scenario("../scenarios/programs/etcd.toml");

@@ -1,5 +1,5 @@
-//! Eureka under its scenarios: registries agree and preserve themselves, and every planted bug is
-//! found.
+//! Runs the Eureka scenarios: registries converge, self-preservation mode prevents evictions, and
+//! every planted bug is found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::eureka::Eureka;

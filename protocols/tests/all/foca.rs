@@ -1,4 +1,4 @@
-//! The crate `foca` under its scenarios.
+//! Runs the scenarios for the third-party `foca` crate, a SWIM implementation.
 
 use squall::Check;
 use squall_protocols::foca::Foca;
@@ -22,7 +22,7 @@ fn a_run_of_it_is_a_function_of_its_plan() {
     scenario("everything").seeds(0..4).twice_every(1).holds();
 }
 
-/// Its host breaks a rule of the library, and the monitors see what comes of that.
+/// A node restarts under its old identity, which foca forbids, so membership never converges.
 #[test]
 fn a_name_that_is_used_again_is_found() {
     let check = scenario("bugs/same-name");

@@ -1,7 +1,5 @@
-//! Kafka under its scenarios: the correct one holds, every planted bug is found, and what loses or
-//! doubles records by its settings no longer does with others.
-//!
-//! The invariant: a scenario is run as it stands in its file; a test changes only what it names.
+//! Runs the Kafka scenarios: the correct implementation passes, every planted bug is found, and
+//! records are lost or duplicated only with unsafe settings.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::kafka::Kafka;

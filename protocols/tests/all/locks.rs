@@ -1,4 +1,4 @@
-//! Locks under their scenarios: those that protect the resource, and those that do not.
+//! Runs the distributed lock scenarios and checks which lock designs prevent lost updates.
 
 use crate::trial::scenario;
 use squall_protocols::locks::Locks;

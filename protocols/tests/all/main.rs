@@ -1,6 +1,8 @@
-//! The protocols under their scenarios: the correct ones hold, and every planted bug is found.
+//! Runs the scenarios of every protocol: correct implementations pass, and every planted bug is
+//! found.
 //!
-//! A scenario is run as it stands in its file; a test changes only what it names.
+//! Tests load each scenario from its file unchanged, apart from the settings that they override
+//! explicitly.
 
 mod alerting;
 mod balancing;
@@ -29,13 +31,14 @@ mod tikv_raft;
 mod trial;
 mod two_phase_commit;
 
-/// What a protocol does not model is as important as what it does.
+/// Each protocol's documentation must state what is not modelled and what it assumes about network
+/// links.
 #[test]
 fn every_page_says_what_is_left_out_and_what_links_are() {
     for subject in squall_protocols::subjects() {
         let page = subject.page().split_whitespace().collect::<Vec<_>>().join(" ");
         for words in ["Left out: ", "Links are "] {
-            assert!(page.contains(words), "{}: no `{words}`", subject.about());
+            assert!(page.contains(words), "{}: the page lacks `{words}`", subject.about());
         }
     }
 }

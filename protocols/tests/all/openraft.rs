@@ -1,4 +1,4 @@
-//! The crate openraft under its scenario, and on disks that lie.
+//! Tests the third-party `openraft` crate under partitions and on disks that lose synced writes.
 
 use squall::Check;
 use squall::prelude::*;
@@ -20,7 +20,7 @@ fn a_lagging_server_gets_a_snapshot() {
     scenario.set("config.max_in_snapshot_log_to_keep=10").seeds(0..2).holds();
 }
 
-/// Every server forgets what it had synced, votes and entries alike.
+/// A scenario in which every server loses synced data, including votes and log entries.
 const LIES: &str = scenario! {
     [scenario] duration = "20s" calm = "5s"
     [cluster] nodes = 3 clients = 3

@@ -1,4 +1,5 @@
-//! The outbox under its scenarios: the correct one holds, and every planted bug is found.
+//! Runs the transactional outbox scenarios: the correct implementation passes, and every planted
+//! bug is found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::outbox::Outbox;

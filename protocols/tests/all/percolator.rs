@@ -1,5 +1,5 @@
-//! Percolator under its scenarios: the correct one keeps snapshot isolation and no more, and every
-//! planted bug is found.
+//! Runs the Percolator scenarios: the correct implementation provides snapshot isolation but not
+//! serializability, and every planted bug is found.
 
 use crate::trial::{check_bug, count_reached, scenario};
 use squall_protocols::percolator::Percolator;
@@ -10,7 +10,8 @@ fn nothing_goes_wrong_when_nothing_goes_wrong() {
     scenario::<Percolator>("steady").set("config.commit=async").seeds(0..10).holds();
 }
 
-/// Its locks may take a while to be there, or to go: it is waited for.
+/// A live transaction may be slow to write or release its locks. Other transactions must wait
+/// instead of rolling it back.
 #[test]
 fn no_living_transaction_is_ended_by_another() {
     let slow = scenario::<Percolator>("steady").set("network.latency=1ms..20ms").seeds(0..10);
@@ -27,7 +28,7 @@ fn it_survives_everything() {
     scenario::<Percolator>("everything").seeds(0..40).holds();
 }
 
-/// It promises snapshots that agree with sessions, and what it does not promise it does not keep.
+/// Percolator guarantees only strong session snapshot isolation, which permits write skew.
 #[test]
 fn its_write_skew_is_shown() {
     scenario::<Percolator>("write-skew").seeds(0..3).finds("isolation/G2-item");

@@ -1,7 +1,5 @@
-//! RabbitMQ under its scenarios: the correct one holds, every planted bug is found, and what its
-//! users lose by their settings they do not lose with others.
-//!
-//! The invariant: a scenario is run as it stands in its file; a test changes only what it names.
+//! Runs the RabbitMQ scenarios: the correct implementation passes, every planted bug is found, and
+//! messages are lost or stuck only with unsafe settings.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::rabbitmq::Rabbitmq;

@@ -1,4 +1,4 @@
-//! Raft under its scenarios: the correct one holds, and every planted bug is found.
+//! Runs the Raft scenarios: the correct implementation passes, and every planted bug is found.
 
 use crate::trial::{check_bug, count_reached, scenario};
 use squall_protocols::raft::Raft;
@@ -33,7 +33,7 @@ fn a_lease_ends_in_time_by_a_slow_clock() {
     scenario::<Raft>("leader-cut-slow-clock").seeds(0..10).holds();
 }
 
-/// What it has missed is in the logs of the others.
+/// The other servers still have the entries that the follower missed in their logs.
 #[test]
 fn a_follower_that_was_down_for_a_while_needs_no_snapshot() {
     let scenario = scenario::<Raft>("slow-follower").seeds(0..5);
@@ -41,7 +41,8 @@ fn a_follower_that_was_down_for_a_while_needs_no_snapshot() {
     assert_eq!(count_reached(&scenario, "snapshot-installed"), 0);
 }
 
-/// It asks itself once in the high end of the election timeout whether it has heard a majority.
+/// Once per maximum election timeout, the leader checks that a majority has responded
+/// (CheckQuorum).
 #[test]
 fn a_leader_that_is_cut_off_steps_down_within_twice_the_election_timeout() {
     let cut = scenario::<Raft>("steady")
@@ -67,8 +68,8 @@ fn it_survives_changes_of_the_cluster() {
     scenario::<Raft>("membership").seeds(0..20).holds();
 }
 
-/// Snapshots all the time, and a crash before some step of one: of writing it, of giving it its
-/// name, of giving up the log.
+/// Takes snapshots very often, so that crashes hit every step: writing the snapshot, renaming it
+/// and compacting the log.
 #[test]
 fn it_survives_a_crash_at_any_step_of_a_snapshot() {
     let storm = scenario::<Raft>("crash-restart").set("config.snapshot_every=2");
@@ -78,7 +79,8 @@ fn it_survives_a_crash_at_any_step_of_a_snapshot() {
     }
 }
 
-/// Each message twice, one entry at a time: an answer to a doubled message must not be two.
+/// Every message is duplicated and each append carries one entry. A duplicate response must not
+/// trigger another append, or traffic would grow exponentially.
 #[test]
 fn doubled_messages_do_not_breed() {
     let everything = scenario::<Raft>("everything").set("network.duplication=100%");
@@ -89,7 +91,8 @@ fn doubled_messages_do_not_breed() {
     }
 }
 
-/// It is not built for disks that say durable of what is not, and the run says so.
+/// Raft assumes that synced writes are durable, so a disk that ignores syncs must cause a
+/// violation.
 #[test]
 fn does_not_survive_disks_that_lie() {
     scenario::<Raft>("lying-disk").seeds(0..5).finds("durable-on-majority");
@@ -180,7 +183,7 @@ fn finds_count_stale_acks() {
     check_bug::<Raft>("count-stale-acks", 4, "linearizable");
 }
 
-/// The properties that no scenario expects by itself are seen to fail as well.
+/// Covers the properties that are not the expected violation of any bug scenario.
 #[test]
 fn every_monitor_has_been_seen_to_fail() {
     let cases = [

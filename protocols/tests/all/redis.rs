@@ -1,4 +1,4 @@
-//! Redis under its scenarios: the correct one holds, and every planted bug is found.
+//! Runs the Redis scenarios: the correct implementation passes, and every planted bug is found.
 
 use crate::trial::{check_bug, count_reached, scenario};
 use squall::Harness;
@@ -32,7 +32,8 @@ fn a_primary_with_a_full_disk_refuses_writes_and_is_replaced() {
     assert_eq!(count_reached(&regardless, "disk-refused"), 0);
 }
 
-/// What a server by itself has of a write if it crashes this long after it.
+/// Writes a key to a standalone server, crashes the server after `time`, and returns the result of
+/// reading the key back.
 fn left_after(config: Config, time: Span) -> String {
     let kinds = [("redis", 1), ("sentinel", 1)];
     let kinds: BTreeMap<String, u32> =
@@ -42,7 +43,7 @@ fn left_after(config: Config, time: Span) -> String {
     let set = server.request(StoreOp::Set { key: Key(1), value: 7 });
     server.deliver(client, Message::Ask(set));
     server.wait(time);
-    // What is done once a second is done each tenth time.
+    // Once-per-second tasks run on every tenth cron tick.
     (0..10).for_each(|_| server.fire(Timer::Cron));
     server.crash(Unsynced::Drop);
     let _ = server.sent();

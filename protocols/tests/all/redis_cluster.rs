@@ -1,6 +1,5 @@
-//! Redis Cluster under its scenarios: the correct one holds, and every planted bug is found.
-//!
-//! The invariant: a scenario is run as it stands in its file; a test changes only what it names.
+//! Runs the Redis Cluster scenarios: the correct implementation passes, and every planted bug is
+//! found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::redis_cluster::RedisCluster;

@@ -1,11 +1,12 @@
-//! Relay under its scenarios, and its planted bugs.
+//! Runs the relay scenarios and checks that every planted bug is found.
 
 use squall::Check;
 use squall_protocols::relay::Relay;
 
 const SLOW_BACKEND: &str = "../scenarios/relay/slow-backend.toml";
 
-/// Crashes, loss and copies: answers go missing, come twice or belong to an earlier boot.
+/// A scenario with crashes, message loss and duplication, so that responses are lost, arrive twice
+/// or belong to an earlier boot.
 const STORM: &str = r#"
     [cluster]
     nodes = { proxy = 2, backend = 3 }
@@ -53,7 +54,7 @@ fn a_slow_backend_holds_up_the_requests_it_gets() {
         let outcomes = check(SLOW_BACKEND).set(backend).seeds(0..5).outcomes();
         outcomes.map(|(_, outcome)| outcome.stats.latency.quantile(990)).max().flatten()
     };
-    let slow = worst("config.slow.factor=20").expect("operations end");
-    let even = worst("config.slow.factor=1").expect("operations end");
-    assert!(slow > 2 * even, "p99 of {slow} ns beside {even} ns");
+    let slow = worst("config.slow.factor=20").expect("operations should complete");
+    let even = worst("config.slow.factor=1").expect("operations should complete");
+    assert!(slow > 2 * even, "p99 is {slow} ns, against a baseline of {even} ns");
 }

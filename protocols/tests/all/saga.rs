@@ -1,4 +1,4 @@
-//! Sagas under their scenarios: the correct ones hold, and every planted bug is found.
+//! Runs the saga scenarios: the correct implementation passes, and every planted bug is found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::saga::Saga;

@@ -1,4 +1,4 @@
-//! SWIM under its scenarios: the correct one holds, and every planted bug is found.
+//! Runs the SWIM scenarios: the correct implementation passes, and every planted bug is found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::swim::Swim;
@@ -28,8 +28,8 @@ fn a_slow_node_takes_nobody_for_dead() {
     scenario::<Swim>("slow-node").seeds(0..10).holds();
 }
 
-/// A starved member answers in time all the same; one that starves a hundred times worse does not,
-/// and is declared dead although it is up.
+/// A CPU-starved member still responds in time. With a slowdown 100 times greater, the member is
+/// declared dead although it is running.
 #[test]
 fn nobody_alive_is_declared_dead_because_its_processor_is_slow() {
     scenario::<Swim>("slow-member").seed(0).holds();
@@ -44,7 +44,7 @@ fn it_survives_everything() {
     scenario::<Swim>("everything").seeds(0..40).holds();
 }
 
-/// A hundred instead of a thousand, which the golden digests run.
+/// Uses 100 nodes; the golden digest tests run this scenario with all 1,000.
 #[test]
 fn many_join_from_cold() {
     scenario::<Swim>("thousand").set("cluster.nodes=100").seeds(0..2).holds();
@@ -65,7 +65,7 @@ fn finds_stale_alive_wins() {
     check_bug::<Swim>("stale-alive-wins", 0, "incarnation-order");
 }
 
-/// Nodes that are restarted with a probe every hour do not find out who has crashed since.
+/// Nodes restarted with a one-hour probe interval do not detect a later crash in time.
 #[test]
 fn a_crash_that_nobody_looks_for_is_not_known_in_time() {
     let blind = r#"

@@ -1,10 +1,11 @@
-//! The Raft of TiKV under the scenarios of our own.
+//! Runs TiKV's Raft library under the scenarios written for squall's own Raft.
 
 use squall::Check;
 use squall_protocols::raft::TikvRaft;
 
-/// A scenario of our Raft, as it stands, with TiKV's in its place. What it wants reached are
-/// points of our own Raft; of those the library's host knows these.
+/// Returns the named Raft scenario with TiKV's Raft as the protocol. The scenario's required marks
+/// are specific to squall's Raft, so `required_marks` replaces them with marks that the TiKV
+/// adapter reports.
 fn scenario(name: &str, reaches: &str) -> Check {
     let check = squall::check::<TikvRaft>()
         .scenario(&format!("../scenarios/raft/{name}.toml"))
@@ -38,7 +39,8 @@ fn it_keeps_them_while_clocks_run_apart() {
     scenario("clock-drift", "[\"leader-change\"]").seeds(0..4).holds();
 }
 
-/// The library draws from the thread's generator; its host leaves no trace of that.
+/// The library uses the thread-local RNG, so the adapter must prevent those random values from
+/// affecting the run.
 #[test]
 fn a_run_of_it_is_a_function_of_its_plan() {
     scenario("partition", "[\"leader-change\"]").seeds(0..2).twice_every(1).holds();
@@ -49,7 +51,7 @@ fn what_it_does_not_have_is_refused() {
     let refused = std::panic::catch_unwind(|| {
         scenario("steady", "[]").set("config.bug=commit_prior_term").seeds(0..1).holds();
     });
-    let words = refused.expect_err("our bugs are not in it");
+    let words = refused.expect_err("tikv-raft should reject planted bugs");
     let words = words.downcast_ref::<String>().map_or("", String::as_str);
     assert!(words.contains("the planted bugs are in `raft` alone"), "{words}");
 }

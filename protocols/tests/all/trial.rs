@@ -1,18 +1,16 @@
-//! How the tests of every protocol run its scenarios.
-//!
-//! A scenario is run as it stands in its file; a test changes only what it names.
+//! Helpers for running protocol scenarios in tests.
 
 use squall::Check;
 use squall::engine::run::Outcome;
 use squall::engine::sim::Progress;
 use squall::prelude::Protocol;
 
-/// A check of the protocol's scenario of this name.
+/// Returns a `Check` for the scenario `name` of protocol `P`.
 pub(crate) fn scenario<P: Protocol>(name: &str) -> Check {
     squall::check::<P>().scenario(&format!("../scenarios/{}/{name}.toml", P::NAME))
 }
 
-/// In how many of the runs this mark is reached.
+/// Returns the number of runs that reach `mark`.
 pub(crate) fn count_reached(scenario: &Check, mark: &str) -> usize {
     let reached = |outcome: &Outcome| {
         let standing = outcome.standings.iter().find(|standing| standing.name == mark);
@@ -22,8 +20,8 @@ pub(crate) fn count_reached(scenario: &Check, mark: &str) -> usize {
     scenario.clone().outcomes().filter(|(_, outcome)| reached(outcome)).count()
 }
 
-/// The scenario of a planted bug shows it at this seed; without the bug some tens of its seeds are
-/// clean.
+/// Asserts that the scenario for a planted bug violates the given property at `seed`, and that 30
+/// seeds pass with the bug disabled.
 #[track_caller]
 pub(crate) fn check_bug<P: Protocol>(name: &str, seed: u64, violated: &str) {
     let scenario = scenario::<P>(&format!("bugs/{name}"));

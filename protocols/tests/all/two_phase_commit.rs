@@ -1,4 +1,5 @@
-//! Two-phase commit under its scenarios: the correct one holds, and every planted bug is found.
+//! Runs the two-phase commit scenarios: the correct implementation passes, and every planted bug is
+//! found.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::two_phase_commit::TwoPhaseCommit;
@@ -23,7 +24,8 @@ fn it_survives_everything() {
     scenario::<TwoPhaseCommit>("everything").seeds(0..40).holds();
 }
 
-/// Locks of two phases give more than is declared: an order that agrees with real time.
+/// Two-phase locking also preserves real-time order, which is stronger than the declared isolation
+/// level.
 #[test]
 fn it_is_strict_serializable() {
     scenario::<TwoPhaseCommit>("steady")
@@ -62,7 +64,7 @@ fn finds_three_phase_decides_alone() {
     check_bug::<TwoPhaseCommit>("three-phase-decides-alone", 4, "atomicity/split-decision");
 }
 
-/// What no scenario expects by itself is seen to fail as well: half a transfer is money lost.
+/// Covers `money-conserved`, which is not the expected violation of any bug scenario.
 #[test]
 fn money_is_lost_with_half_a_transfer() {
     let split = scenario::<TwoPhaseCommit>("bugs/decision-not-logged").set("checks.always=[]");

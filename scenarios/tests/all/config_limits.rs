@@ -1,5 +1,5 @@
-//! Every number in every protocol's configuration, at its extremes: the scenario is refused, or its
-//! run neither panics nor spins.
+//! Sets every numeric option of every protocol to its extreme values. The scenario must either be
+//! rejected or run without panicking or livelocking.
 
 use serde_json::Value;
 use squall::Catalogue;
@@ -13,12 +13,12 @@ use squall::engine::trace::{Reader, Scene};
 use squall_scenarios::catalogue;
 use std::collections::BTreeSet;
 
-/// Where each run stops.
+/// Maximum number of events per run.
 const EVENTS: u64 = 6000;
-/// About 570 years, near the longest duration that can be written.
+/// About 570 years, close to the longest representable duration.
 const HUGE_DURATION: &str = "\"5000000h\"";
 
-/// A value of a key or table, as TOML, in which one number is extreme.
+/// A TOML value or table that contains one extreme number.
 struct Case {
     value: String,
     kind: Extreme,
@@ -29,13 +29,13 @@ enum Extreme {
     Zero,
     /// The largest value that the key allows.
     Largest,
-    /// An integer above its limit.
+    /// An integer just above the key's maximum.
     TooLarge,
 }
 
 fn resolve<'a>(root: &'a Value, schema: &'a Value) -> (Option<&'a str>, &'a Value) {
     match schema["$ref"].as_str() {
-        Some(path) => (path.rsplit('/').next(), root.pointer(&path[1..]).expect("it is defined")),
+        Some(path) => (path.rsplit('/').next(), root.pointer(&path[1..]).expect("`$ref` should resolve")),
         None => (None, schema),
     }
 }
@@ -44,17 +44,17 @@ fn is_integer(schema: &Value) -> bool {
     schema["type"] == "integer" || schema["type"][0] == "integer"
 }
 
-/// An ordinary value, for the required keys of a table.
+/// Returns a typical valid value, used to fill in the required keys of a table.
 fn ordinary(root: &Value, schema: &Value) -> &'static str {
     match resolve(root, schema) {
         (Some("Span" | "SpanRange" | "NonZeroSpan"), _) => "\"1s\"",
         (Some("Ratio"), _) => "\"10%\"",
         (_, schema) if is_integer(schema) => "2",
-        (_, schema) => panic!("this test knows no ordinary value for {schema}"),
+        (_, schema) => panic!("no typical value is defined for {schema}"),
     }
 }
 
-/// The extreme values of every number within a schema.
+/// Returns a case for each extreme value of each number in `schema`.
 fn cases(root: &Value, path: &str, schema: &Value) -> Vec<Case> {
     let case = |value: &str, kind| Case { value: value.to_string(), kind };
     let (name, schema) = resolve(root, schema);
@@ -102,14 +102,14 @@ fn cases(root: &Value, path: &str, schema: &Value) -> Vec<Case> {
 
 fn plan(scenario: &str, settings: &[&str]) -> Result<Plan, ScenarioError> {
     let catalogue = catalogue();
-    let (name, text) = catalogue.text(scenario).expect("it is in the catalogue");
+    let (name, text) = catalogue.text(scenario).expect("the scenario should be in the catalogue");
     let mut document = Document::parse(name, text)?;
     settings.iter().try_for_each(|setting| document.set(setting))?;
-    let subject = catalogue.subject(document.protocol()?).expect("its protocol is shipped");
+    let subject = catalogue.subject(document.protocol()?).expect("the protocol should be built in");
     Planner::new(subject, document)?.plan(1)
 }
 
-/// The scenario of a protocol that uses most of it.
+/// Returns the name of the scenario that exercises most of the protocol.
 fn general_scenario(catalogue: &Catalogue, protocol: &str) -> &'static str {
     let prefix = format!("{protocol}/");
     let names = catalogue.scenarios().map(|(name, _)| name);
@@ -119,7 +119,7 @@ fn general_scenario(catalogue: &Catalogue, protocol: &str) -> &'static str {
     own.min_by_key(rank).expect("every protocol has a scenario")
 }
 
-/// The longest series of events at one instant.
+/// Tracks the longest run of consecutive events at the same simulated time.
 #[derive(Default)]
 struct Standstill {
     at: Time,
@@ -138,13 +138,15 @@ impl Reader for Standstill {
     }
 }
 
-/// What is wrong with the handling of a setting, if anything.
+/// Runs `scenario` with `setting` and returns a description of the problem if the setting is
+/// mishandled.
 fn flaw(subject: &dyn Subject, scenario: &str, setting: &str, kind: Extreme) -> Option<String> {
     let plan = match plan(scenario, &[setting, &format!("limits.events={EVENTS}")]) {
         Ok(_) if kind == Extreme::TooLarge => return Some("accepted".to_string()),
         Ok(plan) => plan,
         Err(error) => {
-            // The refusal must be about the value, not about a mistake of this test.
+            // The error must concern the value. A missing or unknown key means that this test
+            // generated an invalid setting.
             let is_malformed =
                 ["missing key", "unknown key"].iter().any(|it| error.message.contains(it));
             return is_malformed.then_some(error.message);
@@ -155,7 +157,7 @@ fn flaw(subject: &dyn Subject, scenario: &str, setting: &str, kind: Extreme) -> 
     match report.outcome.ending {
         Ending::Violated(violation) if violation.property == "panic" => Some(violation.sentence),
         Ending::OutOfSteps(why) if kind == Extreme::Zero && standstill.longest > EVENTS / 4 => {
-            Some(format!("time stands still: {why}"))
+            Some(format!("simulated time does not advance: {why}"))
         }
         _ => None,
     }
@@ -169,7 +171,7 @@ fn extreme_numbers_are_refused_or_give_a_bounded_run() {
     let mut flaws = Vec::new();
     for protocol in protocols {
         let subject =
-            catalogue.subject(protocol).expect("scenarios are in their protocol's folder");
+            catalogue.subject(protocol).expect("scenarios are grouped by protocol");
         let (scenario, root) = (general_scenario(&catalogue, protocol), subject.schema());
         let (_, config) = resolve(&root, &root["properties"]["config"]);
         let mut count = 0;
@@ -211,11 +213,11 @@ fn settings_that_need_a_larger_cluster_are_refused() {
 #[test]
 fn a_stored_plan_is_refused_above_a_limit_but_not_for_a_small_cluster() {
     let catalogue = catalogue();
-    let subject = catalogue.subject("kafka").expect("it is shipped");
-    let mut plan = plan("kafka/steady", &[]).expect("it is valid");
+    let subject = catalogue.subject("kafka").expect("kafka is built in");
+    let mut plan = plan("kafka/steady", &[]).expect("the scenario is valid");
     plan.config["replication_factor"] = 9.into();
-    subject.check("repro.json", &plan).expect("shrinking used to leave such plans");
+    subject.check("repro.json", &plan).expect("older shrunk plans must still load");
     plan.config["partitions"] = 100_000_000.into();
-    let error = subject.check("repro.json", &plan).expect_err("it would exhaust memory");
+    let error = subject.check("repro.json", &plan).expect_err("the plan would exhaust memory");
     assert_eq!(error.message, "plan.config: `partitions` must be at most 1000, not 100000000");
 }

@@ -1,7 +1,8 @@
-//! The README and the guide against the program: every command and option that they name exists,
-//! and every example prints what the page says. `UPDATE_EXPECT=1` writes the examples anew.
+//! Checks the README and the guide against the binary: every command and option that they mention
+//! exists, and every example prints the documented output. Set `UPDATE_EXPECT=1` to regenerate the
+//! examples.
 //!
-//! The first page of the guide is a tutorial, which has a test of its own.
+//! The tutorial, which is the first page of the guide, has a separate test.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,32 +13,33 @@ use std::thread;
 
 const TUTORIAL: &str = "first-protocol.md";
 
-/// The README and the pages of the guide, with their text.
+/// Returns the path and contents of each README and guide page.
 fn pages() -> Vec<(PathBuf, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut paths = vec![root.join("README.md"), root.join("sim/check/README.md")];
-    let guide = fs::read_dir(root.join("sim/squall/guide")).expect("the guide is there");
-    paths.extend(guide.map(|entry| entry.expect("it can be read").path()));
+    let guide = fs::read_dir(root.join("sim/squall/guide")).expect("cannot list the guide");
+    paths.extend(guide.map(|entry| entry.expect("cannot read a directory entry").path()));
     paths.retain(|path| path.extension().is_some_and(|end| end == "md"));
     paths.sort();
     let read = |path: PathBuf| {
-        let text = fs::read_to_string(&path).expect("a page can be read");
+        let text = fs::read_to_string(&path).expect("cannot read a page");
         (path, text)
     };
     paths.into_iter().map(read).collect()
 }
 
-/// Runs the program in a folder and returns what it prints, with `squall` as its name.
+/// Runs the binary in `dir` and returns its standard output, with the binary's path replaced by
+/// `squall`.
 fn squall(folder: &Path, arguments: &[&str]) -> String {
     let program = env!("CARGO_BIN_EXE_squall");
     let mut command = Command::new(program);
     let output = command.args(arguments).current_dir(folder).env_remove("CARGO").output();
     let output = output.expect("the program runs");
-    let text = String::from_utf8(output.stdout).expect("it prints UTF-8");
+    let text = String::from_utf8(output.stdout).expect("the output is UTF-8");
     text.replace(program, "squall")
 }
 
-/// The help of every command, by name.
+/// Returns the help text of every subcommand, keyed by name.
 fn commands() -> BTreeMap<String, String> {
     let here = Path::new(".");
     let overview = squall(here, &["--help"]);
@@ -47,7 +49,7 @@ fn commands() -> BTreeMap<String, String> {
     names.map(|name| (name.to_string(), squall(here, &["help", name]))).collect()
 }
 
-/// Everything that a page sets as code: lines of blocks, and spans.
+/// Returns the code block lines and inline code spans of a Markdown page.
 fn code(text: &str) -> Vec<&str> {
     let mut code = Vec::new();
     for (index, part) in text.split("```").enumerate() {
@@ -61,13 +63,13 @@ fn code(text: &str) -> Vec<&str> {
     code
 }
 
-/// The arguments of a command of squall, if a piece of code is one.
+/// Returns the arguments if `code` is a squall invocation.
 fn arguments(code: &str) -> Option<Vec<&str>> {
     let code = code.trim_start_matches("$ ").split(" #").next().unwrap_or_default();
     let own = code.strip_prefix("cargo run").and_then(|rest| rest.split_once(" -- "));
     let own = own.filter(|(cargo, _)| !cargo.contains(" --example "));
     let arguments = code.strip_prefix("squall ").or(own.map(|(_, arguments)| arguments))?;
-    // Else it is a line of a manifest, or of what a command prints.
+    // Skip `Cargo.toml` lines and command output that happen to start with `squall`.
     if !arguments.starts_with(|letter: char| letter.is_ascii_lowercase()) {
         return None;
     }
@@ -87,7 +89,8 @@ fn every_command_and_option_exists() {
         let page = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         for code in code(&text) {
             let Some(arguments) = arguments(code) else {
-                // An option by itself; where squall is compared with other tools, it may be theirs.
+                // The snippet may be a bare option. `coming-from.md` is exempt because it also
+                // mentions the options of other tools.
                 let option = code.split_whitespace().next().unwrap_or_default();
                 let is_option = option.starts_with("--") && !option.ends_with('-');
                 let known = commands.values().any(|help| has(help, option));
@@ -111,41 +114,41 @@ fn every_command_and_option_exists() {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "each thread waits for a command of its own")]
+#[expect(clippy::disallowed_methods, reason = "each thread waits for a child process")]
 fn every_example_prints_what_the_page_says() {
     let pages = pages().into_iter().filter(|(path, _)| !path.ends_with(TUTORIAL));
     let pages = Mutex::new((0..).zip(pages));
     let wrong = Mutex::new(Vec::new());
-    let next = || pages.lock().expect("no page panics").next();
+    let next = || pages.lock().expect("the lock is not poisoned").next();
     let check_pages = || {
         while let Some((number, (path, text))) = next() {
             let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("guide/{number}"));
             let found = wrong_examples(&path, &text, &folder);
-            wrong.lock().expect("no page panics").extend(found);
+            wrong.lock().expect("the lock is not poisoned").extend(found);
         }
     };
     thread::scope(|scope| {
         scope.spawn(check_pages);
         scope.spawn(check_pages);
     });
-    let wrong = wrong.into_inner().expect("no page panics");
-    assert!(wrong.is_empty(), "the pages say something else than:\n{}", wrong.join("\n"));
+    let wrong = wrong.into_inner().expect("the lock is not poisoned");
+    assert!(wrong.is_empty(), "the docs differ from this output:\n{}", wrong.join("\n"));
 }
 
-/// The commands of a page that print something else than it says, with what they print. They run
-/// in this folder.
+/// Runs the examples of a page in `dir`. Returns the command and actual output of each example that
+/// differs from the page.
 fn wrong_examples(path: &Path, text: &str, folder: &Path) -> Vec<String> {
     let mut wrong = Vec::new();
     let _ = fs::remove_dir_all(folder);
-    fs::create_dir_all(folder).expect("a scratch folder can be made");
+    fs::create_dir_all(folder).expect("cannot create the scratch directory");
     let mut updated = text.to_string();
     let blocks: Vec<&str> = text.split("```").skip(1).step_by(2).collect();
     for (index, block) in blocks.iter().enumerate() {
         let Some((command, want)) = example(block) else { continue };
-        // A page shows the file that its next command reads.
+        // The preceding code block holds the contents of the input file.
         if let Some(file) = command.iter().find(|word| word.ends_with(".edn")) {
             let text = blocks[index - 1].split_once('\n').map_or("", |(_, text)| text);
-            fs::write(folder.join(file), text).expect("it can be written");
+            fs::write(folder.join(file), text).expect("cannot write the input file");
         }
         let printed = squall(folder, &command);
         if !fits(&lines(want), &lines(&printed)) {
@@ -153,15 +156,15 @@ fn wrong_examples(path: &Path, text: &str, folder: &Path) -> Vec<String> {
             updated = updated.replace(want, &keeping_times(want, &printed));
         }
     }
-    #[expect(clippy::disallowed_methods, reason = "a test may be told to write its examples")]
+    #[expect(clippy::disallowed_methods, reason = "UPDATE_EXPECT regenerates the examples")]
     let update = std::env::var_os("UPDATE_EXPECT").is_some();
     if update {
-        fs::write(path, updated).expect("a page can be written");
+        fs::write(path, updated).expect("cannot write the page");
     }
     wrong
 }
 
-/// A block that begins with a command of squall: its arguments, and what it prints.
+/// Parses a code block that starts with a squall command into its arguments and expected output.
 fn example(block: &str) -> Option<(Vec<&str>, &str)> {
     let (command, printed) = block.strip_prefix("text\n$ squall ")?.split_once('\n')?;
     Some((command.split(' ').collect(), printed))
@@ -171,7 +174,7 @@ fn lines(text: &str) -> Vec<String> {
     text.trim_end().lines().map(timeless).collect()
 }
 
-/// A line without what differs from machine to machine: how long something took, and how fast.
+/// Removes wall-clock durations and rates from a line, because they vary between machines.
 fn timeless(line: &str) -> String {
     let words: Vec<&str> = line.split(' ').collect();
     let is_time = |index: usize| {
@@ -197,7 +200,7 @@ fn timeless(line: &str) -> String {
     kept.join(" ")
 }
 
-/// Whether lines are those that are wanted, where `…` alone stands for any lines.
+/// Returns true if `lines` matches `expected`, in which a `…` line matches any number of lines.
 fn fits(wanted: &[String], lines: &[String]) -> bool {
     match (wanted.split_first(), lines.split_first()) {
         (None, None) => true,
@@ -209,7 +212,7 @@ fn fits(wanted: &[String], lines: &[String]) -> bool {
     }
 }
 
-/// The new text of an example; lines that differ from the old ones only in times stay as they were.
+/// Returns the updated output of an example, retaining old lines that differ only in timings.
 fn keeping_times(old: &str, new: &str) -> String {
     let line = |line: &str| {
         let same = old.lines().find(|old| timeless(old) == timeless(line));
@@ -218,13 +221,14 @@ fn keeping_times(old: &str, new: &str) -> String {
     new.trim_end().lines().map(line).collect()
 }
 
-/// The README shows what a failing test prints, and the tutorial has made that test fail.
+/// The failure output in the README must be copied from the tutorial, whose own test verifies that
+/// output.
 #[test]
 fn the_readme_shows_a_failure_of_the_tutorial() {
     let pages = pages();
     let text = |name: &str| {
         let page = pages.iter().find(|(path, _)| path.ends_with(name));
-        page.map(|(_, text)| text.as_str()).expect("the page is there")
+        page.map(|(_, text)| text.as_str()).expect("the page exists")
     };
     let blocks = text("../README.md").split("```").skip(1).step_by(2);
     let mut failures = blocks.filter(|block| block.contains(" violated in seed "));

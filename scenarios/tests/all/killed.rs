@@ -1,4 +1,4 @@
-//! Sweeps that are killed in the middle: no finding is lost, and no file is broken.
+//! Checks that killing a sweep neither loses findings nor corrupts output files.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,7 +13,8 @@ fn squall(arguments: &[&str]) -> Command {
     command
 }
 
-/// The plans of groups in a folder; every file with data in it is whole.
+/// Returns the file names of the failure groups' repros in `dir`, and asserts that every JSON file
+/// there is valid.
 fn plans(folder: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
     let mut plans = BTreeSet::new();
@@ -23,9 +24,9 @@ fn plans(folder: &Path) -> BTreeSet<String> {
         if !name.ends_with(".json") {
             continue;
         }
-        let text = fs::read_to_string(&path).expect("it can be read");
+        let text = fs::read_to_string(&path).expect("cannot read the file");
         let read = serde_json::from_str::<serde_json::Value>(&text);
-        assert!(read.is_ok(), "{name} is broken: {read:?}");
+        assert!(read.is_ok(), "{name} is corrupt: {read:?}");
         if name.contains('+') {
             plans.insert(name);
         }
@@ -37,7 +38,7 @@ struct Folder(PathBuf);
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // What cannot be removed is left to the host.
+        // Cleanup is best effort.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
@@ -51,18 +52,18 @@ fn whoever_is_killed_loses_nothing() {
     for round in 0..6_u64 {
         let seeds = format!("{}..1000000", round * 1000);
         let sweep = ["sweep", "raft/bugs/*", "--jobs", "2", "--seeds", &seeds, "--out", &out];
-        let mut child = squall(&sweep).spawn().expect("it starts");
+        let mut child = squall(&sweep).spawn().expect("cannot start squall");
         sleep(Duration::from_millis(400 + round * 370));
-        child.kill().expect("it can be killed");
-        child.wait().expect("it has ended");
+        child.kill().expect("cannot kill squall");
+        child.wait().expect("cannot wait for squall");
         let plans = plans(&folder.0);
         assert!(kept.is_subset(&plans), "lost: {:?}", kept.difference(&plans));
         kept = plans;
     }
     assert!(!kept.is_empty(), "nothing was found before the last kill");
     let last = ["sweep", "raft/steady", "--seeds", "1", "--no-shrink", "--out", &out];
-    squall(&last).status().expect("it runs");
-    let summary = fs::read_to_string(folder.0.join("summary.json")).expect("it is there");
-    let summary: serde_json::Value = serde_json::from_str(&summary).expect("it is JSON");
+    squall(&last).status().expect("cannot run squall");
+    let summary = fs::read_to_string(folder.0.join("summary.json")).expect("no summary");
+    let summary: serde_json::Value = serde_json::from_str(&summary).expect("invalid JSON");
     assert_eq!(summary["groups"].as_array().map(Vec::len), Some(kept.len()));
 }

@@ -1,4 +1,5 @@
-//! The binary as users have it: its pages, its processes and its terminal.
+//! End-to-end tests of the `squall` binary: documentation examples, process behaviour and terminal
+//! handling.
 
 mod config_limits;
 mod consistency;

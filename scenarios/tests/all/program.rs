@@ -1,4 +1,4 @@
-//! A program of somebody's own, from the first command to the first verdict.
+//! Tests the workflow for a user's own program, from `squall new --program` to the first verdict.
 
 mod keep;
 
@@ -14,8 +14,8 @@ web.ThreadingHTTPServer(('', 8080), web.SimpleHTTPRequestHandler).serve_forever(
 fn a_program_gets_a_scenario_that_runs() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-program");
     let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("a scratch folder can be made");
-    fs::write(folder.join("app.py"), SERVER).expect("a file can be written");
+    fs::create_dir_all(&folder).expect("cannot create the scratch directory");
+    fs::write(folder.join("app.py"), SERVER).expect("cannot write the file");
     let squall = |words: &str| -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
         command.args(words.split(' ')).current_dir(&folder).output().expect("squall starts")
@@ -36,7 +36,7 @@ fn a_program_gets_a_scenario_that_runs() {
     }
     assert_eq!(ran.status.code(), Some(0), "{said}");
     assert!(said.contains("\npassed: 30 s simulated"), "{said}");
-    // The same in a test, and with a port on which nobody answers.
+    // Run the same scenario through the test API, then again with a port that has no listener.
     let check = squall::programs(folder.join("app.toml")).by(env!("CARGO_BIN_EXE_squall"));
     check.clone().seeds(0..2).holds();
     check.seeds(0..1).set("config.port=81").finds("progress");

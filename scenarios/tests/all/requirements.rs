@@ -1,9 +1,11 @@
-//! Every shipped scenario is required to reach something, so that it cannot pass by doing nothing.
+//! Checks that every built-in scenario has a requirement that an idle run would fail, so that no
+//! scenario can pass vacuously.
 
 use squall::engine::scenario::{Document, Scenario};
 use squall_scenarios::with_programs;
 
-/// An upper bound does not count: an idle run keeps it.
+/// Returns true if an idle run would fail the scenario. Upper bounds do not count, because an idle
+/// run satisfies them.
 fn has_requirement(scenario: &Scenario) -> bool {
     scenario.scenario.expect.is_some()
         || !scenario.checks.sometimes.is_empty()

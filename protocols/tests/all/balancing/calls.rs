@@ -1,5 +1,5 @@
-//! What becomes of one request: retries, hedges, budgets, queues and deadlines, a step at a time. A
-//! test drives one balancer or gateway, and plays all others.
+//! Step-by-step tests of request handling: retries, hedging, retry budgets, queues and deadlines.
+//! Each test drives one balancer or gateway and simulates its clients and backends.
 
 use squall::Harness;
 use squall::engine::scenario::tables::Nodes;
@@ -10,13 +10,13 @@ use squall_protocols::balancing::{
 };
 use std::collections::BTreeMap;
 
-/// A balancer or gateway, by itself.
+/// Drives a single balancer or gateway in isolation.
 struct Desk {
     node: Harness<Balancing>,
     tag: u64,
 }
 
-/// A job as a backend gets it.
+/// A job message that the proxy sent to a backend.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     to: NodeId,
@@ -30,7 +30,8 @@ const GET: fn(u64) -> PageOp = |tag| PageOp::Get { key: 1, tag };
 const POST: fn(u64) -> PageOp = |tag| PageOp::Post { key: 1, tag };
 
 impl Desk {
-    /// The first balancer of a cluster with three backends, or the gateway between them.
+    /// Creates a driver for a cluster with three backends. The node under test is the balancer if
+    /// `gateways` is 0, and otherwise the first gateway.
     fn new(config: Config, gateways: u32) -> Desk {
         Desk::with(config, gateways, 3)
     }
@@ -47,7 +48,7 @@ impl Desk {
         Desk::new(config, 0)
     }
 
-    /// A client asks, and this is what backends are sent.
+    /// Delivers a client request and returns the jobs sent to backends.
     fn ask(&mut self, operation: fn(u64) -> PageOp) -> Vec<Sent> {
         self.tag += 1;
         let request = self.node.request(operation(self.tag));
@@ -55,7 +56,7 @@ impl Desk {
         self.jobs()
     }
 
-    /// The one job that a request brings about.
+    /// Delivers a client request, asserts that exactly one job is sent, and returns that job.
     fn ask_one(&mut self, operation: fn(u64) -> PageOp) -> Sent {
         let jobs = self.ask(operation);
         assert_eq!(jobs.len(), 1, "{jobs:?}");
@@ -76,7 +77,7 @@ impl Desk {
         jobs.collect()
     }
 
-    /// The next attempt, after the wait for it.
+    /// Fires the retry timer and returns the job sent for the next attempt.
     fn retry(&mut self, ticket: Ticket) -> Sent {
         self.node.fire(Timer::Retry(ticket));
         let jobs = self.jobs();
@@ -84,14 +85,15 @@ impl Desk {
         jobs[0]
     }
 
-    /// In how many milliseconds a timer fires, if it is pending.
+    /// Returns the number of milliseconds until `timer` fires, or `None` if it is not pending.
     fn due(&self, timer: Timer) -> Option<u64> {
         let (_, due) = self.node.timers().iter().find(|(other, _)| *other == timer)?;
         Some(due.since(self.node.now()).as_nanos() / 1_000_000)
     }
 }
 
-/// Three attempts, with the budget of gRPC's example, whatever the answer.
+/// Returns a policy that makes up to three attempts, retries both errors and busy responses, and
+/// uses the token budget from gRPC's example.
 fn retries() -> Retry {
     Retry {
         attempts: 3,
@@ -101,7 +103,7 @@ fn retries() -> Retry {
     }
 }
 
-/// What a client was told, as `c1#1 failed`.
+/// Returns the replies sent to clients, formatted like `c1#1 failed`.
 fn told(sent: &[(NodeId, Message)]) -> Vec<String> {
     let told = sent.iter().filter_map(|(_, message)| match message {
         Message::Tell(reply) => Some(format!("{reply:?}")),
@@ -115,15 +117,15 @@ fn a_get_that_failed_is_tried_elsewhere_after_waits_that_double() {
     let mut desk = Desk::balancer(Config { retry: retries(), ..Config::default() });
     let first = desk.ask_one(GET);
     assert_eq!(told(&desk.end(first, Ended::Error)), [""; 0]);
-    let wait = desk.due(Timer::Retry(first.ticket)).expect("it is tried again");
-    assert!((40..=60).contains(&wait), "{wait} ms for 50 ms");
+    let wait = desk.due(Timer::Retry(first.ticket)).expect("a retry should be scheduled");
+    assert!((40..=60).contains(&wait), "expected about 50 ms, got {wait} ms");
     let second = desk.retry(first.ticket);
     assert_ne!(second.to, first.to);
     desk.end(second, Ended::Error);
-    let wait = desk.due(Timer::Retry(first.ticket)).expect("it is tried again");
-    assert!((80..=120).contains(&wait), "{wait} ms for 100 ms");
+    let wait = desk.due(Timer::Retry(first.ticket)).expect("a retry should be scheduled");
+    assert!((80..=120).contains(&wait), "expected about 100 ms, got {wait} ms");
     let third = desk.retry(first.ticket);
-    assert_eq!(told(&desk.end(third, Ended::Error)), ["c1#1 failed"], "three attempts are all");
+    assert_eq!(told(&desk.end(third, Ended::Error)), ["c1#1 failed"], "the limit is 3 attempts");
 }
 
 #[test]
@@ -132,7 +134,7 @@ fn by_default_an_error_is_passed_on_and_no_failure() {
     let first = desk.ask_one(GET);
     assert_eq!(told(&desk.end(first, Ended::Error)), ["c1#1 failed"]);
     let to: Vec<NodeId> = (0..3).map(|_| desk.ask_one(GET).to).collect();
-    assert!(to.contains(&first.to), "it is chosen all the same");
+    assert!(to.contains(&first.to), "the backend should still be selected");
 }
 
 #[test]
@@ -155,7 +157,7 @@ fn an_only_backend_is_never_excluded() {
         let mut desk = Desk::with(config, 0, backends);
         let first = desk.ask_one(GET);
         desk.node.fire(Timer::Attempt(first.ticket, first.attempt));
-        assert_eq!(desk.ask(GET).len(), next, "of {backends} backends");
+        assert_eq!(desk.ask(GET).len(), next, "with {backends} backends");
     }
 }
 
@@ -175,7 +177,7 @@ fn a_post_that_may_have_been_done_is_not_sent_again() {
     let first = desk.ask_one(POST);
     desk.node.fire(Timer::Attempt(first.ticket, first.attempt));
     assert_eq!(told(&desk.node.sent()), ["c1#1 unknown"]);
-    // One that was surely not done is.
+    // A POST that definitely failed is retried.
     let second = desk.ask_one(POST);
     assert_eq!(told(&desk.end(second, Ended::Error)), [""; 0]);
     desk.retry(second.ticket);
@@ -199,7 +201,7 @@ fn when_much_fails_nothing_is_tried_again() {
     let one = desk.ask_one(GET);
     assert_eq!(told(&desk.end(one, Ended::Error)), [""; 0], "three of four tokens are left");
     let other = desk.ask_one(GET);
-    assert_eq!(told(&desk.end(other, Ended::Error)), ["c1#2 failed"], "half of them is too few");
+    assert_eq!(told(&desk.end(other, Ended::Error)), ["c1#2 failed"], "too few tokens are left");
 }
 
 #[test]
@@ -212,7 +214,7 @@ fn an_error_that_is_passed_on_costs_no_token() {
         desk.end(one, Ended::Error);
     }
     let busy = desk.ask_one(GET);
-    assert_eq!(told(&desk.end(busy, Ended::Busy(None))), [""; 0], "it is tried again");
+    assert_eq!(told(&desk.end(busy, Ended::Busy(None))), [""; 0], "the request should be retried");
 }
 
 #[test]
@@ -228,8 +230,8 @@ fn a_hedge_asks_another_backend_and_the_first_answer_wins() {
     assert_eq!(told(&sent), ["c1#1 PageAnswer(1)"]);
     let called_off = (first.to, Message::Cancel(first.ticket, first.attempt));
     assert!(sent.contains(&called_off), "{sent:?}");
-    assert_eq!(told(&desk.end(first, Ended::Done)), [""; 0], "one answer is enough");
-    // What has an effect is not hedged.
+    assert_eq!(told(&desk.end(first, Ended::Done)), [""; 0], "only one reply is sent");
+    // Requests with side effects are not hedged.
     let post = desk.ask_one(POST);
     assert_eq!(desk.due(Timer::Hedge(post.ticket)), None);
 }
@@ -252,7 +254,7 @@ fn when_a_hedge_fails_the_next_begins_at_once_and_nothing_is_retried() {
 fn a_full_backend_is_passed_over_and_the_first_with_room_serves_the_queue() {
     let mut desk = Desk::balancer(Config { max_conns: 1, ..Config::default() });
     let jobs: Vec<Sent> = (0..3).map(|_| desk.ask_one(GET)).collect();
-    assert_eq!(desk.ask(GET).len(), 0, "all are full");
+    assert_eq!(desk.ask(GET).len(), 0, "all backends are full");
     let sent = desk.end(jobs[2], Ended::Done);
     let next = sent.iter().find(|(_, message)| matches!(message, Message::Job(..)));
     assert_eq!(next.map(|(to, _)| *to), Some(jobs[2].to));
@@ -265,7 +267,7 @@ fn a_backend_is_ejected_at_once_after_errors_in_a_row() {
     let first = desk.ask_one(GET);
     desk.end(first, Ended::Error);
     let all: Vec<Sent> = (0..3).map(|_| desk.ask_one(GET)).collect();
-    let again = all.iter().find(|sent| sent.to == first.to).expect("one error is not enough");
+    let again = all.iter().find(|sent| sent.to == first.to).expect("one error should not eject it");
     desk.end(*again, Ended::Error);
     assert!((0..4).all(|_| desk.ask_one(GET).to != first.to));
 }
@@ -293,7 +295,7 @@ fn a_drained_backend_is_given_nothing_and_a_client_stays_with_its_own() {
     let first = desk.ask_one(GET).to;
     assert!((0..5).all(|_| desk.ask_one(GET).to == first));
     desk.node.wait(Span::secs(61));
-    assert_ne!(desk.ask_one(GET).to, first, "it was forgotten");
+    assert_ne!(desk.ask_one(GET).to, first, "the sticky session should expire");
 }
 
 #[test]
@@ -303,7 +305,7 @@ fn what_a_backend_may_not_be_given_yet_waits_but_not_for_ever() {
     let config = Config { max_conns: 1, max_queue: 1, queue_timeout, drain, ..Config::default() };
     let mut desk = Desk::balancer(config);
     let first = desk.ask_one(GET);
-    assert_eq!(desk.ask(GET).len(), 0, "it waits");
+    assert_eq!(desk.ask(GET).len(), 0, "the request should be queued");
     let waiting = Ticket { boot: 0, number: 1 };
     assert_eq!(desk.due(Timer::Queue(waiting)), Some(200));
     let sent = desk.end(first, Ended::Done);
@@ -311,7 +313,7 @@ fn what_a_backend_may_not_be_given_yet_waits_but_not_for_ever() {
         Message::Job(ticket, ..) => Some(*ticket),
         _ => None,
     });
-    assert_eq!(jobs.collect::<Vec<_>>(), [waiting], "its turn has come");
+    assert_eq!(jobs.collect::<Vec<_>>(), [waiting], "the queued request should be sent");
     assert_eq!(desk.ask(GET).len(), 0);
     desk.node.fire(Timer::Queue(Ticket { boot: 0, number: 2 }));
     assert_eq!(told(&desk.node.sent()), ["c1#3 failed"]);

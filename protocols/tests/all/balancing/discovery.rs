@@ -1,5 +1,5 @@
-//! Where balancers have their backends from: lists that are late, empty or old, and updates that
-//! lose requests or none.
+//! Tests service discovery for balancers: delayed, empty and stale backend lists, and request loss
+//! during rolling updates.
 
 use crate::trial::{check_bug, scenario};
 use squall_protocols::balancing::Balancing;
@@ -14,7 +14,7 @@ fn an_update_loses_requests_unless_backends_serve_on_for_a_while() {
     let update = scenario::<Balancing>("rolling-update");
     update.clone().seeds(0..3).finds("update-loses-nothing/refused");
     scenario::<Balancing>("rolling-update-pre-stop").seeds(0..10).holds();
-    // A list that is asked for only now and then is late for longer than they do.
+    // With DNS polling, the backend list stays stale for longer than the pre-stop delay.
     let late = scenario::<Balancing>("rolling-update-pre-stop").set("config.discovery.source=dns");
     late.clone().seeds(0..3).finds("update-loses-nothing/refused");
     late.set("config.update.pre_stop=6s").seeds(0..10).holds();

@@ -1,4 +1,4 @@
-//! Balancing under its scenarios, its planted bugs, and against theory.
+//! Tests load balancing with its scenarios and planted bugs, and compares it with queueing theory.
 
 mod calls;
 mod discovery;

@@ -1,9 +1,10 @@
-//! Queues against theory: mean waiting times of M/M/1, M/M/c and M/D/1, joining the shortest of two
-//! queues, and the power of two choices.
+//! Compares simulated mean waiting times with queueing theory: M/M/1, M/M/c, M/D/1,
+//! join-the-shortest-queue with two queues, and the power of two choices.
 
 use squall_protocols::balancing::Balancing;
 
-/// A service of 1 ms on the mean, and these arrivals a second; no network in between.
+/// Returns a scenario with `rate` Poisson arrivals per second and no network latency. Callers pass
+/// a `service` time distribution with a mean of 1 ms.
 fn text(service: &str, backends: u32, workers: u32, policy: &str, rate: u32, time: u32) -> String {
     format!(
         r#"
@@ -32,39 +33,39 @@ fn text(service: &str, backends: u32, workers: u32, policy: &str, rate: u32, tim
 
 const EXPONENTIAL: &str = r#"{ exponential = { mean = "1ms" } }"#;
 
-/// The mean time in a queue, in milliseconds.
+/// Runs the scenario and returns the mean queueing delay in milliseconds.
 fn waited(scenario: &str) -> f64 {
     let check = squall::check::<Balancing>().scenario(scenario).seed(1);
-    let (_, outcome) = check.outcomes().next().expect("there is a seed");
+    let (_, outcome) = check.outcomes().next().expect("one seed should run");
     let waited = outcome.stats.measures.iter().find(|measure| measure.name == "waited");
-    let waited = &waited.expect("it is measured").samples;
+    let waited = &waited.expect("`waited` should be measured").samples;
     assert!(waited.count() > 50_000, "{} samples", waited.count());
-    waited.mean().expect("there are samples") as f64 / 1e6
+    waited.mean().expect("the measure should have samples") as f64 / 1e6
 }
 
 #[track_caller]
 fn near(found: f64, theory: f64, within: f64) {
     let off = (found / theory - 1.0).abs();
-    assert!(off <= within, "{found} ms where theory has {theory} ms");
+    assert!(off <= within, "theory predicts {theory} ms, but measured {found} ms");
 }
 
 #[test]
 fn one_worker_with_exponential_service() {
-    // ρ / (μ − λ), Kleinrock, "Queueing Systems" I, 1975, §3.2.
+    // The M/M/1 mean wait is ρ / (μ − λ) (Kleinrock, "Queueing Systems" I, 1975, §3.2).
     let found = waited(&text(EXPONENTIAL, 1, 1, "round-robin", 500, 400));
     near(found, 0.5 / (1.0 - 0.5), 0.02);
 }
 
 #[test]
 fn one_worker_with_constant_service() {
-    // ρ / 2μ(1 − ρ), Pollaczek and Khinchine.
+    // The M/D/1 mean wait is ρ / 2μ(1 − ρ), by the Pollaczek-Khinchine formula.
     let found = waited(&text(r#""1ms""#, 1, 1, "round-robin", 600, 300));
     near(found, 0.6 / (2.0 * 0.4), 0.02);
 }
 
 #[test]
 fn several_workers_with_exponential_service() {
-    // Erlang's C formula.
+    // The Erlang C formula gives the probability that a request has to wait.
     let (workers, load) = (2u32, 1.0f64);
     let term = |k: u32| (1..=k).fold(1.0, |term, k| term * load / f64::from(k));
     let below: f64 = (0..workers).map(term).sum();
@@ -76,8 +77,9 @@ fn several_workers_with_exponential_service() {
 
 #[test]
 fn two_choices_of_a_hundred() {
-    // Mitzenmacher, "The Power of Two Choices in Randomized Load Balancing", IEEE TPDS 2001: the
-    // time in the system is 1.6145 for infinitely many at 70 %, and was 1.6202 for a hundred.
+    // At 70% load, the mean time in the system is 1.6145 with infinitely many servers and 1.6202
+    // with 100 servers (Mitzenmacher, "The Power of Two Choices in Randomized Load Balancing", IEEE
+    // TPDS 2001).
     let limit: f64 = (1..8u32).map(|i| 0.7f64.powi((1 << i) - 2)).sum();
     assert!((limit - 1.6145).abs() < 0.0001, "{limit}");
     let found = waited(&text(EXPONENTIAL, 100, 1, "power-of-two", 70_000, 1));
@@ -86,13 +88,14 @@ fn two_choices_of_a_hundred() {
 
 #[test]
 fn the_shorter_of_two_queues() {
-    // Two queues joined by the shorter one (Kingman 1961), the chain solved here by iteration.
+    // The reference is the join-the-shortest-queue model with two queues (Kingman 1961), whose
+    // Markov chain is solved by iteration.
     let found = waited(&text(EXPONENTIAL, 2, 1, "least-connections", 1400, 150));
     near(found + 1.0, time_in_shorter(1.4), 0.02);
 }
 
-/// The mean time in the system where arrivals at this rate join the shorter of two queues of rate
-/// 1, by Little's law from the stationary distribution.
+/// Returns the mean time in the system when arrivals at `rate` join the shorter of two queues, each
+/// with service rate 1. Applies Little's law to the stationary distribution.
 fn time_in_shorter(rate: f64) -> f64 {
     const MOST: usize = 50;
     let mut now = vec![vec![0.0; MOST + 1]; MOST + 1];

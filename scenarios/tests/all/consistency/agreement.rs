@@ -1,21 +1,22 @@
-//! Every way to run one seed gives the same digest and verdict.
+//! Checks that every way of running a seed produces the same digest and verdict.
 
 use super::shell::{Output, Shell};
 use super::{Scenario, text};
 use serde_json::Value;
 
-/// The trace that [`check`] leaves. The space tests the quoting of printed commands.
+/// Name of the trace file that [`assert_run_modes_agree`] writes. The space in the name tests the
+/// quoting of printed commands.
 pub(super) const TRACE: &str = "the run.trace";
 const PINNED: &str = "pinned run.json";
 
-/// What has to be equal of two `run` objects.
+/// Returns the fields that must be equal between two `run` JSON objects.
 fn result(run: &Value) -> Value {
     let violation = &run["violation"];
     let parts = [&run["digest"], &run["outcome"], &run["exit"], &violation["signature"]];
     parts.into_iter().cloned().collect()
 }
 
-/// Returns the `run` object of the seed.
+/// Runs `seed` in every mode, asserts that the results match, and returns the `run` JSON object.
 pub(super) fn check(shell: &Shell, scenario: &Scenario, seed: &str) -> Value {
     let name = scenario.name.as_str();
     let with = |options: &[&str]| shell.squall(&[&["run", name, "--seed", seed], options].concat());
@@ -35,7 +36,7 @@ pub(super) fn check(shell: &Shell, scenario: &Scenario, seed: &str) -> Value {
     assert!(!pinned.stderr.contains("no longer"), "{pinned}");
     same(pinned);
 
-    // In a range, the seed runs after another one on the same thread.
+    // With a seed range, the seed runs after another seed on the same thread.
     let number: u64 = seed.parse().expect("a seed is a number");
     let first = if scenario.starts_programs() { number } else { number.saturating_sub(1) };
     let range = shell.squall(&["run", name, "--seeds", &format!("{first}..={seed}"), "--json"]);

@@ -1,14 +1,17 @@
-//! `export --format jepsen-edn | check -` gives the run's verdict, or `export` says why it cannot.
+//! Checks that `export --format jepsen-edn | check -` reproduces the run's verdict, or that
+//! `export` explains why the history cannot be exported.
 
 use super::shell::Shell;
 use super::{Scenario, text};
 use serde_json::Value;
 use squall::engine::scenario::tables::Consistency;
 
-/// Protocols whose histories have to be exported, so that refusing everything does not pass.
+/// Protocols whose histories must be exportable. Without this list, an `export` that rejected every
+/// history would pass.
 const EXPRESSIBLE: [&str; 4] = ["raft", "openraft", "percolator", "two-phase-commit"];
 
-/// `input` is a trace or a repro of `run`.
+/// Exports `input`, a trace or repro of `run`, and asserts that checking the exported history gives
+/// the same verdict.
 pub(super) fn check(shell: &Shell, scenario: &Scenario, input: &str, run: &Value) {
     let export = shell.paste(&format!("\"$SQUALL\" export '{input}' --format jepsen-edn >run.edn"));
     let property = run["violation"].get("property").map(text);

@@ -1,4 +1,5 @@
-//! A failure survives shrinking, every command names it, and every printed command works.
+//! Checks that shrinking preserves a violation, that every command reports the violation, and that
+//! every suggested command works.
 
 use super::shell::{Output, Shell};
 use super::{Scenario, export, text};
@@ -6,11 +7,13 @@ use serde_json::Value;
 
 const SHRUNK: &str = "shrunk run.json";
 
-/// `run` is the object of the seed, which fails as its scenario expects.
+/// Shrinks, explains, reports and exports a failing run. `run` is the JSON object for `seed`, which
+/// must have the violation that the scenario expects.
 pub(super) fn check(shell: &Shell, scenario: &Scenario, seed: &str, run: &Value) {
     let signature = text(&run["violation"]["signature"]);
     let property = text(&run["violation"]["property"]);
-    // A time limit only decides how far these commands get. What is asserted holds at any point.
+    // The time limit only affects how much progress these commands make. The assertions hold
+    // wherever they stop.
     let limit = if scenario.starts_programs() { "--for 20s" } else { "--for 3s" };
 
     let verdict = shell.paste(&text(&run["again"])).success().printing(&property);
@@ -53,7 +56,8 @@ pub(super) fn check(shell: &Shell, scenario: &Scenario, seed: &str, run: &Value)
     }
 }
 
-/// Shrinking keeps what is checked, and lists every key of the configuration that it changes.
+/// Asserts that shrinking leaves the checks, limits and disk settings unchanged, and reports every
+/// `[config]` key that it changes.
 fn check_settings(shrunk: &Value, original: &Value, shrink: &Output) {
     for table in ["checks", "limits", "disk"] {
         assert_eq!(shrunk[table], original[table], "[{table}] changed: {shrink}");

@@ -1,11 +1,11 @@
-//! The consistency suite: every command gives the same result for the same run, on every scenario
-//! in the catalogue.
+//! Checks that all commands give the same result for the same run, for every scenario in the
+//! catalogue.
 //!
-//! By default it takes a slice of the catalogue. `SQUALL_CONSISTENCY=all` takes all of it, with
-//! real etcd and Redis, and a pattern such as `raft/*` takes the scenarios that match.
-//! `SQUALL_BINARY` names another binary to test, such as a release build.
+//! By default only a sample of the catalogue is tested. Set `SQUALL_CONSISTENCY=all` to test all
+//! scenarios, including real etcd and Redis, or use a pattern such as `raft/*` to select scenarios.
+//! Set `SQUALL_BINARY` to test another binary, such as a release build.
 
-#![allow(clippy::disallowed_methods, reason = "it drives processes, and is not part of a run")]
+#![allow(clippy::disallowed_methods, reason = "spawns processes outside the simulation")]
 
 mod agreement;
 mod export;
@@ -17,13 +17,14 @@ use shell::Shell;
 use std::panic::catch_unwind;
 use std::sync::Mutex;
 
-/// The default slice has one in this many scenarios.
+/// By default, one in every `SAMPLE_STRIDE` scenarios is tested.
 const SLICE: usize = 16;
 
-/// The scenarios with real programs that the suite takes. The others need further servers.
+/// Real-program scenarios covered by this suite. The remaining ones require additional server
+/// binaries.
 const PROGRAMS: [&str; 3] = ["programs/etcd", "programs/redis", "programs/own-client"];
 
-/// The ends of the batches of seeds in which an expected violation is looked for.
+/// Exclusive upper bounds of the seed batches that are searched for an expected violation.
 const BATCHES: [u64; 8] = [1, 2, 4, 8, 32, 128, 1_024, 8_192];
 
 struct Scenario {
@@ -60,7 +61,7 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("expected a string, found {value}")).to_string()
 }
 
-/// The first seed that shows the scenario's violation.
+/// Returns the first seed that triggers the scenario's expected violation.
 fn failing_seed(shell: &Shell, name: &str) -> String {
     let mut first = 0;
     for end in BATCHES {
@@ -79,7 +80,7 @@ fn check(scenario: &Scenario) {
     let name = scenario.name.as_str();
     let seed = if scenario.expects_violation { failing_seed(&shell, name) } else { "42".into() };
     let run = agreement::check(&shell, scenario, &seed);
-    assert_eq!(run["exit"], 0, "seed {seed} does not do what its scenario says: {run}");
+    assert_eq!(run["exit"], 0, "seed {seed} does not have the expected outcome: {run}");
     export::check(&shell, scenario, agreement::TRACE, &run);
     if scenario.expects_violation {
         failure::check(&shell, scenario, &seed, &run);
@@ -92,7 +93,7 @@ fn all_commands_agree_on_every_scenario() {
     let scenarios = scenarios();
     assert!(!scenarios.is_empty(), "no scenario is selected");
     let queue = Mutex::new(scenarios.iter());
-    let next = || queue.lock().expect("nothing panics while it is locked").next();
+    let next = || queue.lock().expect("the lock is not poisoned").next();
     let work = || {
         let fails = |scenario: &&Scenario| catch_unwind(|| check(scenario)).is_err();
         std::iter::from_fn(next).filter(fails).map(|it| it.name.as_str()).collect::<Vec<_>>()

@@ -1,11 +1,11 @@
-//! Runs the binary, and the commands that it prints, in a directory of their own.
+//! Runs the `squall` binary, and the commands that it suggests, in a scratch directory.
 
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The labels of the lines that offer a command.
+/// Labels of the output lines that suggest a follow-up command.
 const LABELS: [&str; 6] = ["again", "watch", "smaller", "why", "more", "report"];
 
 pub(super) struct Shell {
@@ -14,7 +14,7 @@ pub(super) struct Shell {
 }
 
 impl Shell {
-    /// Starts with an empty directory. It is kept if the test fails.
+    /// Creates a shell in an empty scratch directory, which is retained if the test fails.
     pub(super) fn new(name: &str) -> Shell {
         let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join("consistency");
         let directory = root.join(name.replace('/', "."));
@@ -29,7 +29,8 @@ impl Shell {
         self.output(Command::new(&self.binary).args(arguments), &arguments.join(" "))
     }
 
-    /// Runs a line as a user would paste it into a shell. `$SQUALL` is the binary.
+    /// Runs `line` with `sh`, as if a user had pasted it. `$SQUALL` expands to the path of the
+    /// binary.
     pub(super) fn paste(&self, line: &str) -> Output {
         self.output(Command::new("sh").args(["-c", line]).env("SQUALL", &self.binary), line)
     }
@@ -89,7 +90,7 @@ impl Output {
         self
     }
 
-    /// Standard output, which must be JSON Lines.
+    /// Parses standard output as JSON Lines.
     #[track_caller]
     pub(super) fn objects(&self) -> Vec<Value> {
         let objects: Result<Vec<Value>, _> =
@@ -97,14 +98,14 @@ impl Output {
         objects.unwrap_or_else(|error| panic!("{error}: {self}"))
     }
 
-    /// The first object of this kind.
+    /// Returns the first JSON object whose `kind` field equals `kind`.
     #[track_caller]
     pub(super) fn object(&self, kind: &str) -> Value {
         let found = self.objects().into_iter().find(|object| object["kind"] == kind);
         found.unwrap_or_else(|| panic!("no `{kind}` from {self}"))
     }
 
-    /// The commands that the output offers, with their labels.
+    /// Returns the label and command line of each follow-up command in the output.
     pub(super) fn commands(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.stdout.lines().filter_map(|line| line.split_once(' '));
         lines.filter(|(label, _)| LABELS.contains(label)).map(|(label, line)| (label, line.trim()))

@@ -1,4 +1,5 @@
-//! `--keep` holds the run that was asked for, and a run leaves nothing in the temporary directory.
+//! Checks that `--keep` saves the files of the requested run only, and that runs leave no temporary
+//! files behind.
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -7,14 +8,15 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// A folder with `it.toml`, whose node writes to `data` and then runs a script.
+/// A scratch directory with a scenario, `it.toml`, whose only node writes to `data` and then runs a
+/// script.
 struct Folder(PathBuf);
 
 impl Folder {
     fn new(name: &str, script: &str) -> Folder {
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("keep-{name}"));
         let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(path.join("tmp")).expect("a scratch folder can be made");
+        fs::create_dir_all(path.join("tmp")).expect("cannot create the scratch directory");
         let scenario = format!(
             "format = 1
             [scenario]
@@ -27,7 +29,7 @@ impl Folder {
             [config.programs.node]
             command = ['sh', '-c', 'echo written >data; echo began; sleep 1; {script}']"
         );
-        fs::write(path.join("it.toml"), scenario).expect("a file can be written");
+        fs::write(path.join("it.toml"), scenario).expect("cannot write the file");
         Folder(path)
     }
 
@@ -46,7 +48,7 @@ impl Folder {
     }
 
     fn assert_no_temporary_files(&self) {
-        assert_eq!(fs::read_dir(self.0.join("tmp")).expect("it exists").count(), 0);
+        assert_eq!(fs::read_dir(self.0.join("tmp")).expect("cannot list tmp").count(), 0);
     }
 
     fn read(&self, name: &str) -> String {
@@ -59,7 +61,7 @@ fn only_the_requested_run_writes_to_the_folder() {
     let folder = Folder::new("reruns", "exit 2");
     folder.run("run it.toml --seed 1 --check-determinism", 1);
     assert_eq!(folder.read("kept/n1/data"), "written\n");
-    fs::write(folder.0.join("kept/n1/data"), "untouched").expect("a file can be written");
+    fs::write(folder.0.join("kept/n1/data"), "untouched").expect("cannot write the file");
     folder.run("shrink it.toml --seed 1 --out small.json", 0);
     folder.run("run small.json", 1);
     folder.run("explain small.json", 0);
@@ -75,7 +77,8 @@ fn only_the_requested_run_writes_to_the_folder() {
 #[test]
 fn a_run_that_hangs_is_kept_with_its_events() {
     let folder = Folder::new("hang", "while :; do :; done");
-    // Less than half of the 2 s of CPU time after which the tracer interrupts a program that spins.
+    // The tracer interrupts a spinning program after 2 s of CPU time, so the timeout is less than
+    // half of that.
     let events = folder.run("run it.toml --seed 1 --events --handler-timeout 900ms", 4);
     assert!(events.contains("prints began"), "{events}");
     assert_eq!(folder.read("kept/n1/data"), "written\n");
@@ -87,11 +90,11 @@ fn a_run_that_is_interrupted_is_kept() {
     let mut command = folder.squall("run it.toml --seed 1");
     let mut run = command.process_group(0).stdout(Stdio::null()).spawn().expect("squall starts");
     while !folder.read("kept/said.jsonl").contains("began") {
-        assert_eq!(run.try_wait().expect("it is our child"), None);
+        assert_eq!(run.try_wait().expect("cannot poll squall"), None);
         std::thread::yield_now();
     }
-    killpg(Pid::from_raw(run.id() as i32), Signal::SIGINT).expect("it is our child");
-    assert_eq!(run.wait().expect("it is our child").signal(), Some(Signal::SIGINT as i32));
+    killpg(Pid::from_raw(run.id() as i32), Signal::SIGINT).expect("cannot signal squall");
+    assert_eq!(run.wait().expect("squall exits").signal(), Some(Signal::SIGINT as i32));
     assert_eq!(folder.read("kept/n1/data"), "written\n");
     assert_eq!(folder.read("kept/printed/n1"), "began\n");
     folder.assert_no_temporary_files();

@@ -1,4 +1,5 @@
-//! The checkers and brute force say the same about many small histories, most of them flawed.
+//! Compares the linearizability checkers with a brute-force search on many small histories, most of
+//! which contain an injected flaw.
 
 use crate::brute;
 use squall_check::{
@@ -9,7 +10,7 @@ use squall_check::{
     linearizable_in_turns, verify_order, verify_window,
 };
 
-/// A small history's recipe; three in four are flawed.
+/// Returns a generator for a small history. Three out of four seeds inject a flaw.
 fn small(seed: u64) -> Recipe {
     let mut words = Words::new(seed ^ 0x5eed);
     let flaw = match (seed % 4, words.below(2)) {
@@ -29,7 +30,8 @@ fn small(seed: u64) -> Recipe {
     }
 }
 
-/// Gives one operation the answer of another, if two have answers of the same kind.
+/// Overwrites one operation's result with a different result of the same variant from another
+/// operation, if such a pair is found.
 fn garble<O, A: Clone + PartialEq>(history: &mut History<O, A>, words: &mut Words) {
     let length = history.operations.len() as u32;
     for _ in 0..64 {
@@ -45,7 +47,8 @@ fn garble<O, A: Clone + PartialEq>(history: &mut History<O, A>, words: &mut Word
     }
 }
 
-/// Lets operations share instants, as under a clock that ticks slowly.
+/// Divides all timestamps by `tick` to simulate a coarse clock, so that operations share
+/// timestamps.
 fn squeeze<O, A>(history: &mut History<O, A>, tick: u64) {
     for operation in &mut history.operations {
         operation.invoked /= tick;
@@ -55,7 +58,7 @@ fn squeeze<O, A>(history: &mut History<O, A>, tick: u64) {
     }
 }
 
-/// Has one operation fail, whatever it was answered: it did not happen.
+/// Marks a random operation as failed (it had no effect), regardless of its original result.
 fn fail<O, A>(history: &mut History<O, A>, words: &mut Words) {
     let place = words.below(history.operations.len() as u32) as usize;
     let operation = &mut history.operations[place];
@@ -63,7 +66,8 @@ fn fail<O, A>(history: &mut History<O, A>, words: &mut Words) {
     operation.completion = Completion::Failed { at };
 }
 
-/// Compares on `count` histories and returns how many were violated.
+/// Compares the checkers with brute force on `count` histories and returns the number that are not
+/// linearizable.
 fn check<M: Serve>(count: u64) -> u64 {
     let mut violated = 0;
     for seed in 0..count {
@@ -77,7 +81,7 @@ fn check<M: Serve>(count: u64) -> u64 {
             fail(&mut history, &mut words);
         }
         let mut truth = brute::linearizable::<M>(&history);
-        assert!(truth || recipe.flaw != Flaw::None, "seed {seed} should be right: {history:#?}");
+        assert!(truth || recipe.flaw != Flaw::None, "seed {seed} should be valid: {history:#?}");
         for _ in 0..16 {
             if seed % 4 == 0 || !truth {
                 break;
@@ -96,7 +100,7 @@ fn check<M: Serve>(count: u64) -> u64 {
             match verdict {
                 Verdict::Ok(_) => assert!(truth, "seed {seed} accepted: {history:#?}"),
                 Verdict::Violated(evidence) => {
-                    assert!(!truth, "seed {seed} refused, {evidence}: {history:#?}");
+                    assert!(!truth, "seed {seed} rejected, {evidence}: {history:#?}");
                 }
                 Verdict::Undecided => panic!("seed {seed} undecided"),
             }
@@ -105,16 +109,17 @@ fn check<M: Serve>(count: u64) -> u64 {
     violated
 }
 
-/// Every verdict comes with a proof that the small verifier accepts.
+/// Asserts that the independent verifier accepts the proof of the verdict, and that a violation's
+/// window is minimal.
 fn prove<M: Serve>(history: &History<M::Operation, M::Answer>) {
     match linearizable::<M>(history, Budget::default()) {
         Verdict::Ok(order) => {
-            verify_order::<M>(history, &order).expect("the order is a proof");
+            verify_order::<M>(history, &order).expect("the order should verify");
         }
         Verdict::Violated(evidence) => {
             let budget = Budget(1_000_000);
-            let explanation = explain::<M>(history, &evidence, budget).expect("it is found again");
-            assert!(explanation.minimal, "so few operations are soon tried");
+            let explanation = explain::<M>(history, &evidence, budget).expect("the violation should recur");
+            assert!(explanation.minimal, "a small history should be fully minimised");
             let window = &explanation.window;
             verify_window::<M>(history, window, budget).unwrap_or_else(|flaw| {
                 panic!("{flaw}: {explanation:?} of {history:#?}");
@@ -129,7 +134,8 @@ fn prove<M: Serve>(history: &History<M::Operation, M::Answer>) {
     }
 }
 
-/// Who appended what is found without a search, also where entries repeat and reads are shuffled.
+/// The checker matches list entries to appends without searching. This must also work when entries
+/// repeat and reads are reordered.
 #[test]
 fn lists_with_entries_out_of_place_agree() {
     for seed in 0..crate::at_least(2500) {
@@ -148,12 +154,12 @@ fn lists_with_entries_out_of_place_agree() {
         let verdict = linearizable_in_turns::<GrowingList>(&history, Budget::default(), 1);
         assert_eq!(verdict.evidence().is_none(), truth, "seed {seed}: {history:#?}");
         if let Some(order) = verdict.order() {
-            verify_order::<GrowingList>(&history, order).expect("the order is a proof");
+            verify_order::<GrowingList>(&history, order).expect("the order should verify");
         }
     }
 }
 
-/// A test for each model.
+/// Defines one test per model that compares the checkers with brute force.
 macro_rules! models_agree {
     ($($name:ident: $model:ty),* $(,)?) => {
         $(

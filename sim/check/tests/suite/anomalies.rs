@@ -1,4 +1,5 @@
-//! A hand-written history for each anomaly: what it shows, and what it still is.
+//! Tests one small history per transaction anomaly, checking the reported anomalies and the
+//! strongest isolation levels that still hold.
 
 use expect_test::{Expect, expect};
 use squall_check::format::{Format, read};
@@ -9,10 +10,15 @@ use squall_check::{
     Budget, History, Key, RegisterTxn, Single, TransactAnswer, TransactOp, TransactStep,
 };
 
-/// Judges transactions written one a line, `process op; op; …` with the operations `a key value`,
-/// `w key value` and `r key value…`. They follow one another in time unless a line begins with `+`,
-/// which overlaps the line before; `>` ends only with the next line that does not overlap, `!`
-/// aborts, and what became of `?` nobody knows.
+/// Analyses the transactions in `script` and compares `anomalies | strongest levels` with `want`.
+///
+/// Each line is a transaction, `process op; op; …`, with the operations `a key value` (append), `w
+/// key value` (write) and `r key value…` (read). Transactions run sequentially and commit, unless
+/// the line has a prefix:
+/// * `+`: overlaps the previous transaction.
+/// * `>`: completes only together with the next transaction that has no `+`.
+/// * `!`: aborts.
+/// * `?`: has an unknown outcome.
 fn check(script: &str, want: Expect) {
     let mut blocks: Vec<(Vec<String>, Vec<String>)> = Vec::new();
     let mut late: Vec<String> = Vec::new();
@@ -35,7 +41,7 @@ fn check(script: &str, want: Expect) {
         if !marks.contains('+') {
             blocks.push((Vec::new(), std::mem::take(&mut late)));
         }
-        let block = blocks.last_mut().expect("the first line overlaps none");
+        let block = blocks.last_mut().expect("the first line cannot start with `+`");
         block.0.push(entry("invoke"));
         match marks.contains('>') {
             true => late.push(entry(kind)),
@@ -45,15 +51,15 @@ fn check(script: &str, want: Expect) {
     let text: Vec<String> =
         blocks.into_iter().flat_map(|block| [block.0, block.1].concat()).collect();
     let text = text.join("\n");
-    let entries = read(text.as_bytes(), Some(Format::Elle)).expect("it can be read");
-    let recording = pair_leniently(entries).expect("it is JSON");
+    let entries = read(text.as_bytes(), Some(Format::Elle)).expect("the history should parse");
+    let recording = pair_leniently(entries).expect("the entries should pair up");
     let history = transactions(&recording, Format::Elle).expect("transactions");
     let report = analyze(&history, Assume::default(), Budget::default());
     for anomaly in &report.anomalies {
         let proof = verify_anomaly(&history, Assume::default(), anomaly);
         proof.unwrap_or_else(|flaw| panic!("{flaw}: {anomaly:?}"));
     }
-    crate::levels::prove(&history, Assume::default(), &report).expect("orders show levels");
+    crate::levels::prove(&history, Assume::default(), &report).expect("the orders should verify");
     let kinds: Vec<String> = report.kinds().keys().map(ToString::to_string).collect();
     let levels: Vec<&str> = report.strongest().into_iter().map(Level::name).collect();
     want.assert_eq(&format!("{} | {}", kinds.join(" "), levels.join(" ")));
@@ -163,7 +169,7 @@ fn a_session_that_forgets_needs_processes() {
     );
 }
 
-/// Its process goes on, as a client does that has waited for long enough.
+/// The process issues further transactions while one is pending, as a client does after a timeout.
 #[test]
 fn what_never_ended_may_take_effect_after_what_its_process_did_next() {
     let write = |key, value| TransactStep::Write { key: Key(key), value };

@@ -1,8 +1,9 @@
-//! The slowest and plainest checkers: every order is tried.
+//! A brute-force reference checker that tries every order of the operations.
 
 use squall_check::{Completion, History, Model};
 
-/// Whether some order of the operations explains the history. Exponential: up to 8 operations.
+/// Returns true if the history is linearizable. Takes exponential time, so use at most 8
+/// operations.
 pub(crate) fn linearizable<M: Model>(history: &History<M::Operation, M::Answer>) -> bool {
     let live: Vec<usize> = (0..history.operations.len())
         .filter(|&at| !matches!(history.operations[at].completion, Completion::Failed { .. }))

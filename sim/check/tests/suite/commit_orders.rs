@@ -1,5 +1,5 @@
-//! Isolation levels by the axioms of Biswas and Enea, over all orders of commits: the levels of the
-//! crate agree with them on many small histories.
+//! Compares the isolation checker with a brute-force reference on many small histories. The
+//! reference tests the axioms of Biswas and Enea against every commit order.
 
 use squall_check::txn::{
     Anomaly, AnomalyKind as Kind, Assume, Isolation, Level, LevelVerdict, Report, Transactions,
@@ -7,18 +7,18 @@ use squall_check::txn::{
 };
 use squall_check::{Budget, Words};
 
-/// What was read of others: key, value, and who wrote it.
+/// A transaction's external reads, each as (key, value, index of the writing transaction).
 type Reads = Vec<(u32, Option<u32>, Option<usize>)>;
 
 struct Axioms<'t> {
     history: &'t Transactions,
     reads: Vec<Reads>,
     writes: Vec<Vec<u32>>,
-    /// Pairs of the order of sessions and of reads.
+    /// Adjacency matrix of the session order and the write-read relation.
     base: Vec<Vec<bool>>,
-    /// Pairs of the order of appends, as lists show it.
+    /// Adjacency matrix of the append order that list reads reveal.
     shown: Vec<Vec<bool>>,
-    /// The same, closed.
+    /// Transitive closure of `base`, that is, the causal order.
     past: Vec<Vec<bool>>,
 }
 
@@ -70,7 +70,7 @@ impl<'t> Axioms<'t> {
         Axioms { history, reads, writes, base, shown, past }
     }
 
-    /// Whether some order of commits satisfies the axiom of `level`.
+    /// Returns true if some commit order satisfies the axiom of `level`.
     fn hold(&self, level: Level) -> bool {
         let mut order: Vec<usize> = (0..self.history.txns.len()).collect();
         self.permute(&mut order, 0, level)
@@ -107,7 +107,8 @@ impl<'t> Axioms<'t> {
         })
     }
 
-    /// Nothing visible to the reader comes between what it read and its commit.
+    /// Returns true if every other visible write to the key commits before the write that the read
+    /// observed.
     fn read_fits(&self, at: &[usize], reader: usize, place: usize, level: Level) -> bool {
         let (key, _, from) = self.reads[reader][place];
         (0..at.len()).all(|other| {
@@ -148,7 +149,8 @@ impl<'t> Axioms<'t> {
     }
 }
 
-/// Who appended before whom: elements of a list before later ones, and before those that it lacks.
+/// Returns the append order between transactions as an adjacency matrix. In a list that was read,
+/// each element precedes the later elements and all appends missing from the list.
 fn shown(history: &Transactions, writer: &dyn Fn(u32, u32) -> Option<usize>) -> Vec<Vec<bool>> {
     let count = history.txns.len();
     let mut shown = vec![vec![false; count]; count];
@@ -174,7 +176,8 @@ fn shown(history: &Transactions, writer: &dyn Fn(u32, u32) -> Option<usize>) -> 
     shown
 }
 
-/// A small history that may break any level, half of them on purpose.
+/// Generates a small history that may violate any isolation level. Half of the histories get a
+/// corrupted read.
 pub(crate) fn small(seed: u64, lists: bool) -> Transactions {
     let mut words = Words::new(seed ^ 0x7a);
     let isolation = match words.below(4) {
@@ -200,7 +203,8 @@ pub(crate) fn small(seed: u64, lists: bool) -> Transactions {
     history
 }
 
-/// Lets one read see another value of the same key, or a shorter or longer list.
+/// Changes one random read to return another value written to the same key, or a shorter or longer
+/// list.
 fn misread(history: &mut Transactions, words: &mut Words) {
     let mut written: Vec<(u32, u32)> = Vec::new();
     for op in history.txns.iter().flat_map(|txn| &txn.ops) {
@@ -242,7 +246,7 @@ fn misread(history: &mut Transactions, words: &mut Words) {
     }
 }
 
-/// A history in a few lines.
+/// Formats a history with one line per transaction.
 pub(crate) fn show(history: &Transactions) -> String {
     let mut text = String::new();
     for (id, txn) in history.txns.iter().enumerate() {
@@ -274,7 +278,7 @@ pub(crate) const LEVELS: [Level; 12] = [
     Level::StrictSerializable,
 ];
 
-/// Reads that no level allows, which the axioms do not speak of.
+/// Returns true if the report has none of the basic read anomalies that the axioms do not cover.
 fn is_sane(report: &Report) -> bool {
     report.anomalies.iter().all(|anomaly| {
         !matches!(
@@ -289,8 +293,8 @@ fn is_sane(report: &Report) -> bool {
     })
 }
 
-/// Whether lists show what each other transaction appended whole and in one piece: the axioms know
-/// only the last element.
+/// Returns true if every list read contains either none of another transaction's appends or all of
+/// them contiguously. The axioms cannot check this because they consider only the last element.
 fn is_whole(history: &Transactions) -> bool {
     let appended = |txn: &Txn, wanted: u32| -> Vec<u32> {
         let appends = txn.ops.iter().filter_map(|op| match *op {
@@ -311,8 +315,8 @@ fn is_whole(history: &Transactions) -> bool {
     })
 }
 
-/// Whether a history of committed transactions with distinct values satisfies the axioms of a level
-/// from read atomic on.
+/// Returns true if a history of committed transactions with distinct values satisfies the axioms of
+/// `level`, which must be read atomic or stronger.
 pub(crate) fn satisfies_axioms(history: &Transactions, report: &Report, level: Level) -> bool {
     let is_written = !report.kinds().contains_key(&Kind::UnwrittenRead);
     is_written
@@ -337,7 +341,7 @@ fn check(seeds: std::ops::Range<u64>, lists: bool) -> [(u32, u32, u32); LEVELS.l
             if anomaly.kind == Kind::NotSerializable {
                 let fewer = Anomaly { txns: anomaly.txns[1..].to_vec(), ..anomaly.clone() };
                 let proof = verify_anomaly(&history, Assume::default(), &fewer);
-                assert!(proof.is_err(), "seed {seed}: all are needed: {anomaly:?}");
+                assert!(proof.is_err(), "seed {seed}: the anomaly is not minimal: {anomaly:?}");
             }
         }
         crate::levels::prove(&history, Assume::default(), &report)
@@ -353,7 +357,7 @@ fn check(seeds: std::ops::Range<u64>, lists: bool) -> [(u32, u32, u32); LEVELS.l
                 }
                 LevelVerdict::Violated => {
                     let why = &report.anomalies;
-                    assert!(!truth, "seed {seed}: {level} refused: {why:?} {}", show(&history));
+                    assert!(!truth, "seed {seed}: {level} rejected: {why:?} {}", show(&history));
                     count.1 += 1;
                 }
             }
@@ -365,8 +369,8 @@ fn check(seeds: std::ops::Range<u64>, lists: bool) -> [(u32, u32, u32); LEVELS.l
 fn check_all(lists: bool) {
     let counts = check(0..crate::at_least(4000), lists);
     for (level, (held, broken, undecided)) in LEVELS.into_iter().zip(counts) {
-        println!("{level}: {held} held, {broken} broken, {undecided} undecided");
-        assert!(held > 100 && broken > 10, "{level}: {held} held, {broken} broken");
+        println!("{level}: {held} held, {broken} violated, {undecided} undecided");
+        assert!(held > 100 && broken > 10, "{level}: {held} held, {broken} violated");
         assert!(!lists || undecided * 50 < held, "{level}: {undecided} undecided");
     }
 }
@@ -381,8 +385,8 @@ fn levels_of_lists_agree_with_the_axioms() {
     check_all(true);
 }
 
-/// Whoever asks about so few transactions gets an answer, though writes repeat and outcomes are not
-/// known.
+/// A history of up to three transactions always gets a definite verdict, even with repeated values
+/// and unknown outcomes.
 #[test]
 fn three_transactions_are_never_undecided() {
     for seed in 0..crate::at_least(2000) {

@@ -1,4 +1,5 @@
-//! Histories as other tools and people write them get the verdict that they mean.
+//! Checks that histories written in the conventions of other tools (Jepsen, Knossos, Elle) get the
+//! intended verdict.
 
 use squall_check::command::{CheckOptions, NilMeans, Said, judge_file};
 use squall_check::format::Datum;
@@ -8,7 +9,7 @@ fn options(model: &str, level: &str) -> CheckOptions {
     CheckOptions { model: given(model), level: given(level), ..CheckOptions::default() }
 }
 
-/// Asserts the verdict, and that the report contains `expected`.
+/// Asserts that the check returns `verdict` and that the report contains `expected`.
 #[track_caller]
 fn assert_verdict(history: &str, options: &CheckOptions, verdict: Said, expected: &str) {
     let judged = judge_file(history.as_bytes(), options).expect("the history is readable");
@@ -18,11 +19,12 @@ fn assert_verdict(history: &str, options: &CheckOptions, verdict: Said, expected
 
 #[track_caller]
 fn assert_refused(history: &str, options: &CheckOptions, expected: &str) {
-    let error = judge_file(history.as_bytes(), options).expect_err("the history is refused");
+    let error = judge_file(history.as_bytes(), options).expect_err("the history should be rejected");
     assert!(error.to_string().contains(expected), "{error}");
 }
 
-/// Operations that do not overlap, each as `process | function | argument | answer`.
+/// Builds an EDN history of sequential operations, each given as `process | function | argument |
+/// result`.
 fn edn(operations: &[&str]) -> String {
     let mut text = String::new();
     for operation in operations {
@@ -37,7 +39,8 @@ fn edn(operations: &[&str]) -> String {
     text
 }
 
-/// A write of 1 that ends at `written`, and a read of nil that begins at `read`.
+/// Builds a JSON history with a write of 1 that completes at `written` and a read of nil that
+/// starts at `read`.
 fn write_then_read(begin: &str, written: &str, read: &str, end: &str) -> String {
     let entry = |at: &str, process: &str, kind: &str, function: &str, value: &str| {
         format!(
@@ -119,7 +122,7 @@ fn a_delete_removes_the_value() {
     check(&[write, delete, "1 | read | nil | 1"], Said::Violated);
     check(&[write, "0 | delete | nil | fail", "1 | read | nil | 1"], Said::Ok);
     check(&[write, "0 | delete | nil | info", "1 | read | nil | nil"], Said::Ok);
-    // Where values can be deleted, nil is an answer and not an unknown value.
+    // In a history with deletes, a read of nil means "absent" rather than "unknown".
     check(&[delete, write, "1 | read | nil | nil"], Said::Violated);
     let keyed = ["0 | write | [x 1] | [x 1]", "0 | del | [y nil] | [y nil]"];
     check(&[keyed[0], keyed[1], "1 | read | [x nil] | [x 1]"], Said::Ok);
@@ -164,7 +167,7 @@ fn any_process_may_release_a_mutex() {
     assert_verdict(&released_late, &options("knossos-mutex", ""), Said::Ok, "");
     for broken in [edn(&[acquire, other]), edn(&["0 | release | nil | nil"])] {
         assert_verdict(&broken, &options("mutex", ""), Said::Violated, "as mutex");
-        let judged = judge_file(broken.as_bytes(), &options("", "")).expect("it is readable");
+        let judged = judge_file(broken.as_bytes(), &options("", "")).expect("the history parses");
         assert!(!judged.text.contains("mutex"), "{}", judged.text);
     }
 }

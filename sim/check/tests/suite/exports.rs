@@ -1,4 +1,5 @@
-//! A history that is encoded from JSON, written as EDN and read back keeps its verdict.
+//! Checks that a history keeps its verdict when it is encoded from JSON, exported as EDN and read
+//! back.
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -14,13 +15,14 @@ fn check_export(model: &str, level: &str, history: &History<Value, Value>) -> (S
     let mut encoded = encode_json(model, history).expect("the model can be encoded");
     encoded.settings.level = Some(level.to_owned());
     let mut edn = Vec::new();
-    write_edn_with_settings(&encoded.recording, &encoded.settings, &mut edn).expect("it is memory");
+    write_edn_with_settings(&encoded.recording, &encoded.settings, &mut edn).expect("cannot write EDN");
     let judged = judge_file(&edn[..], &CheckOptions::default());
-    let edn = String::from_utf8(edn).expect("EDN is text");
+    let edn = String::from_utf8(edn).expect("EDN is UTF-8");
     (judged.unwrap_or_else(|error| panic!("{error}\n{edn}")).said, edn)
 }
 
-/// Two clients of a service that sometimes forgets an operation, loses an answer or refuses.
+/// Generates a two-client history for a service that sometimes drops an update, loses a response or
+/// rejects a request.
 fn flawed_history<M: Serve>(seed: u64) -> History<M::Operation, M::Answer> {
     let (mut words, mut state, mut history) = (Words::new(seed), M::initial(), History::default());
     for step in 0..10_u64 {
@@ -100,7 +102,7 @@ fn wrapped_operations_are_unwrapped() {
     let cas = json!({"kv": {"cas": {"key": 0, "expected": 7, "new": 8}}});
     history.complete(1, cas, json!({"index": 3, "result": {"kv": {"swapped": false}}}), 3, 4);
     let (said, edn) = check_export("Clients", "linearizable", &history);
-    assert_eq!(said, Said::Violated, "the compare-and-set had to succeed:\n{edn}");
+    assert_eq!(said, Said::Violated, "the compare-and-set should have succeeded:\n{edn}");
     assert!(edn.contains(":type :fail, :f :cas, :key \"0\", :value [7 8]"), "{edn}");
 }
 

@@ -1,4 +1,5 @@
-//! Files are read as people have them, and judged; mistakes in them are named by line and field.
+//! Tests the `check` command on history files: format detection, model inference, verdicts, and
+//! errors that name the line and field.
 
 use expect_test::{Expect, expect};
 use flate2::write::GzEncoder;
@@ -17,29 +18,31 @@ const STALE: &str = "\
 {:process 0, :type :ok, :f :read, :value 5}
 ";
 
-/// What is said of a file: the words about it, the verdict, and the exit code or the error.
+/// Checks `file` and returns the diagnostics, the report and the exit code (or error) as one
+/// string.
 fn told(file: &[u8], options: &CheckOptions) -> String {
     let (mut out, mut words) = (Vec::new(), Vec::new());
     let code = match check(file, options, &mut out, &mut words, None) {
         Ok(said) => said.exit_code().to_string(),
         Err(error) => error.to_string(),
     };
-    let text = |bytes| String::from_utf8(bytes).expect("words are text");
+    let text = |bytes| String::from_utf8(bytes).expect("the output is UTF-8");
     format!("{}{}exit {code}", text(words), text(out))
 }
 
-/// Judges a file and compares everything that is said.
+/// Checks `file` and compares the complete output with `want`.
 fn say(file: &[u8], options: &CheckOptions, want: Expect) {
     want.assert_eq(&told(file, options));
 }
 
-/// Operations as `process function asked answered`, one after another, as Jepsen writes them; an
-/// answer `fail` or `info` is none.
+/// Builds a Jepsen EDN history of sequential operations, each given as `process function argument
+/// result`. A result of `fail` or `info` sets the completion type instead of a value, and `_`
+/// stands for a space.
 fn history(operations: &[&str]) -> String {
     let mut text = String::new();
     for operation in operations {
         let mut words = operation.splitn(4, ' ');
-        let mut word = || words.next().expect("an operation has four words").replace('_', " ");
+        let mut word = || words.next().expect("an operation has four fields").replace('_', " ");
         let (process, function, asked, answered) = (word(), word(), word(), word());
         let (kind, answered) = match answered.as_str() {
             "fail" | "info" => (answered.as_str(), &asked),
@@ -52,7 +55,8 @@ fn history(operations: &[&str]) -> String {
     text
 }
 
-/// Judges texts and compares the exit code and the beginning of what is said.
+/// For each `(history, exit code, prefix)`, asserts the exit code and that the verdict starts with
+/// the prefix.
 fn judge(options: &CheckOptions, texts: &[(&str, &str, &str)]) {
     for (text, code, begins) in texts {
         let told = told(text.as_bytes(), options);
@@ -136,7 +140,7 @@ fn places_are_those_of_the_file() {
     );
 }
 
-/// Whatever the model, unless the user says otherwise.
+/// This holds for every model, unless the `fail` option overrides it.
 #[test]
 fn what_failed_did_not_happen() {
     let balances = "[10_10_10_10_10_10_10_10]";
@@ -166,7 +170,7 @@ fn instants_order_entries_where_all_have_one() {
              \"value\":{value}}}\n"
         )
     };
-    // Two logs that were joined: the second write comes after the read.
+    // The history is two concatenated logs, so line order differs from timestamp order.
     let joined = |at: [&str; 6]| {
         [
             entry(at[0], 1, "invoke", "write", "1"),
@@ -186,7 +190,7 @@ fn instants_order_entries_where_all_have_one() {
         (at(["1", "2", "7", "8", "3", "4"]), "ordered by `at`", 0),
         (at(["1", "2", "3", "4", "5", "6"]), "ordered by `at`", 1),
         (at(["0.1", "0.2", "0.7", "0.8", "0.3", "0.4"]), "ordered by `at`", 0),
-        // What ends when something else begins overlaps it.
+        // An operation that completes at the instant another starts is concurrent with it.
         (at(["1", "2", "3", "4", "4", "5"]), "ordered by `at`", 0),
         (joined([""; 6]), "ordered by line", 1),
         (joined(["\"at\":1,", "\"at\":2,", "", "", "", ""]), "ordered by line", 1),
@@ -309,7 +313,7 @@ fn values_need_not_be_numbers() {
     );
 }
 
-/// As Jepsen's `independent` has it: a pair in every value.
+/// Jepsen's `independent` workloads wrap every value in a `[key value]` pair.
 #[test]
 fn keys_may_stand_before_values() {
     let queues = ["0 enqueue [x_1] [x_1]", "0 enqueue [y_2] [y_2]", "1 dequeue [y_nil] [y_2]"];
@@ -358,7 +362,7 @@ fn the_first_state_may_be_told() {
     ] {
         let without = told(text.as_bytes(), &CheckOptions::default());
         assert!(without.contains("--initial") && without.ends_with("exit 1"), "{without}\n{text}");
-        let initial = Some(Datum::parse(initial).expect("it is EDN"));
+        let initial = Some(Datum::parse(initial).expect("invalid EDN"));
         let options = CheckOptions { initial, ..CheckOptions::default() };
         let with = told(text.as_bytes(), &options);
         assert!(with.ends_with("exit 0"), "{with}\n{text}");
@@ -387,15 +391,15 @@ fn where_nothing_was_answered_nothing_was_judged() {
 fn gzip_is_unpacked() {
     const CUT: usize = 60;
     let mut packer = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packer.write_all(&STALE.as_bytes()[..CUT]).expect("memory takes it");
-    let half = packer.finish().expect("memory takes it");
+    packer.write_all(&STALE.as_bytes()[..CUT]).expect("in-memory write");
+    let half = packer.finish().expect("in-memory write");
     let text = STALE.split_at(CUT).1;
-    let broken = read(&half[..], None).expect("it begins well").find_map(Result::err);
-    assert!(broken.is_some(), "cut in the middle of a map");
+    let broken = read(&half[..], None).expect("the header is valid").find_map(Result::err);
+    assert!(broken.is_some(), "truncated input should be an error");
     let mut packer = GzEncoder::new(half, flate2::Compression::fast());
-    packer.write_all(text.as_bytes()).expect("memory takes it");
-    let both = packer.finish().expect("memory takes it");
-    let entries = read(&both[..], None).expect("two members are one file");
+    packer.write_all(text.as_bytes()).expect("in-memory write");
+    let both = packer.finish().expect("in-memory write");
+    let entries = read(&both[..], None).expect("multi-member gzip is valid");
     assert_eq!((entries.format(), entries.filter_map(Result::ok).count()), (Format::Edn, 6));
 }
 
@@ -407,7 +411,7 @@ fn text_may_come_from_windows() {
     let joined = format!("{marked}{marked}").into_bytes();
     let old = STALE.replace('\n', "\r").into_bytes();
     for (bytes, want) in [(marked.into_bytes(), 6), (little, 6), (big, 6), (old, 6), (joined, 12)] {
-        let entries = read(&bytes[..], None).expect("it is Jepsen's");
+        let entries = read(&bytes[..], None).expect("the format is detected");
         assert_eq!((entries.format(), entries.map(Result::unwrap).count()), (Format::Edn, want));
     }
 }
@@ -498,7 +502,7 @@ fn porcupines_operations_and_events_are_detected() {
     detected(&texts);
 }
 
-/// That each text is read as this format, and comes to this verdict.
+/// For each `(history, format, verdict)`, asserts the detected format and the verdict.
 fn detected(texts: &[(&str, &str, &str)]) {
     for (text, format, verdict) in texts {
         let told = told(text.as_bytes(), &CheckOptions::default());
@@ -507,7 +511,7 @@ fn detected(texts: &[(&str, &str, &str)]) {
     }
 }
 
-/// Plume numbers transactions, and what it calls -1 was aborted.
+/// In the Plume format, each line carries a transaction id, and id -1 marks an aborted transaction.
 #[test]
 fn plumes_lines_may_be_anywhere() {
     let torn = "w(0,1,0,0)\nr(0,1,1,1)\nw(1,1,0,0)\nr(1,0,1,1)\n";
@@ -594,7 +598,7 @@ fn mistakes_are_named_by_line_and_field() {
     }
 }
 
-/// Maelstrom marks the reads from which everything can be seen.
+/// Maelstrom sets `:final?` on the reads that must observe all updates.
 #[test]
 fn marked_reads_alone_are_judged() {
     let read = |process, value: &str, mark: &str| {
@@ -624,7 +628,7 @@ fn marked_reads_alone_are_judged() {
     assert!(told(set("[1]").as_bytes(), &options).ends_with("exit 1"));
 }
 
-/// A drain takes whatever is left.
+/// A drain removes all remaining elements from the queue.
 #[test]
 fn what_a_drain_does_not_find_is_lost() {
     let puts = ["0 enqueue 2 2", "0 enqueue 1 1"];
@@ -658,14 +662,14 @@ fn what_a_drain_does_not_find_is_lost() {
                 "not consistent as total-queue: value-lost: c0's `Put 2` = ok (line 1) is",
             ),
             (&text(&["1 dequeue nil 3"]), "1", "not consistent as total-queue: unexpected-value"),
-            // Whoever was never answered may have taken it.
+            // A dequeue with an unknown outcome may have removed the missing element.
             (&text(&["2 dequeue nil info", "1 drain nil [1]"]), "0", "consistent as total-queue"),
         ],
     );
 }
 
-/// Queues and priority queues have the same operations: what breaks one and keeps the other is no
-/// violation until the user says which it is.
+/// FIFO and priority queues have the same operations. If a history is valid only as a priority
+/// queue, the checker asks for `--model` instead of reporting a violation.
 #[test]
 fn a_priority_queue_is_not_taken_for_a_broken_queue() {
     let options = CheckOptions::default();
@@ -687,7 +691,8 @@ fn a_priority_queue_is_not_taken_for_a_broken_queue() {
     judge(
         &options,
         &[
-            // Neither gives what was never put in, and texts have no greatest.
+            // Neither model can return a value that was never enqueued, and strings have no
+            // priority order.
             (&keyed("4"), "1", "not linearizable as queue"),
             (
                 &history(&[
@@ -702,7 +707,7 @@ fn a_priority_queue_is_not_taken_for_a_broken_queue() {
     );
 }
 
-/// Transactions need not be called `txn`: Jepsen's long-fork workload says what they do.
+/// Jepsen's long-fork workload labels its transactions `read` and `write` rather than `txn`.
 #[test]
 fn transactions_are_known_by_their_steps() {
     let writes = ["0 write [[:w_0_1]] [[:w_0_1]]", "1 write [[:w_1_1]] [[:w_1_1]]"];
@@ -764,7 +769,8 @@ fn banks_are_judged_by_what_they_hold() {
     assert_eq!(told, "exit --level does not work with the model bank");
 }
 
-/// Of logs from machines whose clocks differ, what may have overlapped does.
+/// With logs from machines whose clocks differ, operations that are within the clock error of each
+/// other count as concurrent.
 #[test]
 fn clocks_may_be_off() {
     let entry = |at: u32, process: u32, kind: &str, value: &str| {
@@ -794,7 +800,8 @@ fn clocks_may_be_off() {
     );
 }
 
-/// Nobody reads in which order registers got their values; who knows it can say it.
+/// Reads do not reveal the order of a register's versions, so the user can supply it with
+/// `--versions`.
 #[test]
 fn the_order_of_versions_may_be_told() {
     let text = "\
@@ -820,22 +827,22 @@ fn the_order_of_versions_may_be_told() {
     }
 }
 
-/// A history written and read again is the same, in both formats.
+/// Asserts that a history is unchanged after being written and read back, as JSON Lines and as EDN.
 fn round_trip<M: Serve + Codec>()
 where
     <M as Model>::State: Sized,
 {
     let recipe = Recipe { seed: 5, operations: 60, pending: 4, ..Recipe::default() };
     let mut history = recipe.make::<M>();
-    // Files count entries; so do we.
+    // Number the operations from 1 in assertion messages.
     let mut at = 0;
     let recording = encode::<M>(&history);
     let mut text = Vec::new();
-    write_json_lines(&recording, &mut text).expect("memory takes it");
-    let entries = read(&text[..], None).expect("what was written can be read");
+    write_json_lines(&recording, &mut text).expect("in-memory write");
+    let entries = read(&text[..], None).expect("the output should parse");
     assert_eq!(entries.format(), Format::Squall);
     let again = decode::<M>(&pair(entries).expect("pairs"), FailMeans::DidNotHappen);
-    let again = again.expect("what was written is understood");
+    let again = again.expect("the output should decode");
     assert_eq!(again.operations.len(), history.operations.len());
     for (one, two) in history.operations.iter_mut().zip(&again.operations) {
         at += 1;
@@ -844,10 +851,10 @@ where
         assert_eq!(one.process, two.process, "operation {at}");
     }
     let mut text = Vec::new();
-    write_edn(&encode::<M>(&history), &mut text).expect("memory takes it");
-    let entries = read(&text[..], Some(Format::Edn)).expect("what was written can be read");
+    write_edn(&encode::<M>(&history), &mut text).expect("in-memory write");
+    let entries = read(&text[..], Some(Format::Edn)).expect("the output should parse");
     let again = decode::<M>(&pair(entries).expect("pairs"), FailMeans::DidNotHappen);
-    let again = again.expect("what was written is understood");
+    let again = again.expect("the output should decode");
     for (one, two) in history.operations.iter().zip(&again.operations) {
         assert_eq!((&one.operation, one.answer()), (&two.operation, two.answer()));
     }
@@ -871,13 +878,14 @@ fn what_is_written_is_read_back() {
     round_trip::<c::Bank<3, 5>>();
 }
 
-/// Knossos and Elle want a number for every entry, and a new process after an `info`.
+/// Knossos and Elle require an index on every entry and a new process id after an `info`
+/// completion.
 #[test]
 fn a_process_goes_on_under_another_number() {
     let text = history(&["1 write 1 info", "1 read nil 1", "2 read nil 1"]);
     let recording = pair(read(text.as_bytes(), None).expect("EDN")).expect("pairs");
     let mut written = Vec::new();
-    write_edn(&recording, &mut written).expect("memory takes it");
+    write_edn(&recording, &mut written).expect("in-memory write");
     expect![[r#"
         {:process 1, :type :invoke, :f :write, :value 1, :index 1}
         {:process 1, :type :info, :f :write, :value 1, :index 2}
@@ -886,7 +894,7 @@ fn a_process_goes_on_under_another_number() {
         {:process 2, :type :invoke, :f :read, :value nil, :index 5}
         {:process 2, :type :ok, :f :read, :value 1, :index 6}
     "#]]
-    .assert_eq(&String::from_utf8(written).expect("EDN is text"));
+    .assert_eq(&String::from_utf8(written).expect("EDN is UTF-8"));
 }
 
 #[test]
@@ -931,7 +939,7 @@ fn a_table_is_compared() {
         "file,model,verdict\nstale,register,illegal\nstale,kv,ok\nmissing,kv,ok\nidle,kv,ok\n";
     let wide: Vec<u8> =
         format!("\u{feff}{table}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let table = read_table(&wide[..]).expect("a spreadsheet has written it");
+    let table = read_table(&wide[..]).expect("UTF-16 CSV should parse");
     let mut out = Vec::new();
     let mut batch = Batch {
         open: &mut |name| match name {
@@ -948,7 +956,7 @@ fn a_table_is_compared() {
         cannot read missing: there is no such file
         4 verdicts: 2 as expected, 1 not (0 undecided), 1 unreadable, in 0.0ns
     "#]]
-    .assert_eq(&String::from_utf8(out).expect("words are text"));
+    .assert_eq(&String::from_utf8(out).expect("the output is UTF-8"));
 }
 
 #[test]
@@ -957,12 +965,12 @@ fn the_page_stands_alone_and_opens_with_the_violation() {
     let options = CheckOptions::default();
     let (mut out, mut words) = (Vec::new(), Vec::new());
     let evil = STALE.replace(":value 7", ":value \"</svg><b>7\"");
-    check(evil.as_bytes(), &options, &mut out, &mut words, Some(&mut page)).expect("it is read");
-    let page = String::from_utf8(page).expect("a page is text");
+    check(evil.as_bytes(), &options, &mut out, &mut words, Some(&mut page)).expect("check runs");
+    let page = String::from_utf8(page).expect("the page is UTF-8");
     assert!(page.starts_with("<!doctype html>") && page.ends_with("</html>\n"));
     assert!(!page.contains("<script") && !page.contains("http") && !page.contains("<b>"));
     assert!(page.contains("name=\"viewport\""));
-    let (window, all) = page.split_once("<h2>").expect("all of it follows the window");
+    let (window, all) = page.split_once("<h2>").expect("the page has a history section");
     assert_eq!(window.matches("<li>").count(), 3);
     assert_eq!(all.matches("<g class=\"bad\" id=").count(), 3);
     let order = "c0 Write 5 → ok, c1 Write &lt;/svg&gt;&lt;b&gt;7 → ok; then the state is \
@@ -970,7 +978,7 @@ fn the_page_stands_alone_and_opens_with_the_violation() {
     assert!(window.contains(order), "{window}");
 }
 
-/// A page is asked for, whatever comes of the check.
+/// A requested HTML report is written whatever the result of the check.
 #[test]
 fn what_cannot_be_drawn_is_said_on_the_page() {
     let keys = history(&["0 add [x_1] [x_1]", "0 add [y_1] [y_1]", "0 read [y_nil] [y_#{1}]"]);
@@ -980,8 +988,8 @@ fn what_cannot_be_drawn_is_said_on_the_page() {
     ] {
         let (mut page, mut out, mut said) = (Vec::new(), Vec::new(), Vec::new());
         let options = CheckOptions::default();
-        check(text.as_bytes(), &options, &mut out, &mut said, Some(&mut page)).expect("it is read");
-        let page = String::from_utf8(page).expect("a page is text");
+        check(text.as_bytes(), &options, &mut out, &mut said, Some(&mut page)).expect("check runs");
+        let page = String::from_utf8(page).expect("the page is UTF-8");
         assert!(page.contains(words) && page.ends_with("</html>\n"), "{page}");
     }
 }

@@ -1,4 +1,5 @@
-//! Sets, logs, ids, counters and partitioned logs: what is told of them, and long histories.
+//! Tests violation messages and long histories for sets, lists, logs, unique ids, counters, Kafka
+//! logs and banks.
 
 use expect_test::{Expect, expect};
 use squall_check::format::Datum;
@@ -112,12 +113,12 @@ fn texts_that_grow_count_against_the_budget() {
         let append = TextKvOp::Append { key: "".into(), text: "0123456789".into() };
         history.complete(1, append, TextKvAnswer::Written, 2 * at, 2 * at + 1);
     }
-    // All states together take 5 MB.
+    // The intermediate states add up to 5 MB.
     assert_eq!(said(&linearizable::<TextKv>(&history, Budget(10_000))), "undecided");
     assert_eq!(said(&linearizable::<TextKv>(&history, Budget(100_000))), "ok");
 }
 
-/// Many operations of each, in order and with the last one wrong.
+/// Each model gets a long valid history, which is then extended by one invalid operation.
 #[test]
 fn long_histories_of_what_grows_are_judged() {
     const LONG: u64 = 100_000;
@@ -143,7 +144,7 @@ fn long_histories_of_what_grows_are_judged() {
         linearizable::<GrowingSet>(&set, budget),
     ];
     assert_eq!(
-        told.map(|verdict| verdict.evidence().expect("the last is wrong").reason),
+        told.map(|verdict| verdict.evidence().expect("expected a violation").reason),
         ["told-twice", "shorter-log", "missed-value"]
     );
 }
@@ -168,7 +169,7 @@ fn the_last_reads_of_sets_and_counters_have_to_converge() {
     };
     assert_eq!([counter(1), counter(-4)], ["ok", "ok"]);
     assert!(counter(2).starts_with("wrong-sum"), "{}", counter(2));
-    assert_eq!(said(&converged::<Counter>(&History::default())), "ok", "nobody read");
+    assert_eq!(said(&converged::<Counter>(&History::default())), "ok", "no reads");
 }
 
 #[test]
@@ -199,8 +200,8 @@ fn elements_survive_or_are_lost() {
         .assert_eq(&said(&found.verdict::<GrowingSet>(&history)));
 }
 
-/// Sends and polls of one key, written `s5@0` and `p5@0,6@1`, by clients one after another; `!`
-/// fails.
+/// Returns the anomalies in a sequential, single-key Kafka history. Each step is a send (`s5@0`
+/// sends value 5 at offset 0) or a poll (`p5@0,6@1`).
 fn partitioned(script: &[(u32, &str)]) -> Vec<KafkaAnomaly> {
     let mut history = History::default();
     let key = Datum::from(1);
@@ -245,7 +246,7 @@ fn partitioned_logs_are_checked_as_jepsen_does() {
     assert_eq!(with(&[(2, "pa@0,b@1,a@2")])[0], Kind::Duplicate);
 }
 
-/// Which of these eight are needed is only seen by searches longer than most.
+/// Minimising this eight-operation window requires unusually long searches.
 #[test]
 fn a_window_that_is_hard_to_search_is_minimal_too() {
     let mut history = History::default();
@@ -264,11 +265,12 @@ fn a_window_that_is_hard_to_search_is_minimal_too() {
     history.complete(4, send(3004), sent(5), 3, 3);
     let verdict = linearizable::<Kafka>(&history, Budget::default());
     let evidence = verdict.evidence().expect("two entries are at offset 5");
-    let found = explain::<Kafka>(&history, evidence, Budget(1_000_000)).expect("there is time");
+    let found = explain::<Kafka>(&history, evidence, Budget(1_000_000)).expect("enough budget");
     assert!(found.minimal, "{found:?}");
 }
 
-/// A bank of any size is judged by its total, and from known balances as any model is.
+/// `same_total` checks a bank with any number of accounts. If the initial balances are known, the
+/// bank can also be checked for linearizability.
 #[test]
 fn money_is_neither_made_nor_lost() {
     let transfer = BankOp::Transfer { from: 0, to: 1, amount: 5 };

@@ -1,4 +1,4 @@
-//! Orders by which levels of transactions are seen to hold, and what the verifier refuses.
+//! Tests the verifier for commit orders, which prove that a history satisfies an isolation level.
 
 use squall_check::Budget;
 use squall_check::format::{Format, read};
@@ -7,20 +7,20 @@ use squall_check::txn::{
     pair_leniently, transactions, verify_level,
 };
 
-/// Every level that holds comes with an order that the verifier accepts, and none is accepted for a
-/// level that does not hold.
+/// Checks that every satisfied level has a commit order that the verifier accepts, and that the
+/// verifier accepts no reported order for a violated level.
 pub(crate) fn prove(history: &Transactions, assume: Assume, report: &Report) -> Result<(), String> {
     for &(level, verdict) in &report.levels {
         match verdict {
             LevelVerdict::Ok => {
                 let order = report.order(level).ok_or_else(|| format!("{level} has no order"))?;
                 verify_level(history, assume, level, order)
-                    .map_err(|flaw| format!("{level} is shown by {order:?}, but {flaw}"))?;
+                    .map_err(|flaw| format!("order {order:?} for {level} is invalid: {flaw}"))?;
             }
             LevelVerdict::Violated => {
                 let wrong = |order: &&TxnOrder| verify_level(history, assume, level, order).is_ok();
                 if let Some(order) = report.orders.iter().find(wrong) {
-                    return Err(format!("{level} is violated, but shown by {order:?}"));
+                    return Err(format!("{level} is violated, but order {order:?} verifies"));
                 }
             }
             LevelVerdict::Undecided => {}
@@ -29,8 +29,9 @@ pub(crate) fn prove(history: &Transactions, assume: Assume, report: &Report) -> 
     Ok(())
 }
 
-/// Transactions of one process each, one a line, `from to op,op` with `a.key.element`,
-/// `r.key.element.element` for lists, `w.key.value` and `r.key.value` for registers.
+/// Parses one transaction per line, each from a separate process, in the format `start end op,op`.
+/// List operations are `a.key.element` and `r.key.element.element`; register operations are
+/// `w.key.value` and `r.key.value`.
 fn history(lines: &str) -> Transactions {
     let lists = lines.contains("a.");
     let mut entries: Vec<(u64, String)> = Vec::new();
@@ -42,14 +43,14 @@ fn history(lines: &str) -> Transactions {
                 r#"{{"index":0,"process":{process},"type":"{kind}","f":"txn","value":[{}]}}"#,
                 ops.join(",")
             );
-            entries.push((at.parse().expect("an instant"), entry));
+            entries.push((at.parse().expect("a timestamp"), entry));
         }
     }
     entries.sort();
     let text: Vec<String> = entries.into_iter().map(|entry| entry.1).collect();
     let text = text.join("\n");
-    let entries = read(text.as_bytes(), Some(Format::Elle)).expect("it can be read");
-    let recording = pair_leniently(entries).expect("it is JSON");
+    let entries = read(text.as_bytes(), Some(Format::Elle)).expect("the history should parse");
+    let recording = pair_leniently(entries).expect("the entries should pair up");
     transactions(&recording, Format::Elle).expect("transactions")
 }
 
@@ -62,14 +63,15 @@ fn json(op: &str, lists: bool) -> String {
     }
 }
 
-/// What the verifier says of an order of the transactions, counted from 1.
+/// Asserts the verifier's result for the order `commits`, which holds 1-based transaction numbers.
 fn check(lines: &str, level: Level, commits: &[u32], want: Result<(), OrderFlaw>) {
     let commits = commits.iter().map(|id| id - 1).collect();
     let order = TxnOrder { level, commits, snapshots: Vec::new() };
     assert_eq!(verify_level(&history(lines), Assume::default(), level, &order), want, "{lines}");
 }
 
-/// The same on snapshots, each taken after so many commits.
+/// Like `assert_order_result`, but with snapshots, each given as the number of commits that precede
+/// it.
 fn check_snapshots(
     lines: &str,
     level: Level,
@@ -162,8 +164,8 @@ fn keys_that_follow_time_make_versions_follow_it() {
 fn a_judgement_names_an_order() {
     let skew = history("1 5 r.x,a.y.1\n2 6 r.y,a.x.1");
     let report = analyze(&skew, Assume::default(), Budget::default());
-    let order = report.order(Level::Snapshot).expect("it holds");
+    let order = report.order(Level::Snapshot).expect("snapshot isolation should hold");
     assert_eq!(order.level, Level::StrongSessionSnapshot);
-    assert_eq!(order.snapshots, [0, 0], "neither sees the other");
-    assert!(report.order(Level::Serializable).is_none(), "it does not hold");
+    assert_eq!(order.snapshots, [0, 0], "both snapshots should be empty");
+    assert!(report.order(Level::Serializable).is_none(), "write skew is not serializable");
 }

@@ -1,4 +1,5 @@
-//! Linearizability: one hand-written history for each thing that can be said.
+//! Tests each verdict and violation message of the linearizability checker with a small example
+//! history.
 
 use expect_test::{Expect, expect};
 use squall_check::{
@@ -45,7 +46,7 @@ fn an_empty_history_is_in_order() {
     check::<Kv>(&History::default(), expect![""]);
 }
 
-/// Parts that are done at once and those that take longer stand in their order.
+/// Partitions are reported in key order, regardless of how long each takes to check.
 #[test]
 fn short_and_long_parts_are_told_in_order() {
     let mut history = History::default();
@@ -57,14 +58,14 @@ fn short_and_long_parts_are_told_in_order() {
         history.complete(2, operation, KvAnswer::Written, 10 * at + 2, 10 * at + 3);
     }
     let Verdict::Ok(order) = linearizable::<Kv>(&history, Budget::default()) else {
-        panic!("it is in order");
+        panic!("the history should be linearizable");
     };
     assert!(verify_order::<Kv>(&history, &order).is_ok());
     let parts: Vec<_> = order.parts.iter().map(|part| part.operations.len()).collect();
     assert_eq!(parts, [101, 98, 1]);
 }
 
-/// A promise that is seen to be broken is not lost over what the rest takes.
+/// A violation in one key must be reported even if the other keys would exhaust the budget.
 #[test]
 fn a_violation_is_told_although_the_budget_is_short() {
     let mut history = History::default();
@@ -81,7 +82,6 @@ fn a_violation_is_told_although_the_budget_is_short() {
     assert_eq!(is_linearizable::<Kv>(&history, Budget(1)), None);
 }
 
-/// The first read that is stale breaks the promise, not the last.
 #[test]
 fn the_operation_that_is_named_is_the_first_that_is_wrong() {
     let mut history = History::default();
@@ -91,7 +91,7 @@ fn the_operation_that_is_named_is_the_first_that_is_wrong() {
         read(&mut history, 2, 5, 10 * at, 10 * at + 1);
     }
     let Verdict::Violated(evidence) = linearizable::<Kv>(&history, Budget::default()) else {
-        panic!("it reads what was replaced");
+        panic!("the stale read should be a violation");
     };
     assert_eq!(evidence.unexplained.0, 2);
 }
@@ -200,7 +200,7 @@ fn an_unknown_operation_takes_effect_only_once() {
     );
 }
 
-/// A write that was given up lands twice.
+/// Models a timed-out write that is applied twice.
 #[test]
 fn a_value_that_comes_back_is_told_with_what_replaced_it() {
     let mut history = History::default();
@@ -214,7 +214,8 @@ fn a_value_that_comes_back_is_told_with_what_replaced_it() {
             no-order: c1 read x = 5 (#6–#91) and so did c2 (#124–#149), but between them c1 wrote 7 (#92–#103).
             window [3], unexplained 3, against None"#]],
     );
-    // The same in a history that is long enough for its values to be looked at first.
+    // The message must be the same when the history is long enough to trigger the value-based
+    // pre-check.
     for at in 0..600 {
         write(&mut history, 1, 1000 + at, 1000 + 2 * at, 1001 + 2 * at);
     }
@@ -238,7 +239,7 @@ fn two_values_at_once_are_told_by_what_was_done() {
             write(&mut history, 4, 1000 + at, 100 + 2 * at, 101 + 2 * at);
         }
         let verdict = linearizable_in_turns::<Kv>(&history, Budget::default(), 1);
-        let evidence = verdict.evidence().expect("5 comes back");
+        let evidence = verdict.evidence().expect("5 should reappear");
         assert_eq!(evidence.reason, "two-values-at-once");
         evidence.sentence().to_string()
     };
@@ -278,7 +279,7 @@ fn keys_are_judged_apart() {
     check::<Kv>(&history, expect!["x: [0, 1]; y: [4, 5]; k4: [2, 3]"]);
 }
 
-/// Intervals are closed, as Porcupine's are.
+/// Operation intervals include both endpoints, as in Porcupine.
 #[test]
 fn operations_that_share_an_instant_overlap() {
     let history = |read_at| {
@@ -299,7 +300,7 @@ fn operations_that_share_an_instant_overlap() {
     assert_eq!(tolerant(1).holds(&history(8)), Some(false));
 }
 
-/// An account from which nobody takes more than it holds.
+/// A model of a bank account that rejects overdrafts.
 struct Account;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -343,7 +344,7 @@ fn a_model_says_why_it_refuses() {
     );
 }
 
-/// A verdict does not wait for its evidence, however long the history is.
+/// Explaining a violation must stay cheap regardless of the length of the history.
 #[test]
 fn long_histories_are_explained_by_what_is_near() {
     let mut history = History::default();
@@ -359,9 +360,9 @@ fn long_histories_are_explained_by_what_is_near() {
     for (value, window) in [(7, 1), (9, 3)] {
         history.complete(0, RegisterOp::Read, RegisterAnswer::Value(value), 200_000, 200_001);
         let verdict = linearizable::<Register>(&history, Budget::default());
-        let evidence = verdict.evidence().expect("the last read is wrong");
-        // As many steps as there are operations.
-        let found = explain::<Register>(&history, evidence, Budget(60_000)).expect("it is near");
+        let evidence = verdict.evidence().expect("the last read is invalid");
+        // The budget allows one step per operation.
+        let found = explain::<Register>(&history, evidence, Budget(60_000)).expect("in budget");
         assert!(found.minimal && found.window.len() == window, "{found:?} of {evidence}");
         history.operations.pop();
     }
