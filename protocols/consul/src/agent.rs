@@ -1,8 +1,8 @@
-//! An agent: tells the servers of the instance on its machine, takes part in the gossip, and has a
-//! job there that wants the lock.
+//! A Consul client agent. It registers its machine's service instance with the servers, takes part
+//! in gossip, and runs a job that competes for the lock.
 //!
-//! The invariant: the agent is the truth for its own machine. What the catalogue has of it follows
-//! what the agent tells.
+//! Invariant: the agent is authoritative for its own machine, so the catalogue follows the state
+//! that the agent reports.
 
 use super::config::{Bug, Config};
 use super::operation::{Answer, Operation, Outcome, Sequencer, SessionId};
@@ -14,52 +14,53 @@ use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How long it waits for an answer before it asks another server.
+/// How long the agent waits for a response before retrying on another server.
 const PATIENCE: Span = Span::secs(1);
-/// How long it waits before it tells the servers again what none has confirmed (agent/ae/ae.go).
+/// How long the agent waits before retrying an unacknowledged anti-entropy sync (agent/ae/ae.go).
 const SYNC_RETRY: Span = Span::secs(15);
-/// How long after its restart an agent that has forgotten its instance is told of it again.
+/// Delay between a restart and the re-registration of an instance that the agent lost in the
+/// restart.
 const TOLD_AGAIN_AFTER: Span = Span::secs(5);
-/// Where it keeps what is on its machine.
+/// Name of the disk slot that stores the local service registration.
 const SERVICES: &str = "services";
 
-/// An agent of Consul.
+/// A Consul client agent.
 #[derive(Debug)]
 pub struct Agent {
     config: Config,
     gossip: squall_swim::Agent,
     caller: Caller<Operation>,
-    /// Tells the servers what is on its machine.
+    /// Tracks anti-entropy requests, which report the local instance to the servers.
     news: Caller<Operation>,
-    /// Which server it asks.
+    /// Index of the server that receives the agent's requests.
     server: usize,
-    /// Whether it has been started before.
+    /// Whether the agent has restarted at least once.
     restarted: bool,
-    /// Whether it knows of the instance on its machine.
+    /// Whether a service instance is registered with this agent.
     instance: bool,
     session: Option<Held<SessionId>>,
-    /// Whether the servers have said that its session is gone.
+    /// Whether the servers have reported that the session no longer exists.
     ended: bool,
-    /// Numbers its sessions, over boots too.
+    /// Counter for session ids, which stay unique across restarts.
     sessions: u64,
-    /// The renewal that is not answered: its number, and when it was sent.
+    /// Request number and send time of the pending session renewal.
     renewal: Option<(u64, LocalTime)>,
     stage: Stage,
 }
 
-/// How far the job on an agent's machine has got.
+/// Current stage of the job that competes for the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Resting,
-    /// It wants a session.
+    /// Waiting for the servers to create a session.
     Opening(LocalTime),
-    /// It wants the lock.
+    /// Waiting for the response to a lock request.
     Locking,
-    /// It waits until the lock changes.
+    /// Waiting in a blocking query for the lock to change.
     Looking,
-    /// It has the lock, and writes what that protects.
+    /// Holding the lock and writing the protected value.
     Writing,
-    /// It gives the lock back.
+    /// Releasing the lock.
     Unlocking,
 }
 
@@ -81,7 +82,6 @@ impl Agent {
         }
     }
 
-    /// Its session.
     pub(super) fn session(&self) -> Option<Held<SessionId>> {
         self.session
     }
@@ -94,7 +94,7 @@ impl Agent {
 
     fn ask(&mut self, cx: &mut Cx<'_>, stage: Stage, operation: Operation) {
         self.stage = stage;
-        // A blocking query is answered after its time, or a sixteenth later.
+        // A blocking query can take its full wait time plus up to 1/16 of jitter.
         let blocks = operation.blocks_until().is_some_and(|known| known > Revision(0));
         let wait = if blocks { self.config.default_query_time * 17 / 16 } else { Span::ZERO };
         let request = self.caller.ask(operation);
@@ -102,7 +102,7 @@ impl Agent {
         self.send(cx, request);
     }
 
-    /// Tells the servers what is on its machine.
+    /// Reports the local instance to the servers (anti-entropy).
     fn tell(&mut self, cx: &mut Cx<'_>) {
         let id = cx.id();
         let news = if self.instance { Operation::Register(id) } else { Operation::Deregister(id) };
@@ -111,7 +111,7 @@ impl Agent {
         self.send(cx, request);
     }
 
-    /// Somebody says what is on its machine.
+    /// Registers the local instance, persists the registration and reports it to the servers.
     fn learn(&mut self, cx: &mut Cx<'_>) {
         self.instance = true;
         cx.disk().slot(SERVICES).write(&true);
@@ -129,7 +129,7 @@ impl Agent {
         cx.set_timer(Timer::Rest, rest);
     }
 
-    /// Wants the lock, and a session first if it has none.
+    /// Requests the lock, or first creates a session if the agent has no valid session.
     fn begin(&mut self, cx: &mut Cx<'_>) {
         if let Some(session) = self.session
             && self.has_session(cx.now())
@@ -151,7 +151,7 @@ impl Agent {
                 cx.set_timer(Timer::Renew, self.config.session_ttl / 2);
                 self.begin(cx);
             }
-            // Its machine is not alive yet for the servers.
+            // The servers do not consider this node alive yet.
             (Stage::Opening(_), _) => self.pause(cx),
             (Stage::Locking, Outcome::Lock { lock_index, value, .. }) => {
                 cx.mark("locked");
@@ -159,7 +159,8 @@ impl Agent {
             }
             (Stage::Locking, _) if !self.has_session(cx.now()) => self.rest(cx),
             (Stage::Locking, _) => self.ask(cx, Stage::Looking, Operation::Look(Revision(0))),
-            // It has the lock after all: of two attempts one was refused.
+            // The agent already holds the lock: one of two attempts succeeded and the other was
+            // refused.
             (Stage::Looking, Outcome::Lock { holder, lock_index, value })
                 if self.session.is_some_and(|held| *holder == Some(held.key)) =>
             {
@@ -169,7 +170,7 @@ impl Agent {
             (Stage::Looking, Outcome::Lock { holder: Some(_), .. }) => {
                 self.ask(cx, Stage::Looking, Operation::Look(answer.index));
             }
-            // Free, but perhaps held back.
+            // The lock is free, but the lock delay may still be running.
             (Stage::Looking, _) => self.pause(cx),
             (Stage::Writing, result) => {
                 cx.mark(if *result == Outcome::Refused { "refused" } else { "written" });
@@ -187,7 +188,8 @@ impl Agent {
         cx.set_timer(Timer::Rest, self.config.lock_retry_time);
     }
 
-    /// Looks at its session, computes, and writes what it has made of a value.
+    /// Checks that the session is still valid, simulates some work, and writes the incremented
+    /// value.
     fn write(&mut self, cx: &mut Cx<'_>, lock_index: u64, value: u64) {
         let Some(held) = self.session.filter(|_| self.has_session(cx.now())) else {
             cx.mark("too-late");

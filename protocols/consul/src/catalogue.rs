@@ -1,7 +1,7 @@
-//! The replicated state: who is there, sessions, the lock, and what clients have stored.
+//! The replicated state machine: nodes and their instances, sessions, the lock, and the clients'
+//! key-value data.
 //!
-//! The invariant: a session has the lock only as long as it lasts, and lasts only as long as its
-//! node is alive.
+//! Invariant: only a live session can hold the lock, and a session ends when its node fails.
 
 use super::operation::{Answer, Operation, Outcome, Sequencer, SessionId};
 use squall::prelude::*;
@@ -9,93 +9,94 @@ use squall_raft::Service;
 use squall_shared::watches::Revision;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the servers know of a machine.
+/// The catalogue entry of one machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Machine {
-    /// Whether it is alive by gossip.
+    /// Whether gossip reports the machine as alive.
     alive: bool,
-    /// Whether an instance is registered there.
+    /// Whether a service instance is registered on the machine.
     instance: bool,
 }
 
-/// The lock, and what it protects.
+/// The lock and the value that it protects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lock {
-    /// Who has it.
+    /// The session that holds the lock.
     pub holder: Option<SessionId>,
-    /// How often it has been taken.
+    /// Number of times the lock has been acquired.
     pub lock_index: u64,
-    /// What it protects.
+    /// The value protected by the lock.
     pub value: u64,
-    /// The index of the last time that its holder's session ended.
+    /// The most recent index at which a session ended while holding the lock.
     pub lost: Revision,
-    /// The index of its last change.
+    /// The index at which the lock or its value was last modified.
     pub modified: Revision,
-    /// The first write by somebody who had read another value than the one that it replaced.
+    /// The first lost update, if any.
     pub overwritten: Option<Overwritten>,
 }
 
-/// A write that was made of another value than the one that it replaced.
+/// A lost update: a write that replaced a value other than the one the writer had read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Overwritten {
-    /// What it replaced.
+    /// The value that was overwritten.
     pub value: u64,
-    /// What the writer had read.
+    /// The value that the writer had read.
     pub read: u64,
 }
 
-/// The state of one server.
+/// The state machine that each Consul server replicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Catalogue {
     index: Revision,
     machines: BTreeMap<NodeId, Machine>,
-    /// The index at which `machines` has changed last.
+    /// The index at which `machines` was last modified.
     machines_index: Revision,
     sessions: BTreeSet<SessionId>,
-    /// Those that have ended because nobody renewed them.
+    /// Sessions that expired because they were not renewed.
     expired: BTreeSet<SessionId>,
     lock: Lock,
     values: BTreeMap<Key, u64>,
 }
 
 impl Catalogue {
-    /// The lock.
+    /// Returns the state of the lock.
     #[must_use]
     pub fn lock(&self) -> &Lock {
         &self.lock
     }
 
-    /// Whether a session lasts.
+    /// Returns true if `session` exists and has not ended.
     #[must_use]
     pub fn has_session(&self, session: SessionId) -> bool {
         self.sessions.contains(&session)
     }
 
-    /// All sessions.
+    /// Returns the ids of all live sessions.
     pub fn sessions(&self) -> impl Iterator<Item = SessionId> {
         self.sessions.iter().copied()
     }
 
-    /// Whether a session has ended because nobody renewed it.
+    /// Returns true if `session` expired because it was not renewed.
     #[must_use]
     pub fn has_expired(&self, session: SessionId) -> bool {
         self.expired.contains(&session)
     }
 
-    /// Whether a machine is alive, as the leader has told; nothing of one that it never spoke of.
+    /// Returns whether the leader last reported `node` as alive, or `None` if the catalogue has no
+    /// entry for the node.
     #[must_use]
     pub fn is_alive(&self, node: NodeId) -> Option<bool> {
         self.machines.get(&node).map(|machine| machine.alive)
     }
 
-    /// Whether an instance is registered on a machine.
+    /// Returns true if a service instance is registered on `node`.
     #[must_use]
     pub fn has_instance(&self, node: NodeId) -> bool {
         self.machines.get(&node).is_some_and(|machine| machine.instance)
     }
 
-    /// The index at which what a query asks for has changed last; 1 if it never has, since 0 asks
-    /// for whatever there is.
+    /// Returns the index at which the data read by `operation` was last modified. The result is at
+    /// least 1, because a query with index 0 does not block.
     #[must_use]
     pub fn index_of(&self, operation: &Operation) -> Revision {
         let changed = match operation {
@@ -116,7 +117,8 @@ impl Catalogue {
         Outcome::Done
     }
 
-    /// Ends sessions. A lock that one of them has is free, but not as if it had been given back.
+    /// Ends the sessions that match the predicate. If one of them holds the lock, the lock is freed
+    /// and recorded as lost, which starts the lock delay.
     fn close(&mut self, ends: impl Fn(SessionId) -> bool) -> Outcome {
         self.sessions.retain(|session| !ends(*session));
         if let Some(holder) = self.lock.holder
@@ -257,7 +259,7 @@ mod tests {
         let mut catalogue = Catalogue::default();
         let session = |number| SessionId { node: NODE, number };
         let (one, other) = (session(1), session(2));
-        assert_eq!(say(&mut catalogue, Operation::Open(one)), "refused", "nobody knows it");
+        assert_eq!(say(&mut catalogue, Operation::Open(one)), "refused", "the node is unknown");
         say(&mut catalogue, Operation::SerfHealth(NODE, true));
         say(&mut catalogue, Operation::Open(one));
         say(&mut catalogue, Operation::Open(other));

@@ -1,14 +1,13 @@
-//! What clients do: the operations of a key-value store, as operations of Consul.
+//! The client workload: key-value operations wrapped as Consul operations.
 
 use super::operation::{Answer, Operation, Outcome};
 use squall::check_histories::Access;
 use squall::prelude::*;
 
-/// Reads, writes and swaps of numbers under keys.
+/// A model of reads, writes and compare-and-swap operations on keys with integer values.
 #[derive(Clone, Copy, Debug)]
 pub struct Clients;
 
-/// The operation of the key-value store that a client's operation is.
 fn asked(operation: &Operation) -> &KvOp {
     match operation {
         Operation::Kv(operation) => operation,

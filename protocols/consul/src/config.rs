@@ -1,48 +1,50 @@
-//! The `[config]` of a scenario. Keys have Consul's names and defaults (agent/config/default.go and
-//! agent/consul/config.go), those of workers the ones of its client library (api/lock.go).
+//! The `[config]` table of a Consul scenario. Keys use Consul's names and defaults
+//! (agent/config/default.go and agent/consul/config.go). The keys for lock jobs follow the client
+//! library (api/lock.go).
 
 use squall::prelude::*;
 use std::num::NonZeroU32;
 
-/// The `[config]` of a scenario with Consul.
+/// The `[config]` table of a Consul scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// The factor for the timeouts of the consensus, which are 1 s with 1, the recommended value
-    /// for production.
+    /// Scaling factor for the Raft timeouts. The value 1, recommended for production, gives an
+    /// election timeout of 1 s.
     #[schemars(range(max = 1000))]
     pub raft_multiplier: NonZeroU32,
-    /// How reads are served.
+    /// The consistency mode for reads.
     pub consistency: ReadMode,
-    /// The longest time that a blocking query waits, plus up to a sixteenth.
+    /// Maximum wait time of a blocking query. The server adds up to 1/16 of this time as jitter.
     pub default_query_time: Span,
-    /// How often the leader compares the catalogue with what it learned by gossip.
+    /// How often the leader reconciles the catalogue with the gossip membership.
     pub reconcile_interval: Span,
-    /// How often an agent tells the servers what runs on its machine, even if nothing has changed.
+    /// Anti-entropy interval: how often an agent reports its services to the servers, even if
+    /// nothing has changed.
     pub ae_interval: Span,
-    /// The shortest time to live that a session may have.
+    /// The minimum allowed TTL of a session.
     pub session_ttl_min: Span,
-    /// The time to live of an agent's session. The leader ends it after twice that.
+    /// The TTL of an agent's session. The leader expires a session after twice its TTL.
     pub session_ttl: Span,
-    /// How long nobody gets the lock after the session of its holder has ended.
+    /// How long the lock cannot be acquired after its holder's session has ended.
     pub lock_delay: Span,
-    /// How long an agent waits before it tries again when the lock is free but refused.
+    /// How long an agent waits before retrying when it was refused a free lock.
     pub lock_retry_time: Span,
-    /// Whether a write to what the lock protects takes effect only if the writer still has the
-    /// lock. Consul leaves that to its users.
+    /// Whether a write to the protected value succeeds only if the writer still holds the lock.
+    /// Consul leaves this check to the application.
     pub sequencer: bool,
     /// How long an agent computes between checking its session and writing.
     pub work: SpanRange,
-    /// How long an agent waits before it wants the lock again.
+    /// How long an agent stays idle before it requests the lock again.
     pub rest: SpanRange,
-    /// The gossip about live machines: the keys and defaults of `swim`.
+    /// Gossip settings, with the same keys and defaults as the `swim` protocol.
     pub gossip: squall_swim::Config,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Checks the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let spans = [
             ("default_query_time", self.default_query_time),
@@ -61,7 +63,8 @@ impl Config {
         self.gossip.check()
     }
 
-    /// The consensus below. A lease for reads lasts half as long as no other can be elected.
+    /// Returns the Raft configuration. The leader's read lease lasts half the minimum election
+    /// timeout.
     pub(super) fn raft(&self) -> squall_raft::Config {
         let timeout = Span::secs(1) * u64::from(self.raft_multiplier.get());
         squall_raft::Config {
@@ -98,31 +101,30 @@ impl Default for Config {
     }
 }
 
-/// How reads are served.
+/// The consistency mode for reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReadMode {
-    /// By the leader, as long as it can rely on its clock that it still leads.
+    /// The leader serves reads locally while its lease is valid, which relies on its clock.
     #[default]
     Default,
-    /// By the leader, which asks a majority first.
+    /// The leader confirms its leadership with a majority before serving a read.
     Consistent,
-    /// By whichever server is asked, from what it has applied.
+    /// Any server serves reads from its locally applied state.
     Stale,
 }
 
-/// A planted bug.
+/// A planted bug that a scenario can enable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No planted bug.
     #[default]
     None,
-    /// A new leader does not give sessions their full time again, but counts from when it learned
-    /// of them, so that all older sessions end at once. Consul issue 1162, 2015.
+    /// A new leader does not reset session timers. It counts each TTL from the time it learned of
+    /// the session, so all older sessions expire immediately. Consul issue 1162, 2015.
     SessionTimerNotResetOnNewLeader,
-    /// An agent that restarts has forgotten what runs on its machine, takes it out of the
-    /// catalogue, and puts it back only when it is told of it again. Part of Slack's outage of
-    /// 2022-02-22.
+    /// A restarted agent loses its service registration and removes the instance from the catalogue
+    /// until the service registers again. Part of Slack's outage of 2022-02-22.
     AntiEntropyReplacesWarmNode,
 }

@@ -1,4 +1,4 @@
-//! A consumer: keeps the list of healthy instances by blocking queries, as load balancers do.
+//! A consumer that tracks the healthy instances with blocking queries, as a load balancer does.
 
 use super::operation::{Answer, Operation, Outcome};
 use super::{Message, Participant, SERVER, Timer};
@@ -8,15 +8,15 @@ use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How much longer than a query it waits for the answer.
+/// How long the consumer waits for a response in addition to the query's wait time.
 const PATIENCE: Span = Span::secs(1);
 
-/// Wants to know where instances are.
+/// A service discovery client that tracks the healthy instances.
 #[derive(Debug)]
 pub struct Consumer {
     caller: Caller<Operation>,
     query_time: Span,
-    /// Which server it asks.
+    /// Index of the server that receives the consumer's queries.
     server: usize,
     instances: Vec<NodeId>,
 }
@@ -27,13 +27,13 @@ impl Consumer {
         Consumer { caller, query_time, server: boot.id.index(), instances: Vec::new() }
     }
 
-    /// Where the healthy instances are, as far as it knows.
+    /// Returns the nodes with a healthy instance, according to the latest response.
     #[must_use]
     pub fn instances(&self) -> &[NodeId] {
         &self.instances
     }
 
-    /// Asks for what has changed after an index.
+    /// Sends a query that blocks until the list of instances changes after `index`.
     fn ask(&mut self, cx: &mut Cx<'_>, index: Revision) {
         let request = self.caller.ask(Operation::Instances(index));
         let wait = if index > Revision(0) { self.query_time * 17 / 16 } else { Span::ZERO };
@@ -61,7 +61,7 @@ impl Consumer {
         }
     }
 
-    /// No answer: it begins anew with another server.
+    /// Restarts the query from index 0 on the next server after a timeout.
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         if timer == Timer::Patience {
             self.server += 1;

@@ -1,4 +1,4 @@
-//! Consul: who is there, and who has the lock.
+//! Consul: service discovery, sessions and locks.
 #![doc = include_str!("../page.md")]
 
 mod agent;
@@ -25,40 +25,42 @@ use squall_swim::Swim;
 use std::borrow::Cow;
 use std::fmt;
 
-/// The kind of servers.
+/// Node kind of the servers.
 const SERVER: &str = "server";
-/// The kind of agents, each on a machine with an instance and a job that wants the lock.
+/// Node kind of the agents. Each agent's machine runs a service instance and a job that competes
+/// for the lock.
 const AGENT: &str = "agent";
-/// The kind of those who want to know where instances are.
+/// Node kind of the service discovery clients.
 const CONSUMER: &str = "consumer";
 
-/// Consul.
+/// The Consul protocol.
 #[derive(Debug)]
 pub struct Consul;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the simulator's generic code is compiled in this crate
+/// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Consul>::new() }
 }
 
-/// A message.
+/// A message between Consul nodes or clients.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Somebody asks a server.
+    /// A request to a server.
     Ask(RequestOf<Operation>),
-    /// Somebody is answered.
+    /// A server's response to a request.
     Tell(ReplyOf<Answer>),
-    /// A server hands a question on to the leader, which answers who has asked.
+    /// A request forwarded to the leader, which responds directly to the original caller.
     Forward(NodeId, RequestOf<Operation>),
-    /// Between the servers.
+    /// A Raft message between servers.
     Raft(Box<squall_raft::Message<Catalogue>>),
-    /// Between all servers and agents.
+    /// A gossip message between any two servers or agents.
     Gossip(squall_swim::Message),
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for failure stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Message::Ask(request) => {
@@ -74,39 +76,39 @@ impl fmt::Debug for Message {
     }
 }
 
-/// A node of any kind.
+/// A Consul node: a server, an agent or a consumer.
 #[derive(Debug)]
 pub enum Participant {
-    /// Holds the catalogue.
+    /// A server, which replicates the catalogue.
     Server(Box<Server>),
-    /// Speaks for a machine.
+    /// An agent, which represents one machine.
     Agent(Box<Agent>),
-    /// Wants to know where instances are.
+    /// A consumer, which tracks the healthy instances.
     Consumer(Box<Consumer>),
 }
 
-/// A node's timers.
+/// The timers of a Consul node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// Of the consensus.
+    /// A Raft timer.
     Raft(squall_raft::Timer),
-    /// Of the gossip.
+    /// A gossip timer.
     Gossip(squall_swim::Timer),
-    /// A leader looks for sessions whose time is up.
+    /// The leader checks for expired sessions.
     Sessions,
-    /// A leader compares the catalogue with what it knows by gossip.
+    /// The leader reconciles the catalogue with the gossip membership.
     Reconcile,
-    /// A query has waited long enough for a change.
+    /// A blocking query reaches its maximum wait time.
     Query,
-    /// An agent tells the servers what is on its machine.
+    /// An agent reports its local instance to the servers.
     Sync,
-    /// An agent is told what is on its machine.
+    /// The local instance registers with its agent again after a restart.
     Learn,
-    /// A job has rested.
+    /// An idle job requests the lock again.
     Rest,
     /// An agent renews its session.
     Renew,
-    /// Somebody has waited long enough for an answer.
+    /// A request times out.
     Patience,
 }
 
@@ -157,7 +159,7 @@ impl Node for Participant {
         }
     }
 
-    /// Gossip goes by UDP, all else by TCP.
+    /// Gossip uses UDP; all other messages use TCP.
     fn is_datagram(message: &Message) -> bool {
         matches!(message, Message::Gossip(_))
     }
@@ -181,16 +183,16 @@ impl Host<Catalogue> for Participant {
     const TIMER: fn(squall_raft::Timer) -> Timer = Timer::Raft;
 }
 
-/// The points that nodes mark beside those of consensus and gossip.
+/// Consul's own marks, in addition to the Raft and gossip marks.
 const MARKS: &[&str] =
     &["lock-delayed", "session-ended", "locked", "too-late", "written", "refused"];
-/// Those of the gossip, too.
+/// Consul's marks combined with the gossip marks.
 const WITH_GOSSIP: &[&str] = &joined::<_, { Swim::MARKS.len() + MARKS.len() }>(Swim::MARKS, MARKS);
 
 impl Protocol for Consul {
     const NAME: &'static str = "consul";
     const ABOUT: &'static str =
-        "Consul: a catalogue fed by gossip, sessions, locks with a delay, and blocking queries";
+        "Consul: a gossip-based catalogue, sessions, locks with lock delay, and blocking queries";
     const PAGE: &'static str = include_str!("../page.md");
     const KINDS: &'static [&'static str] = &[SERVER, AGENT, CONSUMER];
     const KINDS_OPTIONAL: &'static [&'static str] = &[CONSUMER];

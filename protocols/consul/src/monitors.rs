@@ -1,4 +1,4 @@
-//! What Consul promises over all its nodes, and what its users want of a lock.
+//! Monitors for Consul's cluster-wide guarantees and for mutual exclusion under the lock.
 
 use super::catalogue::Overwritten;
 use super::operation::SessionId;
@@ -18,14 +18,12 @@ pub(super) fn properties() -> Properties<Consul> {
     Properties::none()
         .always(
             "session-lasts",
-            "No session of a live node ends before its time to live has passed since its owner \
-             requested the last renewal. Not for scenarios whose clocks drift.",
+            "A live node's session never ends before its TTL has elapsed since its owner requested the last renewal. Does not apply to scenarios with clock drift.",
             move |world, moment| watch_sessions(&mut sessions, world, moment),
         )
         .always(
             "lock-delay",
-            "When a session ends that has the lock, no server that knows of it grants the lock for \
-             `lock_delay`. Not for scenarios whose clocks drift.",
+            "After the lock holder's session ends, no server that knows this grants the lock for `lock_delay`. Does not apply to scenarios with clock drift.",
             move |world, moment| delays.watch(world, moment),
         )
         .always(
@@ -35,11 +33,10 @@ pub(super) fn properties() -> Properties<Consul> {
         )
         .always(
             "no-lost-update",
-            "Who writes what the lock protects has read what it replaces. With `sequencer = false` \
-             Consul does not promise that.",
+            "Every write to the protected value replaces the value that the writer read. Consul does not guarantee this with `sequencer = false`.",
             move |world, moment| no_lost_update(&mut written, world, moment),
         )
-        .eventually("lock-is-acquired", "In the calm an agent gets the lock.", |_, moment| {
+        .eventually("lock-is-acquired", "An agent acquires the lock during the calm.", |_, moment| {
             matches!(moment, Moment::Mark(_, "locked"))
         })
         .eventually(
@@ -56,7 +53,8 @@ fn server<'a>(world: Cluster<'a>, moment: Moment) -> Option<&'a Server> {
     }
 }
 
-/// `written` says for each version at which event a server had it first.
+/// Checks that no update of the protected value was lost. `first_seen` maps each version to the
+/// event at which a server first applied it.
 fn no_lost_update(
     written: &mut BTreeMap<u64, EventId>,
     world: Cluster<'_>,
@@ -67,8 +65,7 @@ fn no_lost_update(
     written.entry(lock.value).or_insert(world.event());
     let Some(Overwritten { value, read }) = lock.overwritten else { return Ok(()) };
     let sentence = format!(
-        "version {value} of what the lock protects was overwritten by an agent that had read \
-         version {read}."
+        "version {value} of the protected value was overwritten by an agent that had read version {read}."
     );
     let both = [read, value].into_iter().filter_map(|version| written.get(&version).copied());
     Err(Breach::new("overwritten", sentence).witnessed(both))
@@ -95,12 +92,13 @@ fn watch_sessions(
     }
 }
 
-/// When each server that is up has seen the lock get lost.
+/// Checks that each running server enforces the lock delay after the holder's session ends.
 #[derive(Default)]
 struct Delays(BTreeMap<NodeId, Delay>);
 
 struct Delay {
-    /// The last time that the lock was lost; and when, if the server saw it.
+    /// The index at which the lock was last lost. `seen` has the time and event, if the server
+    /// observed the loss.
     lost: Revision,
     seen: Option<(Time, EventId)>,
     let_through: u64,
@@ -127,19 +125,19 @@ impl Delays {
         }
         let after = Span::millis(after.as_nanos() / 1_000_000);
         let sentence = format!(
-            "{} lets an agent take the lock {after} after it saw the session of its holder end, \
-             and not after {delay}.",
+            "{} let an agent acquire the lock {after} after it saw the holder's session end; the lock delay is {delay}.",
             world.name(id)
         );
         Err(Breach::new("too-soon", sentence).witnessed([event]))
     }
 }
 
-/// The machines with an instance, as some server had it, and since which event.
+/// Checks that registered instances stay in the catalogue. `machines` maps each machine to the
+/// event at which its instance first appeared.
 #[derive(Default)]
 struct Listed {
     machines: BTreeMap<NodeId, EventId>,
-    /// How much the server has applied that has applied most.
+    /// The highest number of entries that any server has applied.
     furthest: u64,
 }
 
@@ -158,7 +156,7 @@ impl Listed {
             return Ok(());
         };
         let sentence = format!(
-            "the instance of {} runs, but is in the catalogue no longer.",
+            "the instance on {} is running but is no longer in the catalogue.",
             world.name(*machine)
         );
         Err(Breach::new("deregistered", sentence).witnessed([*since]))

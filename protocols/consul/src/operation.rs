@@ -1,60 +1,62 @@
-//! What is asked of the servers, and what they answer.
+//! Requests to the Consul servers and their responses.
 
 use squall::prelude::*;
 use squall_shared::watches::Revision;
 use std::fmt;
 
-/// The name of a session; none is used twice.
+/// A session id. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId {
-    /// Whose it is.
+    /// The node that owns the session.
     pub node: NodeId,
-    /// Its number there.
+    /// The session's sequence number on its node.
     pub number: u64,
 }
 
-/// That a session has held the lock since it was taken for this time: what `Lock` of the client
-/// library calls its sequencer, in parts.
+/// A fencing token that identifies one acquisition of the lock. It holds part of the sequencer of
+/// the client library's `Lock`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Sequencer {
-    /// The session.
+    /// The session that acquired the lock.
     pub session: SessionId,
-    /// How often the lock has been taken.
+    /// Number of times the lock had been acquired, including this acquisition.
     pub lock_index: u64,
 }
 
-/// What is asked.
+/// A request to the Consul servers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// KVS get, set and cas, of a client.
+    /// A client's KVS get, set or cas.
     Kv(KvOp),
-    /// Catalog.Register: an agent says that its instance is there.
+    /// Catalog.Register: an agent reports that its instance is running.
     Register(NodeId),
-    /// Catalog.Deregister: an agent knows of no instance.
+    /// Catalog.Deregister: an agent reports that it has no instance.
     Deregister(NodeId),
-    /// The leader has heard by gossip whether a node is alive: its check `serfHealth`.
+    /// The leader updates a node's `serfHealth` check with the liveness reported by gossip.
     SerfHealth(NodeId, bool),
-    /// Health.ServiceNodes with `passing`: which instances are there on nodes that are alive?
+    /// Health.ServiceNodes with `passing`: lists the instances on live nodes.
     Instances(Revision),
-    /// Session.Apply create: a session of a node that is alive.
+    /// Session.Apply create: creates a session for a live node.
     Open(SessionId),
-    /// Session.Renew.
+    /// Session.Renew: resets the TTL of a session.
     Renew(SessionId),
-    /// Session.Apply destroy: its time is up.
+    /// Session.Apply destroy: ends an expired session.
     Close(SessionId),
-    /// KVS get of the lock.
+    /// KVS get: reads the lock.
     Look(Revision),
-    /// KVS lock.
+    /// KVS lock: acquires the lock for a session.
     Lock(SessionId),
-    /// KVS unlock.
+    /// KVS unlock: releases the lock.
     Unlock(SessionId),
-    /// KVS set of what the lock protects, under the condition that this session still has the lock.
+    /// KVS set: writes the protected value. With a sequencer, the write succeeds only if that
+    /// session still holds the lock.
     Write(u64, Option<Sequencer>),
 }
 
 impl Operation {
-    /// For a blocking query: it is answered once what it asks for has changed after this index.
+    /// Returns the index of a blocking query, or `None` for other operations. The query blocks
+    /// until its result changes after this index.
     #[must_use]
     pub fn blocks_until(&self) -> Option<Revision> {
         match self {
@@ -64,34 +66,35 @@ impl Operation {
     }
 }
 
-/// What is answered.
+/// A server's response to an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
-    /// The index at which what was asked for has changed last.
+    /// The index at which the requested data was last modified.
     pub index: Revision,
-    /// What came of the operation.
+    /// The result of the operation.
     pub result: Outcome,
 }
 
-/// What came of an operation.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// Of a client's.
+    /// The result of a client's key-value operation.
     Kv(KvAnswer),
-    /// It is done.
+    /// The operation succeeded.
     Done,
-    /// It is not done: there is no such session, or another has the lock.
+    /// The operation was refused, for example because the session does not exist or another session
+    /// holds the lock.
     Refused,
     /// The nodes whose instances are healthy.
     Instances(Vec<NodeId>),
-    /// Who has the lock, how often it has been taken, and what it protects.
+    /// The current state of the lock.
     Lock {
-        /// Who has it.
+        /// The session that holds the lock.
         holder: Option<SessionId>,
-        /// How often it has been taken.
+        /// Number of times the lock has been acquired.
         lock_index: u64,
-        /// What it protects.
+        /// The value protected by the lock.
         value: u64,
     },
 }

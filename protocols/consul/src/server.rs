@@ -1,8 +1,8 @@
-//! A server: a replica of the catalogue and a member of the gossip, with the sessions that only the
-//! leader ends and the queries that wait for a change.
+//! A Consul server. It replicates the catalogue and takes part in gossip. The leader also expires
+//! sessions and holds blocking queries.
 //!
-//! The invariant: a leader ends sessions by its own clock, but in its own log, where that takes
-//! effect only if it still leads.
+//! Invariant: a leader expires sessions by its own clock, but appends each expiry to its own log,
+//! so the expiry takes effect only if the server is still the leader.
 
 use super::catalogue::Catalogue;
 use super::config::{Bug, Config, ReadMode};
@@ -18,30 +18,30 @@ use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How often the leader looks for sessions whose time is up.
+/// How often the leader checks for expired sessions.
 const SESSIONS_EVERY: Span = Span::millis(100);
 
-/// A server of Consul.
+/// A Consul server.
 #[derive(Debug)]
 pub struct Server {
     config: Config,
     pub(super) raft: squall_raft::Server<Catalogue>,
     gossip: squall_swim::Agent,
     caller: Caller<Operation>,
-    /// When sessions end.
+    /// The expiry time of each session.
     deadlines: Deadlines<SessionId>,
-    /// The last time that the lock was lost with a session, and until when nobody gets it.
+    /// The most recent index at which a session ended while holding the lock. Lock requests are
+    /// then refused until `delayed_until`.
     lost: Revision,
     delayed_until: LocalTime,
-    /// How many requests for the lock it has let through.
+    /// Number of lock requests that passed the lock delay check on this server.
     pub(super) let_through: u64,
-    /// What this leader has said of machines and is not in the catalogue yet.
+    /// Node health updates that this leader has proposed and that may not be applied yet.
     told: BTreeMap<NodeId, bool>,
-    /// Queries that wait for a change.
     blocked: Vec<Blocked>,
 }
 
-/// A query that waits for a change, but no longer than until this time.
+/// A blocking query that waits for a change or for its deadline.
 #[derive(Debug)]
 struct Blocked {
     caller: NodeId,
@@ -66,20 +66,20 @@ impl Server {
         }
     }
 
-    /// What this server has applied.
+    /// Returns the catalogue as applied on this server.
     #[must_use]
     pub fn catalogue(&self) -> &Catalogue {
         self.raft.service()
     }
 
-    /// Does something on its own account.
+    /// Submits an operation that originates on this server to Raft.
     fn act(&mut self, cx: &mut Cx<'_>, operation: Operation) {
         let request = self.caller.request(operation);
         self.raft.serve(cx, cx.id(), request);
     }
 
-    /// Somebody asks, here or at a server that has handed the question on: it goes to whoever
-    /// leads.
+    /// Handles a direct or forwarded request. Stale reads are served locally, and all other
+    /// requests are routed to the leader.
     fn take(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let operation = request.operation();
         let stale = self.config.consistency == ReadMode::Stale && caller.is_client();
@@ -92,7 +92,6 @@ impl Server {
         }
     }
 
-    /// The leader is asked.
     fn lead(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let (now, operation) = (cx.now(), request.operation());
         if self.is_blocked(operation) {
@@ -117,13 +116,15 @@ impl Server {
         self.raft.serve(cx, caller, request);
     }
 
-    /// Whether what a query asks for has not changed since it knows it.
+    /// Returns true if `operation` is a blocking query whose result has not changed since the
+    /// query's index.
     fn is_blocked(&self, operation: &Operation) -> bool {
         let changed = self.catalogue().index_of(operation);
         operation.blocks_until().is_some_and(|known| known > Revision(0) && changed <= known)
     }
 
-    /// Answers the queries whose time has come; those of a server that does not lead go elsewhere.
+    /// Serves the blocking queries whose result has changed or whose deadline has passed. A server
+    /// that is no longer the leader reroutes all its queries.
     fn answer_blocked(&mut self, cx: &mut Cx<'_>) {
         let (now, leads) = (cx.now(), self.raft.is_leader());
         for query in std::mem::take(&mut self.blocked) {
@@ -137,7 +138,8 @@ impl Server {
         }
     }
 
-    /// Turns what it hears by gossip into the catalogue, if it leads.
+    /// Proposes a catalogue update for each agent whose gossip status has changed. Only the leader
+    /// reconciles.
     fn reconcile(&mut self, cx: &mut Cx<'_>) {
         if !self.raft.is_leader() {
             return self.told.clear();
@@ -163,7 +165,8 @@ impl Server {
         }
     }
 
-    /// What follows from what the consensus has just done.
+    /// Updates session deadlines, the lock delay and waiting requests after Raft has processed an
+    /// input.
     fn settle(&mut self, cx: &mut Cx<'_>) {
         let (now, lasts) = (cx.now(), self.config.session_ttl * 2);
         let resets = self.config.bug != Bug::SessionTimerNotResetOnNewLeader;

@@ -1,8 +1,8 @@
-//! What clients do: transactions, each of which reads what it replaces, so that histories tell the
-//! order of all that was written.
+//! The client workload. Each transaction reads the values that it overwrites, so a history reveals
+//! the order of all writes.
 //!
-//! The invariant: nobody but clients changes their names, but whatever else happens in the store
-//! raises the revision as well.
+//! Invariant: only clients modify the data keys, but every other change to the store also
+//! increments the revision.
 
 use super::operation::{Answer, Compare, Entry, Name, Names, Operation, Outcome, Step, Txn};
 use squall::models::{Datum, TxnOp};
@@ -10,19 +10,19 @@ use squall::prelude::*;
 use squall_shared::watches::Revision;
 use std::collections::BTreeMap;
 
-/// Transactions on a few names.
+/// A model of transactions on a small set of keys.
 #[derive(Clone, Copy, Debug)]
 pub struct Clients;
 
-/// A name with its value and version.
+/// A key with its value and version.
 type Held = (Name, u64, u64);
 
-/// What clients can know of the store.
+/// The part of the store's state that clients can observe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Known {
-    /// Each name with its value and version.
+    /// The value and version of each key.
     values: BTreeMap<Name, (u64, u64)>,
-    /// The revision of the last change, or an earlier one.
+    /// A lower bound on the revision of the last change.
     revision: Revision,
 }
 
@@ -41,8 +41,8 @@ impl Known {
         among.map(|(name, (value, version))| (*name, *value, *version)).collect()
     }
 
-    /// Carries out a transaction. Returns whether its conditions held, what it found, and whether
-    /// it has changed anything.
+    /// Executes a transaction. Returns whether its conditions held, the results of its reads, and
+    /// whether it modified any key.
     fn transact(&mut self, txn: &Txn) -> (bool, Vec<Vec<Held>>, bool) {
         let succeeded = txn.compares.iter().all(|compare| self.holds(compare));
         let (mut found, mut changed) = (Vec::new(), false);
@@ -61,7 +61,7 @@ impl Known {
     }
 }
 
-/// Whether entries are those that were expected.
+/// Returns true if the entries have the expected keys, values and versions.
 fn are(entries: &[Vec<Entry>], expected: &[Vec<Held>]) -> bool {
     let plain = |entry: &Entry| (entry.name, entry.value, entry.version);
     let same =
@@ -101,10 +101,10 @@ impl Model for Clients {
         let found: Vec<String> = found.iter().flatten().map(row).collect();
         Some(match found.is_empty() {
             _ if answer.revision < state.revision => {
-                format!("the revision was {} before", state.revision)
+                format!("the revision had already reached {}", state.revision)
             }
-            true => String::from("nothing is there"),
-            false => format!("what is there is {}", found.join(" ")),
+            true => String::from("the model finds no entries"),
+            false => format!("the model finds {}", found.join(" ")),
         })
     }
 
@@ -114,7 +114,7 @@ impl Model for Clients {
 
     const TRANSACTIONS: bool = true;
 
-    /// A condition on a value that held has read that value.
+    /// A successful value comparison counts as a read of that value.
     fn transaction(operation: &Operation, answer: Option<&Answer>) -> Vec<TxnOp<Datum>> {
         let Operation::Txn(txn) = operation else { return Vec::new() };
         let write = |step: &Step| match step {
@@ -180,10 +180,10 @@ impl Generate for Clients {
             }
             3 => Operation::of(vec![Step::Get(Names::Data)]),
             4 => {
-                // Two names change together, and what both had is read.
+                // Read all keys, then write two keys atomically.
                 let other = Name::Data(Key((key + 1) % draws.keys.max(1)));
                 let mut then = vec![Step::Get(Names::Data), put(name), put(other)];
-                then.dedup(); // no name is put twice
+                then.dedup(); // never write the same key twice
                 Operation::of(then)
             }
             _ => panic!("clients of etcd have kinds 0 to 4, not {kind}"),
@@ -207,7 +207,7 @@ mod tests {
         let get = Operation::of(vec![Step::Get(Names::Data)]);
         for operation in [put(7), get.clone(), put(8), Operation::of(vec![]), get.clone()] {
             let answer = store.apply(&operation);
-            known = Clients::step(&known, &operation, Some(&answer)).expect("the store is right");
+            known = Clients::step(&known, &operation, Some(&answer)).expect("a valid response");
         }
         let right = store.apply(&get);
         let mut late = right.clone();

@@ -1,49 +1,49 @@
-//! The `[config]` of a scenario. Keys that etcd has as well have its names and defaults
-//! (server/embed/config.go).
+//! The `[config]` table of an etcd scenario. Keys that also exist in etcd use its names and
+//! defaults (server/embed/config.go).
 
 use squall::prelude::*;
 use std::num::NonZeroU64;
 
-/// The `[config]` of a scenario with etcd.
+/// The `[config]` table of an etcd scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
     /// How often a leader sends a heartbeat to each member.
     pub heartbeat_interval: Span,
-    /// How long a member waits for its leader before it campaigns: one to two times this, drawn
-    /// each time.
+    /// How long a member waits for its leader before starting an election. Each actual timeout is
+    /// chosen at random between one and two times this value.
     pub election_timeout: Span,
     /// The number of applied entries after which a member takes a snapshot.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub snapshot_count: NonZeroU64,
-    /// How many entries before a snapshot a member keeps, for members that lag behind.
+    /// Number of log entries that a member retains before a snapshot, so that slow followers can
+    /// catch up.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub snapshot_catchup_entries: u64,
-    /// How many revisions a compaction keeps, as with `--auto-compaction-mode=revision`; 0: no
-    /// compaction.
+    /// Number of revisions that a compaction retains, as with `--auto-compaction-mode=revision`. 0
+    /// disables compaction.
     #[schemars(range(max = 1_000_000_000_000_u64))]
     pub auto_compaction_retention: u64,
-    /// How often the leader compacts: 5 minutes in etcd, where it is no setting.
+    /// How often the leader compacts the store. etcd hard-codes this interval to 5 minutes.
     pub auto_compaction_interval: Span,
-    /// Whether reads are `serializable`: answered by the member that is asked, from what it has
-    /// applied.
+    /// Whether reads are `serializable`, which means that any member serves them from its locally
+    /// applied state.
     pub serializable: bool,
-    /// How long the lease of a worker's session lasts when it is not renewed: `WithTTL` of the
-    /// client library.
+    /// The TTL of a worker's session lease (`WithTTL` in the client library).
     pub session_ttl: Span,
-    /// Whether a worker's write takes effect only if it still has the lock. The client library
-    /// leaves that to its users.
+    /// Whether a worker's write succeeds only if the worker still holds the lock. The client
+    /// library leaves this check to the application.
     pub guarded: bool,
     /// How long a worker computes between checking its session and writing.
     pub work: SpanRange,
-    /// How long a worker waits before it wants the lock again.
+    /// How long a worker stays idle before it requests the lock again.
     pub rest: SpanRange,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Checks the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let spans = [
             ("heartbeat_interval", self.heartbeat_interval),
@@ -61,15 +61,14 @@ impl Config {
         Ok(())
     }
 
-    /// How long a lease lasts: as long as its owner wants, but at least 1.5 election timeouts, in
-    /// whole seconds (`minTTL` in server/etcdserver/server.go).
+    /// Returns the effective lease TTL: `session_ttl`, but at least 1.5 election timeouts rounded
+    /// up to whole seconds (`minTTL` in server/etcdserver/server.go).
     pub(super) fn lease_ttl(&self) -> Span {
         let second = Span::secs(1).as_nanos();
         let least = (self.election_timeout * 3 / 2).as_nanos().div_ceil(second);
         self.session_ttl.max(Span::secs(least))
     }
 
-    /// The consensus below.
     pub(super) fn raft(&self) -> squall_raft::Config {
         squall_raft::Config {
             election_timeout: SpanRange::new(self.election_timeout, self.election_timeout * 2),
@@ -100,20 +99,20 @@ impl Default for Config {
     }
 }
 
-/// A planted bug, as etcd once had it.
+/// A planted bug that reproduces a historical etcd bug.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No planted bug.
     #[default]
     None,
-    /// A worker that waits for the lock gets it when all before it in the queue are gone, even if
-    /// its own lease has ended in the meantime. etcd issue 11456, found by Jepsen in etcd 3.4.3.
+    /// A waiting worker acquires the lock once all earlier waiters are gone, even if its own lease
+    /// has expired in the meantime. etcd issue 11456, found by Jepsen in etcd 3.4.3.
     LockSkipsLeaseCheck,
-    /// A leader that was paused ends the leases that have expired by its clock, without checking
-    /// that it still leads. etcd issue 15247, 2023.
+    /// A leader that resumes after a pause revokes the leases that have expired by its clock,
+    /// without checking that it is still the leader. etcd issue 15247, 2023.
     StaleLeaderRevokes,
-    /// A compaction at the revision of a deletion also removes the deletion, so that a watch from
-    /// that revision on misses it. etcd issue 18089, 2024.
+    /// Compacting at the revision of a delete also removes the delete event, so a watch that starts
+    /// at that revision misses it. etcd issue 18089, 2024.
     WatchLosesDeleteAtCompaction,
 }

@@ -1,4 +1,4 @@
-//! etcd: a store with revisions, and what others build on it.
+//! etcd: a key-value store with revisions, leases and watches, and a lock built on them.
 #![doc = include_str!("../page.md")]
 
 mod clients;
@@ -25,53 +25,54 @@ use squall_shared::watches::{Revision, Seen};
 use std::borrow::Cow;
 use std::fmt;
 
-/// The kind of members.
+/// Node kind of the etcd members.
 const ETCD: &str = "etcd";
-/// The kind of those who want the lock.
+/// Node kind of the workers, which compete for the lock.
 const WORKER: &str = "worker";
-/// The kind of those who want to see every change.
+/// Node kind of the watchers, which subscribe to every change.
 const WATCHER: &str = "watcher";
 
-/// etcd.
+/// The etcd protocol.
 #[derive(Debug)]
 pub struct Etcd;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the simulator's generic code is compiled in this crate
+/// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Etcd>::new() }
 }
 
-/// A message.
+/// A message between etcd nodes or clients.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Somebody asks a member.
+    /// A request to a member.
     Ask(RequestOf<Operation>),
-    /// Somebody is answered.
+    /// A member's response to a request.
     Tell(ReplyOf<Answer>),
-    /// A member hands a question on to the leader, which answers who has asked.
+    /// A request forwarded to the leader, which responds directly to the original caller.
     Forward(NodeId, RequestOf<Operation>),
-    /// Between the members.
+    /// A Raft message between members.
     Raft(Box<squall_raft::Message<Store>>),
-    /// Somebody wants to know what changes from a revision on.
+    /// Creates a watch for changes starting at a given revision.
     Watch {
-        /// The number that it gives the watch.
+        /// The watch id, chosen by the sender.
         number: u64,
-        /// Where.
+        /// The keys to watch.
         names: Names,
-        /// From when on.
+        /// The first revision to report.
         since: Revision,
     },
-    /// It does not want to know any more.
+    /// Cancels the watch with the given id.
     Unwatch(u64),
-    /// Whoever only listens says something now and then, to notice when nobody speaks any more.
+    /// A periodic ping that lets an otherwise silent watcher detect a broken connection.
     Ping,
-    /// What a watch brings.
+    /// A notification for the watch with the given id.
     Seen(u64, Seen<Change>),
 }
 
 impl Message {
-    /// What kind of message it is.
+    /// Returns the name of the message kind.
     fn kind(&self) -> &'static str {
         match self {
             Message::Ask(_) => "Ask",
@@ -87,7 +88,7 @@ impl Message {
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for failure stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Message::Raft(message) = self {
             return message.fmt(f);
@@ -111,35 +112,35 @@ impl fmt::Debug for Message {
     }
 }
 
-/// A node of any kind.
+/// An etcd node: a member, a worker or a watcher.
 #[derive(Debug)]
 pub enum Participant {
-    /// Holds the store.
+    /// A member, which replicates the store.
     Member(Box<Member>),
-    /// Wants the lock.
+    /// A worker, which competes for the lock.
     Worker(Box<Worker>),
-    /// Wants to see every change.
+    /// A watcher, which subscribes to every change.
     Watcher(Box<Watcher>),
 }
 
-/// A node's timers.
+/// The timers of an etcd node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// Of the consensus.
+    /// A Raft timer.
     Raft(squall_raft::Timer),
-    /// A leader looks for leases that have run out.
+    /// The leader checks for expired leases.
     Leases,
-    /// A leader ends those that it has found.
+    /// The leader revokes the expired leases that it found.
     Expired,
-    /// A member feeds the watches that are behind.
+    /// A member sends missed changes to lagging watches.
     Watches,
-    /// A leader compacts.
+    /// The leader compacts the revision history.
     Compact,
-    /// A worker has rested.
+    /// An idle worker requests the lock again.
     Rest,
-    /// A worker renews its lease, or a watcher says that it is there.
+    /// A worker renews its lease, or a watcher sends a ping.
     KeepAlive,
-    /// Somebody has waited long enough for an answer.
+    /// A request times out.
     Patience,
 }
 
@@ -211,7 +212,7 @@ impl Host<Store> for Participant {
     const TIMER: fn(squall_raft::Timer) -> Timer = Timer::Raft;
 }
 
-/// The points that members, workers and watchers mark beside those of the consensus.
+/// etcd's own marks, in addition to the Raft marks.
 const MARKS: &[&str] =
     &["lease-expired", "compacted", "locked", "session-expired", "too-late", "written", "refused"];
 

@@ -1,8 +1,7 @@
-//! A member: a server of Raft, with the leases that only the leader ends and the watches of
-//! whoever asks it.
+//! An etcd member: a Raft server that serves watches and, as the leader, expires leases.
 //!
-//! The invariant: an owner is told that its lease is renewed, and a lease is ended, only by a
-//! member that has made sure that it still led when it was asked, or when it looked
+//! Invariant: a member acknowledges a lease renewal or revokes an expired lease only after
+//! confirming that it was still the leader when it received the renewal or detected the expiry
 //! (`ensureLeadership` in server/etcdserver/server.go).
 
 use super::config::{Bug, Config};
@@ -17,25 +16,27 @@ use squall_shared::watches::{Revision, Watches};
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How often the leader looks for leases that have run out (server/lease/lessor.go).
+/// How often the leader checks for expired leases (server/lease/lessor.go).
 const LEASES_EVERY: Span = Span::millis(500);
-/// How often a member feeds the watches that are behind (server/storage/mvcc/watchable_store.go).
+/// How often a member sends missed changes to lagging watches
+/// (server/storage/mvcc/watchable_store.go).
 const WATCHES_EVERY: Span = Span::millis(100);
 
-/// A server of etcd.
+/// A member of an etcd cluster.
 #[derive(Debug)]
 pub struct Member {
     config: Config,
     pub(super) raft: squall_raft::Server<Store>,
     caller: Caller<Operation>,
-    /// When leases end.
+    /// The expiry time of each lease.
     deadlines: Deadlines<Lease>,
-    /// The number of the question whether this member still leads, before it ends leases.
+    /// Request number of the pending leadership check, which must succeed before leases are
+    /// revoked.
     ending: Option<u64>,
-    /// Leases that have run out, where nobody asks.
+    /// Expired leases that are about to be revoked.
     expired: Vec<Lease>,
     watches: Watches<Names>,
-    /// Up to here all watches were told that are not behind.
+    /// The latest revision that has been sent to all synced watches.
     told: Revision,
 }
 
@@ -53,14 +54,14 @@ impl Member {
         }
     }
 
-    /// What this member has applied.
+    /// Returns the store as applied on this member.
     #[must_use]
     pub fn store(&self) -> &Store {
         self.raft.service()
     }
 
-    /// Somebody asks, here or at a member that has handed the question on: it goes to whoever
-    /// leads.
+    /// Handles a direct or forwarded request. Serializable reads are served locally, and all other
+    /// requests are routed to the leader.
     fn take(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let operation = request.operation();
         if self.config.serializable && caller.is_client() && Store::is_read(operation) {
@@ -71,7 +72,8 @@ impl Member {
         if let Operation::KeepAlive(lease) = request.operation()
             && caller != cx.id()
         {
-            // One that has run out is not renewed, though it is not gone yet: its owner asks again.
+            // An expired lease is not renewed, even if it has not been revoked yet. The owner will
+            // retry.
             if self.deadlines.is_due(*lease, cx.now()) {
                 return;
             }
@@ -80,7 +82,8 @@ impl Member {
         self.raft.serve(cx, caller, request);
     }
 
-    /// Its own question is answered: it led when it asked, or does not lead any more.
+    /// Handles the response to a leadership check, and revokes the expired leases if the check
+    /// succeeded.
     fn on_told(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
         if self.ending == Some(reply.number) {
             self.ending = None;
@@ -91,7 +94,7 @@ impl Member {
         }
     }
 
-    /// Looks for leases that have run out, and asks whether it still leads before it ends them.
+    /// Looks for expired leases, and starts a leadership check before revoking them.
     fn on_leases(&mut self, cx: &mut Cx<'_>) {
         if !self.raft.is_leader() {
             return;
@@ -100,7 +103,8 @@ impl Member {
         let due = self.deadlines.due(cx.now());
         let Some(first) = due.first() else { return };
         if self.config.bug == Bug::StaleLeaderRevokes {
-            // Beside its other work, and so after what has come in meanwhile.
+            // etcd revokes leases in the background, so inputs that are already queued are handled
+            // first.
             self.expired = due;
             return cx.set_timer(Timer::Expired, Span::ZERO);
         }
@@ -126,7 +130,7 @@ impl Member {
         }
     }
 
-    /// Tells the watches that have been told of everything before `since`.
+    /// Sends new changes to the watches that have already received everything before `since`.
     fn feed(&mut self, cx: &mut Cx<'_>, since: Revision) {
         let store = self.raft.service();
         let (changes, revision) = (store.changes(), store.revision());
@@ -141,7 +145,7 @@ impl Member {
         }
     }
 
-    /// What follows from what the consensus has just done.
+    /// Updates lease deadlines, waiting requests and watches after Raft has processed an input.
     fn settle(&mut self, cx: &mut Cx<'_>) {
         let (now, grace) = (cx.now(), self.config.election_timeout);
         let leases = self.raft.service().leases();

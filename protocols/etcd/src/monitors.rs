@@ -1,4 +1,4 @@
-//! What etcd promises over all its nodes, and what its users want of a lock.
+//! Monitors for etcd's cluster-wide guarantees and for mutual exclusion under the lock.
 
 use super::operation::{Lease, Name};
 use super::store::Change;
@@ -21,44 +21,42 @@ pub(super) fn properties() -> Properties<Etcd> {
     Properties::none()
         .always(
             "watch-complete",
-            "A watcher sees every change from its revision on, once and in order, or is told that \
-             some are compacted.",
+            "A watcher receives every change from its start revision, exactly once and in order, or is notified of a compaction.",
             move |world, moment| sights.watch(world, moment),
         )
         .always(
             "lease-lasts",
-            "No lease ends before its time to live has passed since its owner requested the last \
-             renewal. Not for scenarios whose clocks drift.",
+            "No lease ends before its TTL has elapsed since its owner requested the last renewal. Does not apply to scenarios with clock drift.",
             move |world, moment| watch_leases(&mut leases, world, moment),
         )
         .always(
             "lock-in-turn",
-            "A worker that gets the lock has the oldest key in the queue at that time.",
+            "A worker that acquires the lock has the oldest key in the queue at that time.",
             move |world, moment| queue.watch(world, moment),
         )
         .always(
             "no-lost-update",
-            "A worker that writes what the lock protects has read the value that it replaces. With \
-             `guarded = false`, etcd does not guarantee that.",
+            "Every write to the protected value replaces the value that the worker read. etcd does not guarantee this with `guarded = false`.",
             move |world, moment| updates.watch(world, moment),
         )
-        .eventually("lock-is-acquired", "In the calm a worker gets the lock.", |world, moment| {
+        .eventually("lock-is-acquired", "A worker acquires the lock during the calm.", |world, moment| {
             matches!(moment, Moment::Mark(_, "locked")) || has_no_worker(world)
         })
         .eventually(
             "watchers-catch-up",
-            "Every watcher that is up sees all changes.",
+            "Every running watcher receives all changes.",
             move |world, moment| calm.watch(world, moment),
         )
 }
 
-/// Whether all nodes are at rest and none is a worker.
+/// Returns true if all nodes are at rest and none of them is a worker.
 fn has_no_worker(world: Cluster<'_>) -> bool {
     let mut nodes = (0..world.size()).map(|index| world.node(NodeId::node(index)));
     nodes.all(|node| node.is_some_and(|node| !matches!(node, Participant::Worker(_))))
 }
 
-/// All that has changed in the store, as the first member had it, and at which event it had that.
+/// The full change history of the store, with the event at which each revision was first applied on
+/// any member.
 #[derive(Default)]
 struct Past {
     changes: BTreeMap<u64, Vec<Change>>,
@@ -67,7 +65,8 @@ struct Past {
 }
 
 impl Past {
-    /// Learns what a member has applied before all others, and returns from where on that is new.
+    /// Records the revisions that a member is the first to apply, and returns the first revision
+    /// that was not recorded before.
     fn learn(&mut self, world: Cluster<'_>, moment: Moment) -> Revision {
         let next = self.last.next();
         let Some((_, Participant::Member(member))) = moment.rested(world) else { return next };
@@ -84,23 +83,23 @@ impl Past {
         next
     }
 
-    /// What has changed from a revision on.
+    /// Returns the changes at or after `revision`.
     fn since(&self, revision: Revision) -> impl Iterator<Item = (Revision, &Change)> {
         let late = self.changes.range(revision.0..);
         late.flat_map(|(at, changes)| changes.iter().map(|change| (Revision(*at), change)))
     }
 
-    /// A breach that is about a revision.
+    /// Adds the event that first applied `revision` as a witness of the violation.
     fn witnessed(&self, breach: Breach, revision: Revision) -> Breach {
         breach.witnessed(self.events.get(&revision.0).copied())
     }
 }
 
-/// What each watcher has seen, judged by what has changed.
+/// Checks the changes that each watcher received against the store's change history.
 #[derive(Default)]
 struct Sights {
     past: Past,
-    /// How many of its sights were judged, and what has to come next.
+    /// For each watcher, the number of observations checked so far and the checker state.
     judged: BTreeMap<NodeId, (usize, Watched)>,
 }
 
@@ -129,7 +128,7 @@ impl Sights {
 }
 
 impl Past {
-    /// What is wrong with what a watcher has seen at a revision.
+    /// Builds the violation for a flaw in the changes that a watcher received at revision `at`.
     fn breach(&self, watcher: &str, at: Revision, flaw: WatchFlaw) -> Breach {
         let what = |revision| {
             let changes = self.since(Revision(revision)).take_while(|it| it.0.0 == revision);
@@ -146,7 +145,7 @@ impl Past {
                 ("repeated", sentence, at)
             }
             WatchFlaw::Differs(_) => {
-                let sentence = format!("{watcher} saw something else at {at} than {}.", what(at.0));
+                let sentence = format!("{watcher} saw the wrong changes at revision {at}; expected {}.", what(at.0));
                 ("differs", sentence, at)
             }
         };
@@ -170,13 +169,14 @@ fn watch_leases(leases: &mut Lasting<Lease>, world: Cluster<'_>, moment: Moment)
     }
 }
 
-/// The queue for the lock, and whom the workers believe to be its head.
+/// Checks that a worker acquires the lock only when its key is the oldest in the lock queue.
 #[derive(Default)]
 struct Queue {
     past: Past,
-    /// By the revision at which a name joined: when it left.
+    /// Maps the create revision of each lock key to the revision at which the key was deleted, if
+    /// any.
     turns: BTreeMap<Revision, Option<Revision>>,
-    /// When the names that are there have joined.
+    /// The create revision of each key that is currently in the queue.
     there: BTreeMap<Name, Revision>,
     judged: BTreeMap<NodeId, Claim>,
 }
@@ -206,14 +206,14 @@ impl Queue {
     fn judge(&self, worker: &str, claim: Claim) -> Verdict {
         let Claim { since, learnt, .. } = claim;
         let there = |left: &Option<Revision>| left.is_none_or(|left| left > learnt);
-        let told = format!("{worker} was told at revision {learnt} that it has the lock, but");
+        let told = format!("{worker} acquired the lock at revision {learnt}, but");
         if let Some(Some(left)) = self.turns.get(&since).filter(|left| !there(left)) {
-            let sentence = format!("{told} its name had gone at revision {left} with its lease.");
+            let sentence = format!("{told} its key was deleted with its lease at revision {left}.");
             return Err(self.past.witnessed(Breach::new("without-lease", sentence), *left));
         }
         match self.turns.range(..since).find(|(_, left)| there(left)) {
             Some((older, _)) => {
-                let sentence = format!("{told} a name of revision {older} is older than its own.");
+                let sentence = format!("{told} an older key, created at revision {older}, was still queued.");
                 Err(self.past.witnessed(Breach::new("out-of-turn", sentence), *older))
             }
             None => Ok(()),
@@ -221,7 +221,8 @@ impl Queue {
     }
 }
 
-/// What the lock protects: the value, and the revision and event at which it was written.
+/// Checks for lost updates of the protected value. `last` holds the latest value, with the revision
+/// and event that wrote it.
 #[derive(Default)]
 struct Updates {
     past: Past,
@@ -240,8 +241,7 @@ impl Updates {
                 && entry.value != value + 1
             {
                 let sentence = format!(
-                    "version {value}, of revision {written}, was overwritten at revision \
-                     {revision} by a worker that had read version {}.",
+                    "version {value}, written at revision {written}, was overwritten at revision {revision} by a worker that had read version {}.",
                     entry.value - 1
                 );
                 return Err(Breach::new("overwritten", sentence).witnessed([event]));
@@ -251,8 +251,8 @@ impl Updates {
     }
 }
 
-/// Whether every watcher has seen what any member had when the goal was set. Once all have, the
-/// goal moves on: under load nobody need ever have seen everything.
+/// Checks that every watcher reaches a target revision, then advances the target to the latest
+/// revision. A fixed target is needed because watchers may never be fully up to date under load.
 #[derive(Default)]
 struct Calm {
     goal: Revision,

@@ -1,41 +1,41 @@
-//! What is asked of etcd, and what it answers.
+//! Requests to etcd and their responses.
 
 use squall::prelude::*;
 use squall_shared::watches::Revision;
 use std::fmt;
 
-/// The name of a lease; none is used twice.
+/// A lease id. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Lease(pub u64);
 
-/// A name in the store.
+/// A key in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Name {
-    /// What clients read and write.
+    /// A data key, which clients read and write.
     Data(Key),
-    /// The place of a session in the queue for the lock.
+    /// A session's entry in the lock queue.
     Lock(Lease),
-    /// What the lock protects.
+    /// The key whose value is protected by the lock.
     Guarded,
 }
 
-/// Names that are asked for together.
+/// A range of keys to read or watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Names {
-    /// One.
+    /// A single key.
     One(Name),
-    /// All that clients read and write.
+    /// All data keys.
     Data,
-    /// The queue for the lock.
+    /// All keys in the lock queue.
     Locks,
-    /// All.
+    /// Every key in the store.
     All,
 }
 
 impl Names {
-    /// Whether a name is among them.
+    /// Returns true if the range contains the key `name`.
     #[must_use]
     pub fn have(self, name: Name) -> bool {
         match self {
@@ -47,47 +47,48 @@ impl Names {
     }
 }
 
-/// What is asked. Members write it to their disks, where no field may be left out.
+/// A request to etcd. Members persist requests in a disk format that does not allow fields to be
+/// skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// Range, Put, DeleteRange and Txn: steps that are done at once or not at all.
+    /// Range, Put, DeleteRange or Txn: a list of steps that is applied atomically.
     Txn(Txn),
-    /// LeaseGrant.
+    /// LeaseGrant: creates a lease.
     Grant {
-        /// Its name.
+        /// The id of the new lease.
         lease: Lease,
-        /// How long it lasts when it is not renewed.
+        /// How long the lease lasts without a renewal.
         ttl: Span,
     },
-    /// LeaseKeepAlive.
+    /// LeaseKeepAlive: renews a lease.
     KeepAlive(Lease),
-    /// LeaseRevoke: the lease goes, and all names that hang on it.
+    /// LeaseRevoke: deletes the lease and all keys attached to it.
     Revoke(Lease),
-    /// The changes before this revision may go.
+    /// Compact: discards the change history before the given revision.
     Compact(Revision),
 }
 
-/// A transaction.
+/// An atomic if/then/else transaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Txn {
-    /// What has to be so.
+    /// The conditions that select the branch.
     #[serde(default, rename = "if")]
     pub compares: Vec<Compare>,
-    /// What is done then.
+    /// The steps to execute if all conditions hold.
     pub then: Vec<Step>,
-    /// What is done if not.
+    /// The steps to execute if any condition fails.
     #[serde(default, rename = "else")]
     pub otherwise: Vec<Step>,
 }
 
-/// A condition on one name.
+/// A transaction condition on one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Compare {
-    /// It has this value.
+    /// The key has the given value.
     Value(Name, u64),
-    /// It was created at this revision; at 0 if it does not exist.
+    /// The key was created at the given revision. Revision 0 means that the key does not exist.
     Created(Name, Revision),
 }
 
@@ -95,67 +96,67 @@ pub enum Compare {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
-    /// What is there?
+    /// Reads a range of keys.
     Get(Names),
-    /// Let this name have this value.
+    /// Sets the value of a key.
     Put {
-        /// The name.
+        /// The key to write.
         name: Name,
-        /// The value.
+        /// The new value.
         value: u64,
-        /// It goes with this lease.
+        /// The lease to attach the key to, if any.
         #[serde(default)]
         lease: Option<Lease>,
     },
-    /// Let this name be gone.
+    /// Deletes a key.
     Delete(Name),
 }
 
-/// What the store has under a name.
+/// A key-value pair with its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// The name.
+    /// The entry's key.
     pub name: Name,
-    /// The value.
+    /// The current value of the key.
     pub value: u64,
-    /// The revision at which the name came to be there.
+    /// The revision at which the key was created.
     pub created: Revision,
-    /// The revision at which it got this value.
+    /// The revision at which the key was last modified.
     pub modified: Revision,
-    /// How often it has been put since it came to be there.
+    /// Number of writes to the key since it was created.
     pub version: u64,
-    /// The lease that it goes with.
+    /// The lease that the key is attached to, if any.
     pub lease: Option<Lease>,
 }
 
-/// What is answered.
+/// A member's response to an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
-    /// The revision of the store when it was answered.
+    /// The store's revision at the time of the response.
     pub revision: Revision,
-    /// What came of the operation.
+    /// The result of the operation.
     pub result: Outcome,
 }
 
-/// What came of an operation.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// Of a transaction.
+    /// The result of a transaction.
     Txn {
         /// Whether all conditions held.
         succeeded: bool,
-        /// What each `Get` has found.
+        /// The entries returned by each `Get` step.
         found: Vec<Vec<Entry>>,
     },
-    /// It is done.
+    /// The operation succeeded.
     Done,
-    /// There is no such lease.
+    /// The lease does not exist.
     NoLease,
 }
 
 impl Operation {
-    /// A transaction without conditions.
+    /// Creates a transaction without conditions.
     #[must_use]
     pub fn of(then: Vec<Step>) -> Operation {
         Operation::Txn(Txn { then, ..Txn::default() })
@@ -163,7 +164,7 @@ impl Operation {
 }
 
 impl Txn {
-    /// Whether it changes nothing, however its conditions turn out.
+    /// Returns true if neither branch modifies the store.
     #[must_use]
     pub fn only_reads(&self) -> bool {
         self.then.iter().chain(&self.otherwise).all(|step| matches!(step, Step::Get(_)))
@@ -218,7 +219,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// Things in a row, with this between two of them.
+/// Displays the items of a slice with a separator between them.
 struct Row<'a, T>(&'a [T], &'a str);
 
 impl<T: fmt::Display> fmt::Display for Row<'_, T> {

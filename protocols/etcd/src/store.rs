@@ -1,8 +1,8 @@
-//! The replicated state: names with their revisions, leases, and what has changed since the last
+//! The replicated state machine: keys with their revisions, leases, and the changes since the last
 //! compaction.
 //!
-//! The invariant: an operation that changes something leads to the next revision, however many of
-//! its steps do; one that changes nothing leaves the revision as it is (`storeTxnWrite.End` in
+//! Invariant: an operation that modifies keys increments the revision by exactly one, regardless of
+//! how many keys it modifies. Other operations leave the revision unchanged (`storeTxnWrite.End` in
 //! server/storage/mvcc/kvstore_txn.go).
 
 use super::operation::{Answer, Compare, Entry, Lease, Name, Names, Operation, Outcome, Step, Txn};
@@ -12,12 +12,12 @@ use squall_shared::watches::{Changes, Revision};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What has become of a name: what the store has there now, or nothing.
+/// A write to a key, or its deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Change {
-    /// The name.
+    /// The key that changed.
     pub name: Name,
-    /// What it has now.
+    /// The new entry, or `None` if the key was deleted.
     pub entry: Option<Entry>,
 }
 
@@ -30,7 +30,7 @@ impl fmt::Display for Change {
     }
 }
 
-/// The store of one member.
+/// The key-value store that each etcd member replicates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Store {
     revision: Revision,
@@ -40,7 +40,7 @@ pub struct Store {
 }
 
 impl Default for Store {
-    /// An empty store is at revision 1.
+    /// Returns an empty store, which starts at revision 1.
     fn default() -> Store {
         Store {
             revision: Revision(1),
@@ -52,24 +52,24 @@ impl Default for Store {
 }
 
 impl Store {
-    /// Its revision.
+    /// Returns the current revision.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// What has changed since the last compaction.
+    /// Returns the changes since the last compaction.
     #[must_use]
     pub fn changes(&self) -> &Changes<Change> {
         &self.changes
     }
 
-    /// Each lease, and how long it lasts.
+    /// Returns all leases with their TTLs.
     pub fn leases(&self) -> impl Iterator<Item = (Lease, Span)> {
         self.leases.iter().map(|(lease, ttl)| (*lease, *ttl))
     }
 
-    /// Whether there is such a lease.
+    /// Returns true if `lease` exists.
     #[must_use]
     pub fn has_lease(&self, lease: Lease) -> bool {
         self.leases.contains_key(&lease)
@@ -94,7 +94,7 @@ impl Store {
         }
     }
 
-    /// Puts a value, as a part of what leads to the next revision.
+    /// Writes a key as part of the next revision. The caller must increment the revision.
     fn put(&mut self, name: Name, value: u64, lease: Option<Lease>) {
         let modified = self.revision.next();
         let before = self.entries.get(&name);
@@ -105,7 +105,7 @@ impl Store {
         self.changes.add(modified, Change { name, entry: Some(entry) });
     }
 
-    /// Deletes a name, as a part of what leads to the next revision. Whether it was there.
+    /// Deletes a key as part of the next revision. Returns true if the key existed.
     fn delete(&mut self, name: Name) -> bool {
         let gone = self.entries.remove(&name).is_some();
         if gone {

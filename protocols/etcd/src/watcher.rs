@@ -1,7 +1,6 @@
-//! A watcher: wants to know of every change in the store.
+//! A client that watches every change in the store.
 //!
-//! The invariant: it watches on from the revision after the last that it has seen, whichever member
-//! it asks.
+//! Invariant: on any member, the watcher resumes at the revision after the last one it received.
 
 use super::operation::{Answer, Names, Operation, Step};
 use super::store::{Change, Store};
@@ -12,31 +11,31 @@ use squall_shared::watches::{Revision, Seen};
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How long it waits for an answer before it asks another member.
+/// How long the watcher waits for a response before retrying on another member.
 const PATIENCE: Span = Span::secs(1);
 
-/// How often it says something, though it has nothing to say.
+/// How often the watcher pings its member to detect a broken connection.
 const PING_EVERY: Span = Span::secs(1);
 
-/// Watches everything.
+/// A client that watches all keys.
 #[derive(Debug)]
 pub struct Watcher {
     caller: Caller<Operation>,
-    /// Which member it asks.
+    /// Index of the member that receives the watcher's requests.
     member: usize,
-    /// Numbers its watches.
+    /// Id of the current watch.
     watch: u64,
-    /// It has seen everything before.
+    /// The first revision that the watcher has not received yet.
     next: Revision,
     seen: Vec<Sight>,
 }
 
-/// What a watcher has seen.
+/// A snapshot or a set of changes that a watcher received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Sight {
-    /// The store as it was before this revision, from which on it watches.
+    /// A full read of the store. The watch resumes at the given revision.
     Whole(Revision),
-    /// All that has changed at a revision.
+    /// All changes made at one revision.
     Changes(Revision, Vec<Change>),
 }
 
@@ -47,12 +46,11 @@ impl Watcher {
         Watcher { caller: Caller::new(boot), member: boot.id.index(), watch: 0, next, seen }
     }
 
-    /// All that it has seen since it booted.
+    /// Returns the watcher's observations since its last boot.
     pub(super) fn seen(&self) -> &[Sight] {
         &self.seen
     }
 
-    /// The revision that it waits for.
     pub(super) fn next(&self) -> Revision {
         self.next
     }
@@ -69,7 +67,6 @@ impl Watcher {
         self.send(cx, Message::Watch { number, names, since });
     }
 
-    /// Reads the store as a whole.
     fn read(&mut self, cx: &mut Cx<'_>) {
         let request = self.caller.ask(Operation::of(vec![Step::Get(Names::All)]));
         cx.set_timer(Timer::Patience, PATIENCE);
@@ -129,7 +126,7 @@ impl Watcher {
         }
     }
 
-    /// Its member cannot be reached: it watches at another.
+    /// Moves the watch to the next member if the connection to the current member is lost.
     pub(super) fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
         let members = cx.members(ETCD);
         if session == Session::Down && members[self.member % members.len()] == peer {

@@ -1,8 +1,8 @@
-//! A worker: takes the lock as etcd's client library does (client/v3/concurrency), and changes what
-//! the lock protects.
+//! A worker that acquires the lock like etcd's client library (client/v3/concurrency) and updates
+//! the protected value.
 //!
-//! The invariant: its name stands in the queue for the lock under the lease of its session, and it
-//! has the lock when no other name there is older.
+//! Invariant: the worker's key in the lock queue is attached to its session lease, and the worker
+//! holds the lock when that key is the oldest in the queue.
 
 use super::config::{Bug, Config};
 use super::operation::{Answer, Compare, Entry, Lease, Name, Names, Operation, Outcome, Step, Txn};
@@ -14,52 +14,53 @@ use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How long it waits for an answer before it asks another member.
+/// How long the worker waits for a response before retrying on another member.
 const PATIENCE: Span = Span::secs(1);
-/// How long it waits when a member could not help.
+/// How long the worker waits before retrying a request that a member could not serve.
 const PAUSE: Span = Span::millis(100);
 
-/// Wants the lock again and again.
+/// A client that repeatedly acquires the lock and increments the protected value.
 #[derive(Debug)]
 pub struct Worker {
     config: Config,
     caller: Caller<Operation>,
-    /// Which member it asks.
+    /// Index of the member that receives the worker's requests.
     member: usize,
     session: Option<Held<Lease>>,
-    /// Whether the store has said that its lease is gone.
+    /// Whether the store has reported that the session lease no longer exists.
     ended: bool,
-    /// Numbers its sessions, over boots too.
+    /// Counter for lease ids, which stay unique across restarts.
     sessions: u64,
-    /// The keep-alive that is not answered: its number, and when it was sent.
+    /// Request number and send time of the pending keep-alive.
     renewal: Option<(u64, LocalTime)>,
     stage: Stage,
-    /// Numbers its watches.
+    /// Id of the current watch.
     watch: u64,
     claim: Option<Claim>,
 }
 
-/// How far a worker has got.
+/// Current stage of a worker's lock, read, write and unlock cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Resting,
-    /// It has asked for a lease.
+    /// Waiting for a lease to be granted.
     Opening(LocalTime),
-    /// It puts its name in the queue.
+    /// Adding the worker's key to the lock queue.
     Queueing,
-    /// It waits until an older name is gone.
+    /// Waiting for an older key to be deleted.
     Waiting(Revision),
-    /// It looks whether any older name is left.
+    /// Checking whether any older key remains in the queue.
     Looking(Revision),
-    /// It has the lock, and reads what it protects.
+    /// Holding the lock and reading the protected value.
     Reading(Revision),
-    /// It writes that.
+    /// Holding the lock and writing the protected value.
     Writing(Revision),
-    /// It takes its name out of the queue.
+    /// Deleting the worker's key from the lock queue.
     Leaving,
 }
 
-/// That a worker has the lock: its name stands there since a revision, as it has learnt at another.
+/// A worker's claim to hold the lock, with the create revision of its key and the revision at which
+/// it acquired the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Claim {
     pub(super) lease: Lease,
@@ -83,12 +84,12 @@ impl Worker {
         }
     }
 
-    /// The last time that it was told that it has the lock.
+    /// Returns the worker's most recent lock acquisition.
     pub(super) fn claim(&self) -> Option<Claim> {
         self.claim
     }
 
-    /// The lease of its session.
+    /// Returns the lease of the current session.
     pub(super) fn session(&self) -> Option<Held<Lease>> {
         self.session
     }
@@ -106,7 +107,8 @@ impl Worker {
         self.send(cx, Message::Ask(request));
     }
 
-    /// Asks another member from now on. Whatever it waited to see, it looks for now.
+    /// Switches to the next member. A waiting worker loses its watch, so it reads the lock queue
+    /// again.
     fn move_on(&mut self, cx: &mut Cx<'_>) {
         self.member += 1;
         if let Stage::Waiting(since) = self.stage {
@@ -114,13 +116,14 @@ impl Worker {
         }
     }
 
-    /// Whether its session lasts, as far as it knows.
+    /// Returns true if the session is still valid according to the worker's clock and the responses
+    /// so far.
     fn has_session(&self, now: LocalTime) -> bool {
         let ttl = self.config.lease_ttl();
         !self.ended && self.session.is_some_and(|held| now < held.since + ttl)
     }
 
-    /// Wants the lock: opens a session if it has none, and joins the queue.
+    /// Joins the lock queue, or first requests a lease if the worker has no valid session.
     fn begin(&mut self, cx: &mut Cx<'_>) {
         if let Some(Held { key: lease, .. }) = self.session
             && self.has_session(cx.now())
@@ -178,7 +181,7 @@ impl Worker {
         self.session.is_some_and(|held| entry.name == Name::Lock(held.key))
     }
 
-    /// Its lease is granted.
+    /// Starts the session once its lease is granted, then joins the lock queue.
     fn open(&mut self, cx: &mut Cx<'_>, since: LocalTime) {
         let lease = Lease(self.sessions * 100 + cx.id().index() as u64 + 1);
         (self.session, self.ended) = (Some(Held::new(lease, since, cx.now())), false);
@@ -186,8 +189,8 @@ impl Worker {
         self.begin(cx);
     }
 
-    /// Waits for the youngest of the names that are older than its own; if there is none it has the
-    /// lock, provided that its own name is still there (`Lock` in client/v3/concurrency/mutex.go).
+    /// Watches the worker's predecessor in the lock queue. Without a predecessor, the worker holds
+    /// the lock if its own key still exists (`Lock` in client/v3/concurrency/mutex.go).
     fn weigh(&mut self, cx: &mut Cx<'_>, since: Revision, now: Revision, queue: &[Entry]) {
         let older = queue.iter().filter(|entry| entry.created < since);
         if let Some(before) = older.max_by_key(|entry| entry.created) {
@@ -207,14 +210,15 @@ impl Worker {
         self.ask(cx, Stage::Reading(since), Operation::of(vec![get]));
     }
 
-    /// Its session is over: the next one is another.
+    /// Discards the expired session, so that the next attempt requests a new lease.
     fn expire(&mut self, cx: &mut Cx<'_>) {
         cx.mark("session-expired");
         self.session = None;
         self.rest(cx);
     }
 
-    /// Looks at its session, computes, and writes what it has made of a value.
+    /// Checks that the session is still valid, simulates some work, and writes the incremented
+    /// value.
     fn write(&mut self, cx: &mut Cx<'_>, since: Revision, value: u64) {
         let Some(Held { key: lease, .. }) = self.session.filter(|_| self.has_session(cx.now()))
         else {

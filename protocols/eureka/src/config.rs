@@ -1,43 +1,44 @@
-//! The `[config]` of a scenario. Keys have the names and defaults of Eureka's own settings
-//! (`DefaultEurekaServerConfig`, `DefaultEurekaClientConfig`, `LeaseInfo`), units aside.
+//! The `[config]` table of a Eureka scenario. Keys use Eureka's names, without the unit suffixes,
+//! and its defaults (`DefaultEurekaServerConfig`, `DefaultEurekaClientConfig`, `LeaseInfo`).
 
 use squall::prelude::*;
 
-/// The `[config]` of a scenario with Eureka.
+/// The `[config]` table of a Eureka scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// How long after its start an instance registers.
+    /// Delay between the start of an instance and its registration.
     pub initial_instance_info_replication_interval: Span,
     /// How often an instance renews its lease.
     pub lease_renewal_interval: Span,
-    /// How long a lease is meant to last. After a renewal it lasts twice as long.
+    /// The nominal duration of a lease. As in Eureka, a renewed lease actually lasts twice as long.
     pub lease_duration: Span,
-    /// How often a registry looks for expired leases.
+    /// How often a registry checks for expired leases.
     pub eviction_interval: Span,
-    /// Whether a registry stops evicting instances while too few of them renew.
+    /// Whether a registry suspends eviction while it receives too few renewals.
     pub enable_self_preservation: bool,
-    /// The share of expected renewals above which a registry evicts instances.
+    /// The fraction of expected renewals that a registry must exceed in order to evict instances.
     pub renewal_percent_threshold: Ratio,
     /// How often a registry updates the number of renewals that it expects.
     pub renewal_threshold_update_interval: Span,
-    /// How often a registry updates the list that it serves.
+    /// How often a registry refreshes the cached instance list that it serves.
     pub response_cache_update_interval: Span,
-    /// How long a registry that could not copy a list from a peer serves none.
+    /// How long a registry waits before serving its instance list if it could not copy one from a
+    /// peer at startup.
     pub wait_time_when_sync_empty: Span,
-    /// How often a consumer fetches the list.
+    /// How often a consumer fetches the instance list.
     pub registry_fetch_interval: Span,
-    /// How often a consumer calls an instance of its list.
+    /// How often a consumer calls an instance from its list.
     pub call_interval: Span,
-    /// How often each instance is replaced: it cancels its lease, stops, and starts again. 0s:
-    /// never.
+    /// How often each instance is redeployed: it cancels its lease, stops and restarts. 0s disables
+    /// redeployment.
     pub redeploy_interval: Span,
-    /// A planted bug.
+    /// The planted bug to enable.
     pub bug: Bug,
 }
 
 impl Config {
-    /// Checks what the types of the values do not.
+    /// Checks the constraints that the field types cannot express.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         let spans = [
             ("lease_renewal_interval", self.lease_renewal_interval),
@@ -75,18 +76,18 @@ impl Default for Config {
     }
 }
 
-/// A planted bug.
+/// A planted bug that a scenario can enable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No planted bug.
     #[default]
     None,
-    /// Registries expect two renewals a minute from every instance, whatever
-    /// `lease_renewal_interval` is. If instances renew more often, self-preservation never starts.
+    /// Registries expect two renewals per minute from every instance, regardless of
+    /// `lease_renewal_interval`. If instances renew more often, self-preservation never starts.
     /// spring-cloud-netflix issue 373, 2015.
     RenewalIntervalNotTold,
-    /// A registry forwards registrations that it got from another registry. They circulate forever,
-    /// and bring back instances that have cancelled.
+    /// A registry forwards registrations that it received from another registry. The registrations
+    /// circulate forever and resurrect cancelled instances.
     ReplicationForwards,
 }

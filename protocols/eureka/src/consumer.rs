@@ -1,4 +1,4 @@
-//! A consumer: calls instances of the list that it has, however old that is.
+//! A consumer that calls instances from its cached instance list, even if the list is stale.
 
 use super::config::Config;
 use super::message::{Dirty, Message};
@@ -7,16 +7,16 @@ use squall::prelude::*;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// Calls instances.
+/// A client that discovers instances through a registry and calls them.
 #[derive(Debug)]
 pub struct Consumer {
     config: Config,
-    /// Which registry it asks.
+    /// Index of the registry that the consumer fetches from.
     registry: usize,
-    /// Whether that has not answered.
+    /// Whether the last fetch has had no response yet.
     unanswered: bool,
     list: Vec<(NodeId, Dirty)>,
-    /// Its last call, and whether it waits for the answer.
+    /// Sequence number of the most recent call.
     call: u64,
     waits: bool,
 }
@@ -42,7 +42,8 @@ impl Consumer {
         cx.send(registry, Message::Fetch);
     }
 
-    /// Calls any instance of its list. A call that was not answered by then has failed.
+    /// Calls a random instance from the list. The previous call counts as failed if it is still
+    /// pending.
     fn call(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Call, self.config.call_interval);
         cx.count("failed-calls", u64::from(self.waits));

@@ -1,4 +1,4 @@
-//! An instance: says that it is there as long as it runs, and answers whoever calls it.
+//! A service instance. While running, it renews its lease with a registry and responds to calls.
 
 use super::config::Config;
 use super::message::{Dirty, Event, Message};
@@ -7,21 +7,21 @@ use squall::prelude::*;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How long a replaced instance is away.
+/// How long an instance is down during a redeployment.
 const AWAY: Span = Span::secs(5);
 
 /// An instance of a service.
 #[derive(Debug)]
 pub struct Instance {
     config: Config,
-    /// Which registry it tells.
+    /// Index of the registry that receives the instance's events.
     registry: usize,
     dirty: Dirty,
-    /// Whether a renewal was not answered.
+    /// Whether the last renewal has had no response yet.
     unanswered: bool,
-    /// Whether it runs: not while it is replaced.
+    /// Whether the instance is running. False during a redeployment.
     runs: bool,
-    /// Since when it has neither started nor stopped.
+    /// Time at which the instance last started or stopped.
     since: LocalTime,
 }
 
@@ -37,7 +37,7 @@ impl Instance {
         }
     }
 
-    /// Whether it runs.
+    /// Returns true if the instance is running.
     #[must_use]
     pub fn runs(&self) -> bool {
         self.runs
@@ -55,7 +55,7 @@ impl Instance {
         cx.set_timer(Timer::Register, self.config.initial_instance_info_replication_interval);
         cx.set_timer(Timer::Renew, self.config.lease_renewal_interval);
         if self.config.redeploy_interval > Span::ZERO {
-            // Not all at once.
+            // Add jitter so that the instances are not all redeployed at the same time.
             let after = SpanRange::new(Span::ZERO, self.config.redeploy_interval);
             let after = self.config.redeploy_interval + cx.random_span(after);
             cx.set_timer(Timer::Stop, after);

@@ -1,4 +1,4 @@
-//! Eureka: a registry that would rather keep who may be gone than lose who may be there.
+//! Eureka: a service registry that prefers keeping stale instances to evicting live ones.
 #![doc = include_str!("../page.md")]
 
 mod config;
@@ -17,56 +17,57 @@ pub use registry::Registry;
 use squall::engine::subject::{Of, Subject};
 use squall::prelude::*;
 
-/// The kind of registries.
+/// Node kind of the registries.
 const REGISTRY: &str = "registry";
-/// The kind of instances.
+/// Node kind of the service instances.
 const INSTANCE: &str = "instance";
-/// The kind of those who call them.
+/// Node kind of the consumers, which call the instances.
 const CONSUMER: &str = "consumer";
 
-/// Eureka.
+/// The Eureka protocol.
 #[derive(Debug)]
 pub struct Eureka;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the simulator's generic code is compiled in this crate
+/// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Eureka>::new() }
 }
 
-/// A node of any kind.
+/// A Eureka node: a registry, an instance or a consumer.
 #[derive(Debug)]
 pub enum Participant {
-    /// Knows instances.
+    /// A registry, which tracks the instances.
     Registry(Box<Registry>),
-    /// Is one.
+    /// A service instance.
     Instance(Box<Instance>),
-    /// Calls them.
+    /// A consumer, which calls the instances.
     Consumer(Box<Consumer>),
 }
 
-/// A node's timers.
+/// The timers of a Eureka node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A registry begins to count the renewals of another minute.
+    /// A registry starts a new one-minute window for counting renewals.
     Minute,
-    /// A registry looks for leases that have run out.
+    /// A registry checks for expired leases.
     Evict,
-    /// A registry brings up to date what it hands out.
+    /// A registry refreshes its response cache.
     Refresh,
-    /// A registry counts from how many it expects renewals.
+    /// A registry updates the number of instances that it expects renewals from.
     Recount,
-    /// A registry tries again to copy the list of a peer.
+    /// A registry retries copying the instance list from a peer.
     Copy,
-    /// An instance registers.
+    /// An instance registers with a registry.
     Register,
     /// An instance renews its lease.
     Renew,
-    /// An instance is replaced.
+    /// An instance stops for a redeployment.
     Stop,
-    /// A replaced instance is there again.
+    /// A redeployed instance starts again.
     Start,
-    /// A consumer fetches the list.
+    /// A consumer fetches the instance list.
     Fetch,
     /// A consumer calls an instance.
     Call,
@@ -112,7 +113,7 @@ impl Node for Participant {
 impl Protocol for Eureka {
     const NAME: &'static str = "eureka";
     const ABOUT: &'static str =
-        "Eureka: registries that replicate to each other, and evict no instance while few renew";
+        "Eureka: registries with peer-to-peer replication, leases and self-preservation mode";
     const PAGE: &'static str = include_str!("../page.md");
     const KINDS: &'static [&'static str] = &[REGISTRY, INSTANCE, CONSUMER];
     const KINDS_OPTIONAL: &'static [&'static str] = &[CONSUMER];
@@ -121,12 +122,12 @@ impl Protocol for Eureka {
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "calls",
-            about: "How often consumers called an instance.",
+            about: "Number of calls from consumers to instances.",
             unit: Unit::Number,
         },
         Measure {
             name: "failed-calls",
-            about: "How many of their calls were not answered before the next one.",
+            about: "Number of calls that had no response before the next call.",
             unit: Unit::Number,
         },
     ];

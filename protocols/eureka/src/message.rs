@@ -1,49 +1,50 @@
-//! What registries, instances and consumers say to each other.
+//! Messages between registries, instances and consumers.
 
 use squall::prelude::*;
 use std::fmt;
 
-/// When an instance has last changed what it says of itself, by its own count: of two states of one
-/// instance the one with the greater number is newer.
+/// The version of an instance's registration data, like Eureka's `lastDirtyTimestamp`. Each
+/// instance increments its own counter, so a higher value is newer.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Dirty(pub u64);
 
-/// What becomes of an instance.
+/// A lifecycle event of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// It is there.
+    /// The instance registers.
     Register(Dirty),
-    /// It is still there.
+    /// The instance renews its lease.
     Renew(Dirty),
-    /// It goes.
+    /// The instance cancels its lease because it is shutting down.
     Cancel,
 }
 
-/// A message.
+/// A message between Eureka nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// An instance tells a registry.
+    /// An instance reports an event to a registry.
     Instance(Event),
-    /// A registry tells another what it has heard of an instance.
+    /// A registry replicates an instance's event to a peer.
     Replicate(NodeId, Event),
-    /// Yes: to a renewal, by its number.
+    /// A registry acknowledges a renewal.
     Renewed,
-    /// No such instance, or only an older state of it: register it.
+    /// The registry has no entry for the instance, or only an older version, so the instance must
+    /// be registered again.
     NotFound(NodeId),
-    /// What is in the list?
+    /// A request for the instance list.
     Fetch,
-    /// These instances, with the states that are known of them.
+    /// The registered instances, each with its latest known version.
     List(Vec<(NodeId, Dirty)>),
-    /// A consumer calls an instance, for the how manieth time.
+    /// A consumer's call to an instance, with a sequence number.
     Call(u64),
-    /// It is answered.
+    /// An instance's response to the call with the given sequence number.
     Answer(u64),
 }
 
 impl fmt::Debug for Message {
-    /// One short line, as a story tells it.
+    /// Formats the message as one short line for failure stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Message::Instance(event) => event.fmt(f),

@@ -1,4 +1,4 @@
-//! What Eureka promises over all its nodes.
+//! Monitors for Eureka's cluster-wide guarantees.
 
 use super::{Eureka, Participant};
 use squall::prelude::*;
@@ -12,19 +12,17 @@ pub(super) fn properties() -> Properties<Eureka> {
     Properties::none()
         .always(
             "preserves-itself",
-            "No registry evicts instances while more of them than it may lose have not renewed for \
-             two minutes.",
+            "No registry evicts instances while the share that renewed in the last two minutes is at or below the renewal threshold.",
             preserves_itself,
         )
         .always(
             "cancelled-stays-away",
-            "An instance that has cancelled its lease, and that a registry has forgotten, returns \
-             to that registry only after a restart.",
+            "Once a registry has removed an instance that cancelled its lease, the instance reappears in that registry only after a restart.",
             move |world, moment| cancelled.watch(world, moment),
         )
         .eventually(
             "registries-agree",
-            "All registries know the same instances, and these are the running ones.",
+            "Every registry lists exactly the running instances.",
             |world, _| registries_agree(world),
         )
 }
@@ -38,8 +36,7 @@ fn preserves_itself(world: Cluster<'_>, moment: Moment) -> Verdict {
         return Ok(());
     }
     let sentence = format!(
-        "{} has evicted instances, though {} of {} had not renewed for two minutes: it is more \
-         likely that they cannot reach it.",
+        "{} evicted instances although {} of {} had not renewed for two minutes, which suggests a network partition.",
         world.name(id),
         eviction.silent,
         eviction.known,
@@ -47,7 +44,8 @@ fn preserves_itself(world: Cluster<'_>, moment: Moment) -> Verdict {
     Err(Breach::new("evicted", sentence))
 }
 
-/// Which registry knows which instance, and which has forgotten one that had cancelled its lease.
+/// Checks that a cancelled instance does not reappear in a registry that removed it. Both
+/// collections are keyed by (registry, instance).
 #[derive(Default)]
 struct Cancelled {
     known: BTreeSet<(NodeId, NodeId)>,
@@ -70,7 +68,7 @@ impl Cancelled {
             if let (Some(event), true) = (forgotten, knows) {
                 let (registry, node) = (world.name(id), world.name(node));
                 let sentence =
-                    format!("{node} has cancelled its lease, and {registry} knows it again.");
+                    format!("{node} cancelled its lease but reappeared in {registry}.");
                 return Err(Breach::new("came-back", sentence).witnessed([event]));
             }
             if instance.runs() {

@@ -1,6 +1,6 @@
-//! A registry: who is there, as far as it has heard.
+//! A Eureka registry, which tracks the leases of service instances.
 //!
-//! The invariant: it takes every registration that reaches it, and asks no other registry first.
+//! Invariant: a registry accepts every registration that it receives, without consulting its peers.
 
 use super::config::{Bug, Config};
 use super::message::{Dirty, Event, Message};
@@ -11,26 +11,27 @@ use std::collections::BTreeMap;
 type Cx<'a> = Context<'a, Participant>;
 
 const MINUTE: Span = Span::secs(60);
-/// How often and how long apart it tries to copy the list of a peer when it starts.
+/// Maximum number of attempts to copy a peer's instance list at startup.
 const SYNC_RETRIES: u32 = 5;
 const SYNC_RETRY_WAIT: Span = Span::secs(30);
 
-/// A server of Eureka.
+/// A Eureka server.
 #[derive(Debug)]
 pub struct Registry {
     config: Config,
     leases: BTreeMap<NodeId, Lease>,
-    /// From how many instances it expects renewals.
+    /// Number of instances that the registry expects renewals from.
     expected: u64,
-    /// How many renewals it has had in this minute, and in the last.
+    /// Number of renewals received in the current minute and in the previous minute.
     renewals: (u64, u64),
-    /// What it hands out.
+    /// The cached instance list that is returned to fetch requests.
     list: Vec<(NodeId, Dirty)>,
-    /// Until when it hands out nothing, unless it can copy the list of a peer.
+    /// The registry ignores fetch requests until this time. Copying a peer's list ends the wait
+    /// early.
     silent_until: LocalTime,
-    /// How often it has tried to copy one; nothing once it has.
+    /// Number of attempts so far to copy a peer's list, or `None` once the startup sync is over.
     copying: Option<u32>,
-    /// When it has last looked for leases that have run out.
+    /// Time of the last check for expired leases.
     looked: LocalTime,
     eviction: Option<Eviction>,
 }
@@ -40,16 +41,17 @@ pub struct Registry {
 struct Lease {
     dirty: Dirty,
     renewed: LocalTime,
-    /// When it is counted from: after a renewal that is ahead by the time that a lease lasts
-    /// (`renew` in `Lease`, a mistake that is kept there with a comment).
+    /// The time from which the lease duration is counted. A renewal sets it one lease duration into
+    /// the future, which reproduces a documented bug in Eureka's `Lease.renew`.
     counted: LocalTime,
 }
 
-/// That a registry has evicted instances.
+/// A record of an eviction, for the self-preservation monitor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Eviction {
     at: LocalTime,
-    /// How many instances were known, and how many of them had not renewed for two minutes.
+    /// Number of instances registered before the eviction. `silent` counts those without a renewal
+    /// in the last two minutes.
     pub(super) known: usize,
     pub(super) silent: usize,
 }
@@ -69,22 +71,21 @@ impl Registry {
         }
     }
 
-    /// The instances that it knows.
+    /// Returns the registered instances.
     pub fn instances(&self) -> impl Iterator<Item = NodeId> {
         self.leases.keys().copied()
     }
 
-    /// Whether it knows an instance.
     pub(super) fn knows(&self, instance: NodeId) -> bool {
         self.leases.contains_key(&instance)
     }
 
-    /// The last time that it has evicted any.
+    /// Returns the registry's most recent eviction.
     pub(super) fn eviction(&self) -> Option<Eviction> {
         self.eviction
     }
 
-    /// How many renewals a minute it has to see, and more, to evict anybody.
+    /// Returns the number of renewals per minute that the registry must exceed to evict instances.
     fn threshold(&self) -> u64 {
         let told = self.config.bug != Bug::RenewalIntervalNotTold;
         let every = if told { self.config.lease_renewal_interval } else { MINUTE / 2 };
@@ -92,7 +93,8 @@ impl Registry {
         self.expected * MINUTE.as_nanos() / every.as_nanos() * share / 1_000_000
     }
 
-    /// Whether too few renew for it to believe that those who do not are gone.
+    /// Returns true if eviction is suspended because too few renewals arrived in the previous
+    /// minute.
     fn preserves_itself(&self) -> bool {
         self.config.enable_self_preservation && self.renewals.1 <= self.threshold()
     }
@@ -104,7 +106,8 @@ impl Registry {
         self.leases.insert(node, Lease { dirty, renewed: now, counted: now });
     }
 
-    /// Whether it knows the instance in a state that is as new.
+    /// Renews the lease of `node`. Returns false if the instance is unknown or its registered
+    /// version is older than `dirty`.
     fn renew(&mut self, now: LocalTime, node: NodeId, dirty: Dirty) -> bool {
         let lasts = self.config.lease_duration;
         let Some(lease) = self.leases.get_mut(&node).filter(|lease| lease.dirty >= dirty) else {
@@ -121,7 +124,8 @@ impl Registry {
         }
     }
 
-    /// Tells all other registries, once: what comes from one of them is not passed on.
+    /// Sends an instance's event to all peer registries other than `except`. Peers do not forward
+    /// replicated events.
     fn replicate(&self, cx: &mut Cx<'_>, node: NodeId, event: Event, except: Option<NodeId>) {
         for peer in cx.members(REGISTRY).to_vec() {
             if peer != cx.id() && Some(peer) != except {
@@ -130,7 +134,7 @@ impl Registry {
         }
     }
 
-    /// An instance has spoken, to this registry or to another.
+    /// Applies an event received from the instance itself or replicated by a peer.
     fn hear(&mut self, cx: &mut Cx<'_>, (from, node): (NodeId, NodeId), event: Event) {
         match event {
             Event::Register(dirty) => self.register(cx.now(), node, dirty),
@@ -143,7 +147,7 @@ impl Registry {
             Event::Cancel => {
                 cx.mark("cancelled");
                 self.cancel(node);
-                // The list of a peer may be older than that.
+                // Stop the startup sync, because a peer's list may predate this cancellation.
                 self.copying = None;
             }
         }
@@ -155,8 +159,8 @@ impl Registry {
         }
     }
 
-    /// Evicts those whose lease has run out, in random order and no more than a part of all. If it
-    /// comes late to that, leases last longer by as much.
+    /// Evicts expired leases in random order, up to the share of instances that the renewal
+    /// threshold allows. If this check runs late, leases are extended by the delay.
     fn evict(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         let late = now.since(self.looked).saturating_sub(self.config.eviction_interval);
@@ -182,7 +186,7 @@ impl Registry {
         over.into_iter().for_each(|node| self.cancel(node));
     }
 
-    /// Asks a peer for its list, or gives up.
+    /// Requests the instance list from the next peer, or gives up after `SYNC_RETRIES` attempts.
     fn copy(&mut self, cx: &mut Cx<'_>) {
         let Some(tries) = self.copying else { return };
         let peers: Vec<NodeId> =
@@ -196,7 +200,7 @@ impl Registry {
         cx.set_timer(Timer::Copy, SYNC_RETRY_WAIT);
     }
 
-    /// A peer has sent its list.
+    /// Completes the startup sync with a peer's instance list, unless the list is empty.
     fn on_list(&mut self, cx: &mut Cx<'_>, list: &[(NodeId, Dirty)]) {
         if self.copying.is_some() && !list.is_empty() {
             (self.copying, self.silent_until) = (None, cx.now());
@@ -226,7 +230,8 @@ impl Registry {
         match message {
             Message::Instance(event) => self.hear(cx, (from, from), event),
             Message::Replicate(node, event) => self.hear(cx, (from, node), event),
-            // A peer does not know whom it was told of.
+            // A peer received a renewal for an unknown or outdated instance, so send it the
+            // registration.
             Message::NotFound(node) => {
                 if let Some(lease) = self.leases.get(&node) {
                     cx.send(from, Message::Replicate(node, Event::Register(lease.dirty)));

@@ -1,16 +1,16 @@
-//! The bare event loop: a heap of the standard library, a small generator, a rolling hash, and
-//! nothing else that a simulator has.
+//! A minimal event loop that serves as the benchmark baseline. It has only a `BinaryHeap`, a small
+//! random number generator and a rolling hash.
 //!
-//! Timers are cancelled lazily: an entry whose generation has passed is dropped when it is popped.
+//! Timers are cancelled lazily: an entry with an outdated generation is dropped when it is popped.
 
 use crate::{Side, Workload};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// An entry: when, in which order, at which node, and the generation of a timer (0: a message).
+/// A heap entry: time, sequence number, node, and timer generation (0 for a message).
 type Entry = Reverse<(u64, u64, u32, u32)>;
 
-/// The bare loop.
+/// The minimal event loop that the kernel is compared with.
 pub(crate) struct Bare {
     heap: BinaryHeap<Entry>,
     now: u64,
@@ -39,7 +39,7 @@ impl Bare {
         bare
     }
 
-    /// SplitMix64.
+    /// Returns the next SplitMix64 value.
     fn word(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut word = self.random;
@@ -57,13 +57,13 @@ impl Bare {
         self.heap.push(Reverse((self.now + after, self.sequence, node, generation)));
     }
 
-    /// One to ten milliseconds on the way.
+    /// Schedules a message with a latency of 1 to 10 ms.
     fn send(&mut self, node: u32) {
         let after = 1_000_000 + u64::from(self.below(9_000_001));
         self.push(after, node, 0);
     }
 
-    /// A timer of 150 to 300 milliseconds.
+    /// Resets the node's timer to fire in 150 to 300 ms.
     fn arm(&mut self, node: u32) {
         self.generations[node as usize] += 1;
         let after = 150_000_000 + u64::from(self.below(150_000_001));

@@ -1,6 +1,6 @@
-//! The same work on the kernel: nodes that hand messages on to random nodes.
+//! The benchmark workload on the simulator's kernel: nodes forward messages to random nodes.
 //!
-//! A handler does nothing but draw and send, so that what is measured is the kernel.
+//! Handlers only choose a destination and send, so the benchmark measures the kernel's overhead.
 
 use crate::{Side, Workload};
 use squall::engine::scenario::Document;
@@ -8,10 +8,10 @@ use squall::engine::sim::Sim;
 use squall::engine::subject::{Of, Planner};
 use squall::prelude::*;
 
-/// Nodes that hand messages on.
+/// A protocol whose nodes forward every message that they receive.
 struct Flood;
 
-/// How they do it.
+/// The workload parameters of the flood protocol.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Config {
@@ -19,7 +19,7 @@ struct Config {
     timers: bool,
 }
 
-/// A node that hands messages on.
+/// A node that forwards every message that it receives.
 struct Hand {
     nodes: u32,
     config: Config,
@@ -85,23 +85,23 @@ impl Protocol for Flood {
     }
 }
 
-/// A run of nodes that hand messages on.
+/// A simulation of the flood protocol, used to benchmark the kernel.
 pub struct Kernel {
     sim: Sim<Flood>,
     in_flight: u64,
 }
 
 impl Kernel {
-    /// At its beginning.
+    /// Creates a simulation of `workload` at time zero.
     #[must_use]
     pub fn new(workload: Workload) -> Kernel {
         Kernel::with(workload, 0, "")
     }
 
-    /// With spares, and more in its scenario.
+    /// Creates a simulation with `spares` spare nodes and `extra_toml` appended to the scenario.
     ///
     /// # Panics
-    /// If that is no scenario.
+    /// Panics if the resulting scenario is invalid.
     #[must_use]
     pub fn with(workload: Workload, spares: u32, more: &str) -> Kernel {
         let Workload { nodes, each, timers, .. } = workload;
@@ -133,12 +133,13 @@ impl Kernel {
 
 impl std::fmt::Debug for Kernel {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Kernel").field("in_flight", &self.in_flight).finish_non_exhaustive()
+        f.debug_struct("KernelBench").field("in_flight", &self.in_flight).finish_non_exhaustive()
     }
 }
 
 impl Side for Kernel {
-    /// A message takes 5.5 milliseconds on average.
+    /// Runs the simulation long enough for about `target` deliveries, given the mean latency of 5.5
+    /// ms.
     fn deliver(&mut self, about: u64) -> u64 {
         let before = self.sim.stats().delivered;
         let span = Span::micros(about * 5_500 / self.in_flight);

@@ -1,5 +1,5 @@
-//! What the speed of the kernel is measured by: nodes that hand messages on, beside a bare event
-//! loop that does the same work and has nothing else that a simulator has.
+//! A throughput benchmark for the kernel. It runs message-forwarding workloads on the simulator and
+//! on a minimal event loop, and compares the delivery rates.
 
 mod bare;
 mod kernel;
@@ -9,22 +9,23 @@ pub use kernel::Kernel;
 use bare::Bare;
 use std::time::Duration;
 
-/// Some work that both do.
+/// A benchmark workload that runs on both the kernel and the baseline loop.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
-    /// What it is called.
+    /// The name of the workload.
     pub name: &'static str,
-    /// How many nodes there are.
+    /// Number of nodes.
     pub nodes: u32,
-    /// Messages in flight from each node; 0 for a single one that goes to and fro.
+    /// Number of messages in flight per node. 0 means that two nodes exchange a single message
+    /// (ping-pong).
     pub each: u32,
-    /// Whether every delivery arms the node's timer anew.
+    /// Whether every delivery resets the receiving node's timer.
     pub timers: bool,
-    /// Deliveries in one turn.
+    /// Number of deliveries per measurement round.
     pub deliveries: u64,
 }
 
-/// All that is measured.
+/// All benchmark workloads.
 pub const WORKLOADS: [Workload; 6] = [
     Workload { name: "pingpong", nodes: 2, each: 0, timers: false, deliveries: 2_000_000 },
     Workload { name: "flood-5", nodes: 5, each: 10, timers: false, deliveries: 2_000_000 },
@@ -34,18 +35,18 @@ pub const WORKLOADS: [Workload; 6] = [
     Workload { name: "timers-1000", nodes: 1000, each: 10, timers: true, deliveries: 1_000_000 },
 ];
 
-/// One side of a comparison.
+/// An event loop whose message throughput can be measured.
 pub trait Side {
-    /// Delivers about so many messages, and says how many.
+    /// Delivers approximately `target` messages and returns the actual number.
     fn deliver(&mut self, about: u64) -> u64;
 }
 
 impl Workload {
-    /// Deliveries per second of the kernel and of the bare loop: the medians of so many turns,
-    /// which they take one after the other.
+    /// Returns the deliveries per second of the kernel and of the baseline loop. Each rate is the
+    /// median of `rounds` measurements, which alternate between the two.
     pub fn compare(&self, turns: usize, clock: &dyn Fn() -> Duration) -> [f64; 2] {
         let (mut kernel, mut bare) = (Kernel::new(*self), Bare::new(*self));
-        // Once round everything, so that memory has grown to what it will be.
+        // Warm up, so that all buffers reach their steady-state size.
         kernel.deliver(self.deliveries);
         bare.deliver(self.deliveries);
         let mut rates = [Vec::new(), Vec::new()];
@@ -57,17 +58,17 @@ impl Workload {
     }
 }
 
-/// Deliveries per second.
+/// Runs about `deliveries` deliveries and returns the rate per second.
 pub fn rate(side: &mut impl Side, deliveries: u64, clock: &dyn Fn() -> Duration) -> f64 {
     let start = clock();
     let delivered = side.deliver(deliveries);
     delivered as f64 / clock().saturating_sub(start).as_secs_f64().max(1e-9)
 }
 
-/// The one in the middle.
+/// Returns the median of `rates`.
 ///
 /// # Panics
-/// If there is none.
+/// Panics if `rates` is empty.
 #[must_use]
 pub fn median(mut rates: Vec<f64>) -> f64 {
     rates.sort_by(f64::total_cmp);

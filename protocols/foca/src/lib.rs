@@ -1,4 +1,4 @@
-//! SWIM by the crate `foca`, hosted as a node.
+//! Runs the SWIM implementation of the `foca` crate as a simulated node.
 #![doc = include_str!("../page.md")]
 
 use ::foca::{Error, Identity, Notification, PeriodicParams, PostcardCodec, Runtime, State};
@@ -17,44 +17,46 @@ type Cx<'a> = Context<'a, Host>;
 type Library = ::foca::Foca<Name, PostcardCodec, ChaCha8Rng, ::foca::NoCustomBroadcast>;
 type LibraryTimer = ::foca::Timer<Name>;
 
-/// SWIM as the crate `foca` has it.
+/// The SWIM protocol as implemented by the `foca` crate.
 #[derive(Debug)]
 pub struct Foca;
 
-/// The protocol without its type: what runs it is compiled here, and not where it is called.
+/// Returns the type-erased protocol, so that the simulator's generic code is compiled in this crate
+/// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &Of::<Foca>::new() }
 }
 
-/// The `[config]` of a scenario: what differs from the library's settings for a local network.
+/// The `[config]` table of a foca scenario. Its keys override the library's LAN defaults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
     /// How often a node probes another.
     pub probe_period: Span,
-    /// How long a node waits for an answer to its ping before it asks others to try.
+    /// How long a node waits for an ack to its ping before it asks other members to probe
+    /// indirectly.
     pub probe_rtt: Span,
     /// How long a suspected member has to refute the suspicion. By default, the library derives it
     /// from the size of the cluster.
     pub suspect_to_down_after: Option<Span>,
     /// How often a node contacts members that it considers down.
     pub ask_the_down_every: Span,
-    /// How often a node asks the first three nodes to let it join, until one has answered.
+    /// How often a node sends a join request to the first three nodes, until one of them responds.
     pub retry_join: Span,
-    /// A planted bug of the code around the library.
+    /// The planted bug to enable in the code that integrates the library.
     pub bug: Bug,
 }
 
-/// A planted bug of the code around the library.
+/// A planted bug in the code that integrates the library.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
-    /// None.
+    /// No planted bug.
     #[default]
     None,
-    /// A node keeps its name over a restart, although the others may have declared it down. The
-    /// library's documentation warns of that.
+    /// A node reuses its identity after a restart, although other nodes may have declared that
+    /// identity down. The library's documentation warns against this.
     SameName,
 }
 
@@ -99,7 +101,7 @@ impl Protocol for Foca {
     const MARKS: &'static [&'static str] = &["joined", "member-down", "rejoined"];
     const MEASURES: &'static [Measure] = &[Measure {
         name: "renewals",
-        about: "How often a running node was declared down and had to take another name.",
+        about: "Number of times a running node was declared down and had to renew its identity.",
         unit: Unit::Number,
     }];
 
@@ -137,24 +139,24 @@ impl Protocol for Foca {
         Properties::none()
             .always(
                 "down-is-final",
-                "A member that a node has considered down under one name never comes back under \
-                 that name or an earlier one.",
+                "Once a node has declared a member's identity down, the member never comes back with that identity or an earlier one.",
                 move |world, moment| held.watch(world, moment),
             )
             .eventually(
                 "membership-converges",
-                "All running nodes agree that the running nodes are the members, and no others.",
+                "The member list of every running node contains exactly the running nodes.",
                 |world, _| agree(world),
             )
     }
 }
 
-/// A member's name: a node in one of its lives. A later one stands against all earlier ones.
+/// The identity of one incarnation of a node. A later identity supersedes all earlier ones for the
+/// same node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Name {
     node: NodeId,
     boot: u32,
-    /// How often it was renewed in this life; none if it cannot be.
+    /// Number of times the identity has been renewed since boot, or `None` if renewal is disabled.
     renewed: Option<u32>,
 }
 
@@ -174,7 +176,7 @@ impl Identity for Name {
     }
 }
 
-/// A datagram of the library.
+/// A datagram encoded by the `foca` library.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Packet(Rc<[u8]>);
 
@@ -207,23 +209,23 @@ impl fmt::Debug for Packet {
     }
 }
 
-/// A node's timers.
+/// The timers of a foca node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// Nobody has answered so far: others are asked again.
+    /// Retries the join because no member has responded yet.
     Join,
-    /// The library wants to be told of one of its own.
+    /// A timer requested by the library, identified by its id.
     Library(u64),
 }
 
-/// A member of the cluster.
+/// A cluster member that wraps an instance of the `foca` library.
 pub struct Host {
     name: Name,
     config: Config,
     size: u32,
     joined: bool,
     member: Option<Library>,
-    /// What the library's timers are, by the numbers that they have here.
+    /// The library's pending timer events, by timer id.
     timers: BTreeMap<u64, LibraryTimer>,
     armed: u64,
 }
@@ -234,7 +236,7 @@ impl fmt::Debug for Host {
     }
 }
 
-/// Takes what the library says to the node's context.
+/// Adapts the library's `Runtime` interface to the node's `Context`.
 struct Bridge<'a, 'cx> {
     cx: &'a mut Cx<'cx>,
     timers: &'a mut BTreeMap<u64, LibraryTimer>,
@@ -291,8 +293,9 @@ impl Host {
         }
     }
 
-    /// Calls the library. Of its errors those that it calls bugs are broken promises; the others
-    /// say that a datagram was not for it.
+    /// Calls into the library. Errors that the library documents as bugs violate the
+    /// `library-consistent` property. Other errors only mean that a datagram was not intended for
+    /// this node.
     fn call(
         &mut self,
         cx: &mut Cx<'_>,
@@ -321,7 +324,7 @@ impl Host {
         }
     }
 
-    /// Whom it holds for a member, itself included.
+    /// Returns the nodes that this node considers members, including itself.
     fn members(&self) -> impl Iterator<Item = NodeId> {
         let others = self.member.iter().flat_map(|library| library.iter_members());
         others.map(|member| member.id().node).chain([self.name.node])
@@ -370,7 +373,8 @@ impl Node for Host {
     }
 }
 
-/// The latest name under which each node considered another down, and since which event.
+/// Checks that an identity that was declared down never becomes alive again. For each node, stores
+/// the latest down identity of every peer and the event that declared it down.
 #[derive(Default)]
 struct Held(Vec<BTreeMap<NodeId, (Name, EventId)>>);
 
@@ -394,7 +398,7 @@ impl Held {
                 && name <= *latest
             {
                 let (one, other) = (world.name(id), world.name(name.node));
-                let sentence = format!("{one} considered {other} down, and now alive again.");
+                let sentence = format!("{one} declared {other} down but now considers it alive again.");
                 return Err(Breach::new("risen", sentence).witnessed([*since]));
             }
         }
@@ -402,7 +406,7 @@ impl Held {
     }
 }
 
-/// Whether the running nodes have each other as members, and no others.
+/// Returns true if the member list of every running node contains exactly the running nodes.
 fn agree(world: &dyn World<Foca>) -> bool {
     let nodes = (0..world.size()).map(NodeId::node);
     let up: Vec<NodeId> = nodes.filter(|node| world.is_up(*node)).collect();
