@@ -1,12 +1,12 @@
-//! A key-value store in replicas that agree by majority.
+//! A replicated key-value store that uses majority quorums.
 //!
-//! `src/bin/replica.rs` is the server, `src/bin/client.rs` asks it, and `tests/storms.rs` crashes
-//! and cuts the replicas while it does.
+//! `src/bin/replica.rs` is the server, `src/bin/client.rs` is the client, and `tests/storms.rs`
+//! crashes and partitions the replicas while the client runs.
 
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint, Error};
 
-/// What `store.proto` says.
+/// Code generated from `store.proto`.
 pub mod proto {
     tonic::include_proto!("store");
 }
@@ -14,7 +14,7 @@ pub mod proto {
 /// The port on which replicas listen.
 pub const PORT: u16 = 50051;
 
-/// A channel to each of these addresses, which are apart by commas. A call that takes longer than
+/// Creates a channel to each of these comma-separated addresses. A call that takes longer than
 /// `timeout` fails.
 pub fn channels(addresses: &str, timeout: Duration) -> Result<Vec<Channel>, Error> {
     let channel = |address| {

@@ -1,4 +1,4 @@
-//! The store under squall: `cargo test` needs the command `squall`.
+//! The store under squall: `cargo test` needs the `squall` binary.
 
 /// The scenario, with the programs that cargo has just built.
 fn storms() -> squall::Programs {

@@ -1,7 +1,7 @@
-//! A ticket office with several desks: no number is given out twice.
+//! A ticket office with several desks: no number is issued twice.
 //!
-//! Desk `k` of `n` gives out `k`, `n + k`, `2n + k`, …, and has how far it came on disk before it
-//! says so.
+//! Desk `k` of `n` issues `k`, `n + k`, `2n + k`, …, and syncs its counter to disk before it
+//! replies.
 
 use squall::check_histories::{Id, UniqueIds};
 use squall::prelude::*;
@@ -9,21 +9,21 @@ use squall::prelude::*;
 /// The office.
 pub struct Office;
 
-/// How the office works.
+/// The office's configuration.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(crate = "squall::serde", deny_unknown_fields, default)]
 #[schemars(crate = "squall::schemars")]
 pub struct Config {
-    /// Whether desks say a number before it is safe on disk: a planted bug.
+    /// Whether desks issue a number before it is durable: a planted bug.
     pub careless: bool,
 }
 
-/// What clients and desks say to each other.
+/// Messages between clients and desks.
 #[derive(Clone, Debug, Hash)]
 pub enum Message {
-    /// A client wants a number.
+    /// A client requests a number.
     Ask(Request<UniqueIds>),
-    /// It gets one.
+    /// A desk replies with a number.
     Tell(Reply<UniqueIds>),
 }
 

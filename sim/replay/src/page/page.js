@@ -7,7 +7,7 @@ const places = new Map(data.events.map((event, index) => [event.id, index]));
 let here = places.get(data.cursor);
 let zoom = 1;
 
-// What the nodes show after the event at an index: the last news of each.
+// The nodes' views after the event at `index`: the latest update from each node.
 function stateAt(index) {
   const state = {};
   for (let at = 0; at <= index; at += 1) Object.assign(state, data.events[at].news);
@@ -50,7 +50,7 @@ function show(index) {
   });
 }
 
-// Scrolls the drawing, and never the page, until the row is in view: below the names of the lanes,
+// Scrolls the diagram, and never the page, until the row is visible: below the lane labels,
 // and above the scrollbar.
 function reveal(row) {
   const box = drawing.parentElement;

@@ -1,4 +1,4 @@
-//! A client as squall wants it: reads operations as lines of JSON, and prints what came of them.
+//! A client for squall's line protocol: reads operations as JSON lines, and prints their results.
 //! `REPLICAS` are the addresses of all replicas.
 
 use grpc_store::proto::store_client::StoreClient;
@@ -12,24 +12,24 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let channels = grpc_store::channels(&env::var("REPLICAS")?, Duration::from_secs(1))?;
     let mut replicas: Vec<_> = channels.into_iter().map(StoreClient::new).collect();
     for line in std::io::stdin().lines() {
-        let asked: Value = serde_json::from_str(&line?)?;
-        let key = asked["key"].as_str().unwrap_or_default().to_string();
-        let answer = match asked["value"].as_u64() {
+        let request: Value = serde_json::from_str(&line?)?;
+        let key = request["key"].as_str().unwrap_or_default().to_string();
+        let result = match request["value"].as_u64() {
             None => {
-                let told = replicas[0].get(GetRequest { key }).await;
-                told.map(|told| json!(told.into_inner().value))
+                let reply = replicas[0].get(GetRequest { key }).await;
+                reply.map(|reply| json!(reply.into_inner().value))
             }
             Some(value) => {
-                let told = replicas[0].put(PutRequest { key, value }).await;
-                told.map(|_| Value::Null)
+                let reply = replicas[0].put(PutRequest { key, value }).await;
+                reply.map(|_| Value::Null)
             }
         };
-        let id = &asked["id"];
-        match answer {
+        let id = &request["id"];
+        match result {
             Ok(value) => println!("{}", json!({ "id": id, "ok": value })),
             Err(error) => println!("{}", json!({ "id": id, "unknown": error.message() })),
         }
-        // Another replica takes the next one.
+        // Send the next request to another replica.
         replicas.rotate_left(1);
     }
     Ok(())

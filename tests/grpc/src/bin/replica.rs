@@ -1,7 +1,7 @@
 //! A replica. `PEERS` are the addresses of all others.
 //!
-//! Any replica takes any request. Reads and writes both ask a majority for the newest entry, and
-//! then have a majority keep what they answer: whoever comes later meets it.
+//! Any replica accepts any request. Reads and writes both query a majority for the newest entry,
+//! then store their result on a majority, so that every later operation sees it.
 
 use grpc_store::proto::peer_client::PeerClient;
 use grpc_store::proto::peer_server::{Peer, PeerServer};
@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status};
 struct Replica {
     entries: Arc<Mutex<Entries>>,
     peers: Vec<PeerClient<Channel>>,
-    /// A planted bug: reads are answered from this replica alone.
+    /// A planted bug: reads are served from this replica only.
     stale_reads: bool,
 }
 
@@ -30,7 +30,7 @@ fn is_newer(one: &Entry, other: &Entry) -> bool {
     (one.version, one.value) > (other.version, other.value)
 }
 
-/// Writes all entries to disk. After a power loss there are either these or those of before.
+/// Writes all entries to disk. Atomic: a power loss leaves either the old or the new entries.
 fn save(entries: &Entries) -> io::Result<()> {
     let mut file = File::create("entries.new")?;
     file.write_all(&entries.encode_to_vec())?;
@@ -40,8 +40,8 @@ fn save(entries: &Entries) -> io::Result<()> {
 }
 
 impl Replica {
-    /// Keeps the entry if it is newer than ours, and returns the newer of the two.
-    fn keep(&self, entry: Entry) -> io::Result<Entry> {
+    /// Stores the entry if it is newer than ours, and returns the newer of the two.
+    fn store(&self, entry: Entry) -> io::Result<Entry> {
         let mut known = self.entries.lock().expect("no thread panics");
         if let Some(own) = known.entries.get(&entry.key)
             && !is_newer(&entry, own)
@@ -55,25 +55,25 @@ impl Replica {
         Ok(entry)
     }
 
-    /// Has a majority keep the entry, and returns the newest that any of them knows.
+    /// Stores the entry on a majority, and returns the newest entry that any of them has.
     async fn exchange(&self, entry: Entry) -> Result<Entry, Status> {
-        let mut answers = JoinSet::new();
+        let mut responses = JoinSet::new();
         for mut peer in self.peers.clone() {
             let entry = entry.clone();
-            answers.spawn(async move { peer.exchange(entry).await });
+            responses.spawn(async move { peer.exchange(entry).await });
         }
-        let mut newest = self.keep(entry)?;
+        let mut newest = self.store(entry)?;
         let mut missing = self.peers.len().div_ceil(2);
         while missing > 0 {
-            let answer = answers.join_next().await;
-            let answer = answer.ok_or_else(|| Status::unavailable("no majority answers"))?;
-            if let Ok(Ok(answer)) = answer {
-                let other = answer.into_inner();
+            let response = responses.join_next().await;
+            let response = response.ok_or_else(|| Status::unavailable("no majority answers"))?;
+            if let Ok(Ok(response)) = response {
+                let other = response.into_inner();
                 newest = if is_newer(&other, &newest) { other } else { newest };
                 missing -= 1;
             }
         }
-        answers.detach_all();
+        responses.detach_all();
         Ok(newest)
     }
 }
@@ -83,7 +83,7 @@ impl Store for Replica {
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetReply>, Status> {
         let unknown = Entry { key: request.into_inner().key, ..Entry::default() };
         if self.stale_reads {
-            return Ok(Response::new(GetReply { value: self.keep(unknown)?.value }));
+            return Ok(Response::new(GetReply { value: self.store(unknown)?.value }));
         }
         let newest = self.exchange(unknown).await?;
         let value = newest.value;
@@ -103,7 +103,7 @@ impl Store for Replica {
 #[tonic::async_trait]
 impl Peer for Replica {
     async fn exchange(&self, request: Request<Entry>) -> Result<Response<Entry>, Status> {
-        Ok(Response::new(self.keep(request.into_inner())?))
+        Ok(Response::new(self.store(request.into_inner())?))
     }
 }
 
