@@ -269,7 +269,7 @@ impl fmt::Debug for Found {
         match self {
             Found::Entries(entries, high) if entries.is_empty() => write!(f, "committed to {high}"),
             Found::Entries(entries, high) => write!(f, "{entries:?}, committed to {high}"),
-            Found::Parting(place) => write!(f, "diverges at {place:?}"),
+            Found::Parting(place) => write!(f, "parts at {place:?}"),
             Found::NotLeader => f.write_str("not the leader"),
         }
     }
