@@ -1,5 +1,5 @@
-//! Checks that the cost of a run grows roughly linearly with its length. Run it with `cargo bench
-//! -p squall-scenarios --bench growth [-- PROTOCOL...]`.
+//! Checks that the cost of a run grows roughly linearly with its length. Run it with
+//! `cargo bench -p squall-scenarios --bench growth [-- PROTOCOL...]`.
 //!
 //! Each protocol's `everything` scenario runs at two lengths that differ by a factor of ten, each
 //! in a separate process and with the same fault and operation rates. The benchmark fails if CPU
@@ -44,7 +44,7 @@ const SUBSTITUTES: [(&str, &[&str]); 7] = [
 ];
 
 #[derive(Clone, Copy)]
-struct Cost {
+struct RunCost {
     events: u64,
     cpu_micros: u64,
     peak_kib: u64,
@@ -56,7 +56,8 @@ fn main() -> ExitCode {
     if let [flag, protocol, scale] = &arguments[..]
         && flag == CHILD_FLAG
     {
-        let cost = run(&catalogue, protocol, scale.parse().expect("the scale is a number"));
+        let cost =
+            run_and_measure(&catalogue, protocol, scale.parse().expect("the scale is a number"));
         println!("{} {} {}", cost.events, cost.cpu_micros, cost.peak_kib);
         return ExitCode::SUCCESS;
     }
@@ -84,22 +85,23 @@ fn main() -> ExitCode {
 /// Measures a protocol at both lengths, prints a table row, and returns true if the growth is
 /// within the limit.
 fn is_within_limit(protocol: &str) -> bool {
-    let within = |[short, long]: [Cost; 2]| {
-        ratio(short.cpu_micros, long.cpu_micros) <= GROWTH_MAX
-            && ratio(short.peak_kib, long.peak_kib) <= GROWTH_MAX
+    let within = |[short, long]: [RunCost; 2]| {
+        growth_ratio(short.cpu_micros, long.cpu_micros) <= GROWTH_MAX
+            && growth_ratio(short.peak_kib, long.peak_kib) <= GROWTH_MAX
     };
-    let mut costs = SCALES.map(|scale| measure(protocol, scale));
+    let mut costs = SCALES.map(|scale| measure_in_child_process(protocol, scale));
     for _ in 1..ATTEMPTS {
         if within(costs) {
             break;
         }
         for (cost, scale) in costs.iter_mut().zip(SCALES) {
-            cost.cpu_micros = cost.cpu_micros.min(measure(protocol, scale).cpu_micros);
+            cost.cpu_micros =
+                cost.cpu_micros.min(measure_in_child_process(protocol, scale).cpu_micros);
         }
     }
     let [short, long] = costs;
     let cell = |short: u64, long: u64, unit: u64| {
-        format!("{} to {} ({:.1}x)", short / unit, long / unit, ratio(short, long))
+        format!("{} to {} ({:.1}x)", short / unit, long / unit, growth_ratio(short, long))
     };
     println!(
         "{protocol:<18}{:>28}{:>24}{:>24}",
@@ -110,12 +112,12 @@ fn is_within_limit(protocol: &str) -> bool {
     within(costs)
 }
 
-fn ratio(short: u64, long: u64) -> f64 {
+fn growth_ratio(short: u64, long: u64) -> f64 {
     long as f64 / short as f64
 }
 
 /// Measures a scenario in a child process, so that peak memory reflects only that run.
-fn measure(protocol: &str, scale: u64) -> Cost {
+fn measure_in_child_process(protocol: &str, scale: u64) -> RunCost {
     let mut child = Command::new(std::env::current_exe().expect("the benchmark has a path"));
     child.args([CHILD_FLAG, protocol, &scale.to_string()]).stderr(Stdio::inherit());
     let output = child.output().expect("the benchmark can start itself");
@@ -123,10 +125,10 @@ fn measure(protocol: &str, scale: u64) -> Cost {
     let printed = String::from_utf8_lossy(&output.stdout);
     let mut numbers = printed.split_whitespace().map(|number| number.parse().expect("a number"));
     let mut next = || numbers.next().expect("the child prints three numbers");
-    Cost { events: next(), cpu_micros: next(), peak_kib: next() }
+    RunCost { events: next(), cpu_micros: next(), peak_kib: next() }
 }
 
-fn run(catalogue: &Catalogue, protocol: &str, scale: u64) -> Cost {
+fn run_and_measure(catalogue: &Catalogue, protocol: &str, scale: u64) -> RunCost {
     let subject = catalogue.subject(protocol).expect("scenarios are grouped by protocol");
     let planner = Planner::new(subject, scaled_scenario(catalogue, protocol, scale));
     let plan = planner.and_then(|planner| planner.plan(SEED));
@@ -135,7 +137,7 @@ fn run(catalogue: &Catalogue, protocol: &str, scale: u64) -> Cost {
     // A run that ends early would understate the cost.
     assert_eq!(outcome.ending, Ending::Passed);
     let cpu_micros = ProcessTime::now().as_duration().as_micros() as u64;
-    Cost { events: outcome.events, cpu_micros, peak_kib: peak_kib() }
+    RunCost { events: outcome.events, cpu_micros, peak_kib: peak_rss_kib() }
 }
 
 fn scaled_scenario(catalogue: &Catalogue, protocol: &str, scale: u64) -> Document {
@@ -143,7 +145,7 @@ fn scaled_scenario(catalogue: &Catalogue, protocol: &str, scale: u64) -> Documen
     let substitute = SUBSTITUTES.iter().find(|(name, _)| name.split('/').next() == Some(protocol));
     let (name, settings) = substitute.copied().unwrap_or((&everything, &[]));
     let (name, text) = catalogue
-        .text(name)
+        .scenario_text(name)
         .unwrap_or_else(|| panic!("{protocol} needs `{everything}` or a line in SUBSTITUTES"));
     let mut document = Document::parse(name, text).expect("a shipped scenario is TOML");
     let scenario = document.scenario().expect("a shipped scenario is valid");
@@ -168,7 +170,7 @@ fn scaled_scenario(catalogue: &Catalogue, protocol: &str, scale: u64) -> Documen
 }
 
 /// Returns the peak resident set size of this process in KiB.
-fn peak_kib() -> u64 {
+fn peak_rss_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("the benchmark needs Linux");
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let number = line.and_then(|line| line.split_whitespace().next()?.parse().ok());

@@ -209,7 +209,10 @@ scenarios! {
 pub fn catalogue() -> Catalogue {
     let catalogue = Catalogue::new().with_protocols(squall_protocols::subjects());
     let catalogue = WORKLOADS.iter().fold(catalogue, |all, workload| {
-        all.workload(workload.name, Box::new(|turns, clock| workload.compare(turns, clock)))
+        all.workload(
+            workload.name,
+            Box::new(|turns, clock| workload.compare_throughput(turns, clock)),
+        )
     });
     SCENARIOS.iter().fold(catalogue, |all, (name, text)| all.scenario(name, text))
 }
@@ -230,16 +233,18 @@ mod tests {
     use std::path::Path;
 
     #[test]
-    fn every_scenario_file_is_in_the_catalogue() {
+    fn catalogue_lists_every_scenario_file() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         let mut found = Vec::new();
-        collect(root, root, &mut found);
-        let missing = [
+        collect_scenario_names(root, root, &mut found);
+        let features = [
             ("foca/", cfg!(feature = "foca")),
             ("openraft/", cfg!(feature = "openraft")),
             ("tikv-raft/", cfg!(feature = "tikv-raft")),
         ];
-        found.retain(|name| !missing.iter().any(|(folder, on)| !on && name.starts_with(folder)));
+        found.retain(|name| {
+            !features.iter().any(|(dir, enabled)| !enabled && name.starts_with(dir))
+        });
         found.sort();
         let mut listed: Vec<String> =
             SCENARIOS.iter().chain(PROGRAMS).map(|(name, _)| (*name).to_string()).collect();
@@ -247,12 +252,12 @@ mod tests {
         assert_eq!(found, listed);
     }
 
-    fn collect(root: &Path, folder: &Path, found: &mut Vec<String>) {
-        for entry in fs::read_dir(folder).expect("cannot read the scenario directory") {
+    fn collect_scenario_names(root: &Path, dir: &Path, found: &mut Vec<String>) {
+        for entry in fs::read_dir(dir).expect("cannot read the scenario directory") {
             let path = entry.expect("cannot read a directory entry").path();
             if path.is_dir() {
-                collect(root, &path, found);
-            } else if path.extension().is_some_and(|end| end == "toml") && folder != root {
+                collect_scenario_names(root, &path, found);
+            } else if path.extension().is_some_and(|extension| extension == "toml") && dir != root {
                 let name = path.strip_prefix(root).expect("path is under root").with_extension("");
                 found.push(name.to_string_lossy().replace('\\', "/"));
             }

@@ -6,65 +6,69 @@
 use cpu_time::ThreadTime;
 use squall_engine::ids::EventId;
 use squall_engine::scenario::Document;
-use squall_engine::subject::{Of, Planner, Subject};
+use squall_engine::subject::{Planner, ProtocolSubject, Subject};
 use squall_protocols::raft::Raft;
-use squall_replay::{Depth, Look, Recording, Taker, View, picture};
+use squall_replay::{ColorDepth, Recording, RecordingBuilder, Theme, View, render_frame};
 use std::time::Duration;
 
 const SCENARIO: &str = include_str!("../../scenarios/raft/steady.toml");
-const PICTURES: u64 = 200;
+const FRAME_COUNT: u64 = 200;
 
 fn main() {
-    opening();
-    pictures();
+    bench_open();
+    bench_frames();
 }
 
 /// Runs the scenario with the given `--set` overrides and records the run.
-fn record(sets: [&str; 3]) -> Recording {
+fn record_run(overrides: [&str; 3]) -> Recording {
     let mut document = Document::parse("raft/steady.toml", SCENARIO).expect("a valid scenario");
-    for set in sets {
+    for set in overrides {
         document.set(set).expect("the key is known");
     }
-    let subject = Of::<Raft>::new();
+    let subject = ProtocolSubject::<Raft>::new();
     let planner = Planner::new(&subject, document).expect("scenario is valid for the protocol");
     let plan = planner.plan(1).expect("a valid plan");
-    let mut taker = Taker::new(&plan, &subject.facts().kinds);
-    let report = subject.run(&plan, Some(&mut taker)).expect("run succeeds");
-    taker.finish(report).expect("at least one event")
+    let mut builder = RecordingBuilder::new(&plan, &subject.facts().kinds);
+    let report = subject.run(&plan, Some(&mut builder)).expect("run succeeds");
+    builder.finish(report).expect("at least one event")
 }
 
 /// Checks that a run of a million events opens in under two seconds.
-fn opening() {
+fn bench_open() {
     let start = ThreadTime::now();
-    let sets = ["cluster.nodes=5", "limits.events=1000000", "scenario.duration=600s"];
-    let recording = record(sets);
-    let view = View::open(&recording, "");
-    let took = start.elapsed();
-    println!("{} events, {} rows: open in {took:?}", recording.last().0, view.rows.len());
-    assert!(took < Duration::from_secs(2), "a run takes too long to open");
+    let overrides = ["cluster.nodes=5", "limits.events=1000000", "scenario.duration=600s"];
+    let recording = record_run(overrides);
+    let view = View::new(&recording, "");
+    let elapsed = start.elapsed();
+    println!(
+        "{} events, {} rows: open in {elapsed:?}",
+        recording.last_event_id().0,
+        view.rows.len()
+    );
+    assert!(elapsed < Duration::from_secs(2), "a run takes too long to open");
 }
 
-fn pictures() {
-    let sets = ["cluster.nodes=50", "limits.events=100000", "scenario.duration=600s"];
-    let recording = record(sets);
-    let mut view = View::open(&recording, "");
-    let look = Look { depth: Depth::Palette, ascii: false };
+fn bench_frames() {
+    let overrides = ["cluster.nodes=50", "limits.events=100000", "scenario.duration=600s"];
+    let recording = record_run(overrides);
+    let mut view = View::new(&recording, "");
+    let theme = Theme { depth: ColorDepth::Palette, ascii: false };
     let mut times = Vec::new();
-    for number in 0..PICTURES {
-        view.cursor = EventId(1 + number * (recording.last().0 - 1) / PICTURES);
+    for index in 0..FRAME_COUNT {
+        view.cursor = EventId(1 + index * (recording.last_event_id().0 - 1) / FRAME_COUNT);
         let start = ThreadTime::now();
-        let drawn = picture(&recording, &view, (120, 36), look);
+        let frame = render_frame(&recording, &view, (120, 36), theme);
         times.push(start.elapsed());
-        assert_eq!(drawn.area.width, 120);
+        assert_eq!(frame.area.width, 120);
     }
     times.sort();
-    let at = |share: usize| times[times.len() * share / 100];
+    let percentile = |percent: usize| times[times.len() * percent / 100];
     let nodes = recording.header.nodes.len();
-    println!("{} events, {nodes} nodes, 120x36", recording.last().0);
+    println!("{} events, {nodes} nodes, 120x36", recording.last_event_id().0);
     println!(
         "frame time: median {:?}, p99 {:?}, max {:?}",
-        at(50),
-        at(99),
+        percentile(50),
+        percentile(99),
         times[times.len() - 1]
     );
     assert!(times[times.len() - 1] < Duration::from_millis(16), "a frame takes too long to render");

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-struct Leaky;
+struct LeakyProtocol;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -55,67 +55,67 @@ enum Leak {
 
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
-fn leaked(leak: Leak) -> String {
+fn trigger_leak(leak: Leak) -> String {
     match leak {
-        Leak::EndlessElsewhere if std::env::var("SQUALL_ELSEWHERE").is_ok() => endless(),
-        Leak::Endless => endless(),
+        Leak::EndlessElsewhere if std::env::var("SQUALL_ELSEWHERE").is_ok() => hang_forever(),
+        Leak::Endless => hang_forever(),
         Leak::Abort => std::process::abort(),
-        Leak::StackOverflow => deeper(0).to_string(),
+        Leak::StackOverflow => overflow_stack(0).to_string(),
         Leak::HashOrder => {
             let order: Vec<u32> = (0..20).collect::<HashSet<u32>>().into_iter().collect();
             format!("{order:?}")
         }
         Leak::HostClock => {
-            let long = Instant::now().elapsed();
-            format!("{:?} {long:?}", SystemTime::now())
+            let elapsed = Instant::now().elapsed();
+            format!("{:?} {elapsed:?}", SystemTime::now())
         }
         Leak::ThreadId => format!("{:?}", std::thread::current().id()),
         Leak::Address => format!("{:p}", Box::new(1)),
         Leak::StaticCounter => RUNS.fetch_add(1, Ordering::Relaxed).to_string(),
-        Leak::EndlessDebug => ENDLESS.to_string(),
+        Leak::EndlessDebug => HANGING_PAYLOAD.to_string(),
         Leak::Environment => format!("{:?} {:?}", std::env::var("TZ"), std::env::current_dir()),
         _ => "nothing".to_string(),
     }
 }
 
-fn endless() -> ! {
+fn hang_forever() -> ! {
     loop {
         std::thread::sleep(Duration::from_secs(1));
     }
 }
 
 /// Blocks forever if the configured leak is `trigger`.
-fn unless_endless(leak: Leak, place: Leak) {
-    if leak == place {
-        endless()
+fn hang_if_configured(leak: Leak, trigger: Leak) {
+    if leak == trigger {
+        hang_forever()
     }
 }
 
-fn deeper(depth: u64) -> u64 {
-    std::hint::black_box(deeper(depth + 1)) + std::hint::black_box(depth)
+fn overflow_stack(depth: u64) -> u64 {
+    std::hint::black_box(overflow_stack(depth + 1)) + std::hint::black_box(depth)
 }
 
 /// Message payload that makes the `Debug` implementation hang.
-const ENDLESS: &str = "and so on";
+const HANGING_PAYLOAD: &str = "and so on";
 
 #[derive(Clone, Hash)]
 struct Word(String);
 
 impl std::fmt::Debug for Word {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.0 == ENDLESS {
-            endless()
+        if self.0 == HANGING_PAYLOAD {
+            hang_forever()
         }
         self.0.fmt(f)
     }
 }
 
-struct Talker {
+struct LeakyNode {
     leak: Leak,
-    heard: u32,
+    received: u32,
 }
 
-impl Node for Talker {
+impl Node for LeakyNode {
     type Message = Word;
     type Timer = Never;
 
@@ -126,39 +126,39 @@ impl Node for Talker {
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, _: Word) {
-        self.heard += 1;
-        let word = if self.heard == 3 { leaked(self.leak) } else { "fine".to_string() };
-        cx.send(from, Word(word));
+        self.received += 1;
+        let payload = if self.received == 3 { trigger_leak(self.leak) } else { "fine".to_string() };
+        cx.send(from, Word(payload));
     }
 
     fn view(&self, view: &mut View) {
-        view.field("heard", self.heard);
-        if self.leak == Leak::View && self.heard == 3 {
-            view.field("at", leaked(Leak::HostClock));
+        view.field("heard", self.received);
+        if self.leak == Leak::View && self.received == 3 {
+            view.field("at", trigger_leak(Leak::HostClock));
         }
-        unless_endless(self.leak, Leak::EndlessView);
+        hang_if_configured(self.leak, Leak::EndlessView);
     }
 }
 
-impl Drop for Talker {
+impl Drop for LeakyNode {
     fn drop(&mut self) {
-        unless_endless(self.leak, Leak::EndlessDrop);
+        hang_if_configured(self.leak, Leak::EndlessDrop);
     }
 }
 
-impl Protocol for Leaky {
+impl Protocol for LeakyProtocol {
     const NAME: &'static str = "leaky";
     type Config = Config;
-    type Node = Talker;
+    type Node = LeakyNode;
     type Model = Register;
 
-    fn node(config: &Config, _: Boot) -> Talker {
-        Talker { leak: config.leak, heard: 0 }
+    fn node(config: &Config, _: Boot) -> LeakyNode {
+        LeakyNode { leak: config.leak, received: 0 }
     }
 
     /// Never returns. Only called if a test adds clients, since the scenario has none.
     fn ask(_: Request<Register>, _: &Cluster<'_>) -> (NodeId, Word) {
-        endless()
+        hang_forever()
     }
 
     fn answer(_: Word) -> Option<Reply<Register>> {
@@ -167,15 +167,15 @@ impl Protocol for Leaky {
 
     fn properties(config: &Config) -> Properties<Self> {
         let leak = config.leak;
-        unless_endless(leak, Leak::EndlessProperties);
+        hang_if_configured(leak, Leak::EndlessProperties);
         Properties::none().always("decided", "The check of this property returns.", move |_, _| {
-            unless_endless(leak, Leak::EndlessProperty);
+            hang_if_configured(leak, Leak::EndlessProperty);
             Ok(())
         })
     }
 }
 
-const TALK: &str = "format = 1
+const TALK_SCENARIO: &str = "format = 1
 [scenario]
 protocol = \"leaky\"
 duration = \"100ms\"
@@ -184,5 +184,7 @@ nodes = 3
 ";
 
 fn main() -> ExitCode {
-    squall::main(&Catalogue::new().protocol::<Leaky>().scenario("leaky/talk", TALK))
+    squall::main(
+        &Catalogue::new().protocol::<LeakyProtocol>().scenario("leaky/talk", TALK_SCENARIO),
+    )
 }

@@ -11,7 +11,7 @@ pub fn root() -> PathBuf {
 }
 
 /// Returns cargo's target directory, assuming that the test binary is `target/debug/deps/TEST`.
-fn target() -> PathBuf {
+fn target_dir() -> PathBuf {
     let test = std::env::current_exe().expect("path of the test binary");
     test.ancestors().nth(3).expect("test binary is in the target directory").to_path_buf()
 }
@@ -24,21 +24,21 @@ pub fn read(path: &str) -> String {
 /// Returns the sorted paths of all project files, relative to the workspace root.
 pub fn files() -> Vec<String> {
     let mut files = Vec::new();
-    gather(&root(), "", &mut files);
+    collect_files(&root(), "", &mut files);
     files.sort();
     files
 }
 
-fn gather(folder: &Path, prefix: &str, files: &mut Vec<String>) {
-    let entries = fs::read_dir(folder).expect("workspace directory is readable");
+fn collect_files(dir: &Path, prefix: &str, files: &mut Vec<String>) {
+    let entries = fs::read_dir(dir).expect("workspace directory is readable");
     for entry in entries {
         let entry = entry.expect("workspace directory is readable");
         let name = entry.file_name().to_string_lossy().into_owned();
         let path = format!("{prefix}{name}");
-        let is_folder = entry.file_type().expect("a file has a type").is_dir();
+        let is_dir = entry.file_type().expect("a file has a type").is_dir();
         match name.as_str() {
             ".git" | "target" => {}
-            _ if is_folder => gather(&entry.path(), &format!("{path}/"), files),
+            _ if is_dir => collect_files(&entry.path(), &format!("{path}/"), files),
             _ => files.push(path),
         }
     }
@@ -50,18 +50,18 @@ pub fn cargo(arguments: &[&str]) -> Output {
 }
 
 /// Runs cargo in `dir`, using the same cargo binary and target directory as this test.
-pub fn cargo_in(folder: &Path, arguments: &[&str]) -> Output {
+pub fn cargo_in(dir: &Path, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO"));
-    command.args(arguments).current_dir(folder).env("CARGO_TARGET_DIR", target());
+    command.args(arguments).current_dir(dir).env("CARGO_TARGET_DIR", target_dir());
     // These variables describe this test's package and must not reach the nested cargo.
     command.env_remove("CARGO_MANIFEST_DIR").env_remove("CARGO_PKG_NAME");
     command.output().expect("cargo runs")
 }
 
 /// Runs cargo and returns its standard output. Panics if cargo fails.
-pub fn cargo_prints(arguments: &[&str]) -> String {
+pub fn cargo_stdout(arguments: &[&str]) -> String {
     let output = cargo(arguments);
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "cargo {} failed:\n{told}", arguments.join(" "));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "cargo {} failed:\n{stderr}", arguments.join(" "));
     String::from_utf8(output.stdout).expect("cargo prints UTF-8")
 }

@@ -25,8 +25,8 @@ pub struct Alertmanager {
     /// The latest notification that any Alertmanager sent to the pager.
     log: Option<Entry>,
     /// The notification that is waiting to be sent or acknowledged.
-    notice: Option<Summary>,
-    number: u64,
+    pending: Option<Summary>,
+    sequence: u64,
 }
 
 impl Alertmanager {
@@ -35,8 +35,8 @@ impl Alertmanager {
             config: config.clone(),
             alerts: BTreeMap::new(),
             log: None,
-            notice: None,
-            number: u64::from(boot.restarts) << 32,
+            pending: None,
+            sequence: u64::from(boot.restarts) << 32,
         }
     }
 
@@ -57,7 +57,7 @@ impl Alertmanager {
     }
 
     /// Stores `entry` if it is newer than the local log entry.
-    fn learn(&mut self, entry: &Entry) {
+    fn merge_log_entry(&mut self, entry: &Entry) {
         if self.log.as_ref().is_none_or(|known| known.at < entry.at) {
             self.log = Some(entry.clone());
         }
@@ -83,18 +83,18 @@ impl Alertmanager {
     fn flush(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Flush, self.config.group_interval);
         let now = cx.now();
-        let of = |fires: bool| {
-            let some = self.alerts.iter().filter(|(_, end)| (**end > now) == fires);
-            some.map(|(target, _)| *target).collect()
+        let targets = |fires: bool| {
+            let matching = self.alerts.iter().filter(|(_, end)| (**end > now) == fires);
+            matching.map(|(target, _)| *target).collect()
         };
-        self.notice = Some(Summary { firing: of(true), resolved: of(false) });
-        let before = cx.members(ALERTMANAGER).iter().take_while(|peer| **peer != cx.id()).count();
-        cx.set_timer(Timer::Turn, self.config.peer_timeout * before as u64);
+        self.pending = Some(Summary { firing: targets(true), resolved: targets(false) });
+        let position = cx.members(ALERTMANAGER).iter().take_while(|peer| **peer != cx.id()).count();
+        cx.set_timer(Timer::Turn, self.config.peer_timeout * position as u64);
     }
 
     /// Returns true if the notification must be sent to the pager (`needsUpdate` in
     /// notify/notify.go).
-    fn is_news(&self, notice: &Summary, now: WallTime) -> bool {
+    fn needs_update(&self, notice: &Summary, now: WallTime) -> bool {
         let Some(Entry { at, summary }) = &self.log else { return !notice.firing.is_empty() };
         if !notice.firing.is_subset(&summary.firing) {
             return true;
@@ -107,31 +107,31 @@ impl Alertmanager {
     }
 
     fn notify(&mut self, cx: &mut Cx<'_>) {
-        let Some(notice) = self.notice.clone() else { return };
-        if !self.is_news(&notice, cx.wall_clock()) {
-            return self.done(cx, &notice);
+        let Some(notice) = self.pending.clone() else { return };
+        if !self.needs_update(&notice, cx.wall_clock()) {
+            return self.finish_notification(cx, &notice);
         }
-        self.number += 1;
+        self.sequence += 1;
         for pager in cx.members(PAGER).to_vec() {
-            cx.send(pager, Message::Notify(self.number, notice.clone()));
+            cx.send(pager, Message::Notify(self.sequence, notice.clone()));
         }
         cx.set_timer(Timer::Turn, RETRY);
     }
 
-    fn notified(&mut self, cx: &mut Cx<'_>, number: u64) {
-        if number != self.number {
+    fn on_notify_ack(&mut self, cx: &mut Cx<'_>, number: u64) {
+        if number != self.sequence {
             return;
         }
-        let Some(summary) = self.notice.clone() else { return };
+        let Some(summary) = self.pending.clone() else { return };
         self.log = Some(Entry { at: cx.wall_clock(), summary: summary.clone() });
         self.gossip(cx, self.log.as_ref());
-        self.done(cx, &summary);
+        self.finish_notification(cx, &summary);
     }
 
     /// Ends the pending notification and drops resolved alerts. Stops flushing if no alerts remain.
-    fn done(&mut self, cx: &mut Cx<'_>, summary: &Summary) {
+    fn finish_notification(&mut self, cx: &mut Cx<'_>, summary: &Summary) {
         let now = cx.now();
-        self.notice = None;
+        self.pending = None;
         cx.cancel_timer(Timer::Turn);
         self.alerts.retain(|target, end| *end > now || !summary.resolved.contains(target));
         if self.alerts.is_empty() {
@@ -142,11 +142,11 @@ impl Alertmanager {
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: &Message) {
         match message {
             Message::Alerts(alerts) => self.on_alerts(cx, alerts),
-            Message::Log(Some(entry)) => self.learn(entry),
+            Message::Log(Some(entry)) => self.merge_log_entry(entry),
             Message::Log(None) if self.log.is_some() => {
                 cx.send(from, Message::Log(self.log.clone()));
             }
-            Message::Notified(number) => self.notified(cx, *number),
+            Message::Notified(number) => self.on_notify_ack(cx, *number),
             _ => {}
         }
     }
@@ -170,7 +170,7 @@ impl Alertmanager {
 
     pub(super) fn view(&self, view: &mut View) {
         view.field("alerts", self.alerts.len());
-        let told = self.log.as_ref().map_or(0, |entry| entry.summary.firing.len());
-        view.field("told", told);
+        let notified = self.log.as_ref().map_or(0, |entry| entry.summary.firing.len());
+        view.field("told", notified);
     }
 }

@@ -19,9 +19,9 @@ pub(super) struct Alerts(BTreeMap<NodeId, Alert>);
 #[derive(Clone, Copy, Debug)]
 struct Alert {
     /// The time at which the condition became true.
-    active: LocalTime,
+    active_since: LocalTime,
     state: State,
-    sent: Option<LocalTime>,
+    last_sent: Option<LocalTime>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,10 +45,10 @@ impl Alerts {
         &mut self,
         now: LocalTime,
         r#for: Span,
-        true_of: &BTreeSet<NodeId>,
+        matching: &BTreeSet<NodeId>,
     ) -> bool {
-        let pending = Alert { active: now, state: State::Pending, sent: None };
-        for target in true_of {
+        let pending = Alert { active_since: now, state: State::Pending, last_sent: None };
+        for target in matching {
             let alert = self.0.entry(*target).or_insert(pending);
             if matches!(alert.state, State::Resolved(_)) {
                 *alert = pending;
@@ -56,9 +56,9 @@ impl Alerts {
         }
         let mut fires = false;
         self.0.retain(|target, alert| {
-            let holds = true_of.contains(target);
+            let holds = matching.contains(target);
             match alert.state {
-                State::Pending if holds && now.since(alert.active) >= r#for => {
+                State::Pending if holds && now.since(alert.active_since) >= r#for => {
                     alert.state = State::Firing;
                     fires = true;
                 }
@@ -72,19 +72,26 @@ impl Alerts {
     }
 
     /// Returns the alerts that are due to be sent to Alertmanagers, and marks them as sent.
-    pub(super) fn news(&mut self, now: LocalTime, config: &Config) -> Vec<message::Alert> {
+    pub(super) fn take_due_alerts(
+        &mut self,
+        now: LocalTime,
+        config: &Config,
+    ) -> Vec<message::Alert> {
         let lasts = config.evaluation_interval.max(config.resend_delay) * 4;
         let mut list = Vec::new();
         for (target, alert) in &mut self.0 {
-            let over = match alert.state {
+            let resolved_at = match alert.state {
                 State::Pending => continue,
                 State::Firing => None,
                 State::Resolved(at) => Some(at),
             };
-            let is_news = alert.sent.is_none_or(|sent| over.is_some_and(|at| at > sent));
-            if is_news || alert.sent.is_some_and(|sent| now.since(sent) >= config.resend_delay) {
-                alert.sent = Some(now);
-                let lasts = over.is_none().then_some(lasts);
+            let is_unsent =
+                alert.last_sent.is_none_or(|sent| resolved_at.is_some_and(|at| at > sent));
+            if is_unsent
+                || alert.last_sent.is_some_and(|sent| now.since(sent) >= config.resend_delay)
+            {
+                alert.last_sent = Some(now);
+                let lasts = resolved_at.is_none().then_some(lasts);
                 list.push(message::Alert { target: *target, lasts });
             }
         }
@@ -96,7 +103,7 @@ impl Alerts {
         let active = self.0.iter().filter(|(_, alert)| !matches!(alert.state, State::Resolved(_)));
         ForState {
             at: now,
-            active: active.map(|(target, alert)| (*target, alert.active)).collect(),
+            active: active.map(|(target, alert)| (*target, alert.active_since)).collect(),
         }
     }
 
@@ -104,30 +111,30 @@ impl Alerts {
     /// not count towards `for`, and no pending alert fires before the grace period ends. Returns
     /// true if any alert was restored.
     pub(super) fn restore(&mut self, now: LocalTime, config: &Config, state: &ForState) -> bool {
-        let away = now.since(state.at);
-        if config.r#for < config.for_grace_period || away > config.for_outage_tolerance {
+        let downtime = now.since(state.at);
+        if config.r#for < config.for_grace_period || downtime > config.for_outage_tolerance {
             return false;
         }
         let mut any = false;
         for (target, alert) in &mut self.0 {
             let Some(active) = state.active.get(target) else { continue };
             any = true;
-            let left = config.r#for.saturating_sub(state.at.since(*active));
-            alert.active = if left == Span::ZERO {
+            let remaining = config.r#for.saturating_sub(state.at.since(*active));
+            alert.active_since = if remaining == Span::ZERO {
                 *active
-            } else if left < config.for_grace_period {
+            } else if remaining < config.for_grace_period {
                 // Backdate the alert so that exactly the grace period remains.
                 let spent = config.r#for - config.for_grace_period;
                 LocalTime::from_nanos(now.as_nanos().saturating_sub(spent.as_nanos()))
             } else {
-                *active + away
+                *active + downtime
             };
         }
         any
     }
 
     /// Returns the number of pending alerts and the number of firing alerts.
-    pub(super) fn count(&self) -> [usize; 2] {
+    pub(super) fn count_by_state(&self) -> [usize; 2] {
         [State::Pending, State::Firing]
             .map(|state| self.0.values().filter(|alert| alert.state == state).count())
     }

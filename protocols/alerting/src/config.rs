@@ -67,14 +67,15 @@ impl Config {
     /// that was just flushed.
     pub(super) fn page_within(&self) -> Span {
         self.page_within.unwrap_or_else(|| {
-            let found = self.scrape_interval + self.scrape_timeout + self.evaluation_interval * 2;
-            let told = self.group_interval.max(self.group_wait) + self.peer_timeout;
-            self.r#for + found + told
+            let detection_delay =
+                self.scrape_interval + self.scrape_timeout + self.evaluation_interval * 2;
+            let notification_delay = self.group_interval.max(self.group_wait) + self.peer_timeout;
+            self.r#for + detection_delay + notification_delay
         })
     }
 
     /// Validates the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("scrape_interval", self.scrape_interval),
             ("evaluation_interval", self.evaluation_interval),

@@ -17,7 +17,7 @@ pub use pager::Pager;
 pub use prometheus::Prometheus;
 pub use target::Target;
 
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 
 const TARGET: &str = "target";
@@ -33,7 +33,7 @@ pub struct Alerting;
 /// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Alerting>::new() }
+    const { &ProtocolSubject::<Alerting>::new() }
 }
 
 /// A node in an alerting scenario.
@@ -94,7 +94,7 @@ impl Node for Participant {
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
         match self {
-            Participant::Target(target) => target.change(cx),
+            Participant::Target(target) => target.toggle_health(cx),
             Participant::Prometheus(prometheus) => prometheus.on_timer(cx, timer),
             Participant::Alertmanager(alertmanager) => alertmanager.on_timer(cx, timer),
             Participant::Pager(_) => {}
@@ -120,7 +120,11 @@ impl Protocol for Alerting {
     const ROLES: &'static [&'static str] = &["healthy", "broken"];
     const MARKS: &'static [&'static str] = &["fired", "for-restored", "paged", "all-clear"];
     const MEASURES: &'static [Measure] = &[
-        Measure { name: "pages", about: "Notifications that the pager received.", unit: Unit::Number },
+        Measure {
+            name: "pages",
+            about: "Notifications that the pager received.",
+            unit: Unit::Number,
+        },
         Measure {
             name: "paged-after",
             about: "How long a target had been failing when the pager was notified.",
@@ -142,7 +146,7 @@ impl Protocol for Alerting {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn ask(request: Request<NoClients>, _: &Cluster<'_>) -> (NodeId, Message) {

@@ -6,65 +6,68 @@ use super::{Alerting, Pager, Participant};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-type Verdict = Result<(), Breach>;
+type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a> = &'a dyn World<Alerting>;
 
 pub(super) fn properties() -> Properties<Alerting> {
     let [mut in_time, mut restarted, mut for_reason, mut measured] =
-        [(); 4].map(|()| Troubles::default());
-    let mut pages = Pages::default();
+        [(); 4].map(|()| OutageTracker::default());
+    let mut pages = DuplicatePageMonitor::default();
     Properties::none()
         .always(
             "paged-in-time",
-            "The pager is notified within `page_within` when a target starts failing, and again when it recovers.",
+            "The pager is notified within `page_within` when a target starts failing, and again \
+             when it recovers.",
             move |world, moment| {
-                in_time.look(world, moment);
-                in_time.told_in_time(world)
+                in_time.update(world, moment);
+                in_time.check_paged_in_time(world)
             },
         )
         .always(
             "for-survives-restarts",
-            "If `for` is at least `for_grace_period`, a restart delays a page by at most that period.",
+            "If `for` is at least `for_grace_period`, a restart delays a page by at most that \
+             period.",
             move |world, moment| {
-                restarted.look(world, moment);
-                restarted.told_after_restarts(world)
+                restarted.update(world, moment);
+                restarted.check_paged_after_restarts(world)
             },
         )
         .always(
             "paged-for-a-reason",
-            "The pager is notified only of targets that were failing for at least `for`, minus the gap between two scrapes.",
+            "The pager is notified only of targets that were failing for at least `for`, minus \
+             the gap between two scrapes.",
             move |world, moment| {
-                for_reason.look(world, moment);
-                for_reason.told_for_a_reason(world, moment)
+                for_reason.update(world, moment);
+                for_reason.check_paged_for_real_outage(world, moment)
             },
         )
         .always(
             "paged-once",
             "An unchanged notification is not repeated before `repeat_interval` has elapsed.",
-            move |world, moment| pages.watch(world, moment),
+            move |world, moment| pages.check(world, moment),
         )
-        .measured(move |world, moment, gauge| {
-            measured.look(world, moment);
-            for trouble in measured.newly_told(world, moment).filter_map(|(_, it)| it) {
-                gauge.sample("paged-after", trouble.lasted(world.time()).as_nanos());
+        .measure(move |world, moment, gauge| {
+            measured.update(world, moment);
+            for outage in measured.newly_paged_targets(world, moment).filter_map(|(_, it)| it) {
+                gauge.sample("paged-after", outage.duration(world.time()).as_nanos());
             }
         })
 }
 
 /// Tracks the outages of each target in true simulated time.
 #[derive(Default)]
-struct Troubles {
+struct OutageTracker {
     /// The most recent outage of each target.
-    last: BTreeMap<NodeId, Trouble>,
+    last_outage: BTreeMap<NodeId, Outage>,
     /// The time and event at which each currently healthy target became healthy.
-    well: BTreeMap<NodeId, (Time, EventId)>,
+    healthy_since: BTreeMap<NodeId, (Time, EventId)>,
     /// The number of pages seen so far. `paged_targets` holds the firing targets of the last page.
     pages: u64,
-    known: BTreeSet<NodeId>,
+    paged_targets: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Trouble {
+struct Outage {
     since: Time,
     event: EventId,
     until: Option<Time>,
@@ -72,126 +75,131 @@ struct Trouble {
     restarts: u64,
 }
 
-impl Trouble {
-    fn lasted(&self, now: Time) -> Span {
+impl Outage {
+    fn duration(&self, now: Time) -> Span {
         self.until.unwrap_or(now).since(self.since)
     }
 }
 
-fn pager(world: Cluster<'_>) -> Option<&Pager> {
+fn find_pager(world: Cluster<'_>) -> Option<&Pager> {
     at_rest(world).find_map(|(_, node)| match node {
         Participant::Pager(pager) => Some(&**pager),
         _ => None,
     })
 }
 
-impl Troubles {
+impl OutageTracker {
     /// Opens or closes an outage when a target changes state or crashes, and counts crashes of
     /// other nodes.
-    fn look(&mut self, world: Cluster<'_>, moment: Moment) {
+    fn update(&mut self, world: Cluster<'_>, moment: Moment) {
         let with_errors = world.config().rule == Rule::Errors;
-        let (id, in_trouble) = match moment {
+        let (id, is_failing) = match moment {
             Moment::Rest(id) => match world.node(id) {
                 Some(Participant::Target(target)) => (id, with_errors && target.is_broken()),
                 _ => return,
             },
-            Moment::Down(id) if self.well.contains_key(&id) || self.last.contains_key(&id) => {
+            Moment::Down(id)
+                if self.healthy_since.contains_key(&id) || self.last_outage.contains_key(&id) =>
+            {
                 (id, !with_errors)
             }
             Moment::Down(_) => {
-                return self.last.values_mut().for_each(|trouble| trouble.restarts += 1);
+                return self.last_outage.values_mut().for_each(|outage| outage.restarts += 1);
             }
             Moment::Mark(..) => return,
         };
         let now = world.time();
-        let current = self.last.get_mut(&id).filter(|trouble| trouble.until.is_none());
+        let current = self.last_outage.get_mut(&id).filter(|outage| outage.until.is_none());
         match current {
-            None if in_trouble => {
-                self.well.remove(&id);
-                let trouble =
-                    Trouble { since: now, event: world.event(), until: None, restarts: 0 };
-                self.last.insert(id, trouble);
+            None if is_failing => {
+                self.healthy_since.remove(&id);
+                let outage = Outage { since: now, event: world.event(), until: None, restarts: 0 };
+                self.last_outage.insert(id, outage);
             }
-            Some(trouble) if !in_trouble => {
-                trouble.until = Some(now);
-                self.well.insert(id, (now, world.event()));
+            Some(outage) if !is_failing => {
+                outage.until = Some(now);
+                self.healthy_since.insert(id, (now, world.event()));
             }
-            None if !in_trouble => {
-                self.well.entry(id).or_insert((now, world.event()));
+            None if !is_failing => {
+                self.healthy_since.entry(id).or_insert((now, world.event()));
             }
             _ => {}
         }
     }
 
-    fn told_in_time(&self, world: Cluster<'_>) -> Verdict {
+    fn check_paged_in_time(&self, world: Cluster<'_>) -> Verdict {
         let within = world.config().page_within();
-        self.told_within(world, |_| within)?;
-        let Some(pager) = pager(world) else { return Ok(()) };
-        let well = |id: &NodeId| self.well.get(id).map(|(since, event)| (*id, *since, *event));
-        let mut well = pager.last().firing.iter().filter_map(well);
-        let Some((id, _, event)) = well.find(|(_, since, _)| world.time().since(*since) > within)
+        self.check_paged_within(world, |_| within)?;
+        let Some(pager) = find_pager(world) else { return Ok(()) };
+        let healthy =
+            |id: &NodeId| self.healthy_since.get(id).map(|(since, event)| (*id, *since, *event));
+        let mut healthy = pager.last().firing.iter().filter_map(healthy);
+        let Some((id, _, event)) =
+            healthy.find(|(_, since, _)| world.time().since(*since) > within)
         else {
             return Ok(());
         };
         let name = world.name(id);
-        let sentence =
-            format!("{name} has been healthy for {within}, but the pager still shows it as failing.");
-        Err(Breach::new("not-told-of-the-end", sentence).witnessed([event]))
+        let message = format!(
+            "{name} has been healthy for {within}, but the pager still shows it as failing."
+        );
+        Err(PropertyFailure::new("not-told-of-the-end", message).with_witnesses([event]))
     }
 
-    fn told_after_restarts(&self, world: Cluster<'_>) -> Verdict {
+    fn check_paged_after_restarts(&self, world: Cluster<'_>) -> Verdict {
         let (within, grace) = (world.config().page_within(), world.config().for_grace_period);
         if world.config().r#for < grace {
             return Ok(());
         }
-        self.told_within(world, |trouble| within + grace * trouble.restarts)
+        self.check_paged_within(world, |outage| within + grace * outage.restarts)
     }
 
     /// Checks that the pager was notified of every ongoing outage that has lasted longer than
     /// `within`.
-    fn told_within(&self, world: Cluster<'_>, within: impl Fn(&Trouble) -> Span) -> Verdict {
-        let Some(pager) = pager(world) else { return Ok(()) };
-        let unknown = |(id, trouble): &(&NodeId, &Trouble)| {
-            let lasts = trouble.until.is_none() && trouble.lasted(world.time()) > within(trouble);
-            lasts && !pager.last().firing.contains(id)
+    fn check_paged_within(&self, world: Cluster<'_>, within: impl Fn(&Outage) -> Span) -> Verdict {
+        let Some(pager) = find_pager(world) else { return Ok(()) };
+        let is_unreported = |(id, outage): &(&NodeId, &Outage)| {
+            let is_overdue =
+                outage.until.is_none() && outage.duration(world.time()) > within(outage);
+            is_overdue && !pager.last().firing.contains(id)
         };
-        let Some((id, trouble)) = self.last.iter().find(unknown) else { return Ok(()) };
-        let (name, within) = (world.name(*id), within(trouble));
-        let sentence =
+        let Some((id, outage)) = self.last_outage.iter().find(is_unreported) else { return Ok(()) };
+        let (name, within) = (world.name(*id), within(outage));
+        let message =
             format!("{name} has been failing for {within}, but the pager was not notified.");
-        Err(Breach::new("not-told", sentence).witnessed([trouble.event]))
+        Err(PropertyFailure::new("not-told", message).with_witnesses([outage.event]))
     }
 
     /// Returns the targets that the latest page newly reported, each with its most recent outage.
-    fn newly_told(
+    fn newly_paged_targets(
         &mut self,
         world: Cluster<'_>,
         moment: Moment,
-    ) -> impl Iterator<Item = (NodeId, Option<Trouble>)> {
-        let mut told = Vec::new();
-        if let Some((_, Participant::Pager(pager))) = moment.rested(world)
+    ) -> impl Iterator<Item = (NodeId, Option<Outage>)> {
+        let mut paged = Vec::new();
+        if let Some((_, Participant::Pager(pager))) = moment.node_at_rest(world)
             && pager.pages() > self.pages
         {
-            let known = std::mem::replace(&mut self.known, pager.last().firing.clone());
+            let previous = std::mem::replace(&mut self.paged_targets, pager.last().firing.clone());
             self.pages = pager.pages();
-            told.extend(self.known.difference(&known).copied());
+            paged.extend(self.paged_targets.difference(&previous).copied());
         }
-        told.into_iter().map(|id| (id, self.last.get(&id).copied()))
+        paged.into_iter().map(|id| (id, self.last_outage.get(&id).copied()))
     }
 
-    fn told_for_a_reason(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
-        let (now, least) = (world.time(), least(world.config()));
-        for (id, trouble) in self.newly_told(world, moment) {
-            let lasted = trouble.map_or(Span::ZERO, |trouble| trouble.lasted(now));
-            if lasted < least {
-                let sentence = format!(
+    fn check_paged_for_real_outage(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+        let (now, min_duration) = (world.time(), min_outage_duration(world.config()));
+        for (id, outage) in self.newly_paged_targets(world, moment) {
+            let duration = outage.map_or(Span::ZERO, |outage| outage.duration(now));
+            if duration < min_duration {
+                let message = format!(
                     "the pager was notified of {}, which failed for only {} instead of {}.",
                     world.name(id),
-                    rounded(lasted),
+                    truncate_to_seconds(duration),
                     world.config().r#for,
                 );
-                let witness = trouble.map(|trouble| trouble.event);
-                return Err(Breach::new("too-short", sentence).witnessed(witness));
+                let witness = outage.map(|outage| outage.event);
+                return Err(PropertyFailure::new("too-short", message).with_witnesses(witness));
             }
         }
         Ok(())
@@ -199,34 +207,36 @@ impl Troubles {
 }
 
 /// Rounds a span down to whole seconds for use in messages.
-fn rounded(span: Span) -> Span {
+fn truncate_to_seconds(span: Span) -> Span {
     Span::secs(span.as_nanos() / 1_000_000_000)
 }
 
 /// Returns the shortest outage that can make every scrape within `for` report a failure.
-fn least(config: &Config) -> Span {
+fn min_outage_duration(config: &Config) -> Span {
     config.r#for.saturating_sub(config.scrape_interval + config.scrape_timeout)
 }
 
 /// Detects duplicate pages by tracking the page count and the event of the last page.
 #[derive(Default)]
-struct Pages {
+struct DuplicatePageMonitor {
     count: u64,
-    last: Option<EventId>,
+    last_page: Option<EventId>,
 }
 
-impl Pages {
-    fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
-        let Some((_, Participant::Pager(pager))) = moment.rested(world) else { return Ok(()) };
+impl DuplicatePageMonitor {
+    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+        let Some((_, Participant::Pager(pager))) = moment.node_at_rest(world) else {
+            return Ok(());
+        };
         if std::mem::replace(&mut self.count, pager.pages()) == pager.pages() {
             return Ok(());
         }
-        let before = self.last.replace(world.event());
-        match pager.repeated() {
+        let before = self.last_page.replace(world.event());
+        match pager.duplicate_interval() {
             Some(gap) if gap < world.config().repeat_interval => {
-                let gap = rounded(gap);
-                let sentence = format!("the pager received a duplicate notification after {gap}.");
-                Err(Breach::new("repeated", sentence).witnessed(before))
+                let gap = truncate_to_seconds(gap);
+                let message = format!("the pager received a duplicate notification after {gap}.");
+                Err(PropertyFailure::new("repeated", message).with_witnesses(before))
             }
             Some(_) | None => Ok(()),
         }

@@ -11,8 +11,8 @@ pub struct Pager {
     pages: u64,
     /// The most recent notification.
     last: Summary,
-    before: Summary,
-    at: LocalTime,
+    previous: Summary,
+    last_received_at: LocalTime,
     /// Time between the last two notifications.
     gap: Option<Span>,
 }
@@ -31,8 +31,8 @@ impl Pager {
     }
 
     /// Returns the time between the last two notifications if they were identical.
-    pub(super) fn repeated(&self) -> Option<Span> {
-        self.gap.filter(|_| self.last == self.before)
+    pub(super) fn duplicate_interval(&self) -> Option<Span> {
+        self.gap.filter(|_| self.last == self.previous)
     }
 
     pub(super) fn on_message(
@@ -43,9 +43,9 @@ impl Pager {
     ) {
         let Message::Notify(number, summary) = message else { return };
         let now = cx.now();
-        self.gap = (self.pages > 0).then(|| now.since(self.at));
-        self.before = std::mem::replace(&mut self.last, summary.clone());
-        (self.pages, self.at) = (self.pages + 1, now);
+        self.gap = (self.pages > 0).then(|| now.since(self.last_received_at));
+        self.previous = std::mem::replace(&mut self.last, summary.clone());
+        (self.pages, self.last_received_at) = (self.pages + 1, now);
         cx.count("pages", 1);
         cx.mark(if summary.firing.is_empty() { "all-clear" } else { "paged" });
         cx.send(from, Message::Notified(*number));

@@ -29,10 +29,10 @@ pub struct Prometheus {
 #[derive(Clone, Copy, Debug)]
 struct Series {
     /// Sequence number of the scrape in progress.
-    open: Option<u64>,
+    pending_scrape: Option<u64>,
     /// Whether the last scrape succeeded.
     up: bool,
-    heard: LocalTime,
+    last_success: LocalTime,
     /// The target's latest error sample and its timestamp, or `None` if the sample is stale.
     errors: Option<(bool, LocalTime)>,
 }
@@ -51,34 +51,42 @@ impl Prometheus {
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.saved = cx.disk().slot("for-state").read();
-        for (place, _) in cx.members(TARGET).to_vec().into_iter().enumerate() {
+        for (index, _) in cx.members(TARGET).to_vec().into_iter().enumerate() {
             let offset = cx.random_span(SpanRange::new(Span::ZERO, self.config.scrape_interval));
-            cx.set_timer(Timer::Scrape(place), offset);
+            cx.set_timer(Timer::Scrape(index), offset);
         }
         let offset = cx.random_span(SpanRange::new(Span::ZERO, self.config.evaluation_interval));
         cx.set_timer(Timer::Evaluate, offset);
     }
 
-    fn scrape(&mut self, cx: &mut Cx<'_>, place: usize) {
-        cx.set_timer(Timer::Scrape(place), self.config.scrape_interval);
-        cx.set_timer(Timer::ScrapeOver(place), self.config.scrape_timeout);
-        let target = cx.members(TARGET)[place];
-        let unknown = Series { open: None, up: true, heard: cx.now(), errors: None };
+    fn scrape(&mut self, cx: &mut Cx<'_>, index: usize) {
+        cx.set_timer(Timer::Scrape(index), self.config.scrape_interval);
+        cx.set_timer(Timer::ScrapeOver(index), self.config.scrape_timeout);
+        let target = cx.members(TARGET)[index];
+        let initial =
+            Series { pending_scrape: None, up: true, last_success: cx.now(), errors: None };
         self.scrapes += 1;
-        self.series.entry(target).or_insert(unknown).open = Some(self.scrapes);
+        self.series.entry(target).or_insert(initial).pending_scrape = Some(self.scrapes);
         cx.send(target, Message::Scrape(self.scrapes));
     }
 
-    fn scraped(&mut self, now: LocalTime, target: NodeId, number: u64, errors: bool) {
-        if let Some(series) = self.series.get_mut(&target).filter(|it| it.open == Some(number)) {
-            *series = Series { open: None, up: true, heard: now, errors: Some((errors, now)) };
+    fn on_scrape_response(&mut self, now: LocalTime, target: NodeId, number: u64, errors: bool) {
+        if let Some(series) =
+            self.series.get_mut(&target).filter(|it| it.pending_scrape == Some(number))
+        {
+            *series = Series {
+                pending_scrape: None,
+                up: true,
+                last_success: now,
+                errors: Some((errors, now)),
+            };
         }
     }
 
     /// Marks the target as down and its samples as stale if the scrape is still pending.
-    fn scrape_over(&mut self, target: NodeId) {
+    fn on_scrape_timeout(&mut self, target: NodeId) {
         let Some(series) = self.series.get_mut(&target) else { return };
-        if series.open.take().is_some() {
+        if series.pending_scrape.take().is_some() {
             series.up = false;
             if self.config.bug != Bug::NoStalenessMarkers {
                 series.errors = None;
@@ -87,9 +95,9 @@ impl Prometheus {
     }
 
     /// Returns true if the rule's condition currently holds for the target.
-    fn holds(&self, series: &Series, now: LocalTime) -> bool {
+    fn condition_holds(&self, series: &Series, now: LocalTime) -> bool {
         let forget = self.config.forget_after;
-        let known = forget == Span::ZERO || now.since(series.heard) < forget;
+        let known = forget == Span::ZERO || now.since(series.last_success) < forget;
         match self.config.rule {
             Rule::Errors => {
                 series.errors.is_some_and(|(errors, at)| errors && now.since(at) < LOOKBACK)
@@ -102,8 +110,8 @@ impl Prometheus {
     fn evaluate(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Evaluate, self.config.evaluation_interval);
         let now = cx.now();
-        let of_rule = self.series.iter().filter(|(_, series)| self.holds(series, now));
-        let targets: BTreeSet<NodeId> = of_rule.map(|(target, _)| *target).collect();
+        let matching = self.series.iter().filter(|(_, series)| self.condition_holds(series, now));
+        let targets: BTreeSet<NodeId> = matching.map(|(target, _)| *target).collect();
         if self.alerts.evaluate(now, self.config.r#for, &targets) {
             cx.mark("fired");
         }
@@ -120,7 +128,7 @@ impl Prometheus {
             cx.disk().slot("for-state").write(&self.alerts.for_state(now));
             cx.disk().sync();
         }
-        let alerts = self.alerts.news(now, &self.config);
+        let alerts = self.alerts.take_due_alerts(now, &self.config);
         if !alerts.is_empty() {
             for alertmanager in cx.members(ALERTMANAGER).to_vec() {
                 cx.send(alertmanager, Message::Alerts(alerts.clone()));
@@ -130,21 +138,21 @@ impl Prometheus {
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: &Message) {
         if let Message::Samples(number, errors) = message {
-            self.scraped(cx.now(), from, *number, *errors);
+            self.on_scrape_response(cx.now(), from, *number, *errors);
         }
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Scrape(place) => self.scrape(cx, place),
-            Timer::ScrapeOver(place) => self.scrape_over(cx.members(TARGET)[place]),
+            Timer::Scrape(index) => self.scrape(cx, index),
+            Timer::ScrapeOver(index) => self.on_scrape_timeout(cx.members(TARGET)[index]),
             Timer::Evaluate => self.evaluate(cx),
             _ => {}
         }
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        let [pending, firing] = self.alerts.count();
+        let [pending, firing] = self.alerts.count_by_state();
         view.field("up", self.series.values().filter(|series| series.up).count());
         view.field("pending", pending);
         view.field("firing", firing);

@@ -25,11 +25,11 @@ impl Target {
     }
 
     pub(super) fn on_start(&self, cx: &mut Context<'_, Participant>) {
-        let lasts = cx.random_span(if self.is_broken { self.broken } else { self.healthy });
-        cx.set_timer(Timer::Change, lasts);
+        let duration = cx.random_span(if self.is_broken { self.broken } else { self.healthy });
+        cx.set_timer(Timer::Change, duration);
     }
 
-    pub(super) fn change(&mut self, cx: &mut Context<'_, Participant>) {
+    pub(super) fn toggle_health(&mut self, cx: &mut Context<'_, Participant>) {
         self.is_broken = !self.is_broken;
         self.on_start(cx);
     }

@@ -4,15 +4,15 @@
 //! Invariant: every accepted request is still pending, was cancelled, or got exactly one response.
 
 use super::breaker::Breaker;
-use super::budget::Tokens;
+use super::budget::RetryTokens;
 use super::caller::Caller;
 use super::config::{Bug, Config, Failure, Policy};
-use super::listing::Listing;
-use super::message::{Attempt, Ended, Job, Message, Ticket, Timer};
+use super::listing::DiscoveryState;
+use super::message::{Attempt, AttemptOutcome, Job, Message, Ticket, Timer};
 use super::pages::PageOp;
-use super::policy::{Candidate, Chooser, Wanted, bound};
-use super::stick::Sticks;
-use super::upstream::{UnderWay, Upstream};
+use super::policy::{BackendPicker, Candidate, RequestInfo, load_bound};
+use super::stick::StickTable;
+use super::upstream::{InFlightAttempt, Upstream};
 use super::{BACKEND, GATEWAY};
 use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
@@ -24,22 +24,22 @@ type Cx<'a, 'b> = &'a mut Context<'b, Balancer>;
 pub struct Balancer {
     pub(super) config: Config,
     boot: u32,
-    asked: u64,
-    told: u64,
+    accepted: u64,
+    responded: u64,
     /// Number of requests that the previous tier cancelled.
     cancelled: u64,
-    chooser: Chooser,
-    pub(super) all: Vec<Upstream>,
-    calls: BTreeMap<Ticket, Call>,
+    chooser: BackendPicker,
+    pub(super) upstreams: Vec<Upstream>,
+    calls: BTreeMap<Ticket, PendingRequest>,
     /// Requests waiting for any backend to have free capacity.
     waiting: VecDeque<Ticket>,
-    tokens: Tokens,
-    sticks: Sticks,
+    tokens: RetryTokens,
+    sticks: StickTable,
     /// The breaker shared by all backends under `Bug::OneBreaker`.
-    one_breaker: Option<Breaker>,
+    shared_breaker: Option<Breaker>,
     pub(super) probes: u64,
     /// Service discovery state, if the backend list comes from registries.
-    pub(super) listing: Option<Listing>,
+    pub(super) listing: Option<DiscoveryState>,
     /// For monitors: the shard backend that owns a request refused by the last handler.
     pub(super) refused: Option<usize>,
     /// For monitors: the load of the backend chosen last, and its load bound.
@@ -49,22 +49,22 @@ pub struct Balancer {
     pub(super) misplaced: Option<usize>,
     /// For monitors: a backend whose shutdown failed a request in the last handler, and the
     /// attempt's outcome.
-    pub(super) lost: Option<(usize, Ended)>,
+    pub(super) lost: Option<(usize, AttemptOutcome)>,
 }
 
 /// A request that the balancer has accepted but not yet responded to.
 #[derive(Debug)]
-struct Call {
+struct PendingRequest {
     caller: Caller,
     operation: PageOp,
     deadline: LocalTime,
     attempts: u32,
-    under_way: Vec<UnderWay>,
+    in_flight: Vec<InFlightAttempt>,
     /// The backends that the request has already been sent to.
     tried: Vec<usize>,
     queued: Option<Queue>,
     /// Whether the request has definitely had no effect so far.
-    untouched: bool,
+    had_no_effect: bool,
 }
 
 /// The queue that a request is waiting in.
@@ -77,18 +77,18 @@ enum Queue {
 }
 
 /// The routing decision for a request.
-enum Place {
+enum Route {
     Backend(usize),
     Queue(Queue),
 }
 
 /// Details of a failed attempt that determine whether to retry.
 #[derive(Clone, Copy, Debug)]
-struct Failed {
+struct AttemptFailure {
     /// Whether the attempt definitely had no effect.
-    undone: bool,
+    had_no_effect: bool,
     /// Whether this kind of failure is retryable.
-    retried: bool,
+    retryable: bool,
     /// The retry delay that the backend requested.
     pushback: Option<Span>,
 }
@@ -96,8 +96,8 @@ struct Failed {
 impl Balancer {
     pub(super) fn new(config: &Config, boot: &Boot) -> Balancer {
         let gateways = boot.members(GATEWAY);
-        let last = boot.kind() == GATEWAY || gateways.is_empty();
-        let next = if last { BACKEND } else { GATEWAY };
+        let is_last_tier = boot.kind() == GATEWAY || gateways.is_empty();
+        let next = if is_last_tier { BACKEND } else { GATEWAY };
         let nodes = boot.members(next);
         let names: Vec<String> =
             (1..=nodes.len()).map(|number| format!("{next}{number}")).collect();
@@ -106,32 +106,32 @@ impl Balancer {
             if drained { 0 } else { config.weights.get(index).copied().unwrap_or(1) }
         };
         let weights: Vec<u32> = (0..nodes.len()).map(weight).collect();
-        let (mut own, mut one_breaker) = (config.clone(), None);
+        let (mut upstream_config, mut shared_breaker) = (config.clone(), None);
         if config.bug == Bug::OneBreaker {
-            one_breaker = own.breaker.take().map(Breaker::new);
+            shared_breaker = upstream_config.breaker.take().map(Breaker::new);
         }
         let only = nodes.len() == 1;
-        let mut all: Vec<Upstream> = nodes
+        let mut upstreams: Vec<Upstream> = nodes
             .iter()
             .zip(&weights)
-            .map(|(node, weight)| Upstream::new(*node, *weight, only, &own))
+            .map(|(node, weight)| Upstream::new(*node, *weight, only, &upstream_config))
             .collect();
-        let listing = (last && config.discovery.is_some()).then(Listing::default);
+        let listing = (is_last_tier && config.discovery.is_some()).then(DiscoveryState::default);
         if listing.is_some() && boot.restarts > 0 {
-            all.iter_mut().for_each(|one| one.list(false, false));
+            upstreams.iter_mut().for_each(|upstream| upstream.set_listed(false, false));
         }
         Balancer {
             boot: boot.restarts,
-            asked: 0,
-            told: 0,
+            accepted: 0,
+            responded: 0,
             cancelled: 0,
-            chooser: Chooser::new(config, &names, &weights),
-            all,
+            chooser: BackendPicker::new(config, &names, &weights),
+            upstreams,
             calls: BTreeMap::new(),
             waiting: VecDeque::new(),
-            tokens: Tokens::new(config.retry.budget),
-            sticks: Sticks::default(),
-            one_breaker,
+            tokens: RetryTokens::new(config.retry.budget),
+            sticks: StickTable::default(),
+            shared_breaker,
             probes: 0,
             listing,
             refused: None,
@@ -144,113 +144,125 @@ impl Balancer {
 
     /// Returns the current state of every backend, as input to the balancing policy.
     pub(super) fn candidates(&self, now: LocalTime) -> Vec<Candidate> {
-        let open = self.one_breaker.as_ref().is_none_or(|one| one.lets_through(now, false));
-        let panic = self.panics(now);
-        let candidate = |one: &Upstream| {
-            let candidate = one.candidate(&self.config, now, panic);
-            Candidate { usable: candidate.usable && open, ..candidate }
+        let breaker_allows =
+            self.shared_breaker.as_ref().is_none_or(|breaker| breaker.allows_request(now, false));
+        let panic = self.is_in_panic_mode(now);
+        let candidate = |upstream: &Upstream| {
+            let candidate = upstream.candidate(&self.config, now, panic);
+            Candidate { usable: candidate.usable && breaker_allows, ..candidate }
         };
-        self.all.iter().map(candidate).collect()
+        self.upstreams.iter().map(candidate).collect()
     }
 
     /// Returns true if so few backends are healthy that sending them all traffic would overload
     /// them (Envoy's panic mode).
-    fn panics(&self, now: LocalTime) -> bool {
+    fn is_in_panic_mode(&self, now: LocalTime) -> bool {
         let threshold = u64::from(self.config.panic_threshold.as_ppm());
         if threshold == 0 {
             return false;
         }
-        let present = || self.all.iter().filter(|one| one.is_present() && !one.is_drained());
-        let healthy = present().filter(|one| one.is_healthy(&self.config, now)).count() as u64;
+        let present = || {
+            self.upstreams.iter().filter(|upstream| upstream.is_present() && !upstream.is_drained())
+        };
+        let healthy =
+            present().filter(|upstream| upstream.is_healthy(&self.config, now)).count() as u64;
         healthy * 1_000_000 < present().count() as u64 * threshold
     }
 
     /// Accepts and routes a new request. `time_left` is the caller's remaining deadline, if
     /// propagated.
-    fn ask(&mut self, cx: Cx<'_, '_>, caller: Caller, operation: PageOp, left: Option<Span>) {
-        let ticket = Ticket { boot: self.boot, number: self.asked };
-        self.asked += 1;
+    fn accept_request(
+        &mut self,
+        cx: Cx<'_, '_>,
+        caller: Caller,
+        operation: PageOp,
+        time_left: Option<Span>,
+    ) {
+        let ticket = Ticket { boot: self.boot, number: self.accepted };
+        self.accepted += 1;
         cx.count("requests", 1);
-        let time = left.map_or(self.config.deadline, |left| left.min(self.config.deadline));
+        let time = time_left.map_or(self.config.deadline, |left| left.min(self.config.deadline));
         cx.set_timer(Timer::Deadline(ticket), time);
-        let call = Call {
+        let call = PendingRequest {
             caller,
             operation,
             deadline: cx.now() + time,
             attempts: 0,
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             tried: Vec::new(),
             queued: None,
-            untouched: true,
+            had_no_effect: true,
         };
         self.calls.insert(ticket, call);
-        self.place(cx, ticket);
+        self.route_request(cx, ticket);
     }
 
     /// Sends a request to a backend, or queues the request until a backend is free.
-    fn place(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
-        match self.choose(cx, ticket) {
-            None => self.nobody(cx, ticket),
-            Some(Place::Backend(backend)) => self.begin(cx, ticket, backend),
-            Some(Place::Queue(queue)) => self.enqueue(cx, ticket, queue),
+    fn route_request(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+        match self.choose_route(cx, ticket) {
+            None => self.on_no_backend(cx, ticket),
+            Some(Route::Backend(backend)) => self.start_attempt(cx, ticket, backend),
+            Some(Route::Queue(queue)) => self.enqueue(cx, ticket, queue),
         }
     }
 
-    fn choose(&mut self, cx: Cx<'_, '_>, ticket: Ticket) -> Option<Place> {
+    fn choose_route(&mut self, cx: Cx<'_, '_>, ticket: Ticket) -> Option<Route> {
         let now = cx.now();
-        let mut all = self.candidates(now);
+        let mut candidates = self.candidates(now);
         let call = self.calls.get(&ticket)?;
-        let (operation, client) = (call.operation, call.caller.number());
-        if self.keeps_backend(call)
-            && let Some(first) = call.tried.first().copied().or_else(|| self.home(call))
+        let (operation, client) = (call.operation, call.caller.client_id());
+        if self.must_reuse_backend(call)
+            && let Some(first) =
+                call.tried.first().copied().or_else(|| self.backend_for_idempotency_key(call))
         {
-            return all[first].usable.then(|| self.bound_to(first));
+            return candidates[first].usable.then(|| self.route_to(first));
         }
         // Skip backends that were already tried while an untried one remains (Nginx's `tried`).
-        let untried = (0..all.len()).any(|one| all[one].usable && !call.tried.contains(&one));
+        let untried = (0..candidates.len())
+            .any(|index| candidates[index].usable && !call.tried.contains(&index));
         if untried && self.config.policy != Policy::Shard {
-            call.tried.iter().for_each(|one| all[*one].usable = false);
+            call.tried.iter().for_each(|index| candidates[*index].usable = false);
         }
         if let Some(stick) = self.config.stick
-            && let Some(backend) = self.sticks.of(stick, client, now)
-            && all[backend].usable
+            && let Some(backend) = self.sticks.get(stick, client, now)
+            && candidates[backend].usable
         {
-            self.sticks.keep(stick, client, backend, now);
-            return Some(self.bound_to(backend));
+            self.sticks.insert(stick, client, backend, now);
+            return Some(self.route_to(backend));
         }
         // Hashing policies need one specific backend. The other policies skip backends that are
         // full.
         let hashes =
             matches!(self.config.policy, Policy::IpHash | Policy::ConsistentHash | Policy::Shard);
-        let some = all.iter().any(|one| one.usable);
+        let any_usable = candidates.iter().any(|candidate| candidate.usable);
         if !hashes {
-            for (one, upstream) in all.iter_mut().zip(&self.all) {
-                one.usable &= !upstream.is_full(self.config.max_conns);
+            for (candidate, upstream) in candidates.iter_mut().zip(&self.upstreams) {
+                candidate.usable &= !upstream.is_full(self.config.max_conns);
             }
         }
-        let wanted = Wanted { key: operation.key(), client };
-        let Some(chosen) = self.chooser.choose(&all, wanted, cx.random()) else {
+        let request = RequestInfo { key: operation.key(), client };
+        let Some(chosen) = self.chooser.choose(&candidates, request, cx.random()) else {
             if self.config.policy == Policy::Shard {
-                self.refused = Some(operation.key() as usize % all.len().max(1));
+                self.refused = Some(operation.key() as usize % candidates.len().max(1));
             }
-            return (some && !hashes).then_some(Place::Queue(Queue::Any));
+            return (any_usable && !hashes).then_some(Route::Queue(Queue::Any));
         };
         if self.config.policy == Policy::ConsistentHash {
-            let most = bound(self.config.hash_balance_factor, &all);
-            self.loaded = most.map(|most| (all[chosen].load + 1, most));
+            let max_load = load_bound(self.config.hash_balance_factor, &candidates);
+            self.loaded = max_load.map(|max_load| (candidates[chosen].load + 1, max_load));
         }
         if let Some(stick) = self.config.stick {
-            self.sticks.keep(stick, client, chosen, now);
+            self.sticks.insert(stick, client, chosen, now);
         }
-        Some(self.bound_to(chosen))
+        Some(self.route_to(chosen))
     }
 
     /// Routes to `backend`, or to its queue if the backend is full.
-    fn bound_to(&self, backend: usize) -> Place {
-        if self.all[backend].is_full(self.config.max_conns) {
-            Place::Queue(Queue::Backend(backend))
+    fn route_to(&self, backend: usize) -> Route {
+        if self.upstreams[backend].is_full(self.config.max_conns) {
+            Route::Queue(Queue::Backend(backend))
         } else {
-            Place::Backend(backend)
+            Route::Backend(backend)
         }
     }
 
@@ -259,26 +271,27 @@ impl Balancer {
     ///
     /// Only the backend that executed a post can deduplicate it, and a gateway does not remember
     /// that backend when a balancer resends the post. Sharding already fixes the backend.
-    fn home(&self, call: &Call) -> Option<usize> {
+    fn backend_for_idempotency_key(&self, call: &PendingRequest) -> Option<usize> {
         if matches!(call.caller, Caller::Client(..)) || self.config.policy == Policy::Shard {
             return None;
         }
-        let open: Vec<usize> =
-            (0..self.all.len()).filter(|one| !self.all[*one].is_drained()).collect();
-        let place = call.operation.tag().checked_rem(open.len() as u64)?;
-        open.get(place as usize).copied()
+        let undrained: Vec<usize> = (0..self.upstreams.len())
+            .filter(|index| !self.upstreams[*index].is_drained())
+            .collect();
+        let index = call.operation.tag().checked_rem(undrained.len() as u64)?;
+        undrained.get(index as usize).copied()
     }
 
     /// Returns true if retries must go to the same backend, so that it can deduplicate the request.
-    fn keeps_backend(&self, call: &Call) -> bool {
+    fn must_reuse_backend(&self, call: &PendingRequest) -> bool {
         self.config.retry.idempotency_keys && !call.operation.is_idempotent()
     }
 
     /// Fails a request for which no backend is available, or retries it later with
     /// `wait_for_ready`.
-    fn nobody(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+    fn on_no_backend(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(call) = self.calls.get(&ticket) else { return };
-        if !call.under_way.is_empty() {
+        if !call.in_flight.is_empty() {
             return;
         }
         cx.count("refused", 1);
@@ -286,19 +299,19 @@ impl Balancer {
         if self.config.wait_for_ready {
             cx.set_timer(Timer::Retry(ticket), self.config.retry.backoff.low);
         } else {
-            self.tell(cx, ticket, false);
+            self.respond(cx, ticket, false);
         }
     }
 
     /// Queues a request until a backend has free capacity.
     fn enqueue(&mut self, cx: Cx<'_, '_>, ticket: Ticket, queue: Queue) {
-        let most = self.config.max_queue as usize;
+        let max_queue = self.config.max_queue as usize;
         let waiting = match queue {
             Queue::Any => &mut self.waiting,
             Queue::Backend(backend) => {
-                let waiting = &mut self.all[backend].waiting;
-                if most > 0 && waiting.len() >= most {
-                    return self.overflow(cx, ticket);
+                let waiting = &mut self.upstreams[backend].waiting;
+                if max_queue > 0 && waiting.len() >= max_queue {
+                    return self.on_queue_full(cx, ticket);
                 }
                 waiting
             }
@@ -310,9 +323,9 @@ impl Balancer {
     }
 
     /// Fails a request whose backend queue is full, unless another attempt is in flight.
-    fn overflow(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
-        if self.calls.get(&ticket).is_some_and(|call| call.under_way.is_empty()) {
-            self.tell(cx, ticket, false);
+    fn on_queue_full(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+        if self.calls.get(&ticket).is_some_and(|call| call.in_flight.is_empty()) {
+            self.respond(cx, ticket, false);
         }
     }
 
@@ -321,29 +334,29 @@ impl Balancer {
         cx.cancel_timer(Timer::Queue(ticket));
         let waiting = match queue {
             Queue::Any => &mut self.waiting,
-            Queue::Backend(backend) => &mut self.all[backend].waiting,
+            Queue::Backend(backend) => &mut self.upstreams[backend].waiting,
         };
         waiting.retain(|waiting| *waiting != ticket);
     }
 
     /// Sends waiting requests to `backend` while it has capacity, oldest first, from its own queue
     /// and the shared queue.
-    pub(super) fn give_next(&mut self, cx: Cx<'_, '_>, backend: usize) {
+    pub(super) fn dispatch_queued(&mut self, cx: Cx<'_, '_>, backend: usize) {
         while let Some(ticket) = self.next_waiting(cx.now(), backend) {
             let call = self.calls.get_mut(&ticket).expect("what waits here is known");
             if let Some(queue) = call.queued.take() {
                 self.dequeue(cx, ticket, queue);
             }
-            self.begin(cx, ticket, backend);
+            self.start_attempt(cx, ticket, backend);
         }
     }
 
     fn next_waiting(&self, now: LocalTime, backend: usize) -> Option<Ticket> {
-        let one = &self.all[backend];
-        if one.is_full(self.config.max_conns) {
+        let upstream = &self.upstreams[backend];
+        if upstream.is_full(self.config.max_conns) {
             return None;
         }
-        let own = one.waiting.front().copied();
+        let own = upstream.waiting.front().copied();
         let any = self.waiting.front().copied();
         if any.is_none() || !self.candidates(now)[backend].usable {
             return own;
@@ -352,25 +365,28 @@ impl Balancer {
     }
 
     /// Starts an attempt by sending the request to `backend`.
-    fn begin(&mut self, cx: Cx<'_, '_>, ticket: Ticket, backend: usize) {
+    fn start_attempt(&mut self, cx: Cx<'_, '_>, ticket: Ticket, backend: usize) {
         let (now, config) = (cx.now(), &self.config);
         let call = self.calls.get_mut(&ticket).expect("what is begun waits here");
         call.attempts += 1;
         call.tried.push(backend);
         let attempt = Attempt(call.attempts);
-        call.under_way.push(UnderWay { attempt, backend });
+        call.in_flight.push(InFlightAttempt { attempt, backend });
         cx.count("attempts", 1);
         if attempt.0 > 1 {
             cx.count("retries", 1);
         }
         let operation = call.operation;
         let left = config.deadline_propagation.then(|| call.deadline.since(now));
-        let one = &mut self.all[backend];
-        if config.redispatch && config.panic_threshold == Ratio::ZERO && one.is_out() {
+        let upstream = &mut self.upstreams[backend];
+        if config.redispatch
+            && config.panic_threshold == Ratio::ZERO
+            && upstream.is_out_of_rotation()
+        {
             self.misplaced = Some(backend);
         }
-        one.begun(config, now);
-        cx.send(one.node, Message::Job(ticket, attempt, Job { operation, left }));
+        upstream.record_start(config, now);
+        cx.send(upstream.node, Message::Job(ticket, attempt, Job { operation, left }));
         if let Some(timeout) = config.retry.per_try_timeout {
             cx.set_timer(Timer::Attempt(ticket, attempt), timeout);
         }
@@ -380,91 +396,107 @@ impl Balancer {
         {
             cx.set_timer(Timer::Hedge(ticket), hedge.delay);
         }
-        if let Some(breaker) = &mut self.one_breaker {
-            breaker.begun(now);
+        if let Some(breaker) = &mut self.shared_breaker {
+            breaker.record_start(now);
         }
     }
 
     /// Handles the end of an attempt. `outcome` is `None` if the attempt timed out.
-    fn ended(&mut self, cx: Cx<'_, '_>, ticket: Ticket, attempt: Attempt, ended: Option<Ended>) {
+    fn on_attempt_end(
+        &mut self,
+        cx: Cx<'_, '_>,
+        ticket: Ticket,
+        attempt: Attempt,
+        outcome: Option<AttemptOutcome>,
+    ) {
         let Some(call) = self.calls.get_mut(&ticket) else { return };
-        let under_way = &mut call.under_way;
-        let Some(at) = under_way.iter().position(|one| one.attempt == attempt) else { return };
-        let backend = under_way.remove(at).backend;
+        let in_flight = &mut call.in_flight;
+        let Some(at) = in_flight.iter().position(|entry| entry.attempt == attempt) else { return };
+        let backend = in_flight.remove(at).backend;
         cx.cancel_timer(Timer::Attempt(ticket, attempt));
-        if ended.is_none() {
-            self.cancel(cx, ticket, attempt, backend);
+        if outcome.is_none() {
+            self.cancel_attempt(cx, ticket, attempt, backend);
         }
-        self.settle(cx, backend, ended);
-        let pushback = match ended {
-            Some(Ended::Busy(pushback)) => pushback,
+        self.record_outcome(cx, backend, outcome);
+        let pushback = match outcome {
+            Some(AttemptOutcome::Busy(pushback)) => pushback,
             _ => None,
         };
-        let undone =
-            matches!(ended, Some(Ended::Busy(_) | Ended::Late | Ended::Error | Ended::Refused));
-        if ended == Some(Ended::Done) {
-            self.tell(cx, ticket, true);
+        let had_no_effect = matches!(
+            outcome,
+            Some(
+                AttemptOutcome::Busy(_)
+                    | AttemptOutcome::Late
+                    | AttemptOutcome::Error
+                    | AttemptOutcome::Refused
+            )
+        );
+        if outcome == Some(AttemptOutcome::Done) {
+            self.respond(cx, ticket, true);
         } else {
-            let retried = self.is_retried(ended);
-            self.fail(cx, ticket, Failed { undone, retried, pushback });
+            let retryable = self.is_retryable(outcome);
+            self.retry_or_fail(cx, ticket, AttemptFailure { had_no_effect, retryable, pushback });
         }
-        if let Some(ended @ (Ended::Refused | Ended::Unknown)) = ended
+        if let Some(outcome @ (AttemptOutcome::Refused | AttemptOutcome::Unknown)) = outcome
             && !self.calls.contains_key(&ticket)
         {
-            self.lost = Some((backend, ended));
+            self.lost = Some((backend, outcome));
         }
-        self.eject_at_once(cx, backend);
-        self.give_next(cx, backend);
+        self.eject_on_consecutive_errors(cx, backend);
+        self.dispatch_queued(cx, backend);
     }
 
     /// Returns true if `retry.on` allows a retry after this outcome.
-    fn is_retried(&self, ended: Option<Ended>) -> bool {
+    fn is_retryable(&self, outcome: Option<AttemptOutcome>) -> bool {
         let on = |failure| self.config.retry.on.contains(&failure);
-        match ended {
-            Some(Ended::Done) => false,
-            Some(Ended::Busy(_) | Ended::Late) => on(Failure::Busy),
-            Some(Ended::Error) => on(Failure::Error),
-            Some(Ended::Unknown | Ended::Refused) | None => true,
+        match outcome {
+            Some(AttemptOutcome::Done) => false,
+            Some(AttemptOutcome::Busy(_) | AttemptOutcome::Late) => on(Failure::Busy),
+            Some(AttemptOutcome::Error) => on(Failure::Error),
+            Some(AttemptOutcome::Unknown | AttemptOutcome::Refused) | None => true,
         }
     }
 
     /// Records an attempt's outcome in the backend's statistics, the breakers and the retry budget.
-    fn settle(&mut self, cx: Cx<'_, '_>, backend: usize, ended: Option<Ended>) {
+    fn record_outcome(&mut self, cx: Cx<'_, '_>, backend: usize, outcome: Option<AttemptOutcome>) {
         let now = cx.now();
-        let well = ended == Some(Ended::Done);
-        let counts = match ended {
-            Some(Ended::Done | Ended::Busy(_) | Ended::Late) => false,
-            Some(Ended::Error) => {
-                self.is_retried(ended) && self.config.bug != Bug::ErrorsLookHealthy
+        let succeeded = outcome == Some(AttemptOutcome::Done);
+        let counts_as_failure = match outcome {
+            Some(AttemptOutcome::Done | AttemptOutcome::Busy(_) | AttemptOutcome::Late) => false,
+            Some(AttemptOutcome::Error) => {
+                self.is_retryable(outcome) && self.config.bug != Bug::ErrorsLookHealthy
             }
-            Some(Ended::Unknown | Ended::Refused) | None => true,
+            Some(AttemptOutcome::Unknown | AttemptOutcome::Refused) | None => true,
         };
-        let one = &mut self.all[backend];
-        one.active -= 1;
-        let opens = one.ended(now, well, counts);
-        let shared = self.one_breaker.as_mut().is_some_and(|breaker| breaker.ended(now, well));
+        let upstream = &mut self.upstreams[backend];
+        upstream.active -= 1;
+        let opens = upstream.record_result(now, succeeded, counts_as_failure);
+        let shared = self
+            .shared_breaker
+            .as_mut()
+            .is_some_and(|breaker| breaker.record_result(now, succeeded));
         if opens || shared {
             cx.mark("breaker-opened");
         }
-        if well || self.is_retried(ended) {
-            self.tokens.ended(well);
+        if succeeded || self.is_retryable(outcome) {
+            self.tokens.record_result(succeeded);
         }
-        if !well {
+        if !succeeded {
             cx.count("errors", 1);
         }
-        if counts {
-            self.chooser.failed(backend, self.config.max_fails);
+        if counts_as_failure {
+            self.chooser.record_failure(backend, self.config.max_fails);
         }
     }
 
     /// Retries a request after a failed attempt, or reports the failure to the caller.
-    fn fail(&mut self, cx: Cx<'_, '_>, ticket: Ticket, failed: Failed) {
+    fn retry_or_fail(&mut self, cx: Cx<'_, '_>, ticket: Ticket, failure: AttemptFailure) {
         let call = self.calls.get_mut(&ticket).expect("what fails waits here");
-        call.untouched &= failed.undone;
-        if !failed.retried {
-            return self.tell(cx, ticket, false);
+        call.had_no_effect &= failure.had_no_effect;
+        if !failure.retryable {
+            return self.respond(cx, ticket, false);
         }
-        let harmless = call.untouched
+        let safe_to_retry = call.had_no_effect
             || call.operation.is_idempotent()
             || self.config.retry.idempotency_keys
             || self.config.bug == Bug::ResendsPosts;
@@ -473,94 +505,94 @@ impl Balancer {
             && call.operation.is_idempotent()
         {
             if attempts < hedge.attempts && !late {
-                return self.hedge_after(cx, ticket, failed.pushback);
+                return self.hedge_after_failure(cx, ticket, failure.pushback);
             }
-            if call.under_way.is_empty() && call.queued.is_none() {
-                self.tell(cx, ticket, false);
+            if call.in_flight.is_empty() && call.queued.is_none() {
+                self.respond(cx, ticket, false);
             }
             return;
         }
-        if attempts >= self.config.retry.attempts || late || !harmless || !self.may_retry() {
-            return self.tell(cx, ticket, false);
+        if attempts >= self.config.retry.attempts || late || !safe_to_retry || !self.may_retry() {
+            return self.respond(cx, ticket, false);
         }
-        let wait = failed.pushback.unwrap_or_else(|| {
+        let wait = failure.pushback.unwrap_or_else(|| {
             let backoff = self.config.retry.backoff;
             let doubled = backoff.low * (1u64 << (attempts.max(1) - 1).min(32));
-            let spread = 800 + cx.random().below(401);
-            doubled.min(backoff.high) * spread / 1000
+            let jitter = 800 + cx.random().below(401);
+            doubled.min(backoff.high) * jitter / 1000
         });
         cx.set_timer(Timer::Retry(ticket), wait);
     }
 
     /// Returns true if the retry budget allows another attempt.
     fn may_retry(&self) -> bool {
-        self.tokens.allow() || self.config.bug == Bug::RetriesWithoutBudget
+        self.tokens.allows_retry() || self.config.bug == Bug::RetriesWithoutBudget
     }
 
     /// Starts the next hedged attempt after a failure, either immediately or after the backend's
     /// pushback delay.
-    fn hedge_after(&mut self, cx: Cx<'_, '_>, ticket: Ticket, pushback: Option<Span>) {
+    fn hedge_after_failure(&mut self, cx: Cx<'_, '_>, ticket: Ticket, pushback: Option<Span>) {
         match pushback {
             Some(wait) => cx.set_timer(Timer::Hedge(ticket), wait),
             None => {
                 cx.cancel_timer(Timer::Hedge(ticket));
-                self.hedge(cx, ticket);
+                self.send_hedged_attempt(cx, ticket);
             }
         }
     }
 
     /// Sends a get to an additional backend, unless the request is already queued.
-    fn hedge(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+    fn send_hedged_attempt(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(call) = self.calls.get(&ticket) else { return };
         if call.queued.is_some() {
             return;
         }
-        let last = call.under_way.is_empty();
+        let none_in_flight = call.in_flight.is_empty();
         if self.may_retry() {
-            self.place(cx, ticket);
-        } else if last {
-            self.tell(cx, ticket, false);
+            self.route_request(cx, ticket);
+        } else if none_in_flight {
+            self.respond(cx, ticket, false);
         }
     }
 
     /// Fails a request whose deadline has expired. Each backend that has not responded is charged a
     /// failure.
-    fn give_up(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+    fn on_deadline(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         cx.mark("deadline-passed");
         let Some(call) = self.calls.get_mut(&ticket) else { return };
-        let unanswered = std::mem::take(&mut call.under_way);
-        call.untouched &= unanswered.is_empty();
-        for one in &unanswered {
-            cx.cancel_timer(Timer::Attempt(ticket, one.attempt));
-            self.cancel(cx, ticket, one.attempt, one.backend);
-            self.settle(cx, one.backend, None);
+        let unanswered = std::mem::take(&mut call.in_flight);
+        call.had_no_effect &= unanswered.is_empty();
+        for entry in &unanswered {
+            cx.cancel_timer(Timer::Attempt(ticket, entry.attempt));
+            self.cancel_attempt(cx, ticket, entry.attempt, entry.backend);
+            self.record_outcome(cx, entry.backend, None);
         }
-        self.tell(cx, ticket, false);
-        for one in unanswered {
-            self.eject_at_once(cx, one.backend);
-            self.give_next(cx, one.backend);
+        self.respond(cx, ticket, false);
+        for entry in unanswered {
+            self.eject_on_consecutive_errors(cx, entry.backend);
+            self.dispatch_queued(cx, entry.backend);
         }
     }
 
     /// Sends the final response to the caller and removes the request.
-    fn tell(&mut self, cx: Cx<'_, '_>, ticket: Ticket, done: bool) {
+    fn respond(&mut self, cx: Cx<'_, '_>, ticket: Ticket, succeeded: bool) {
         let Some(call) = self.calls.get(&ticket) else { return };
-        let undone = call.untouched && call.under_way.is_empty();
-        let ended = if done {
-            Ended::Done
-        } else if undone || call.operation.is_idempotent() {
-            Ended::Error
+        let had_no_effect = call.had_no_effect && call.in_flight.is_empty();
+        let outcome = if succeeded {
+            AttemptOutcome::Done
+        } else if had_no_effect || call.operation.is_idempotent() {
+            AttemptOutcome::Error
         } else {
-            Ended::Unknown
+            AttemptOutcome::Unknown
         };
-        let (whom, message) = call.caller.clone().told(call.operation, ended);
-        cx.send(whom, message);
-        self.told += 1;
-        self.forget(cx, ticket);
+        let (recipient, message) = call.caller.clone().into_response(call.operation, outcome);
+        cx.send(recipient, message);
+        self.responded += 1;
+        self.remove_request(cx, ticket);
     }
 
     /// Removes a request and cancels its timers and in-flight attempts.
-    fn forget(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+    fn remove_request(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(call) = self.calls.remove(&ticket) else { return };
         for timer in [Timer::Deadline(ticket), Timer::Retry(ticket), Timer::Hedge(ticket)] {
             cx.cancel_timer(timer);
@@ -568,18 +600,18 @@ impl Balancer {
         if let Some(queue) = call.queued {
             self.dequeue(cx, ticket, queue);
         }
-        for one in call.under_way {
-            cx.cancel_timer(Timer::Attempt(ticket, one.attempt));
-            self.cancel(cx, ticket, one.attempt, one.backend);
-            self.all[one.backend].active -= 1;
-            self.give_next(cx, one.backend);
+        for entry in call.in_flight {
+            cx.cancel_timer(Timer::Attempt(ticket, entry.attempt));
+            self.cancel_attempt(cx, ticket, entry.attempt, entry.backend);
+            self.upstreams[entry.backend].active -= 1;
+            self.dispatch_queued(cx, entry.backend);
         }
     }
 
     /// Sends a cancellation to the backend if deadline propagation is enabled.
-    fn cancel(&mut self, cx: Cx<'_, '_>, ticket: Ticket, attempt: Attempt, backend: usize) {
+    fn cancel_attempt(&mut self, cx: Cx<'_, '_>, ticket: Ticket, attempt: Attempt, backend: usize) {
         if self.config.deadline_propagation {
-            cx.send(self.all[backend].node, Message::Cancel(ticket, attempt));
+            cx.send(self.upstreams[backend].node, Message::Cancel(ticket, attempt));
         }
     }
 
@@ -588,53 +620,53 @@ impl Balancer {
         if !self.config.redispatch || self.config.bug == Bug::KeepsQueue {
             return;
         }
-        for ticket in std::mem::take(&mut self.all[backend].waiting) {
+        for ticket in std::mem::take(&mut self.upstreams[backend].waiting) {
             cx.cancel_timer(Timer::Queue(ticket));
             if let Some(call) = self.calls.get_mut(&ticket) {
                 call.queued = None;
-                self.place(cx, ticket);
+                self.route_request(cx, ticket);
             }
         }
     }
 
     /// Dequeues a request that exceeded `queue_timeout`, and fails it unless an attempt is in
     /// flight.
-    fn waited_too_long(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+    fn on_queue_timeout(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         cx.count("queue-timeouts", 1);
         let Some(call) = self.calls.get_mut(&ticket) else { return };
-        let (queued, last) = (call.queued.take(), call.under_way.is_empty());
+        let (queued, none_in_flight) = (call.queued.take(), call.in_flight.is_empty());
         if let Some(queue) = queued {
             self.dequeue(cx, ticket, queue);
         }
-        if last {
-            self.tell(cx, ticket, false);
+        if none_in_flight {
+            self.respond(cx, ticket, false);
         }
     }
 
     /// Drops the request for an attempt that the previous tier has cancelled.
     fn on_cancel(&mut self, cx: Cx<'_, '_>, from: NodeId, ticket: Ticket, attempt: Attempt) {
-        let waits = |call: &Call| call.caller.is_attempt(from, ticket, attempt);
+        let waits = |call: &PendingRequest| call.caller.matches_attempt(from, ticket, attempt);
         let own = self.calls.iter().find(|(_, call)| waits(call)).map(|(own, _)| *own);
         if let Some(own) = own {
             self.cancelled += 1;
-            self.forget(cx, own);
+            self.remove_request(cx, own);
         }
     }
 
     /// Clears the fields that the previous handler set for monitors.
-    fn forget_last(&mut self) {
+    fn clear_monitor_state(&mut self) {
         (self.refused, self.loaded, self.misplaced, self.lost) = (None, None, None, None);
     }
 
     /// Returns true if the accepted requests equal the responded, cancelled and pending requests
     /// combined.
-    pub(super) fn is_balanced(&self) -> bool {
-        self.asked == self.told + self.cancelled + self.calls.len() as u64
+    pub(super) fn are_counts_consistent(&self) -> bool {
+        self.accepted == self.responded + self.cancelled + self.calls.len() as u64
     }
 
     /// Returns the numbers of accepted, responded and pending requests.
-    pub(super) fn books(&self) -> (u64, u64, usize) {
-        (self.asked, self.told, self.calls.len())
+    pub(super) fn request_counts(&self) -> (u64, u64, usize) {
+        (self.accepted, self.responded, self.calls.len())
     }
 }
 
@@ -643,49 +675,54 @@ impl Node for Balancer {
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        self.start_checks(cx);
-        self.fetch(cx, None);
+        self.start_health_checks(cx);
+        self.fetch_backend_list(cx, None);
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
-        self.forget_last();
+        self.clear_monitor_state();
         match message {
             Message::Ask(request) => {
                 let operation = *request.operation();
-                self.ask(cx, Caller::Client(from, request), operation, None);
+                self.accept_request(cx, Caller::Client(from, request), operation, None);
             }
             Message::Job(ticket, attempt, Job { operation, left }) => {
-                self.ask(cx, Caller::Balancer(from, ticket, attempt), operation, left);
+                self.accept_request(cx, Caller::Balancer(from, ticket, attempt), operation, left);
             }
             Message::Cancel(ticket, attempt) => self.on_cancel(cx, from, ticket, attempt),
-            Message::Ended(ticket, attempt, ended) => self.ended(cx, ticket, attempt, Some(ended)),
+            Message::Ended(ticket, attempt, ended) => {
+                self.on_attempt_end(cx, ticket, attempt, Some(ended))
+            }
             Message::Probe(number) => cx.send(from, Message::Alive(number)),
-            Message::Alive(number) => self.alive(cx, number),
-            Message::Registry(news) => self.on_news(cx, &news),
+            Message::Alive(number) => self.on_probe_response(cx, number),
+            Message::Registry(news) => self.on_registry_message(cx, &news),
             Message::Tell(_) => {}
         }
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
-        self.forget_last();
+        self.clear_monitor_state();
         match timer {
-            Timer::Deadline(ticket) => self.give_up(cx, ticket),
-            Timer::Attempt(ticket, attempt) => self.ended(cx, ticket, attempt, None),
-            Timer::Retry(ticket) => self.place(cx, ticket),
-            Timer::Hedge(ticket) => self.hedge(cx, ticket),
-            Timer::Queue(ticket) => self.waited_too_long(cx, ticket),
-            Timer::Check(backend) => self.check(cx, backend),
-            Timer::CheckOver(backend) => self.check_over(cx, backend as usize),
-            Timer::Outliers => self.look_for_outliers(cx),
-            Timer::Fetch => self.fetch(cx, None),
+            Timer::Deadline(ticket) => self.on_deadline(cx, ticket),
+            Timer::Attempt(ticket, attempt) => self.on_attempt_end(cx, ticket, attempt, None),
+            Timer::Retry(ticket) => self.route_request(cx, ticket),
+            Timer::Hedge(ticket) => self.send_hedged_attempt(cx, ticket),
+            Timer::Queue(ticket) => self.on_queue_timeout(cx, ticket),
+            Timer::Check(backend) => self.send_probe(cx, backend),
+            Timer::CheckOver(backend) => self.on_probe_timeout(cx, backend as usize),
+            Timer::Outliers => self.run_outlier_detection(cx),
+            Timer::Fetch => self.fetch_backend_list(cx, None),
             _ => {}
         }
     }
 
     fn view(&self, view: &mut View) {
         view.field("requests", self.calls.len());
-        let active: Vec<u32> = self.all.iter().map(|one| one.active).collect();
+        let active: Vec<u32> = self.upstreams.iter().map(|upstream| upstream.active).collect();
         view.field("active", format!("{active:?}"));
-        view.field("out", self.all.iter().filter(|one| one.is_out()).count());
+        view.field(
+            "out",
+            self.upstreams.iter().filter(|upstream| upstream.is_out_of_rotation()).count(),
+        );
     }
 }

@@ -11,11 +11,11 @@ pub(super) struct Breaker {
     settings: Settings,
     state: State,
     /// Start of the current counting window.
-    since: LocalTime,
+    window_start: LocalTime,
     requests: u32,
     failures: u32,
     /// Number of trial requests sent in the half-open state.
-    trying: u32,
+    trial_requests: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,39 +31,39 @@ impl Breaker {
         Breaker {
             settings,
             state: State::Closed,
-            since: LocalTime::ZERO,
+            window_start: LocalTime::ZERO,
             requests: 0,
             failures: 0,
-            trying: 0,
+            trial_requests: 0,
         }
     }
 
     /// Returns true if a request may be sent. `unlimited_trials` removes the limit of one request
     /// in the half-open state.
-    pub(super) fn lets_through(&self, now: LocalTime, all: bool) -> bool {
+    pub(super) fn allows_request(&self, now: LocalTime, unlimited_trials: bool) -> bool {
         match self.state {
             State::Closed => true,
             State::Open(until) => now >= until,
-            State::HalfOpen => all || self.trying == 0,
+            State::HalfOpen => unlimited_trials || self.trial_requests == 0,
         }
     }
 
     /// Records the start of a request, moving from open to half open if the sleep period has ended.
-    pub(super) fn begun(&mut self, now: LocalTime) {
+    pub(super) fn record_start(&mut self, now: LocalTime) {
         if matches!(self.state, State::Open(until) if now >= until) {
             self.state = State::HalfOpen;
-            self.trying = 0;
+            self.trial_requests = 0;
         }
         if self.state == State::HalfOpen {
-            self.trying += 1;
+            self.trial_requests += 1;
         }
     }
 
     /// Records the result of a request. Returns true if the result opens the breaker.
-    pub(super) fn ended(&mut self, now: LocalTime, well: bool) -> bool {
+    pub(super) fn record_result(&mut self, now: LocalTime, succeeded: bool) -> bool {
         match self.state {
-            State::Closed => self.counted(now, well),
-            State::HalfOpen if well => {
+            State::Closed => self.update_window(now, succeeded),
+            State::HalfOpen if succeeded => {
                 self.close(now);
                 false
             }
@@ -76,15 +76,15 @@ impl Breaker {
         }
     }
 
-    fn counted(&mut self, now: LocalTime, well: bool) -> bool {
-        if now.since(self.since) > self.settings.window {
-            (self.since, self.requests, self.failures) = (now, 0, 0);
+    fn update_window(&mut self, now: LocalTime, succeeded: bool) -> bool {
+        if now.since(self.window_start) > self.settings.window {
+            (self.window_start, self.requests, self.failures) = (now, 0, 0);
         }
         self.requests += 1;
-        self.failures += u32::from(!well);
-        let share = u64::from(self.failures) * 1_000_000 / u64::from(self.requests);
-        let fails = share >= u64::from(self.settings.failure.as_ppm());
-        let opens = self.requests >= self.settings.volume && fails;
+        self.failures += u32::from(!succeeded);
+        let failure_ppm = u64::from(self.failures) * 1_000_000 / u64::from(self.requests);
+        let over_threshold = failure_ppm >= u64::from(self.settings.failure.as_ppm());
+        let opens = self.requests >= self.settings.volume && over_threshold;
         if opens {
             self.state = State::Open(now + self.settings.sleep);
         }
@@ -93,11 +93,11 @@ impl Breaker {
 
     fn close(&mut self, now: LocalTime) {
         self.state = State::Closed;
-        (self.since, self.requests, self.failures, self.trying) = (now, 0, 0, 0);
+        (self.window_start, self.requests, self.failures, self.trial_requests) = (now, 0, 0, 0);
     }
 
     /// Returns the number of trial requests in flight, or 0 unless the breaker is half open.
-    pub(super) fn trying(&self) -> u32 {
-        if self.state == State::HalfOpen { self.trying } else { 0 }
+    pub(super) fn trial_requests(&self) -> u32 {
+        if self.state == State::HalfOpen { self.trial_requests } else { 0 }
     }
 }

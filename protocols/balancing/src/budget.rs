@@ -7,35 +7,35 @@ const TOKEN: u64 = 1000;
 
 /// A balancer's retry token bucket.
 #[derive(Clone, Debug)]
-pub(super) struct Tokens {
+pub(super) struct RetryTokens {
     budget: Budget,
-    left: u64,
+    balance: u64,
 }
 
-impl Tokens {
-    pub(super) fn new(budget: Budget) -> Tokens {
-        let left = match budget {
+impl RetryTokens {
+    pub(super) fn new(budget: Budget) -> RetryTokens {
+        let balance = match budget {
             Budget::None => 0,
             Budget::Tokens { max, .. } => u64::from(max) * TOKEN,
         };
-        Tokens { budget, left }
+        RetryTokens { budget, balance }
     }
 
     /// Returns true if the budget allows a retry.
-    pub(super) fn allow(&self) -> bool {
+    pub(super) fn allows_retry(&self) -> bool {
         match self.budget {
             Budget::None => true,
-            Budget::Tokens { max, .. } => self.left * 2 > u64::from(max) * TOKEN,
+            Budget::Tokens { max, .. } => self.balance * 2 > u64::from(max) * TOKEN,
         }
     }
 
     /// Refunds part of a token after a success, or deducts one token after a failure.
-    pub(super) fn ended(&mut self, well: bool) {
+    pub(super) fn record_result(&mut self, succeeded: bool) {
         let Budget::Tokens { max, ratio } = self.budget else { return };
-        let back = u64::from(ratio.as_ppm()) * TOKEN / 1_000_000;
-        self.left = match well {
-            true => (self.left + back).min(u64::from(max) * TOKEN),
-            false => self.left.saturating_sub(TOKEN),
+        let refund = u64::from(ratio.as_ppm()) * TOKEN / 1_000_000;
+        self.balance = match succeeded {
+            true => (self.balance + refund).min(u64::from(max) * TOKEN),
+            false => self.balance.saturating_sub(TOKEN),
         };
     }
 }
@@ -46,18 +46,18 @@ mod tests {
     use squall::prelude::*;
 
     #[test]
-    fn half_of_the_tokens_have_to_be_left() {
-        let mut tokens = Tokens::new(Budget::Tokens { max: 10, ratio: Ratio::ppm(100_000) });
+    fn retry_requires_more_than_half_of_tokens() {
+        let mut tokens = RetryTokens::new(Budget::Tokens { max: 10, ratio: Ratio::ppm(100_000) });
         for _ in 0..4 {
-            tokens.ended(false);
-            assert!(tokens.allow());
+            tokens.record_result(false);
+            assert!(tokens.allows_retry());
         }
-        tokens.ended(false);
-        assert!(!tokens.allow(), "only five of ten tokens remain");
-        tokens.ended(true);
-        assert!(tokens.allow(), "a success refunds a tenth of a token");
-        (0..100).for_each(|_| tokens.ended(false));
-        (0..50).for_each(|_| tokens.ended(true));
-        assert!(!tokens.allow());
+        tokens.record_result(false);
+        assert!(!tokens.allows_retry(), "only five of ten tokens remain");
+        tokens.record_result(true);
+        assert!(tokens.allows_retry(), "a success refunds a tenth of a token");
+        (0..100).for_each(|_| tokens.record_result(false));
+        (0..50).for_each(|_| tokens.record_result(true));
+        assert!(!tokens.allows_retry());
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a request that may have taken effect is never reported as failed.
 
-use super::message::{Attempt, Ended, Message, Ticket};
+use super::message::{Attempt, AttemptOutcome, Message, Ticket};
 use super::pages::{PageAnswer, PageOp, Pages};
 use squall::prelude::*;
 
@@ -17,7 +17,7 @@ pub(super) enum Caller {
 
 impl Caller {
     /// Returns the id that client-based policies (IP hash, stick table) use for this caller.
-    pub(super) fn number(&self) -> u32 {
+    pub(super) fn client_id(&self) -> u32 {
         match self {
             Caller::Client(_, request) => request.process.client,
             Caller::Balancer(node, ..) => node.raw(),
@@ -25,26 +25,31 @@ impl Caller {
     }
 
     /// Returns true if the caller is the balancer `from` and is waiting for the given attempt.
-    pub(super) fn is_attempt(&self, from: NodeId, ticket: Ticket, attempt: Attempt) -> bool {
+    pub(super) fn matches_attempt(&self, from: NodeId, ticket: Ticket, attempt: Attempt) -> bool {
         matches!(self, Caller::Balancer(node, own, number)
             if (*node, *own, *number) == (from, ticket, attempt))
     }
 
     /// Returns the recipient and the response message for a finished request.
-    pub(super) fn told(self, operation: PageOp, ended: Ended) -> (NodeId, Message) {
+    pub(super) fn into_response(
+        self,
+        operation: PageOp,
+        outcome: AttemptOutcome,
+    ) -> (NodeId, Message) {
         match self {
             Caller::Client(client, request) => {
-                let reply = match ended {
-                    Ended::Done => request.reply(PageAnswer(operation.tag())),
-                    Ended::Error | Ended::Busy(_) | Ended::Late | Ended::Refused => {
-                        request.failed()
-                    }
-                    Ended::Unknown => request.unknown(),
+                let reply = match outcome {
+                    AttemptOutcome::Done => request.reply(PageAnswer(operation.tag())),
+                    AttemptOutcome::Error
+                    | AttemptOutcome::Busy(_)
+                    | AttemptOutcome::Late
+                    | AttemptOutcome::Refused => request.failed(),
+                    AttemptOutcome::Unknown => request.unknown(),
                 };
                 (client, Message::Tell(reply))
             }
             Caller::Balancer(node, ticket, attempt) => {
-                (node, Message::Ended(ticket, attempt, ended))
+                (node, Message::Ended(ticket, attempt, outcome))
             }
         }
     }

@@ -100,8 +100,8 @@ pub enum Policy {
     PowerOfTwo,
     /// Hashes the client's address (Nginx's `ip_hash`).
     IpHash,
-    /// Hashes the request key onto a ring with 160 points per unit of weight (Nginx's `hash ...
-    /// consistent`).
+    /// Hashes the request key onto a ring with 160 points per unit of weight (Nginx's
+    /// `hash ... consistent`).
     ConsistentHash,
     /// Uses the request key modulo the number of backends. No other backend can serve that key.
     Shard,
@@ -496,7 +496,7 @@ impl Default for Backends {
 
 impl Config {
     /// Validates the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let checks = self.checks.unwrap_or_default();
         let outliers = self.outliers.unwrap_or_default();
         let discovery = self.discovery.unwrap_or_default();

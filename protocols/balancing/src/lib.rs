@@ -7,6 +7,7 @@ mod breaker;
 mod budget;
 mod caller;
 mod checks;
+mod compat;
 mod config;
 mod enactor;
 mod listing;
@@ -27,12 +28,15 @@ pub use config::{
     Retry, Source, Stick, Update,
 };
 pub use enactor::Enactor;
-pub use message::{Attempt, Ended, Job, Message, News, Plan, Ticket, Timer};
+pub use message::{Attempt, AttemptOutcome, Job, Message, Plan, RegistryMessage, Ticket, Timer};
 pub use pages::{PageAnswer, PageOp, Pages};
 pub use registry::Registry;
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::convert::identity;
 
@@ -50,7 +54,7 @@ pub struct Balancing;
 /// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Balancing>::new() }
+    const { &ProtocolSubject::<Balancing>::new() }
 }
 
 /// A node in a balancing scenario.
@@ -72,50 +76,50 @@ impl Node for Member {
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         match self {
-            Member::Balancer(one) => cx.part(identity, identity, |cx| one.on_start(cx)),
-            Member::Backend(one) => cx.part(identity, identity, |cx| one.on_start(cx)),
-            Member::Registry(one) => cx.part(identity, identity, |cx| one.on_start(cx)),
-            Member::Enactor(one) => cx.part(identity, identity, |cx| one.on_start(cx)),
+            Member::Balancer(node) => cx.part(identity, identity, |cx| node.on_start(cx)),
+            Member::Backend(node) => cx.part(identity, identity, |cx| node.on_start(cx)),
+            Member::Registry(node) => cx.part(identity, identity, |cx| node.on_start(cx)),
+            Member::Enactor(node) => cx.part(identity, identity, |cx| node.on_start(cx)),
         }
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match self {
-            Member::Balancer(one) => {
-                cx.part(identity, identity, |cx| one.on_message(cx, from, message));
+            Member::Balancer(node) => {
+                cx.part(identity, identity, |cx| node.on_message(cx, from, message));
             }
-            Member::Backend(one) => {
-                cx.part(identity, identity, |cx| one.on_message(cx, from, message));
+            Member::Backend(node) => {
+                cx.part(identity, identity, |cx| node.on_message(cx, from, message));
             }
-            Member::Registry(one) => {
-                cx.part(identity, identity, |cx| one.on_message(cx, from, message));
+            Member::Registry(node) => {
+                cx.part(identity, identity, |cx| node.on_message(cx, from, message));
             }
-            Member::Enactor(one) => {
-                cx.part(identity, identity, |cx| one.on_message(cx, from, message));
+            Member::Enactor(node) => {
+                cx.part(identity, identity, |cx| node.on_message(cx, from, message));
             }
         }
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
         match self {
-            Member::Balancer(one) => cx.part(identity, identity, |cx| one.on_timer(cx, timer)),
-            Member::Backend(one) => cx.part(identity, identity, |cx| one.on_timer(cx, timer)),
-            Member::Registry(one) => cx.part(identity, identity, |cx| one.on_timer(cx, timer)),
-            Member::Enactor(one) => cx.part(identity, identity, |cx| one.on_timer(cx, timer)),
+            Member::Balancer(node) => cx.part(identity, identity, |cx| node.on_timer(cx, timer)),
+            Member::Backend(node) => cx.part(identity, identity, |cx| node.on_timer(cx, timer)),
+            Member::Registry(node) => cx.part(identity, identity, |cx| node.on_timer(cx, timer)),
+            Member::Enactor(node) => cx.part(identity, identity, |cx| node.on_timer(cx, timer)),
         }
     }
 
     fn view(&self, view: &mut View) {
         match self {
-            Member::Balancer(one) => one.view(view),
-            Member::Backend(one) => one.view(view),
-            Member::Registry(one) => one.view(view),
-            Member::Enactor(one) => one.view(view),
+            Member::Balancer(node) => node.view(view),
+            Member::Backend(node) => node.view(view),
+            Member::Registry(node) => node.view(view),
+            Member::Enactor(node) => node.view(view),
         }
     }
 }
 
-const fn count(name: &'static str, about: &'static str) -> Measure {
+const fn counter_measure(name: &'static str, about: &'static str) -> Measure {
     Measure { name, about, unit: Unit::Number }
 }
 
@@ -138,34 +142,49 @@ impl Protocol for Balancing {
         "list-changed",
     ];
     const MEASURES: &'static [Measure] = &[
-        count("requests", "Requests that arrived at balancers or were forwarded to gateways."),
-        count("attempts", "Requests that were sent to backends, including retries."),
-        count("retries", "Attempts beyond the first of each request, hedges included."),
-        count("errors", "Attempts that failed: with an error, refused as too busy, or too late."),
-        count("refused", "How often no backend was available for a request."),
-        count(
+        counter_measure(
+            "requests",
+            "Requests that arrived at balancers or were forwarded to gateways.",
+        ),
+        counter_measure("attempts", "Requests that were sent to backends, including retries."),
+        counter_measure("retries", "Attempts beyond the first of each request, hedges included."),
+        counter_measure(
+            "errors",
+            "Attempts that failed: with an error, refused as too busy, or too late.",
+        ),
+        counter_measure("refused", "How often no backend was available for a request."),
+        counter_measure(
             "queue-timeouts",
             "Requests that waited in a balancer for longer than `queue_timeout`.",
         ),
-        count("state-changes", "How often health checks marked a backend up or down."),
-        count("ejections", "Backends that were ejected as outliers."),
-        count("served", "Requests that backends completed."),
-        count("refused-busy", "Requests that backends refused because their queue was full."),
-        count("dropped-late", "Requests that backends dropped because their deadline had passed."),
-        count("queue-length", "How many requests waited at a backend when another arrived."),
+        counter_measure("state-changes", "How often health checks marked a backend up or down."),
+        counter_measure("ejections", "Backends that were ejected as outliers."),
+        counter_measure("served", "Requests that backends completed."),
+        counter_measure(
+            "refused-busy",
+            "Requests that backends refused because their queue was full.",
+        ),
+        counter_measure(
+            "dropped-late",
+            "Requests that backends dropped because their deadline had passed.",
+        ),
+        counter_measure(
+            "queue-length",
+            "How many requests waited at a backend when another arrived.",
+        ),
         Measure {
             name: "waited",
             about: "How long requests waited at their backend for a worker.",
             unit: Unit::Span,
         },
     ];
-    const DERIVED: &'static [Derived] = &[
-        Derived {
+    const DERIVED: &'static [DerivedMeasure] = &[
+        DerivedMeasure {
             name: "retry-ratio",
             about: "Attempts of balancers beyond the first, as a share of the requests.",
             formula: Formula::Ratio { part: "retries", whole: "requests" },
         },
-        Derived {
+        DerivedMeasure {
             name: "error-ratio",
             about: "Attempts that failed, as a share of all attempts.",
             formula: Formula::Ratio { part: "errors", whole: "attempts" },
@@ -188,7 +207,7 @@ impl Protocol for Balancing {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {

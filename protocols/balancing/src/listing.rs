@@ -6,60 +6,72 @@
 use super::REGISTRY;
 use super::balancer::Balancer;
 use super::config::Source;
-use super::message::{Message, News, Plan, Timer};
+use super::message::{Message, Plan, RegistryMessage, Timer};
 use squall::prelude::*;
 
 /// The state of a balancer's requests to the registries.
 #[derive(Debug, Default)]
-pub(super) struct Listing {
-    asked: u64,
+pub(super) struct DiscoveryState {
+    request_number: u64,
     /// Index of the registry currently in use, modulo the number of registries.
     registry: usize,
     /// Whether the registry still owes a response to a request that does not block.
-    silent: bool,
+    awaiting_response: bool,
 }
 
 impl Balancer {
     /// Requests the backend list, switching to the next registry if the last request got no
     /// response. If `known` is set, the registry responds only when a different plan is active.
-    pub(super) fn fetch(&mut self, cx: &mut Context<'_, Balancer>, known: Option<Plan>) {
+    pub(super) fn fetch_backend_list(
+        &mut self,
+        cx: &mut Context<'_, Balancer>,
+        known: Option<Plan>,
+    ) {
         let (Some(discovery), Some(listing)) = (self.config.discovery, &mut self.listing) else {
             return;
         };
         cx.set_timer(Timer::Fetch, discovery.refresh);
-        listing.asked += 1;
-        listing.registry += usize::from(listing.silent);
-        listing.silent = known.is_none();
+        listing.request_number += 1;
+        listing.registry += usize::from(listing.awaiting_response);
+        listing.awaiting_response = known.is_none();
         let registries = cx.members(REGISTRY);
         if !registries.is_empty() {
             let registry = registries[listing.registry % registries.len()];
-            cx.send(registry, Message::Registry(News::Fetch { number: listing.asked, known }));
+            cx.send(
+                registry,
+                Message::Registry(RegistryMessage::Fetch { number: listing.request_number, known }),
+            );
         }
     }
 
     /// Applies a backend list received from a registry.
-    pub(super) fn on_news(&mut self, cx: &mut Context<'_, Balancer>, news: &News) {
-        let News::List { number, plan, backends } = news else { return };
+    pub(super) fn on_registry_message(
+        &mut self,
+        cx: &mut Context<'_, Balancer>,
+        message: &RegistryMessage,
+    ) {
+        let RegistryMessage::List { number, plan, backends } = message else { return };
         let (Some(discovery), Some(listing)) = (self.config.discovery, &mut self.listing) else {
             return;
         };
-        if *number != listing.asked {
+        if *number != listing.request_number {
             return;
         }
-        listing.silent = false;
-        let keeps = self.config.checks.is_some() && !discovery.ignore_health_on_host_removal;
-        for backend in 0..self.all.len() {
-            let one = &mut self.all[backend];
-            let was_out = one.is_out();
-            one.list(backends.contains(&one.node), keeps);
-            match (was_out, one.is_out()) {
+        listing.awaiting_response = false;
+        let keep_while_healthy =
+            self.config.checks.is_some() && !discovery.ignore_health_on_host_removal;
+        for backend in 0..self.upstreams.len() {
+            let upstream = &mut self.upstreams[backend];
+            let was_out = upstream.is_out_of_rotation();
+            upstream.set_listed(backends.contains(&upstream.node), keep_while_healthy);
+            match (was_out, upstream.is_out_of_rotation()) {
                 (false, true) => self.redistribute(cx, backend),
-                (true, false) => self.give_next(cx, backend),
+                (true, false) => self.dispatch_queued(cx, backend),
                 _ => {}
             }
         }
         if discovery.source == Source::Push {
-            self.fetch(cx, Some(*plan));
+            self.fetch_backend_list(cx, Some(*plan));
         }
     }
 }

@@ -19,7 +19,7 @@ pub struct Attempt(pub u32);
 
 /// The outcome of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Ended {
+pub enum AttemptOutcome {
     /// The request succeeded.
     Done,
     /// The request failed immediately and had no effect.
@@ -46,7 +46,7 @@ pub enum Message {
     /// A request forwarded to a backend or gateway.
     Job(Ticket, Attempt, Job),
     /// The outcome of a forwarded request.
-    Ended(Ticket, Attempt, Ended),
+    Ended(Ticket, Attempt, AttemptOutcome),
     /// Cancels an attempt whose result is no longer needed.
     Cancel(Ticket, Attempt),
     /// A health check probe, with its sequence number.
@@ -54,7 +54,7 @@ pub enum Message {
     /// The response to a health check probe.
     Alive(u64),
     /// A message to or from a registry.
-    Registry(News),
+    Registry(RegistryMessage),
 }
 
 /// The version number of a plan, which is a snapshot of the backend list.
@@ -65,7 +65,7 @@ pub struct Plan(pub u64);
 
 /// A message to or from a registry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum News {
+pub enum RegistryMessage {
     /// A backend's status report: it is either serving or about to stop.
     Serves {
         /// The report's sequence number. The report with the higher number wins.

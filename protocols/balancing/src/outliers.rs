@@ -9,81 +9,82 @@ use squall::prelude::*;
 
 /// Ejects outliers and restores backends whose ejection has expired. Returns the indices of the
 /// newly ejected backends.
-pub(super) fn sweep(
-    all: &mut [Upstream],
+pub(super) fn update_ejections(
+    upstreams: &mut [Upstream],
     config: &Config,
     settings: &Outliers,
     now: LocalTime,
 ) -> Vec<usize> {
-    let by_rate = beneath_the_others(all, settings);
-    let by_failures = failing(all, settings);
+    let by_rate = success_rate_outliers(upstreams, settings);
+    let by_failures = failure_rate_outliers(upstreams, settings);
     let mut ejected = Vec::new();
     for index in by_rate.into_iter().chain(by_failures) {
-        if eject(all, index, config, settings, now) {
+        if eject(upstreams, index, config, settings, now) {
             ejected.push(index);
         }
     }
-    for one in all.iter_mut() {
-        one.forgive(now);
-        one.lately = [0; 2];
+    for upstream in upstreams.iter_mut() {
+        upstream.decay_ejection(now);
+        upstream.recent_results = [0; 2];
     }
     ejected
 }
 
 /// Ejects a backend unless it is already ejected or the limit is reached. Returns true on success.
 pub(super) fn eject(
-    all: &mut [Upstream],
+    upstreams: &mut [Upstream],
     index: usize,
     config: &Config,
     settings: &Outliers,
     now: LocalTime,
 ) -> bool {
-    let out = all.iter().filter(|one| one.is_ejected()).count();
-    let full = is_full(out, all.len(), settings) && config.bug != Bug::EjectsWithoutLimit;
-    if full || all[index].is_ejected() {
+    let ejected = upstreams.iter().filter(|upstream| upstream.is_ejected()).count();
+    let at_limit = is_at_ejection_limit(ejected, upstreams.len(), settings)
+        && config.bug != Bug::EjectsWithoutLimit;
+    if at_limit || upstreams[index].is_ejected() {
         return false;
     }
-    all[index].eject(now, settings.base_ejection_time, settings.max_ejection_time);
+    upstreams[index].eject(now, settings.base_ejection_time, settings.max_ejection_time);
     true
 }
 
 /// Returns true if `ejected` out of `total` backends already reaches the ejection limit.
-pub(super) fn is_full(out: usize, of: usize, settings: &Outliers) -> bool {
-    out as u64 * 1_000_000 >= u64::from(settings.max_ejection.as_ppm()) * of as u64
+pub(super) fn is_at_ejection_limit(ejected: usize, total: usize, settings: &Outliers) -> bool {
+    ejected as u64 * 1_000_000 >= u64::from(settings.max_ejection.as_ppm()) * total as u64
 }
 
 /// Returns the index and success rate (in ppm) of each backend with at least `volume` recent
 /// requests.
-fn shares(all: &[Upstream], volume: u32) -> Vec<(usize, i64)> {
-    let share = |(index, one): (usize, &Upstream)| {
-        let [well, badly] = one.lately.map(i64::from);
-        let enough = well + badly >= i64::from(volume) && well + badly > 0;
-        enough.then(|| (index, well * 1_000_000 / (well + badly)))
+fn success_rates(upstreams: &[Upstream], volume: u32) -> Vec<(usize, i64)> {
+    let rate = |(index, upstream): (usize, &Upstream)| {
+        let [successes, failures] = upstream.recent_results.map(i64::from);
+        let enough = successes + failures >= i64::from(volume) && successes + failures > 0;
+        enough.then(|| (index, successes * 1_000_000 / (successes + failures)))
     };
-    all.iter().enumerate().filter_map(share).collect()
+    upstreams.iter().enumerate().filter_map(rate).collect()
 }
 
 /// Returns the backends whose success rate is more than `stdev_factor / 1000` standard deviations
 /// below the mean.
-fn beneath_the_others(all: &[Upstream], settings: &Outliers) -> Vec<usize> {
-    let shares = shares(all, settings.success_rate_volume);
-    let count = shares.len() as i64;
+fn success_rate_outliers(upstreams: &[Upstream], settings: &Outliers) -> Vec<usize> {
+    let rates = success_rates(upstreams, settings.success_rate_volume);
+    let count = rates.len() as i64;
     if settings.stdev_factor == 0 || count < i64::from(settings.success_rate_hosts).max(1) {
         return Vec::new();
     }
-    let mean = shares.iter().map(|(_, share)| share).sum::<i64>() / count;
-    let squares: i64 = shares.iter().map(|(_, share)| (share - mean).pow(2)).sum();
+    let mean = rates.iter().map(|(_, rate)| rate).sum::<i64>() / count;
+    let squares: i64 = rates.iter().map(|(_, rate)| (rate - mean).pow(2)).sum();
     let deviation = (squares / count).isqrt();
-    let least = mean - deviation * i64::from(settings.stdev_factor) / 1000;
-    shares.into_iter().filter(|(_, share)| *share < least).map(|(index, _)| index).collect()
+    let threshold = mean - deviation * i64::from(settings.stdev_factor) / 1000;
+    rates.into_iter().filter(|(_, rate)| *rate < threshold).map(|(index, _)| index).collect()
 }
 
 /// Returns the backends whose failure rate exceeds `failure`.
-fn failing(all: &[Upstream], settings: &Outliers) -> Vec<usize> {
-    let shares = shares(all, settings.failure_volume);
-    if shares.len() < settings.failure_hosts as usize {
+fn failure_rate_outliers(upstreams: &[Upstream], settings: &Outliers) -> Vec<usize> {
+    let rates = success_rates(upstreams, settings.failure_volume);
+    if rates.len() < settings.failure_hosts as usize {
         return Vec::new();
     }
-    let most = 1_000_000 - i64::from(settings.failure.as_ppm());
-    shares.into_iter().filter(|(_, share)| *share < most).map(|(index, _)| index).collect()
+    let min_success_rate = 1_000_000 - i64::from(settings.failure.as_ppm());
+    rates.into_iter().filter(|(_, rate)| *rate < min_success_rate).map(|(index, _)| index).collect()
 }

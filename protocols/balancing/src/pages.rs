@@ -95,10 +95,10 @@ impl Generate for Pages {
     const KINDS: &'static [Kind] =
         &[Kind { name: "get", weight: 9 }, Kind { name: "post", weight: 1 }];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> PageOp {
-        let tag = draws.unique_value();
-        let keys = draws.keys;
-        let key = draws.below(keys);
+    fn generate(kind: usize, source: &mut OperationSource<'_>) -> PageOp {
+        let tag = source.unique_value();
+        let keys = source.keys;
+        let key = source.below(keys);
         match kind {
             0 => PageOp::Get { key, tag },
             _ => PageOp::Post { key, tag },

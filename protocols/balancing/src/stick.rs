@@ -6,17 +6,17 @@ use std::collections::BTreeMap;
 
 /// Maps each client id to its last backend and the time of last use.
 #[derive(Debug, Default)]
-pub(super) struct Sticks(BTreeMap<u32, (usize, LocalTime)>);
+pub(super) struct StickTable(BTreeMap<u32, (usize, LocalTime)>);
 
-impl Sticks {
+impl StickTable {
     /// Returns the client's backend, unless the entry has expired.
-    pub(super) fn of(&self, settings: Stick, client: u32, now: LocalTime) -> Option<usize> {
+    pub(super) fn get(&self, settings: Stick, client: u32, now: LocalTime) -> Option<usize> {
         let (backend, at) = self.0.get(&client)?;
         (now.since(*at) < settings.expire).then_some(*backend)
     }
 
     /// Records the client's backend, evicting the least recently used entry if the table is full.
-    pub(super) fn keep(&mut self, settings: Stick, client: u32, backend: usize, now: LocalTime) {
+    pub(super) fn insert(&mut self, settings: Stick, client: u32, backend: usize, now: LocalTime) {
         if settings.size == 0 {
             return;
         }

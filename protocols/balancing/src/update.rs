@@ -5,7 +5,7 @@
 
 use super::REGISTRY;
 use super::backend::Backend;
-use super::message::{Ended, Message, News, Timer};
+use super::message::{AttemptOutcome, Message, RegistryMessage, Timer};
 use squall::prelude::*;
 
 type Cx<'a, 'b> = &'a mut Context<'b, Backend>;
@@ -26,53 +26,59 @@ pub(super) enum Stage {
 impl Backend {
     /// Starts heartbeats and, on the first boot, schedules the update. A backend that restarts
     /// after a crash is not replaced.
-    pub(super) fn boot(&mut self, cx: Cx<'_, '_>) {
+    pub(super) fn start_lifecycle(&mut self, cx: Cx<'_, '_>) {
         if let Some(discovery) = self.discovery {
             cx.set_timer(Timer::Heartbeat, discovery.heartbeat);
         }
         if self.restarts > 0 {
-            self.tell(cx, true);
+            self.report_status(cx, true);
         } else if let Some(update) = self.update {
-            cx.set_timer(Timer::Stage, update.at + update.gap * self.number);
+            cx.set_timer(Timer::Stage, update.at + update.gap * self.index);
         }
     }
 
     /// Reports to all registries whether this backend is serving.
-    fn tell(&mut self, cx: Cx<'_, '_>, serves: bool) {
+    fn report_status(&mut self, cx: Cx<'_, '_>, serves: bool) {
         if self.discovery.is_some() {
-            self.told += 1;
+            self.status_sequence += 1;
             for registry in cx.members(REGISTRY).to_vec() {
-                cx.send(registry, Message::Registry(News::Serves { number: self.told, serves }));
+                cx.send(
+                    registry,
+                    Message::Registry(RegistryMessage::Serves {
+                        number: self.status_sequence,
+                        serves,
+                    }),
+                );
             }
         }
     }
 
-    pub(super) fn beat(&mut self, cx: Cx<'_, '_>) {
+    pub(super) fn send_heartbeat(&mut self, cx: Cx<'_, '_>) {
         let Some(discovery) = self.discovery else { return };
         cx.set_timer(Timer::Heartbeat, discovery.heartbeat);
-        if self.serves() {
-            self.tell(cx, true);
+        if self.is_serving() {
+            self.report_status(cx, true);
         }
     }
 
     /// Returns true if the backend is serving and is not being replaced.
-    pub(super) fn serves(&self) -> bool {
+    pub(super) fn is_serving(&self) -> bool {
         self.stage == Stage::Serving
     }
 
     /// Returns true if the backend is stopping or starting and therefore refuses connections.
-    pub(super) fn refuses(&self) -> bool {
+    pub(super) fn refuses_connections(&self) -> bool {
         matches!(self.stage, Stage::Stopping | Stage::Starting)
     }
 
     /// Advances to the next stage when the stage timer fires.
-    pub(super) fn next_stage(&mut self, cx: Cx<'_, '_>) {
+    pub(super) fn advance_stage(&mut self, cx: Cx<'_, '_>) {
         let Some(update) = self.update else { return };
         let grace = update.termination_grace_period;
         match self.stage {
             Stage::Serving => {
                 self.stage = Stage::Leaving;
-                self.tell(cx, false);
+                self.report_status(cx, false);
                 cx.set_timer(Timer::Stage, update.pre_stop.min(grace));
             }
             Stage::Leaving => {
@@ -81,11 +87,11 @@ impl Backend {
                 cx.set_timer(Timer::Stage, grace.saturating_sub(update.pre_stop));
                 self.stop_if_idle(cx);
             }
-            Stage::Stopping => self.replace(cx),
+            Stage::Stopping => self.replace_process(cx),
             Stage::Starting => {
                 self.stage = Stage::Serving;
                 cx.mark("backend-ready");
-                self.tell(cx, true);
+                self.report_status(cx, true);
             }
         }
     }
@@ -93,19 +99,19 @@ impl Backend {
     /// Replaces a stopping backend as soon as it has finished all requests.
     pub(super) fn stop_if_idle(&mut self, cx: Cx<'_, '_>) {
         if self.stage == Stage::Stopping && self.is_idle() {
-            self.replace(cx);
+            self.replace_process(cx);
         }
     }
 
     /// Kills the process, aborting its unfinished requests, and starts the replacement.
-    fn replace(&mut self, cx: Cx<'_, '_>) {
+    fn replace_process(&mut self, cx: Cx<'_, '_>) {
         let Some(update) = self.update else { return };
-        for (caller, ticket, attempt) in self.start_anew(cx) {
-            cx.send(caller, Message::Ended(ticket, attempt, Ended::Unknown));
+        for (caller, ticket, attempt) in self.restart_process(cx) {
+            cx.send(caller, Message::Ended(ticket, attempt, AttemptOutcome::Unknown));
         }
         self.stage = Stage::Starting;
         if !update.readiness_probe {
-            self.tell(cx, true);
+            self.report_status(cx, true);
         }
         cx.set_timer(Timer::Stage, update.startup);
     }

@@ -1,14 +1,14 @@
 //! Benchmarks the linearizability check relative to the run itself, using Raft with partitions,
 //! crashes and 500 operations.
 
-use crate::{TURNS, median};
+use crate::{ROUNDS, median};
 use cpu_time::ThreadTime;
 use squall::check_histories::{Budget, Verdict, linearizable};
 use squall::engine::ids::Time;
 use squall::engine::protocol::Protocol;
 use squall::engine::scenario::Document;
 use squall::engine::sim::Sim;
-use squall::engine::subject::{Of, Planner};
+use squall::engine::subject::{Planner, ProtocolSubject};
 use squall_protocols::raft::Raft;
 
 const SCENARIO: &str = "
@@ -31,13 +31,14 @@ const SCENARIO: &str = "
     retry = { attempts = 3, backoff = '50ms..1s' }";
 
 /// Times several runs and their history checks, and prints the medians.
-pub(crate) fn measure() {
-    let document = Document::parse_in_test("history", SCENARIO, "raft").expect("scenario should be valid TOML");
-    let subject = Of::<Raft>::new();
+pub(crate) fn bench_history_check() {
+    let document = Document::parse_in_test("history", SCENARIO, "raft")
+        .expect("scenario should be valid TOML");
+    let subject = ProtocolSubject::<Raft>::new();
     let planner = Planner::new(&subject, document.clone()).expect("scenario should be valid");
     let (mut runs, mut checks, mut shares) = (Vec::new(), Vec::new(), Vec::new());
     let (mut operations, mut pending) = (0, 0);
-    for seed in 0..TURNS as u64 {
+    for seed in 0..ROUNDS as u64 {
         let plan = planner.plan(seed).expect("planning should succeed");
         let end = Time::ZERO + plan.scenario.duration;
         let config = document.config().expect("Raft config should be valid");
@@ -51,13 +52,14 @@ pub(crate) fn measure() {
         assert!(matches!(verdict, Verdict::Ok(_)), "seed {seed} should be linearizable");
         let history = &sim.history().operations;
         operations += history.len();
-        pending += history.iter().filter(|one| one.completed().is_none()).count();
+        pending += history.iter().filter(|operation| operation.completed().is_none()).count();
         runs.push(run * 1e3);
         checks.push(check * 1e3);
         shares.push(100.0 * check / run);
     }
     let (run, check, share) = (median(runs), median(checks), median(shares));
     println!(
-        "\nhistory      {run:.2} ms per run, {check:.3} ms per check: {share:.1} % of the run; {operations} operations in {TURNS} runs, {pending} without a response"
+        "\nhistory      {run:.2} ms per run, {check:.3} ms per check: {share:.1} % of the run; \
+         {operations} operations in {ROUNDS} runs, {pending} without a response"
     );
 }

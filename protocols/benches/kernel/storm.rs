@@ -2,9 +2,9 @@
 //!
 //! The scenario contains every kind of fault, scheduled long after the measurement ends.
 
-use crate::{TURNS, clock};
+use crate::{ROUNDS, thread_cpu_time};
 use squall::engine::scenario::fault::Fault;
-use squall_protocols::flood::{Kernel, WORKLOADS, Workload, median, rate};
+use squall_protocols::flood::{KernelBench, WORKLOADS, Workload, measure_throughput, median};
 
 /// A TOML snippet for each kind of fault.
 const KINDS: [&str; 15] = [
@@ -26,7 +26,7 @@ const KINDS: [&str; 15] = [
 ];
 
 /// Compares delivery throughput with and without pending faults for each workload.
-pub(crate) fn measure() {
+pub(crate) fn bench_pending_faults() {
     for (kind, key) in KINDS.iter().zip(Fault::KINDS) {
         assert!(kind.contains(&format!("{key} = ")), "fault kind {key} is missing from KINDS");
     }
@@ -35,17 +35,19 @@ pub(crate) fn measure() {
         KINDS.iter().map(|kind| format!("[[faults]]\nat = '999000s'\n{kind}\n")).collect();
     println!("\n{:<12} {:>10} {:>10} {:>10}", "all faults", "idle", "none", "cost");
     for workload in WORKLOADS {
-        compare(workload, &storm);
+        compare_throughput(workload, &storm);
     }
 }
 
-fn compare(workload: Workload, storm: &str) {
-    let mut sides = [Kernel::with(workload, 1, storm), Kernel::new(workload)];
-    sides.iter_mut().for_each(|side| _ = rate(side, workload.deliveries, &clock));
+fn compare_throughput(workload: Workload, storm: &str) {
+    let mut sides = [KernelBench::with_scenario(workload, 1, storm), KernelBench::new(workload)];
+    sides
+        .iter_mut()
+        .for_each(|side| _ = measure_throughput(side, workload.deliveries, &thread_cpu_time));
     let mut rates = [Vec::new(), Vec::new()];
-    for _ in 0..TURNS {
+    for _ in 0..ROUNDS {
         for (side, rates) in sides.iter_mut().zip(&mut rates) {
-            rates.push(rate(side, workload.deliveries, &clock));
+            rates.push(measure_throughput(side, workload.deliveries, &thread_cpu_time));
         }
     }
     let [idle, none] = rates.map(median);

@@ -10,7 +10,7 @@ pub use server::Server;
 pub use store::Store;
 pub use web::Web;
 
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::convert::identity;
 
@@ -22,7 +22,7 @@ pub struct Cache;
 /// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Cache>::new() }
+    const { &ProtocolSubject::<Cache>::new() }
 }
 
 /// The `[config]` of a cache scenario.
@@ -152,8 +152,8 @@ impl Node for Member {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match self {
             Member::Web(web) => cx.part(identity, identity, |cx| web.on_message(cx, from, message)),
-            Member::Cache(one) => {
-                cx.part(identity, identity, |cx| one.on_message(cx, from, message));
+            Member::Cache(cache) => {
+                cx.part(identity, identity, |cx| cache.on_message(cx, from, message));
             }
             Member::Store(store) => {
                 cx.part(identity, identity, |cx| store.on_message(cx, from, message));
@@ -196,13 +196,13 @@ impl Protocol for Cache {
             unit: Unit::Number,
         },
     ];
-    const DERIVED: &'static [Derived] = &[
-        Derived {
+    const DERIVED: &'static [DerivedMeasure] = &[
+        DerivedMeasure {
             name: "hit-ratio",
             about: "The share of lookups that were cache hits.",
             formula: Formula::Ratio { part: "hits", whole: "gets" },
         },
-        Derived {
+        DerivedMeasure {
             name: "fill-rate",
             about: "Fills per second.",
             formula: Formula::PerSecond("fills"),

@@ -37,7 +37,7 @@ impl Server {
     }
 
     /// Grants a lease after a cache miss, unless an unexpired lease on the key exists.
-    fn grant(&mut self, key: Key, now: LocalTime) -> Option<Lease> {
+    fn grant_lease(&mut self, key: Key, now: LocalTime) -> Option<Lease> {
         let held = self.leases.get(&key).is_some_and(|(_, at)| now.since(*at) < self.lease);
         if held && self.bug != Bug::EverybodyFills {
             return None;
@@ -58,19 +58,20 @@ impl Node for Server {
             Message::Get(ticket, key) => {
                 cx.count("gets", 1);
                 let fresh = |(_, at): &&(Option<u64>, LocalTime)| now.since(*at) < self.expire;
-                let answer = match self.values.get(&key).filter(fresh) {
+                let response = match self.values.get(&key).filter(fresh) {
                     Some((value, _)) => {
                         cx.count("hits", 1);
                         Message::Hit(ticket, *value)
                     }
-                    None => Message::Miss(ticket, self.grant(key, now)),
+                    None => Message::Miss(ticket, self.grant_lease(key, now)),
                 };
-                cx.send(from, answer);
+                cx.send(from, response);
             }
             Message::Set(key, value, lease) => {
-                let holds = self.leases.get(&key).is_some_and(|(held, _)| *held == lease);
-                let any = matches!(self.bug, Bug::SetsWithoutLease | Bug::EverybodyFills);
-                if holds || any {
+                let has_lease = self.leases.get(&key).is_some_and(|(held, _)| *held == lease);
+                let skips_lease_check =
+                    matches!(self.bug, Bug::SetsWithoutLease | Bug::EverybodyFills);
+                if has_lease || skips_lease_check {
                     self.leases.remove(&key);
                     self.values.insert(key, (value, now));
                 } else {

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 /// A durable key-value store behind the cache.
 #[derive(Debug)]
 pub struct Store {
-    time: Span,
+    service_time: Span,
     values: BTreeMap<Key, u64>,
 }
 
 impl Store {
     pub(super) fn new(config: &Config) -> Store {
-        Store { time: config.store_time, values: BTreeMap::new() }
+        Store { service_time: config.store_time, values: BTreeMap::new() }
     }
 
     pub(super) fn value(&self, key: Key) -> Option<u64> {
@@ -33,11 +33,11 @@ impl Node for Store {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match message {
             Message::Load(ticket, key) => {
-                cx.work(self.time);
+                cx.work(self.service_time);
                 cx.send(from, Message::Loaded(ticket, self.value(key)));
             }
             Message::Write(ticket, key, value) => {
-                cx.work(self.time);
+                cx.work(self.service_time);
                 self.values.insert(key, value);
                 cx.disk().log("writes").append(&(key, value));
                 cx.disk().sync();

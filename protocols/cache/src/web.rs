@@ -16,7 +16,7 @@ pub struct Web {
     resend: Span,
     deadline: Span,
     boot: u32,
-    asked: u64,
+    next_ticket: u64,
     tasks: BTreeMap<Ticket, Task>,
 }
 
@@ -28,7 +28,7 @@ struct Task {
     key: Key,
     step: Step,
     /// Whether the client has already been sent a reply.
-    told: bool,
+    replied: bool,
 }
 
 /// The response that a task is waiting for.
@@ -53,19 +53,19 @@ impl Web {
             resend: config.resend,
             deadline: config.deadline,
             boot: boot.restarts,
-            asked: 0,
+            next_ticket: 0,
             tasks: BTreeMap::new(),
         }
     }
 
     /// Returns the keys that are being loaded from the store.
-    pub(super) fn fills(&self) -> impl Iterator<Item = Key> {
+    pub(super) fn keys_being_filled(&self) -> impl Iterator<Item = Key> {
         let fills = |task: &&Task| matches!(task.step, Step::Fill(_));
         self.tasks.values().filter(fills).map(|task| task.key)
     }
 
     /// Returns the keys that are being written or invalidated.
-    pub(super) fn writes(&self) -> impl Iterator<Item = Key> {
+    pub(super) fn keys_being_written(&self) -> impl Iterator<Item = Key> {
         let writes = |task: &&Task| matches!(task.step, Step::Write(_) | Step::Delete);
         self.tasks.values().filter(writes).map(|task| task.key)
     }
@@ -75,9 +75,9 @@ impl Web {
         self.tasks.is_empty()
     }
 
-    fn ask(&mut self, cx: Cx<'_, '_>, client: NodeId, request: Request<Kv>) {
-        let ticket = Ticket { boot: self.boot, number: self.asked };
-        self.asked += 1;
+    fn on_request(&mut self, cx: Cx<'_, '_>, client: NodeId, request: Request<Kv>) {
+        let ticket = Ticket { boot: self.boot, number: self.next_ticket };
+        self.next_ticket += 1;
         let step = match *request.operation() {
             KvOp::Read { .. } => Step::Get,
             KvOp::Write { value, .. } => Step::Write(value),
@@ -85,13 +85,13 @@ impl Web {
             KvOp::Cas { .. } => return cx.send(client, Message::Tell(request.failed())),
         };
         let key = request.operation().key();
-        self.tasks.insert(ticket, Task { client, request, key, step, told: false });
+        self.tasks.insert(ticket, Task { client, request, key, step, replied: false });
         cx.set_timer(Timer::Deadline(ticket), self.deadline);
-        self.go(cx, ticket, step);
+        self.start_step(cx, ticket, step);
     }
 
     /// Moves a task to `step`, sends the step's request and sets the timer to resend it.
-    fn go(&mut self, cx: Cx<'_, '_>, ticket: Ticket, step: Step) {
+    fn start_step(&mut self, cx: Cx<'_, '_>, ticket: Ticket, step: Step) {
         let Some(task) = self.tasks.get_mut(&ticket) else { return };
         task.step = step;
         let (kind, message) = match step {
@@ -111,58 +111,58 @@ impl Web {
     }
 
     /// Replies to the client, unless a reply was already sent. The task is not removed.
-    fn tell(&mut self, cx: Cx<'_, '_>, ticket: Ticket, answer: KvAnswer) {
+    fn reply_to_client(&mut self, cx: Cx<'_, '_>, ticket: Ticket, answer: KvAnswer) {
         let Some(task) = self.tasks.get_mut(&ticket) else { return };
-        if !std::mem::replace(&mut task.told, true) {
+        if !std::mem::replace(&mut task.replied, true) {
             cx.send(task.client, Message::Tell(task.request.reply(answer)));
         }
     }
 
-    fn end(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+    fn finish_task(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         self.tasks.remove(&ticket);
         for timer in [Timer::Resend(ticket), Timer::Again(ticket), Timer::Deadline(ticket)] {
             cx.cancel_timer(timer);
         }
     }
 
-    fn step(&self, ticket: Ticket) -> Option<(Step, Key)> {
+    fn current_step(&self, ticket: Ticket) -> Option<(Step, Key)> {
         self.tasks.get(&ticket).map(|task| (task.step, task.key))
     }
 
-    fn answered(&mut self, cx: Cx<'_, '_>, message: Message) {
+    fn on_response(&mut self, cx: Cx<'_, '_>, message: Message) {
         match message {
             Message::Hit(ticket, value)
-                if self.step(ticket).is_some_and(|(s, _)| s == Step::Get) =>
+                if self.current_step(ticket).is_some_and(|(s, _)| s == Step::Get) =>
             {
-                self.tell(cx, ticket, KvAnswer::Value(value));
-                self.end(cx, ticket);
+                self.reply_to_client(cx, ticket, KvAnswer::Value(value));
+                self.finish_task(cx, ticket);
             }
-            Message::Miss(ticket, lease) => match (self.step(ticket), lease) {
+            Message::Miss(ticket, lease) => match (self.current_step(ticket), lease) {
                 (Some((Step::Get | Step::Wait, _)), Some(lease)) => {
                     cx.count("fills", 1);
                     cx.cancel_timer(Timer::Again(ticket));
-                    self.go(cx, ticket, Step::Fill(lease));
+                    self.start_step(cx, ticket, Step::Fill(lease));
                 }
-                (Some((Step::Get, _)), None) => self.go(cx, ticket, Step::Wait),
+                (Some((Step::Get, _)), None) => self.start_step(cx, ticket, Step::Wait),
                 (Some(_) | None, _) => {}
             },
             Message::Loaded(ticket, value) => {
-                if let Some((Step::Fill(lease), key)) = self.step(ticket) {
+                if let Some((Step::Fill(lease), key)) = self.current_step(ticket) {
                     let cache = cx.members("cache")[0];
                     cx.send(cache, Message::Set(key, value, lease));
-                    self.tell(cx, ticket, KvAnswer::Value(value));
-                    self.end(cx, ticket);
+                    self.reply_to_client(cx, ticket, KvAnswer::Value(value));
+                    self.finish_task(cx, ticket);
                 }
             }
             Message::Written(ticket) => {
-                if let Some((Step::Write(_), _)) = self.step(ticket) {
-                    self.go(cx, ticket, Step::Delete);
+                if let Some((Step::Write(_), _)) = self.current_step(ticket) {
+                    self.start_step(cx, ticket, Step::Delete);
                 }
             }
             Message::Deleted(ticket) => {
-                if let Some((Step::Delete, _)) = self.step(ticket) {
-                    self.tell(cx, ticket, KvAnswer::Written);
-                    self.end(cx, ticket);
+                if let Some((Step::Delete, _)) = self.current_step(ticket) {
+                    self.reply_to_client(cx, ticket, KvAnswer::Written);
+                    self.finish_task(cx, ticket);
                 }
             }
             Message::Hit(..)
@@ -178,15 +178,15 @@ impl Web {
 
     /// Times out a client request. A write continues in the background, so that the stale value is
     /// still invalidated.
-    fn give_up(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
+    fn on_deadline(&mut self, cx: Cx<'_, '_>, ticket: Ticket) {
         let Some(task) = self.tasks.get_mut(&ticket) else { return };
         cx.mark("gave-up");
-        let reads = matches!(task.step, Step::Get | Step::Wait | Step::Fill(_));
-        let reply = if reads { task.request.failed() } else { task.request.unknown() };
-        task.told = true;
+        let is_read = matches!(task.step, Step::Get | Step::Wait | Step::Fill(_));
+        let reply = if is_read { task.request.failed() } else { task.request.unknown() };
+        task.replied = true;
         cx.send(task.client, Message::Tell(reply));
-        if reads {
-            self.end(cx, ticket);
+        if is_read {
+            self.finish_task(cx, ticket);
         }
     }
 }
@@ -197,20 +197,20 @@ impl Node for Web {
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match message {
-            Message::Ask(request) => self.ask(cx, from, request),
-            answer => self.answered(cx, answer),
+            Message::Ask(request) => self.on_request(cx, from, request),
+            response => self.on_response(cx, response),
         }
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
         match timer {
             Timer::Resend(ticket) => {
-                if let Some((step, _)) = self.step(ticket) {
-                    self.go(cx, ticket, step);
+                if let Some((step, _)) = self.current_step(ticket) {
+                    self.start_step(cx, ticket, step);
                 }
             }
-            Timer::Again(ticket) => self.go(cx, ticket, Step::Get),
-            Timer::Deadline(ticket) => self.give_up(cx, ticket),
+            Timer::Again(ticket) => self.start_step(cx, ticket, Step::Get),
+            Timer::Deadline(ticket) => self.on_deadline(cx, ticket),
         }
     }
 

@@ -62,7 +62,7 @@ pub struct Config {
 
 impl Config {
     /// Validates the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("read_request_timeout", self.read_request_timeout),
             ("write_request_timeout", self.write_request_timeout),
@@ -77,20 +77,20 @@ impl Config {
         }
         let levels =
             Levels { read: Some(self.read_consistency), write: Some(self.write_consistency) };
-        levels.check("read_consistency", "write_consistency")?;
+        levels.validate("read_consistency", "write_consistency")?;
         for (name, levels) in &self.clients {
             let number = name.strip_prefix('c').and_then(|number| number.parse::<u32>().ok());
             if number.is_none_or(|number| number == 0 || *name != format!("c{number}")) {
                 let message = format!("`{name}` is not a client such as `c1`");
                 return Err(ConfigError::new("clients", message));
             }
-            levels.check("clients", "clients")?;
+            levels.validate("clients", "clients")?;
         }
         Ok(())
     }
 
     /// Validates the keys that refer to nodes and clients.
-    pub(super) fn check_cluster(&self, cluster: &Roster) -> Result<(), ConfigError> {
+    pub(super) fn validate_cluster(&self, cluster: &Roster) -> Result<(), ConfigError> {
         if let Some(name) = self.clients.keys().find(|name| cluster.find(name).is_none()) {
             let message = format!("there is no `{name}` among {} clients", cluster.client_count());
             return Err(ConfigError::new("clients", message));
@@ -101,15 +101,15 @@ impl Config {
 
     /// Returns the consistency level of the given client's reads.
     pub(super) fn read_level(&self, client: u32) -> Level {
-        self.levels(client).read.unwrap_or(self.read_consistency)
+        self.client_levels(client).read.unwrap_or(self.read_consistency)
     }
 
     /// Returns the consistency level of the given client's writes.
     pub(super) fn write_level(&self, client: u32) -> Level {
-        self.levels(client).write.unwrap_or(self.write_consistency)
+        self.client_levels(client).write.unwrap_or(self.write_consistency)
     }
 
-    fn levels(&self, client: u32) -> Levels {
+    fn client_levels(&self, client: u32) -> Levels {
         if self.clients.is_empty() {
             return Levels::default();
         }
@@ -154,7 +154,7 @@ impl Default for Config {
 }
 
 impl Levels {
-    fn check(self, read: &'static str, write: &'static str) -> Result<(), ConfigError> {
+    fn validate(self, read: &'static str, write: &'static str) -> Result<(), ConfigError> {
         if self.read == Some(Level::Any) {
             return Err(ConfigError::new(read, "a read cannot be at level \"any\""));
         }
@@ -195,7 +195,7 @@ pub enum Level {
 
 impl Level {
     /// Returns the number of responses that this level requires from `replicas` replicas.
-    pub(super) fn of(self, replicas: usize) -> usize {
+    pub(super) fn required_responses(self, replicas: usize) -> usize {
         match self {
             Level::Any | Level::One => 1,
             Level::Quorum | Level::Serial => replicas / 2 + 1,

@@ -11,9 +11,9 @@ pub(super) const INTERVAL: Span = Span::secs(1);
 /// Number of heartbeat inter-arrival times retained per node.
 const WINDOW: usize = 1000;
 /// The inter-arrival time assumed for a node's first heartbeat.
-const FIRST: Span = Span::secs(2);
+const INITIAL_INTERVAL: Span = Span::secs(2);
 /// A local pause longer than this suspends failure detection for the length of the pause.
-const PAUSE: Span = Span::secs(5);
+const MAX_LOCAL_PAUSE: Span = Span::secs(5);
 /// ln(10) in millionths, which converts the base-10 phi threshold to a natural logarithm.
 const LN_10: u64 = 2_302_585;
 
@@ -46,16 +46,16 @@ pub type States = BTreeMap<NodeId, Heartbeat>;
 #[derive(Debug, Default)]
 pub(super) struct Gossip {
     pub(super) states: States,
-    arrivals: BTreeMap<NodeId, Arrivals>,
-    began: LocalTime,
+    arrivals: BTreeMap<NodeId, ArrivalWindow>,
+    started_at: LocalTime,
     /// The time at which the failure detector last ran.
-    judged_at: LocalTime,
-    holds_until: LocalTime,
+    last_checked_at: LocalTime,
+    suspended_until: LocalTime,
 }
 
 /// The recent heartbeat arrival times of one peer.
 #[derive(Debug)]
-struct Arrivals {
+struct ArrivalWindow {
     last: LocalTime,
     intervals: VecDeque<Span>,
     sum: Span,
@@ -65,54 +65,59 @@ struct Arrivals {
 
 impl Gossip {
     /// Records the boot time of the local node.
-    pub(super) fn begin(&mut self, now: LocalTime) {
-        (self.began, self.judged_at) = (now, now);
+    pub(super) fn start(&mut self, now: LocalTime) {
+        (self.started_at, self.last_checked_at) = (now, now);
     }
 
     /// Increments the local node's heartbeat.
-    pub(super) fn beat(&mut self, own: NodeId, generation: u32, joining: bool) {
+    pub(super) fn increment_heartbeat(&mut self, own: NodeId, generation: u32, joining: bool) {
         let own = self.states.entry(own).or_default();
         *own = Heartbeat { generation, version: own.version + 1, joining };
     }
 
     /// Returns true if `heartbeat` is newer than the latest known heartbeat of `node`.
-    pub(super) fn is_news(&self, node: NodeId, heard: &Heartbeat) -> bool {
-        self.states.get(&node).is_none_or(|known| known < heard)
+    pub(super) fn is_newer_heartbeat(&self, node: NodeId, heartbeat: &Heartbeat) -> bool {
+        self.states.get(&node).is_none_or(|known| known < heartbeat)
     }
 
     /// Merges newer heartbeats from a peer and returns the nodes that have come back up.
-    pub(super) fn hear(&mut self, own: NodeId, states: &States, now: LocalTime) -> Vec<NodeId> {
-        let mut back = Vec::new();
-        for (node, heard) in states.iter().filter(|(node, _)| **node != own) {
-            if !self.is_news(*node, heard) {
+    pub(super) fn merge_states(
+        &mut self,
+        own: NodeId,
+        states: &States,
+        now: LocalTime,
+    ) -> Vec<NodeId> {
+        let mut recovered = Vec::new();
+        for (node, heartbeat) in states.iter().filter(|(node, _)| **node != own) {
+            if !self.is_newer_heartbeat(*node, heartbeat) {
                 continue;
             }
-            self.states.insert(*node, *heard);
-            let fresh = || Arrivals {
+            self.states.insert(*node, *heartbeat);
+            let fresh = || ArrivalWindow {
                 last: now,
-                intervals: VecDeque::from([FIRST]),
-                sum: FIRST,
+                intervals: VecDeque::from([INITIAL_INTERVAL]),
+                sum: INITIAL_INTERVAL,
                 down_since: None,
             };
             let arrivals = self.arrivals.entry(*node).or_insert_with(fresh);
             if arrivals.down_since.take().is_some() {
-                back.push(*node);
+                recovered.push(*node);
                 *arrivals = fresh();
             } else if arrivals.last != now {
-                arrivals.add(now.since(arrivals.last));
+                arrivals.add_interval(now.since(arrivals.last));
             }
             arrivals.last = now;
         }
-        back
+        recovered
     }
 
     /// Marks nodes whose phi exceeds `threshold` as down, and returns the newly marked nodes.
-    pub(super) fn judge(&mut self, threshold: u32, now: LocalTime) -> Vec<NodeId> {
-        let since = now.since(std::mem::replace(&mut self.judged_at, now));
-        if since > PAUSE {
-            self.holds_until = now + since;
+    pub(super) fn detect_failures(&mut self, threshold: u32, now: LocalTime) -> Vec<NodeId> {
+        let since = now.since(std::mem::replace(&mut self.last_checked_at, now));
+        if since > MAX_LOCAL_PAUSE {
+            self.suspended_until = now + since;
         }
-        if now < self.holds_until {
+        if now < self.suspended_until {
             return Vec::new();
         }
         let up = self.arrivals.iter_mut().filter(|(_, arrivals)| arrivals.down_since.is_none());
@@ -127,28 +132,28 @@ impl Gossip {
 
     /// Returns the time since the last heartbeat from `node`, or since the local boot if there was
     /// none.
-    pub(super) fn silent_for(&self, node: NodeId, now: LocalTime) -> Span {
-        now.since(self.arrivals.get(&node).map_or(self.began, |arrivals| arrivals.last))
+    pub(super) fn time_since_heartbeat(&self, node: NodeId, now: LocalTime) -> Span {
+        now.since(self.arrivals.get(&node).map_or(self.started_at, |arrivals| arrivals.last))
     }
 
     /// Sends `message` to each of `nodes` that is not marked down.
-    pub(super) fn tell(&self, cx: &mut Cx<'_>, nodes: &[NodeId], message: &Message) {
+    pub(super) fn send_to_live_nodes(&self, cx: &mut Cx<'_>, nodes: &[NodeId], message: &Message) {
         let now = cx.now();
         for node in nodes {
-            if self.down_for(*node, now).is_none() {
+            if self.downtime(*node, now).is_none() {
                 cx.send(*node, message.clone());
             }
         }
     }
 
     /// Returns how long `node` has been marked down, or `None` if it is considered up.
-    pub(super) fn down_for(&self, node: NodeId, now: LocalTime) -> Option<Span> {
+    pub(super) fn downtime(&self, node: NodeId, now: LocalTime) -> Option<Span> {
         Some(now.since(self.arrivals.get(&node)?.down_since?))
     }
 }
 
-impl Arrivals {
-    fn add(&mut self, interval: Span) {
+impl ArrivalWindow {
+    fn add_interval(&mut self, interval: Span) {
         self.intervals.push_back(interval);
         self.sum += interval;
         if self.intervals.len() > WINDOW

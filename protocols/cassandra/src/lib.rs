@@ -1,6 +1,7 @@
 //! Cassandra: a leaderless replicated store on a token ring, with a consistency level per request.
 #![doc = include_str!("../page.md")]
 
+mod compat;
 mod config;
 mod coordinator;
 mod gossip;
@@ -24,7 +25,7 @@ pub use table::{Cell, Stamp, Table, TableOp};
 use squall::check_histories::Content;
 use squall::engine::protocol::last_observed;
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 
 /// Name of the measure that counts lost writes.
@@ -40,7 +41,7 @@ pub struct Cassandra;
 /// crate rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Cassandra>::new() }
+    const { &ProtocolSubject::<Cassandra>::new() }
 }
 
 /// A node's timers.
@@ -107,11 +108,11 @@ impl Protocol for Cassandra {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
-        config.check_cluster(cluster)
+        config.validate_cluster(cluster)
     }
 
     /// Makes a conditional write expect the value that its client last observed, as a real
@@ -142,7 +143,7 @@ impl Protocol for Cassandra {
         match config.timestamps {
             Timestamps::Coordinator => Cassandra::ask(request, cluster),
             Timestamps::Client => {
-                let stamp = Stamp::at(cluster.timestamp());
+                let stamp = Stamp::from_wall_time(cluster.timestamp());
                 (cluster.any(), Message::AskAt(request, stamp))
             }
         }

@@ -130,7 +130,7 @@ impl fmt::Debug for Message {
 
 impl fmt::Display for Cell {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.seen() {
+        match self.live_value() {
             Some(value) => write!(f, "{value} at {}", self.stamp),
             None => write!(f, "deleted at {}", self.stamp),
         }

@@ -5,11 +5,11 @@
 //! tombstone expires and is purged.
 
 use super::config::{CommitLogSync, Config, Level};
-use super::coordinator::{Read, Write};
+use super::coordinator::{PendingRead, PendingWrite};
 use super::gossip::Gossip;
-use super::join::Standing;
+use super::join::JoinState;
 use super::message::{Call, Message};
-use super::paxos::{Ballot, Paxos, Round};
+use super::paxos::{Ballot, Paxos, PaxosRound};
 use super::ring::Ring;
 use super::table::{Cell, Stamp, Table, TableOp, digest};
 use super::{Timer, gossip};
@@ -40,34 +40,34 @@ pub struct Server {
     id: NodeId,
     restarts: u32,
     pub(super) ring: Ring,
-    pub(super) standing: Standing,
+    pub(super) join_state: JoinState,
     pub(super) rows: BTreeMap<Key, Cell>,
     pub(super) paxos: BTreeMap<Key, Paxos>,
     pub(super) gossip: Gossip,
     /// Writes that other nodes have missed, stored for hinted handoff.
     pub(super) hints: BTreeMap<NodeId, BTreeMap<Key, Cell>>,
     /// The operations that this node is coordinating.
-    pub(super) calls: BTreeMap<Call, Pending>,
-    called: u64,
+    pub(super) calls: BTreeMap<Call, PendingCall>,
+    last_call_id: u64,
     /// The highest timestamp that this node has issued or seen in a ballot.
-    pub(super) latest: Stamp,
-    pub(super) seen: Seen,
+    pub(super) latest_timestamp: Stamp,
+    pub(super) observed: HandlerRecord,
 }
 
 /// An operation for which the coordinator is awaiting replica responses.
 #[derive(Debug)]
-pub(super) enum Pending {
-    Write(Write),
-    Read(Read),
-    Round(Round),
+pub(super) enum PendingCall {
+    Write(PendingWrite),
+    Read(PendingRead),
+    Round(PaxosRound),
 }
 
 /// A record of the last handler's actions, for monitors.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct HandlerRecord {
     /// Writes that this node started to coordinate.
-    pub(super) begun: Vec<(Key, Cell)>,
-    pub(super) confirmed: Vec<(Key, Cell)>,
+    pub(super) started_writes: Vec<(Key, Cell)>,
+    pub(super) acknowledged_writes: Vec<(Key, Cell)>,
     /// The row and ballot of each completed serial read or failed condition.
     pub(super) final_reads: Vec<(Key, Ballot)>,
     /// The row and original ballot of each decided proposal.
@@ -101,15 +101,15 @@ impl Server {
             id: boot.id,
             restarts: boot.restarts,
             ring: Ring::new(&nodes, tokens, copies),
-            standing: if boot.founder { Standing::Member } else { Standing::New },
+            join_state: if boot.founder { JoinState::Member } else { JoinState::New },
             rows: BTreeMap::new(),
             paxos: BTreeMap::new(),
             gossip: Gossip::default(),
             hints: BTreeMap::new(),
             calls: BTreeMap::new(),
-            called: u64::from(boot.restarts) << 32,
-            latest: Stamp::default(),
-            seen: Seen::default(),
+            last_call_id: u64::from(boot.restarts) << 32,
+            latest_timestamp: Stamp::default(),
+            observed: HandlerRecord::default(),
         }
     }
 
@@ -118,19 +118,20 @@ impl Server {
         self.rows.get(&key).copied()
     }
 
-    pub(super) fn next_call(&mut self) -> Call {
-        self.called += 1;
-        Call(self.called)
+    pub(super) fn next_call_id(&mut self) -> Call {
+        self.last_call_id += 1;
+        Call(self.last_call_id)
     }
 
     /// Returns a timestamp that is greater than any this node has issued before.
-    pub(super) fn stamp(&mut self, cx: &Cx<'_>) -> Stamp {
-        self.latest = Stamp::at(cx.wall_clock()).max(Stamp(self.latest.0 + 1));
-        self.latest
+    pub(super) fn next_timestamp(&mut self, cx: &Cx<'_>) -> Stamp {
+        self.latest_timestamp =
+            Stamp::from_wall_time(cx.wall_clock()).max(Stamp(self.latest_timestamp.0 + 1));
+        self.latest_timestamp
     }
 
     /// Stores and logs a cell if it is greater than the row's current cell.
-    pub(super) fn take(&mut self, cx: &mut Cx<'_>, key: Key, cell: Cell) {
+    pub(super) fn apply_mutation(&mut self, cx: &mut Cx<'_>, key: Key, cell: Cell) {
         if self.rows.get(&key).is_some_and(|held| *held >= cell) {
             return;
         }
@@ -142,12 +143,12 @@ impl Server {
     }
 
     /// Drops tombstones older than `gc_grace`, as compaction would.
-    pub(super) fn purge(&mut self, cx: &mut Cx<'_>) {
-        let now = Stamp::at(cx.wall_clock()).0;
+    pub(super) fn purge_tombstones(&mut self, cx: &mut Cx<'_>) {
+        let now = Stamp::from_wall_time(cx.wall_clock()).0;
         let grace = self.config.gc_grace.as_nanos() / 1000;
-        let is_over = |cell: &Cell| cell.deleted && cell.stamp.0.saturating_add(grace) < now;
-        let over = self.rows.iter().filter(|(_, cell)| is_over(cell)).map(|(key, _)| *key);
-        for key in over.collect::<Vec<_>>() {
+        let is_expired = |cell: &Cell| cell.deleted && cell.stamp.0.saturating_add(grace) < now;
+        let expired = self.rows.iter().filter(|(_, cell)| is_expired(cell)).map(|(key, _)| *key);
+        for key in expired.collect::<Vec<_>>() {
             cx.mark("tombstone-dropped");
             self.rows.remove(&key);
             cx.disk().log(COMMIT_LOG).append(&Record::Purged(key));
@@ -155,12 +156,12 @@ impl Server {
     }
 
     /// Syncs a row's Paxos state to disk. A replica must do this before it responds.
-    pub(super) fn keep_paxos(&mut self, cx: &mut Cx<'_>, key: Key) {
+    pub(super) fn persist_paxos(&mut self, cx: &mut Cx<'_>, key: Key) {
         cx.disk().log(PAXOS).append(&(key, self.paxos.get(&key).copied().unwrap_or_default()));
         cx.disk().sync_file(PAXOS);
     }
 
-    fn load(&mut self, cx: &mut Cx<'_>) {
+    fn load_from_disk(&mut self, cx: &mut Cx<'_>) {
         self.rows = cx.disk().log(COMMIT_LOG).replay(Memtable::default()).0;
         self.paxos = cx.disk().log(PAXOS).replay(BTreeMap::new());
         self.load_hints(cx);
@@ -175,24 +176,24 @@ impl Server {
         request: Request<Table>,
         stamp: Option<Stamp>,
     ) {
-        if self.standing != Standing::Member {
-            return tell(cx, client, request.redirect(None));
+        if self.join_state != JoinState::Member {
+            return reply_to_client(cx, client, request.redirect(None));
         }
         let serial = self.config.read_level(request.process.client) == Level::Serial;
         match *request.operation() {
-            TableOp::Read { .. } if !serial => self.read(cx, client, request),
+            TableOp::Read { .. } if !serial => self.coordinate_read(cx, client, request),
             TableOp::Write { .. } | TableOp::Delete { .. } => {
-                self.write(cx, client, request, stamp);
+                self.coordinate_write(cx, client, request, stamp);
             }
             TableOp::Read { .. } | TableOp::Cas { .. } => self.begin_round(cx, client, request),
         }
     }
 
     /// Handles a coordinator's request in this node's role as a replica.
-    fn serve(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        let answer = match message {
+    fn on_replica_request(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
+        let response = match message {
             Message::Mutate(call, key, cell) => {
-                self.take(cx, key, cell);
+                self.apply_mutation(cx, key, cell);
                 Message::Mutated(call)
             }
             Message::Read(call, key, true) => Message::Row(call, self.row(key)),
@@ -209,11 +210,11 @@ impl Server {
             }
             _ => return,
         };
-        cx.send(from, answer);
+        cx.send(from, response);
     }
 }
 
-pub(super) fn tell(cx: &mut Cx<'_>, client: NodeId, reply: Reply<Table>) {
+pub(super) fn reply_to_client(cx: &mut Cx<'_>, client: NodeId, reply: Reply<Table>) {
     cx.send(client, Message::Tell(reply));
 }
 
@@ -222,8 +223,8 @@ impl Node for Server {
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.load(cx);
-        self.gossip.begin(cx.now());
+        self.load_from_disk(cx);
+        self.gossip.start(cx.now());
         cx.set_timer(Timer::Gossip, gossip::INTERVAL);
         cx.set_timer(Timer::Hints, self.config.hints_flush_period);
         cx.set_timer(Timer::Sync, self.config.commitlog_sync_period);
@@ -233,7 +234,7 @@ impl Node for Server {
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        self.seen = Seen::default();
+        self.observed = HandlerRecord::default();
         match message {
             Message::Ask(request) => self.on_request(cx, from, request, None),
             Message::AskAt(request, stamp) => self.on_request(cx, from, request, Some(stamp)),
@@ -242,30 +243,32 @@ impl Node for Server {
             Message::Digest(call, digest) => self.on_digest(cx, from, call, digest),
             Message::Promise(call, promise) => self.on_promise(cx, from, call, promise),
             Message::Accepted(call, accepted) => self.on_accepted(cx, call, accepted),
-            Message::Gossip(states, wants) => self.on_gossip(cx, from, &states, wants),
+            Message::Gossip(states, wants_reply) => self.on_gossip(cx, from, &states, wants_reply),
             Message::Hints(rows) => {
-                rows.iter().for_each(|(key, cell)| self.take(cx, *key, *cell));
+                rows.iter().for_each(|(key, cell)| self.apply_mutation(cx, *key, *cell));
                 cx.send(from, Message::HintsTaken(rows));
             }
             Message::HintsTaken(rows) => self.drop_hints(from, &rows),
             Message::Tree(leaves) => self.on_tree(cx, from, &leaves),
-            Message::Stream(leaves, rows, wants) => self.on_stream(cx, from, leaves, rows, wants),
-            Message::Fetch => self.hand_over(cx, from),
-            Message::HandOver(rows, paxos) => self.take_over(cx, from, rows, paxos),
+            Message::Stream(leaves, rows, wants_reply) => {
+                self.on_stream(cx, from, leaves, rows, wants_reply)
+            }
+            Message::Fetch => self.hand_over_rows(cx, from),
+            Message::HandOver(rows, paxos) => self.on_handover(cx, from, rows, paxos),
             Message::Tell(_) => {}
-            request => self.serve(cx, from, request),
+            request => self.on_replica_request(cx, from, request),
         }
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
-        self.seen = Seen::default();
+        self.observed = HandlerRecord::default();
         match timer {
-            Timer::Call(call) => self.time_out(cx, call),
-            Timer::Again(call) => self.prepare(cx, call),
-            Timer::Gossip => self.spread(cx, self.id, self.restarts),
+            Timer::Call(call) => self.on_call_timeout(cx, call),
+            Timer::Again(call) => self.send_prepare(cx, call),
+            Timer::Gossip => self.run_gossip_round(cx, self.id, self.restarts),
             Timer::Hints => self.flush_hints(cx),
-            Timer::Repair => self.repair(cx),
-            Timer::Join => self.fetch(cx),
+            Timer::Repair => self.start_repair(cx),
+            Timer::Join => self.request_rows(cx),
             Timer::Sync => {
                 cx.disk().begin_sync();
                 cx.set_timer(Timer::Sync, self.config.commitlog_sync_period);
@@ -274,13 +277,13 @@ impl Node for Server {
     }
 
     fn on_disk(&mut self, _: &mut Cx<'_>, _: Ticket, _: Result<(), DiskError>) {
-        self.seen = Seen::default();
+        self.observed = HandlerRecord::default();
     }
 
     fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
-        self.seen = Seen::default();
+        self.observed = HandlerRecord::default();
         if session == Session::Down {
-            self.fetch_again(cx, peer);
+            self.retry_row_request(cx, peer);
         }
     }
 
@@ -289,8 +292,8 @@ impl Node for Server {
     }
 
     fn view(&self, view: &mut View) {
-        view.role(if self.standing == Standing::Member { "node" } else { "joining" });
-        let rows = self.rows.iter().map(|(key, cell)| match cell.seen() {
+        view.role(if self.join_state == JoinState::Member { "node" } else { "joining" });
+        let rows = self.rows.iter().map(|(key, cell)| match cell.live_value() {
             Some(value) => format!("{key}={value}"),
             None => format!("{key} deleted"),
         });

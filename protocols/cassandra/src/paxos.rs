@@ -6,7 +6,7 @@
 
 use super::config::{Bug, Level};
 use super::message::{Call, Message};
-use super::node::{Cx, Pending, Server};
+use super::node::{Cx, PendingCall, Server};
 use super::table::{Cell, Stamp, Table, TableOp};
 use super::{Timer, node};
 use squall::prelude::*;
@@ -41,9 +41,9 @@ pub struct Paxos {
 
 impl Paxos {
     /// Combines this state with the state handed over by the replica that this node replaces.
-    pub(super) fn merged(self, other: Paxos) -> Paxos {
-        let later = |one: Option<Proposal>, two: Option<Proposal>| {
-            one.into_iter().chain(two).max_by_key(|proposal| proposal.ballot)
+    pub(super) fn merge(self, other: Paxos) -> Paxos {
+        let later = |first: Option<Proposal>, second: Option<Proposal>| {
+            first.into_iter().chain(second).max_by_key(|proposal| proposal.ballot)
         };
         let committed = later(self.committed, other.committed);
         let is_open =
@@ -71,7 +71,7 @@ pub struct Promise {
 
 /// The coordinator's state for one lightweight transaction.
 #[derive(Debug)]
-pub(super) struct Round {
+pub(super) struct PaxosRound {
     client: NodeId,
     request: Request<Table>,
     ballot: Ballot,
@@ -82,25 +82,25 @@ pub(super) struct Round {
     proposed: bool,
 }
 
-impl Round {
+impl PaxosRound {
     /// Returns the number of voters that form a majority.
     fn majority(&self) -> usize {
-        Level::Serial.of(self.voters.len())
+        Level::Serial.required_responses(self.voters.len())
     }
 }
 
 #[derive(Debug)]
 enum Phase {
     Preparing(BTreeMap<NodeId, Promise>),
-    Proposing(Proposal, usize, Then),
-    Committing(usize, usize, Then),
+    Proposing(Proposal, usize, AfterDecision),
+    Committing(usize, usize, AfterDecision),
     /// The coordinator is backing off before it retries.
     Resting,
 }
 
 /// The coordinator's next step after a proposal is decided.
 #[derive(Clone, Copy, Debug)]
-enum Then {
+enum AfterDecision {
     Answer(KvAnswer),
     /// The proposal came from an earlier round, so restart from the prepare phase.
     Again,
@@ -113,7 +113,7 @@ impl Server {
         let paxos = self.paxos.entry(key).or_default();
         paxos.promised = paxos.promised.max(Some(ballot));
         let Paxos { promised, accepted, committed } = *paxos;
-        self.keep_paxos(cx, key);
+        self.persist_paxos(cx, key);
         Promise { promised: promised.unwrap_or(ballot), accepted, committed, row }
     }
 
@@ -129,7 +129,7 @@ impl Server {
             return Err(promised);
         }
         (paxos.promised, paxos.accepted) = (Some(proposal.ballot), Some(proposal));
-        self.keep_paxos(cx, key);
+        self.persist_paxos(cx, key);
         Ok(())
     }
 
@@ -140,45 +140,45 @@ impl Server {
             paxos.committed = Some(proposal);
         }
         paxos.accepted = paxos.accepted.filter(|accepted| accepted.ballot > proposal.ballot);
-        self.keep_paxos(cx, key);
+        self.persist_paxos(cx, key);
         if let Some(cell) = proposal.cell {
-            self.take(cx, key, cell);
+            self.apply_mutation(cx, key, cell);
         }
     }
 
     /// Starts a Paxos round for a lightweight transaction or a serial read.
     pub(super) fn begin_round(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Table>) {
-        let call = self.next_call();
-        let ballot = Ballot(self.stamp(cx), cx.id());
+        let call = self.next_call_id();
+        let ballot = Ballot(self.next_timestamp(cx), cx.id());
         let (voters, phase) = (Vec::new(), Phase::Resting);
-        let round = Round { client, request, ballot, voters, phase, proposed: false };
+        let round = PaxosRound { client, request, ballot, voters, phase, proposed: false };
         cx.set_timer(Timer::Call(call), self.config.cas_contention_timeout);
-        self.calls.insert(call, Pending::Round(round));
-        self.prepare(cx, call);
+        self.calls.insert(call, PendingCall::Round(round));
+        self.send_prepare(cx, call);
     }
 
     /// Starts the prepare phase with a new ballot. Joining replicas also vote. If more than one is
     /// joining, the round fails, because each could replace a different voter.
-    pub(super) fn prepare(&mut self, cx: &mut Cx<'_>, call: Call) {
-        let ballot = Ballot(self.stamp(cx), cx.id());
-        let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
+    pub(super) fn send_prepare(&mut self, cx: &mut Cx<'_>, call: Call) {
+        let ballot = Ballot(self.next_timestamp(cx), cx.id());
+        let Some(PendingCall::Round(round)) = self.calls.get_mut(&call) else { return };
         let key = round.request.operation().key();
         let (mut voters, pending) = (self.ring.replicas(key), self.ring.pending(key));
         if pending.len() > 1 {
             cx.mark("unavailable");
             cx.cancel_timer(Timer::Call(call));
-            return self.time_out(cx, call);
+            return self.on_call_timeout(cx, call);
         }
         voters.extend(pending);
-        self.gossip.tell(cx, &voters, &Message::Prepare(call, key, ballot));
+        self.gossip.send_to_live_nodes(cx, &voters, &Message::Prepare(call, key, ballot));
         (round.ballot, round.voters) = (ballot, voters);
         round.phase = Phase::Preparing(BTreeMap::new());
     }
 
-    fn rest(&mut self, cx: &mut Cx<'_>, call: Call, heeded: Ballot) {
+    fn back_off(&mut self, cx: &mut Cx<'_>, call: Call, conflicting: Ballot) {
         // The next ballot must be higher than the conflicting ballot.
-        self.latest = self.latest.max(heeded.0);
-        if let Some(Pending::Round(round)) = self.calls.get_mut(&call) {
+        self.latest_timestamp = self.latest_timestamp.max(conflicting.0);
+        if let Some(PendingCall::Round(round)) = self.calls.get_mut(&call) {
             round.phase = Phase::Resting;
             cx.mark("contention");
             let wait = cx.random_span(SpanRange::new(Span::ZERO, BACKOFF));
@@ -193,11 +193,11 @@ impl Server {
         call: Call,
         promise: Promise,
     ) {
-        let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
+        let Some(PendingCall::Round(round)) = self.calls.get_mut(&call) else { return };
         let majority = round.majority();
         let Phase::Preparing(promises) = &mut round.phase else { return };
         if promise.promised > round.ballot {
-            return self.rest(cx, call, promise.promised);
+            return self.back_off(cx, call, promise.promised);
         }
         if promise.promised < round.ballot {
             return;
@@ -205,58 +205,79 @@ impl Server {
         promises.insert(from, promise);
         if promises.len() == majority {
             let promises = std::mem::take(promises);
-            self.decide(cx, call, &promises);
+            self.on_promise_quorum(cx, call, &promises);
         }
     }
 
     /// Continues after a majority has promised: completes any unfinished earlier proposal first,
     /// then proposes the client's operation.
-    fn decide(&mut self, cx: &mut Cx<'_>, call: Call, promises: &BTreeMap<NodeId, Promise>) {
-        let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
+    fn on_promise_quorum(
+        &mut self,
+        cx: &mut Cx<'_>,
+        call: Call,
+        promises: &BTreeMap<NodeId, Promise>,
+    ) {
+        let Some(PendingCall::Round(round)) = self.calls.get_mut(&call) else { return };
         let (ballot, operation) = (round.ballot, *round.request.operation());
         let key = operation.key();
         let newest = |proposals: &mut dyn Iterator<Item = Proposal>| {
             proposals.max_by_key(|proposal| proposal.ballot)
         };
-        let committed = newest(&mut promises.values().filter_map(|one| one.committed));
+        let committed = newest(&mut promises.values().filter_map(|promise| promise.committed));
         if let Some(last) = committed {
-            let behind = promises.iter().filter(|(_, one)| one.committed != committed);
+            let behind = promises.iter().filter(|(_, promise)| promise.committed != committed);
             let behind: Vec<NodeId> = behind.map(|(node, _)| *node).collect();
             if !behind.is_empty() {
-                round.phase = Phase::Committing(behind.len(), 0, Then::Again);
+                round.phase = Phase::Committing(behind.len(), 0, AfterDecision::Again);
                 for node in behind {
                     cx.send(node, Message::Commit(call, key, last));
                 }
                 return;
             }
         }
-        let accepted = newest(&mut promises.values().filter_map(|one| one.accepted));
+        let accepted = newest(&mut promises.values().filter_map(|promise| promise.accepted));
         if let Some(Proposal { born, cell: Some(cell), .. }) = accepted {
             cx.mark("completes-another");
             let cell = Some(Cell { stamp: ballot.0, ..cell });
-            return self.propose(cx, call, Proposal { ballot, born, cell }, Then::Again);
+            return self.send_proposal(
+                cx,
+                call,
+                Proposal { ballot, born, cell },
+                AfterDecision::Again,
+            );
         }
-        let row = promises.values().filter_map(|one| one.row).max();
-        let seen = row.and_then(Cell::seen);
+        let row = promises.values().filter_map(|promise| promise.row).max();
+        let current = row.and_then(Cell::live_value);
         let (cell, answer) = match operation {
-            TableOp::Cas { expected, new, .. } if seen == expected => {
+            TableOp::Cas { expected, new, .. } if current == expected => {
                 round.proposed = true;
                 (Some(Cell::new(ballot.0, Some(new))), KvAnswer::Swapped(true))
             }
             TableOp::Cas { .. } => (None, KvAnswer::Swapped(false)),
-            _ => (None, KvAnswer::Value(seen)),
+            _ => (None, KvAnswer::Value(current)),
         };
         if cell.is_none() && self.config.bug == Bug::SerialReadDoesNotPropose {
-            return self.finish(cx, call, answer);
+            return self.finish_round(cx, call, answer);
         }
-        self.propose(cx, call, Proposal { ballot, born: ballot, cell }, Then::Answer(answer));
+        self.send_proposal(
+            cx,
+            call,
+            Proposal { ballot, born: ballot, cell },
+            AfterDecision::Answer(answer),
+        );
     }
 
-    fn propose(&mut self, cx: &mut Cx<'_>, call: Call, proposal: Proposal, then: Then) {
-        let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
+    fn send_proposal(
+        &mut self,
+        cx: &mut Cx<'_>,
+        call: Call,
+        proposal: Proposal,
+        then: AfterDecision,
+    ) {
+        let Some(PendingCall::Round(round)) = self.calls.get_mut(&call) else { return };
         round.phase = Phase::Proposing(proposal, 0, then);
         let key = round.request.operation().key();
-        self.gossip.tell(cx, &round.voters, &Message::Propose(call, key, proposal));
+        self.gossip.send_to_live_nodes(cx, &round.voters, &Message::Propose(call, key, proposal));
     }
 
     pub(super) fn on_accepted(
@@ -265,11 +286,11 @@ impl Server {
         call: Call,
         accepted: Result<(), Ballot>,
     ) {
-        let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
+        let Some(PendingCall::Round(round)) = self.calls.get_mut(&call) else { return };
         let majority = round.majority();
         let Phase::Proposing(proposal, count, then) = &mut round.phase else { return };
         if let Err(promised) = accepted {
-            return self.rest(cx, call, promised);
+            return self.back_off(cx, call, promised);
         }
         *count += 1;
         if *count < majority {
@@ -277,50 +298,54 @@ impl Server {
         }
         let (proposal, then) = (*proposal, *then);
         match (proposal.cell, then) {
-            (None, Then::Answer(answer)) => self.finish(cx, call, answer),
+            (None, AfterDecision::Answer(answer)) => self.finish_round(cx, call, answer),
             _ => {
                 let key = round.request.operation().key();
                 round.phase = Phase::Committing(majority, 0, then);
-                self.seen.decided.push((key, proposal.born));
-                self.gossip.tell(cx, &round.voters, &Message::Commit(call, key, proposal));
+                self.observed.decided.push((key, proposal.born));
+                self.gossip.send_to_live_nodes(
+                    cx,
+                    &round.voters,
+                    &Message::Commit(call, key, proposal),
+                );
             }
         }
     }
 
     /// Counts a replica's commit acknowledgement and continues once enough have arrived.
     pub(super) fn on_committed(&mut self, cx: &mut Cx<'_>, call: Call) {
-        let Some(Pending::Round(round)) = self.calls.get_mut(&call) else { return };
+        let Some(PendingCall::Round(round)) = self.calls.get_mut(&call) else { return };
         let Phase::Committing(needed, count, then) = &mut round.phase else { return };
         *count += 1;
         if count == needed {
             match *then {
-                Then::Answer(answer) => self.finish(cx, call, answer),
-                Then::Again => self.prepare(cx, call),
+                AfterDecision::Answer(answer) => self.finish_round(cx, call, answer),
+                AfterDecision::Again => self.send_prepare(cx, call),
             }
         }
     }
 
-    fn finish(&mut self, cx: &mut Cx<'_>, call: Call, answer: KvAnswer) {
-        let Some(Pending::Round(round)) = self.calls.remove(&call) else { return };
+    fn finish_round(&mut self, cx: &mut Cx<'_>, call: Call, answer: KvAnswer) {
+        let Some(PendingCall::Round(round)) = self.calls.remove(&call) else { return };
         cx.cancel_timer(Timer::Call(call));
         if answer == KvAnswer::Swapped(true) {
-            self.seen.applied += 1;
+            self.observed.applied += 1;
         } else {
-            self.seen.final_reads.push((round.request.operation().key(), round.ballot));
+            self.observed.final_reads.push((round.request.operation().key(), round.ballot));
         }
         // Another coordinator may have completed this round's earlier proposal.
         let reply = match answer {
             KvAnswer::Swapped(false) if round.proposed => round.request.unknown(),
             answer => round.request.reply(answer),
         };
-        node::tell(cx, round.client, reply);
+        node::reply_to_client(cx, round.client, reply);
     }
 
     /// Replies to the client of a lightweight transaction that timed out.
-    pub(super) fn give_round_up(cx: &mut Cx<'_>, round: &Round) {
-        let Round { request, proposed, .. } = round;
+    pub(super) fn abort_round(cx: &mut Cx<'_>, round: &PaxosRound) {
+        let PaxosRound { request, proposed, .. } = round;
         let reply = if *proposed { request.unknown() } else { request.failed() };
-        node::tell(cx, round.client, reply);
+        node::reply_to_client(cx, round.client, reply);
     }
 }
 

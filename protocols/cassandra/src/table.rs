@@ -83,17 +83,17 @@ impl Model for Table {
         operation: &TableOp,
         answer: Option<&KvAnswer>,
     ) -> Option<Self::State> {
-        let held = state.get(&operation.key()).copied();
-        let (truth, after) = match *operation {
-            TableOp::Read { .. } => (KvAnswer::Value(held), held),
+        let current = state.get(&operation.key()).copied();
+        let (correct_answer, after) = match *operation {
+            TableOp::Read { .. } => (KvAnswer::Value(current), current),
             TableOp::Write { value, .. } => (KvAnswer::Written, Some(value)),
             TableOp::Delete { .. } => (KvAnswer::Written, None),
-            TableOp::Cas { expected, new, .. } if held == expected => {
+            TableOp::Cas { expected, new, .. } if current == expected => {
                 (KvAnswer::Swapped(true), Some(new))
             }
-            TableOp::Cas { .. } => (KvAnswer::Swapped(false), held),
+            TableOp::Cas { .. } => (KvAnswer::Swapped(false), current),
         };
-        if answer.is_some_and(|answer| *answer != truth) {
+        if answer.is_some_and(|answer| *answer != correct_answer) {
             return None;
         }
         let mut next = state.clone();
@@ -143,15 +143,15 @@ impl Generate for Table {
     ];
     const READS: &'static [&'static str] = &["read"];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> TableOp {
-        let key = Key(draws.key());
+    fn generate(kind: usize, source: &mut OperationSource<'_>) -> TableOp {
+        let key = Key(source.key());
         match kind {
             0 => TableOp::Read { key },
-            1 => TableOp::Write { key, value: draws.unique_value() },
+            1 => TableOp::Write { key, value: source.unique_value() },
             2 => TableOp::Delete { key },
             3 => {
-                let expected = Some(draws.recent_value()).filter(|value| *value > 0);
-                TableOp::Cas { key, expected, new: draws.unique_value() }
+                let expected = Some(source.recent_value()).filter(|value| *value > 0);
+                TableOp::Cas { key, expected, new: source.unique_value() }
             }
             _ => panic!("a table has kinds 0 to 3, not {kind}"),
         }
@@ -167,7 +167,7 @@ pub struct Stamp(pub u64);
 impl Stamp {
     /// Converts a wall clock time to a timestamp.
     #[must_use]
-    pub fn at(now: WallTime) -> Stamp {
+    pub fn from_wall_time(now: WallTime) -> Stamp {
         Stamp(now.as_nanos() / 1000)
     }
 }
@@ -193,7 +193,7 @@ impl Cell {
 
     /// Returns the value that a read sees, or `None` for a tombstone.
     #[must_use]
-    pub fn seen(self) -> Option<u64> {
+    pub fn live_value(self) -> Option<u64> {
         (!self.deleted).then_some(self.value)
     }
 }
@@ -202,13 +202,13 @@ impl Cell {
 #[must_use]
 pub(super) fn digest(key: Key, cell: Option<Cell>) -> u64 {
     let Some(cell) = cell else { return 0 };
-    mixed(mixed(u64::from(key.0) << 1 | u64::from(cell.deleted)) ^ cell.stamp.0 ^ cell.value << 40)
+    mix64(mix64(u64::from(key.0) << 1 | u64::from(cell.deleted)) ^ cell.stamp.0 ^ cell.value << 40)
 }
 
 /// Mixes the bits of a 64-bit value using the SplitMix64 finalizer.
 #[must_use]
-pub(super) fn mixed(mut word: u64) -> u64 {
-    word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ (word >> 31)
+pub(super) fn mix64(mut bits: u64) -> u64 {
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
 }

@@ -9,20 +9,20 @@ use super::operation::{Answer, Operation, Outcome, Sequencer, SessionId};
 use super::{Message, Participant, SERVER, Timer};
 use squall::prelude::*;
 use squall_shared::caller::Caller;
-use squall_shared::lasting::Held;
+use squall_shared::lasting::HeldLease;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
 
 /// How long the agent waits for a response before retrying on another server.
-const PATIENCE: Span = Span::secs(1);
+const REQUEST_TIMEOUT: Span = Span::secs(1);
 /// How long the agent waits before retrying an unacknowledged anti-entropy sync (agent/ae/ae.go).
 const SYNC_RETRY: Span = Span::secs(15);
 /// Delay between a restart and the re-registration of an instance that the agent lost in the
 /// restart.
-const TOLD_AGAIN_AFTER: Span = Span::secs(5);
+const REREGISTER_DELAY: Span = Span::secs(5);
 /// Name of the disk slot that stores the local service registration.
-const SERVICES: &str = "services";
+const SERVICES_SLOT: &str = "services";
 
 /// A Consul client agent.
 #[derive(Debug)]
@@ -31,26 +31,26 @@ pub struct Agent {
     gossip: squall_swim::Agent,
     caller: Caller<Operation>,
     /// Tracks anti-entropy requests, which report the local instance to the servers.
-    news: Caller<Operation>,
+    sync_caller: Caller<Operation>,
     /// Index of the server that receives the agent's requests.
     server: usize,
     /// Whether the agent has restarted at least once.
     restarted: bool,
     /// Whether a service instance is registered with this agent.
-    instance: bool,
-    session: Option<Held<SessionId>>,
+    has_instance: bool,
+    session: Option<HeldLease<SessionId>>,
     /// Whether the servers have reported that the session no longer exists.
-    ended: bool,
+    session_ended: bool,
     /// Counter for session ids, which stay unique across restarts.
-    sessions: u64,
+    session_counter: u64,
     /// Request number and send time of the pending session renewal.
-    renewal: Option<(u64, LocalTime)>,
-    stage: Stage,
+    pending_renewal: Option<(u64, LocalTime)>,
+    stage: JobStage,
 }
 
 /// Current stage of the job that competes for the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum JobStage {
     Resting,
     /// Waiting for the servers to create a session.
     Opening(LocalTime),
@@ -70,167 +70,174 @@ impl Agent {
             config: config.clone(),
             gossip: squall_swim::Agent::new(&config.gossip, boot),
             caller: Caller::new(boot),
-            news: Caller::beside(boot),
+            sync_caller: Caller::new_secondary(boot),
             server: boot.id.index(),
             restarted: boot.restarts > 0,
-            instance: false,
+            has_instance: false,
             session: None,
-            ended: false,
-            sessions: u64::from(boot.restarts) * 1000,
-            renewal: None,
-            stage: Stage::Resting,
+            session_ended: false,
+            session_counter: u64::from(boot.restarts) * 1000,
+            pending_renewal: None,
+            stage: JobStage::Resting,
         }
     }
 
-    pub(super) fn session(&self) -> Option<Held<SessionId>> {
+    pub(super) fn session(&self) -> Option<HeldLease<SessionId>> {
         self.session
     }
 
-    fn send(&self, cx: &mut Cx<'_>, request: RequestOf<Operation>) {
+    fn send_to_server(&self, cx: &mut Cx<'_>, request: RequestOf<Operation>) {
         let servers = cx.members(SERVER);
         let server = servers[self.server % servers.len()];
         cx.send(server, Message::Ask(request));
     }
 
-    fn ask(&mut self, cx: &mut Cx<'_>, stage: Stage, operation: Operation) {
+    fn start_request(&mut self, cx: &mut Cx<'_>, stage: JobStage, operation: Operation) {
         self.stage = stage;
         // A blocking query can take its full wait time plus up to 1/16 of jitter.
-        let blocks = operation.blocks_until().is_some_and(|known| known > Revision(0));
+        let blocks = operation.min_query_index().is_some_and(|min_index| min_index > Revision(0));
         let wait = if blocks { self.config.default_query_time * 17 / 16 } else { Span::ZERO };
-        let request = self.caller.ask(operation);
-        cx.set_timer(Timer::Patience, wait + PATIENCE);
-        self.send(cx, request);
+        let request = self.caller.start_request(operation);
+        cx.set_timer(Timer::Patience, wait + REQUEST_TIMEOUT);
+        self.send_to_server(cx, request);
     }
 
     /// Reports the local instance to the servers (anti-entropy).
-    fn tell(&mut self, cx: &mut Cx<'_>) {
+    fn sync_catalogue(&mut self, cx: &mut Cx<'_>) {
         let id = cx.id();
-        let news = if self.instance { Operation::Register(id) } else { Operation::Deregister(id) };
-        let request = self.news.ask(news);
+        let operation =
+            if self.has_instance { Operation::Register(id) } else { Operation::Deregister(id) };
+        let request = self.sync_caller.start_request(operation);
         cx.set_timer(Timer::Sync, SYNC_RETRY.min(self.config.ae_interval));
-        self.send(cx, request);
+        self.send_to_server(cx, request);
     }
 
     /// Registers the local instance, persists the registration and reports it to the servers.
-    fn learn(&mut self, cx: &mut Cx<'_>) {
-        self.instance = true;
-        cx.disk().slot(SERVICES).write(&true);
+    fn register_instance(&mut self, cx: &mut Cx<'_>) {
+        self.has_instance = true;
+        cx.disk().slot(SERVICES_SLOT).write(&true);
         cx.disk().sync();
-        self.tell(cx);
+        self.sync_catalogue(cx);
     }
 
     fn has_session(&self, now: LocalTime) -> bool {
-        !self.ended && self.session.is_some_and(|held| now < held.since + self.config.session_ttl)
+        !self.session_ended
+            && self.session.is_some_and(|held| now < held.since + self.config.session_ttl)
     }
 
-    fn rest(&mut self, cx: &mut Cx<'_>) {
-        self.stage = Stage::Resting;
-        let rest = cx.random_span(self.config.rest);
-        cx.set_timer(Timer::Rest, rest);
+    fn schedule_next_job(&mut self, cx: &mut Cx<'_>) {
+        self.stage = JobStage::Resting;
+        let delay = cx.random_span(self.config.rest);
+        cx.set_timer(Timer::Rest, delay);
     }
 
     /// Requests the lock, or first creates a session if the agent has no valid session.
-    fn begin(&mut self, cx: &mut Cx<'_>) {
+    fn acquire_lock(&mut self, cx: &mut Cx<'_>) {
         if let Some(session) = self.session
             && self.has_session(cx.now())
         {
-            return self.ask(cx, Stage::Locking, Operation::Lock(session.key));
+            return self.start_request(cx, JobStage::Locking, Operation::Lock(session.key));
         }
         self.session = None;
-        self.sessions += 1;
-        let session = SessionId { node: cx.id(), number: self.sessions };
-        self.ask(cx, Stage::Opening(cx.now()), Operation::Open(session));
+        self.session_counter += 1;
+        let session = SessionId { node: cx.id(), number: self.session_counter };
+        self.start_request(cx, JobStage::Opening(cx.now()), Operation::Open(session));
     }
 
-    fn on_answer(&mut self, cx: &mut Cx<'_>, answer: &Answer) {
-        match (self.stage, &answer.result) {
-            (Stage::Opening(since), Outcome::Done) => {
-                let session = SessionId { node: cx.id(), number: self.sessions };
-                self.session = Some(Held::new(session, since, cx.now()));
-                self.ended = false;
+    fn advance_job(&mut self, cx: &mut Cx<'_>, response: &Answer) {
+        match (self.stage, &response.result) {
+            (JobStage::Opening(since), Outcome::Done) => {
+                let session = SessionId { node: cx.id(), number: self.session_counter };
+                self.session = Some(HeldLease::new(session, since, cx.now()));
+                self.session_ended = false;
                 cx.set_timer(Timer::Renew, self.config.session_ttl / 2);
-                self.begin(cx);
+                self.acquire_lock(cx);
             }
             // The servers do not consider this node alive yet.
-            (Stage::Opening(_), _) => self.pause(cx),
-            (Stage::Locking, Outcome::Lock { lock_index, value, .. }) => {
+            (JobStage::Opening(_), _) => self.schedule_lock_retry(cx),
+            (JobStage::Locking, Outcome::Lock { lock_index, value, .. }) => {
                 cx.mark("locked");
-                self.write(cx, *lock_index, *value);
+                self.write_protected_value(cx, *lock_index, *value);
             }
-            (Stage::Locking, _) if !self.has_session(cx.now()) => self.rest(cx),
-            (Stage::Locking, _) => self.ask(cx, Stage::Looking, Operation::Look(Revision(0))),
+            (JobStage::Locking, _) if !self.has_session(cx.now()) => self.schedule_next_job(cx),
+            (JobStage::Locking, _) => {
+                self.start_request(cx, JobStage::Looking, Operation::Look(Revision(0)))
+            }
             // The agent already holds the lock: one of two attempts succeeded and the other was
             // refused.
-            (Stage::Looking, Outcome::Lock { holder, lock_index, value })
+            (JobStage::Looking, Outcome::Lock { holder, lock_index, value })
                 if self.session.is_some_and(|held| *holder == Some(held.key)) =>
             {
                 cx.mark("locked");
-                self.write(cx, *lock_index, *value);
+                self.write_protected_value(cx, *lock_index, *value);
             }
-            (Stage::Looking, Outcome::Lock { holder: Some(_), .. }) => {
-                self.ask(cx, Stage::Looking, Operation::Look(answer.index));
+            (JobStage::Looking, Outcome::Lock { holder: Some(_), .. }) => {
+                self.start_request(cx, JobStage::Looking, Operation::Look(response.index));
             }
             // The lock is free, but the lock delay may still be running.
-            (Stage::Looking, _) => self.pause(cx),
-            (Stage::Writing, result) => {
+            (JobStage::Looking, _) => self.schedule_lock_retry(cx),
+            (JobStage::Writing, result) => {
                 cx.mark(if *result == Outcome::Refused { "refused" } else { "written" });
                 match self.session {
-                    Some(held) => self.ask(cx, Stage::Unlocking, Operation::Unlock(held.key)),
-                    None => self.rest(cx),
+                    Some(held) => {
+                        self.start_request(cx, JobStage::Unlocking, Operation::Unlock(held.key))
+                    }
+                    None => self.schedule_next_job(cx),
                 }
             }
-            (Stage::Unlocking | Stage::Resting, _) => self.rest(cx),
+            (JobStage::Unlocking | JobStage::Resting, _) => self.schedule_next_job(cx),
         }
     }
 
-    fn pause(&mut self, cx: &mut Cx<'_>) {
-        self.stage = Stage::Resting;
+    fn schedule_lock_retry(&mut self, cx: &mut Cx<'_>) {
+        self.stage = JobStage::Resting;
         cx.set_timer(Timer::Rest, self.config.lock_retry_time);
     }
 
     /// Checks that the session is still valid, simulates some work, and writes the incremented
     /// value.
-    fn write(&mut self, cx: &mut Cx<'_>, lock_index: u64, value: u64) {
+    fn write_protected_value(&mut self, cx: &mut Cx<'_>, lock_index: u64, value: u64) {
         let Some(held) = self.session.filter(|_| self.has_session(cx.now())) else {
             cx.mark("too-late");
-            return self.rest(cx);
+            return self.schedule_next_job(cx);
         };
         let work = cx.random_span(self.config.work);
         cx.work(work);
         let sequencer = Sequencer { session: held.key, lock_index };
         let write = Operation::Write(value + 1, self.config.sequencer.then_some(sequencer));
-        self.ask(cx, Stage::Writing, write);
+        self.start_request(cx, JobStage::Writing, write);
     }
 
-    fn renew(&mut self, cx: &mut Cx<'_>) {
-        let Some(session) = self.session.filter(|_| !self.ended) else { return };
-        if self.renewal.is_some() {
+    fn renew_session(&mut self, cx: &mut Cx<'_>) {
+        let Some(session) = self.session.filter(|_| !self.session_ended) else { return };
+        if self.pending_renewal.is_some() {
             self.server += 1;
         }
         cx.set_timer(Timer::Renew, self.config.session_ttl / 2);
         let request = self.caller.request(Operation::Renew(session.key));
-        self.renewal = Some((request.number, cx.now()));
-        self.send(cx, request);
+        self.pending_renewal = Some((request.number, cx.now()));
+        self.send_to_server(cx, request);
     }
 
-    fn on_told(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
-        if self.news.close(reply).is_some() {
+    fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
+        if self.sync_caller.complete_request(reply).is_some() {
             return cx.set_timer(Timer::Sync, self.config.ae_interval);
         }
-        let done = reply.answer().map(|answer| answer.result == Outcome::Done);
-        let own =
-            |(number, _): &(u64, LocalTime)| self.caller.has_made(reply) && *number == reply.number;
-        if let Some((_, sent)) = self.renewal.filter(own) {
+        let done = reply.answer().map(|response| response.result == Outcome::Done);
+        let is_this_renewal = |(number, _): &(u64, LocalTime)| {
+            self.caller.is_recipient(reply) && *number == reply.number
+        };
+        if let Some((_, sent)) = self.pending_renewal.filter(is_this_renewal) {
             if let (Some(renewed), Some(held)) = (done, &mut self.session) {
-                self.renewal = None;
-                self.ended |= !renewed;
+                self.pending_renewal = None;
+                self.session_ended |= !renewed;
                 if renewed {
-                    *held = Held::new(held.key, sent, cx.now());
+                    *held = HeldLease::new(held.key, sent, cx.now());
                 }
             }
-        } else if let Some(answer) = self.caller.close(reply) {
+        } else if let Some(response) = self.caller.complete_request(reply) {
             cx.cancel_timer(Timer::Patience);
-            self.on_answer(cx, &answer);
+            self.advance_job(cx, &response);
         }
     }
 
@@ -238,20 +245,20 @@ impl Agent {
         let gossip = &mut self.gossip;
         cx.part(Message::Gossip, Timer::Gossip, |cx| gossip.on_start(cx));
         if !self.restarted {
-            self.learn(cx);
+            self.register_instance(cx);
         } else if self.config.bug == Bug::AntiEntropyReplacesWarmNode {
-            self.tell(cx);
-            cx.set_timer(Timer::Learn, TOLD_AGAIN_AFTER);
+            self.sync_catalogue(cx);
+            cx.set_timer(Timer::Learn, REREGISTER_DELAY);
         } else {
-            self.instance = cx.disk().slot(SERVICES).read().unwrap_or(false);
-            self.tell(cx);
+            self.has_instance = cx.disk().slot(SERVICES_SLOT).read().unwrap_or(false);
+            self.sync_catalogue(cx);
         }
-        self.rest(cx);
+        self.schedule_next_job(cx);
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Tell(reply) => self.on_told(cx, &reply),
+            Message::Tell(reply) => self.on_reply(cx, &reply),
             Message::Gossip(message) => {
                 let gossip = &mut self.gossip;
                 cx.part(Message::Gossip, Timer::Gossip, |cx| gossip.on_message(cx, from, message));
@@ -266,15 +273,15 @@ impl Agent {
                 let gossip = &mut self.gossip;
                 cx.part(Message::Gossip, Timer::Gossip, |cx| gossip.on_timer(cx, timer));
             }
-            Timer::Rest => self.begin(cx),
-            Timer::Renew => self.renew(cx),
-            Timer::Learn => self.learn(cx),
-            Timer::Sync => self.tell(cx),
+            Timer::Rest => self.acquire_lock(cx),
+            Timer::Renew => self.renew_session(cx),
+            Timer::Learn => self.register_instance(cx),
+            Timer::Sync => self.sync_catalogue(cx),
             Timer::Patience => {
                 self.server += 1;
-                if let Some(request) = self.caller.open().cloned() {
-                    cx.set_timer(Timer::Patience, PATIENCE);
-                    self.send(cx, request);
+                if let Some(request) = self.caller.pending().cloned() {
+                    cx.set_timer(Timer::Patience, REQUEST_TIMEOUT);
+                    self.send_to_server(cx, request);
                 }
             }
             _ => {}
@@ -282,7 +289,7 @@ impl Agent {
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        if matches!(self.stage, Stage::Writing) {
+        if matches!(self.stage, JobStage::Writing) {
             view.role("holder");
         }
         if let Some(session) = self.session {

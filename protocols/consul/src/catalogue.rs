@@ -32,12 +32,12 @@ pub struct Lock {
     /// The index at which the lock or its value was last modified.
     pub modified: Revision,
     /// The first lost update, if any.
-    pub overwritten: Option<Overwritten>,
+    pub overwritten: Option<LostUpdate>,
 }
 
 /// A lost update: a write that replaced a value other than the one the writer had read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Overwritten {
+pub struct LostUpdate {
     /// The value that was overwritten.
     pub value: u64,
     /// The value that the writer had read.
@@ -98,7 +98,7 @@ impl Catalogue {
     /// Returns the index at which the data read by `operation` was last modified. The result is at
     /// least 1, because a query with index 0 does not block.
     #[must_use]
-    pub fn index_of(&self, operation: &Operation) -> Revision {
+    pub fn modify_index(&self, operation: &Operation) -> Revision {
         let changed = match operation {
             Operation::Instances(_) => self.machines_index,
             Operation::Look(_) => self.lock.modified,
@@ -107,10 +107,10 @@ impl Catalogue {
         changed.max(Revision(1))
     }
 
-    fn change(&mut self, node: NodeId, change: impl FnOnce(&mut Machine)) -> Outcome {
+    fn update_machine(&mut self, node: NodeId, update: impl FnOnce(&mut Machine)) -> Outcome {
         let machine = self.machines.entry(node).or_default();
         let before = *machine;
-        change(machine);
+        update(machine);
         if *machine != before {
             self.machines_index = self.index;
         }
@@ -119,8 +119,8 @@ impl Catalogue {
 
     /// Ends the sessions that match the predicate. If one of them holds the lock, the lock is freed
     /// and recorded as lost, which starts the lock delay.
-    fn close(&mut self, ends: impl Fn(SessionId) -> bool) -> Outcome {
-        self.sessions.retain(|session| !ends(*session));
+    fn invalidate_sessions(&mut self, should_end: impl Fn(SessionId) -> bool) -> Outcome {
+        self.sessions.retain(|session| !should_end(*session));
         if let Some(holder) = self.lock.holder
             && !self.has_session(holder)
         {
@@ -130,7 +130,7 @@ impl Catalogue {
         Outcome::Done
     }
 
-    fn take_lock(&mut self, session: SessionId) -> Outcome {
+    fn acquire_lock(&mut self, session: SessionId) -> Outcome {
         let free = self.lock.holder.is_none_or(|holder| holder == session);
         if !free || !self.has_session(session) {
             return Outcome::Refused;
@@ -139,40 +139,41 @@ impl Catalogue {
             self.lock.lock_index += 1;
             self.lock.modified = self.index;
         }
-        self.lock_as_told()
+        self.lock_status()
     }
 
-    fn lock_as_told(&self) -> Outcome {
+    fn lock_status(&self) -> Outcome {
         let Lock { holder, lock_index, value, .. } = self.lock;
         Outcome::Lock { holder, lock_index, value }
     }
 
-    fn write(&mut self, value: u64, sequencer: Option<Sequencer>) -> Outcome {
+    fn write_protected_value(&mut self, value: u64, sequencer: Option<Sequencer>) -> Outcome {
         let Lock { holder, lock_index, .. } = self.lock;
-        let has = |it: Sequencer| Some(it.session) == holder && it.lock_index == lock_index;
-        if !sequencer.is_none_or(has) {
+        let is_current =
+            |token: Sequencer| Some(token.session) == holder && token.lock_index == lock_index;
+        if !sequencer.is_none_or(is_current) {
             return Outcome::Refused;
         }
         if value != self.lock.value + 1 {
-            let overwritten = Overwritten { value: self.lock.value, read: value - 1 };
+            let overwritten = LostUpdate { value: self.lock.value, read: value - 1 };
             self.lock.overwritten.get_or_insert(overwritten);
         }
         (self.lock.value, self.lock.modified) = (value, self.index);
         Outcome::Done
     }
 
-    fn store(&mut self, operation: KvOp) -> KvAnswer {
-        let held = self.values.get(&operation.key()).copied();
-        let (key, value, answer) = match operation {
-            KvOp::Read { .. } => return KvAnswer::Value(held),
+    fn apply_kv(&mut self, operation: KvOp) -> KvAnswer {
+        let current = self.values.get(&operation.key()).copied();
+        let (key, value, result) = match operation {
+            KvOp::Read { .. } => return KvAnswer::Value(current),
             KvOp::Write { key, value } => (key, value, KvAnswer::Written),
-            KvOp::Cas { key, expected, new } if held == Some(expected) => {
+            KvOp::Cas { key, expected, new } if current == Some(expected) => {
                 (key, new, KvAnswer::Swapped(true))
             }
             KvOp::Cas { .. } => return KvAnswer::Swapped(false),
         };
         self.values.insert(key, value);
-        answer
+        result
     }
 }
 
@@ -196,27 +197,32 @@ impl Service for Catalogue {
                 Outcome::Kv(KvAnswer::Value(self.values.get(&operation.key()).copied()))
             }
             Operation::Instances(_) => {
-                let healthy = self.machines.iter().filter(|(_, it)| it.alive && it.instance);
+                let healthy =
+                    self.machines.iter().filter(|(_, machine)| machine.alive && machine.instance);
                 Outcome::Instances(healthy.map(|(node, _)| *node).collect())
             }
             Operation::Renew(session) if !self.has_session(*session) => Outcome::Refused,
-            Operation::Look(_) => self.lock_as_told(),
+            Operation::Look(_) => self.lock_status(),
             _ => Outcome::Done,
         };
-        Answer { index: self.index_of(operation), result }
+        Answer { index: self.modify_index(operation), result }
     }
 
     fn apply(&mut self, operation: &Operation) -> Answer {
         self.index = self.index.next();
         let result = match *operation {
-            Operation::Kv(operation) => Outcome::Kv(self.store(operation)),
-            Operation::Register(node) => self.change(node, |machine| machine.instance = true),
-            Operation::Deregister(node) => self.change(node, |machine| machine.instance = false),
+            Operation::Kv(operation) => Outcome::Kv(self.apply_kv(operation)),
+            Operation::Register(node) => {
+                self.update_machine(node, |machine| machine.instance = true)
+            }
+            Operation::Deregister(node) => {
+                self.update_machine(node, |machine| machine.instance = false)
+            }
             Operation::SerfHealth(node, alive) => {
                 if !alive {
-                    self.close(|session| session.node == node);
+                    self.invalidate_sessions(|session| session.node == node);
                 }
-                self.change(node, |machine| machine.alive = alive)
+                self.update_machine(node, |machine| machine.alive = alive)
             }
             Operation::Open(session) if self.is_alive(session.node) != Some(true) => {
                 Outcome::Refused
@@ -227,15 +233,15 @@ impl Service for Catalogue {
             }
             Operation::Close(session) => {
                 self.expired.insert(session);
-                self.close(|other| other == session)
+                self.invalidate_sessions(|other| other == session)
             }
-            Operation::Lock(session) => self.take_lock(session),
+            Operation::Lock(session) => self.acquire_lock(session),
             Operation::Unlock(session) if self.lock.holder == Some(session) => {
                 (self.lock.holder, self.lock.modified) = (None, self.index);
                 Outcome::Done
             }
             Operation::Unlock(_) => Outcome::Refused,
-            Operation::Write(value, sequencer) => self.write(value, sequencer),
+            Operation::Write(value, sequencer) => self.write_protected_value(value, sequencer),
             Operation::Instances(_) | Operation::Renew(_) | Operation::Look(_) => {
                 return self.read(operation);
             }
@@ -250,39 +256,46 @@ mod tests {
 
     const NODE: NodeId = NodeId::node(3);
 
-    fn say(catalogue: &mut Catalogue, operation: Operation) -> String {
+    fn apply_and_format(catalogue: &mut Catalogue, operation: Operation) -> String {
         catalogue.apply(&operation).to_string()
     }
 
     #[test]
-    fn one_session_has_the_lock_until_it_ends_with_its_node() {
+    fn lock_is_exclusive_and_freed_on_node_failure() {
         let mut catalogue = Catalogue::default();
         let session = |number| SessionId { node: NODE, number };
         let (one, other) = (session(1), session(2));
-        assert_eq!(say(&mut catalogue, Operation::Open(one)), "refused", "the node is unknown");
-        say(&mut catalogue, Operation::SerfHealth(NODE, true));
-        say(&mut catalogue, Operation::Open(one));
-        say(&mut catalogue, Operation::Open(other));
-        assert_eq!(say(&mut catalogue, Operation::Lock(one)), "0, session n4.1 has the lock");
-        assert_eq!(say(&mut catalogue, Operation::Lock(other)), "refused");
+        assert_eq!(
+            apply_and_format(&mut catalogue, Operation::Open(one)),
+            "refused",
+            "the node is unknown"
+        );
+        apply_and_format(&mut catalogue, Operation::SerfHealth(NODE, true));
+        apply_and_format(&mut catalogue, Operation::Open(one));
+        apply_and_format(&mut catalogue, Operation::Open(other));
+        assert_eq!(
+            apply_and_format(&mut catalogue, Operation::Lock(one)),
+            "0, session n4.1 has the lock"
+        );
+        assert_eq!(apply_and_format(&mut catalogue, Operation::Lock(other)), "refused");
         let sequencer = Some(Sequencer { session: one, lock_index: 1 });
-        assert_eq!(say(&mut catalogue, Operation::Write(1, sequencer)), "ok");
-        say(&mut catalogue, Operation::SerfHealth(NODE, false));
+        assert_eq!(apply_and_format(&mut catalogue, Operation::Write(1, sequencer)), "ok");
+        apply_and_format(&mut catalogue, Operation::SerfHealth(NODE, false));
         assert_eq!(catalogue.sessions().count(), 0);
-        assert_eq!(say(&mut catalogue, Operation::Write(2, sequencer)), "refused");
+        assert_eq!(apply_and_format(&mut catalogue, Operation::Write(2, sequencer)), "refused");
         assert_eq!((catalogue.lock().value, catalogue.lock().holder), (1, None));
         assert!(catalogue.lock().lost > Revision(0));
     }
 
     #[test]
-    fn an_instance_is_healthy_on_a_node_that_is_alive() {
+    fn instance_is_healthy_only_on_live_node() {
         let mut catalogue = Catalogue::default();
-        say(&mut catalogue, Operation::Register(NODE));
-        assert_eq!(say(&mut catalogue, Operation::Instances(Revision(0))), "@1");
-        say(&mut catalogue, Operation::SerfHealth(NODE, true));
-        assert_eq!(say(&mut catalogue, Operation::Instances(Revision(0))), "n4 @3");
+        apply_and_format(&mut catalogue, Operation::Register(NODE));
+        assert_eq!(apply_and_format(&mut catalogue, Operation::Instances(Revision(0))), "@1");
+        apply_and_format(&mut catalogue, Operation::SerfHealth(NODE, true));
+        assert_eq!(apply_and_format(&mut catalogue, Operation::Instances(Revision(0))), "n4 @3");
         let same = Operation::Register(NODE);
-        say(&mut catalogue, same);
-        assert_eq!(catalogue.index_of(&Operation::Instances(Revision(0))), Revision(3));
+        apply_and_format(&mut catalogue, same);
+        assert_eq!(catalogue.modify_index(&Operation::Instances(Revision(0))), Revision(3));
     }
 }

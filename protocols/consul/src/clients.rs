@@ -8,16 +8,16 @@ use squall::prelude::*;
 #[derive(Clone, Copy, Debug)]
 pub struct Clients;
 
-fn asked(operation: &Operation) -> &KvOp {
+fn unwrap_kv_op(operation: &Operation) -> &KvOp {
     match operation {
         Operation::Kv(operation) => operation,
         other => unreachable!("no client asks for {other}"),
     }
 }
 
-fn told(answer: &Answer) -> Option<&KvAnswer> {
-    match &answer.result {
-        Outcome::Kv(answer) => Some(answer),
+fn as_kv_response(response: &Answer) -> Option<&KvAnswer> {
+    match &response.result {
+        Outcome::Kv(response) => Some(response),
         _ => None,
     }
 }
@@ -35,28 +35,31 @@ impl Model for Clients {
     fn step(
         state: &Self::State,
         operation: &Operation,
-        answer: Option<&Answer>,
+        response: Option<&Answer>,
     ) -> Option<Self::State> {
-        match answer {
-            None => Kv::step(state, asked(operation), None),
-            Some(answer) => Kv::step(state, asked(operation), Some(told(answer)?)),
+        match response {
+            None => Kv::step(state, unwrap_kv_op(operation), None),
+            Some(response) => {
+                Kv::step(state, unwrap_kv_op(operation), Some(as_kv_response(response)?))
+            }
         }
     }
 
     fn partition(operation: &Operation) -> u64 {
-        Kv::partition(asked(operation))
+        Kv::partition(unwrap_kv_op(operation))
     }
 
     fn partition_name(operation: &Operation) -> Option<String> {
-        Kv::partition_name(asked(operation))
+        Kv::partition_name(unwrap_kv_op(operation))
     }
 
-    fn read_only(operation: &Operation, answer: &Answer) -> bool {
-        told(answer).is_some_and(|answer| Kv::read_only(asked(operation), answer))
+    fn read_only(operation: &Operation, response: &Answer) -> bool {
+        as_kv_response(response)
+            .is_some_and(|response| Kv::read_only(unwrap_kv_op(operation), response))
     }
 
-    fn access<'o>(operation: &'o Operation, answer: Option<&'o Answer>) -> Access<'o> {
-        Kv::access(asked(operation), answer.and_then(told))
+    fn access<'o>(operation: &'o Operation, response: Option<&'o Answer>) -> Access<'o> {
+        Kv::access(unwrap_kv_op(operation), response.and_then(as_kv_response))
     }
 }
 
@@ -64,7 +67,7 @@ impl Generate for Clients {
     const KINDS: &'static [Kind] = Kv::KINDS;
     const READS: &'static [&'static str] = Kv::READS;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> Operation {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
         Operation::Kv(Kv::generate(kind, draws))
     }
 }

@@ -45,7 +45,7 @@ pub struct Config {
 
 impl Config {
     /// Checks the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("default_query_time", self.default_query_time),
             ("reconcile_interval", self.reconcile_interval),
@@ -65,7 +65,7 @@ impl Config {
 
     /// Returns the Raft configuration. The leader's read lease lasts half the minimum election
     /// timeout.
-    pub(super) fn raft(&self) -> squall_raft::Config {
+    pub(super) fn raft_config(&self) -> squall_raft::Config {
         let timeout = Span::secs(1) * u64::from(self.raft_multiplier.get());
         squall_raft::Config {
             election_timeout: SpanRange::new(timeout, timeout * 2),

@@ -9,7 +9,7 @@ use squall_shared::watches::Revision;
 type Cx<'a> = Context<'a, Participant>;
 
 /// How long the consumer waits for a response in addition to the query's wait time.
-const PATIENCE: Span = Span::secs(1);
+const REQUEST_TIMEOUT: Span = Span::secs(1);
 
 /// A service discovery client that tracks the healthy instances.
 #[derive(Debug)]
@@ -34,30 +34,30 @@ impl Consumer {
     }
 
     /// Sends a query that blocks until the list of instances changes after `index`.
-    fn ask(&mut self, cx: &mut Cx<'_>, index: Revision) {
-        let request = self.caller.ask(Operation::Instances(index));
+    fn query_instances(&mut self, cx: &mut Cx<'_>, index: Revision) {
+        let request = self.caller.start_request(Operation::Instances(index));
         let wait = if index > Revision(0) { self.query_time * 17 / 16 } else { Span::ZERO };
-        cx.set_timer(Timer::Patience, wait + PATIENCE);
+        cx.set_timer(Timer::Patience, wait + REQUEST_TIMEOUT);
         let servers = cx.members(SERVER);
         let server = servers[self.server % servers.len()];
         cx.send(server, Message::Ask(request));
     }
 
-    fn on_told(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
-        let Some(answer) = self.caller.close(reply) else { return };
-        if let Outcome::Instances(instances) = answer.result {
+    fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
+        let Some(response) = self.caller.complete_request(reply) else { return };
+        if let Outcome::Instances(instances) = response.result {
             self.instances = instances;
         }
-        self.ask(cx, answer.index);
+        self.query_instances(cx, response.index);
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.ask(cx, Revision(0));
+        self.query_instances(cx, Revision(0));
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, message: Message) {
         if let Message::Tell(reply) = message {
-            self.on_told(cx, &reply);
+            self.on_reply(cx, &reply);
         }
     }
 
@@ -65,7 +65,7 @@ impl Consumer {
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         if timer == Timer::Patience {
             self.server += 1;
-            self.ask(cx, Revision(0));
+            self.query_instances(cx, Revision(0));
         }
     }
 

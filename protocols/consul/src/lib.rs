@@ -4,6 +4,7 @@
 mod agent;
 mod catalogue;
 mod clients;
+mod compat;
 mod config;
 mod consumer;
 mod monitors;
@@ -11,16 +12,19 @@ mod operation;
 mod server;
 
 pub use agent::Agent;
-pub use catalogue::{Catalogue, Lock, Overwritten};
+pub use catalogue::{Catalogue, Lock, LostUpdate};
 pub use clients::Clients;
 pub use config::{Bug, Config, ReadMode};
 pub use consumer::Consumer;
 pub use operation::{Answer, Operation, Outcome, Sequencer, SessionId};
 pub use server::Server;
 
-use squall::engine::subject::{Of, Subject};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
-use squall_raft::{Host, Raft, joined};
+use squall_raft::{Host, Raft, concat_slices};
 use squall_swim::Swim;
 use std::borrow::Cow;
 use std::fmt;
@@ -41,7 +45,7 @@ pub struct Consul;
 /// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Consul>::new() }
+    const { &ProtocolSubject::<Consul>::new() }
 }
 
 /// A message between Consul nodes or clients.
@@ -187,7 +191,8 @@ impl Host<Catalogue> for Participant {
 const MARKS: &[&str] =
     &["lock-delayed", "session-ended", "locked", "too-late", "written", "refused"];
 /// Consul's marks combined with the gossip marks.
-const WITH_GOSSIP: &[&str] = &joined::<_, { Swim::MARKS.len() + MARKS.len() }>(Swim::MARKS, MARKS);
+const MARKS_WITH_GOSSIP: &[&str] =
+    &concat_slices::<_, { Swim::MARKS.len() + MARKS.len() }>(Swim::MARKS, MARKS);
 
 impl Protocol for Consul {
     const NAME: &'static str = "consul";
@@ -197,11 +202,13 @@ impl Protocol for Consul {
     const KINDS: &'static [&'static str] = &[SERVER, AGENT, CONSUMER];
     const KINDS_OPTIONAL: &'static [&'static str] = &[CONSUMER];
     const ROLES: &'static [&'static str] =
-        &joined::<_, { Raft::ROLES.len() + 1 }>(Raft::ROLES, &["holder"]);
-    const MARKS: &'static [&'static str] =
-        &joined::<_, { Raft::MARKS.len() + WITH_GOSSIP.len() }>(Raft::MARKS, WITH_GOSSIP);
+        &concat_slices::<_, { Raft::ROLES.len() + 1 }>(Raft::ROLES, &["holder"]);
+    const MARKS: &'static [&'static str] = &concat_slices::<
+        _,
+        { Raft::MARKS.len() + MARKS_WITH_GOSSIP.len() },
+    >(Raft::MARKS, MARKS_WITH_GOSSIP);
     const CHANCES: &'static [&'static str] = Raft::CHANCES;
-    const MEASURES: &'static [Measure] = &joined::<
+    const MEASURES: &'static [Measure] = &concat_slices::<
         _,
         { Raft::MEASURES.len() + Swim::MEASURES.len() },
     >(Raft::MEASURES, Swim::MEASURES);
@@ -221,11 +228,11 @@ impl Protocol for Consul {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn ask(request: Request<Clients>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        let node = match cluster.answered() {
+        let node = match cluster.last_responder() {
             Some(node) if !request.number.is_multiple_of(8) => node,
             _ => cluster.any_of(SERVER),
         };

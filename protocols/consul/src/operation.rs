@@ -58,7 +58,7 @@ impl Operation {
     /// Returns the index of a blocking query, or `None` for other operations. The query blocks
     /// until its result changes after this index.
     #[must_use]
-    pub fn blocks_until(&self) -> Option<Revision> {
+    pub fn min_query_index(&self) -> Option<Revision> {
         match self {
             Operation::Instances(index) | Operation::Look(index) => Some(*index),
             _ => None,
@@ -131,7 +131,7 @@ impl fmt::Display for Operation {
 impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.result {
-            Outcome::Kv(answer) => answer.fmt(f),
+            Outcome::Kv(response) => response.fmt(f),
             Outcome::Done => f.write_str("ok"),
             Outcome::Refused => f.write_str("refused"),
             Outcome::Instances(nodes) => {

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 type Cx<'a> = Context<'a, Participant>;
 
 /// How often the leader checks for expired sessions.
-const SESSIONS_EVERY: Span = Span::millis(100);
+const SESSION_CHECK_INTERVAL: Span = Span::millis(100);
 
 /// A Consul server.
 #[derive(Debug)]
@@ -32,37 +32,41 @@ pub struct Server {
     deadlines: Deadlines<SessionId>,
     /// The most recent index at which a session ended while holding the lock. Lock requests are
     /// then refused until `delayed_until`.
-    lost: Revision,
+    lock_lost_index: Revision,
     delayed_until: LocalTime,
     /// Number of lock requests that passed the lock delay check on this server.
-    pub(super) let_through: u64,
+    pub(super) admitted_lock_requests: u64,
     /// Node health updates that this leader has proposed and that may not be applied yet.
-    told: BTreeMap<NodeId, bool>,
-    blocked: Vec<Blocked>,
+    proposed_health: BTreeMap<NodeId, bool>,
+    blocked_queries: Vec<BlockedQuery>,
 }
 
 /// A blocking query that waits for a change or for its deadline.
 #[derive(Debug)]
-struct Blocked {
+struct BlockedQuery {
     caller: NodeId,
     request: RequestOf<Operation>,
-    until: LocalTime,
+    deadline: LocalTime,
 }
 
 impl Server {
     pub(super) fn new(config: &Config, boot: &Boot) -> Server {
         Server {
             config: config.clone(),
-            raft: squall_raft::Server::among(boot.members(SERVER), &config.raft(), boot)
-                .dropping_in_batches(),
+            raft: squall_raft::Server::with_members(
+                boot.members(SERVER),
+                &config.raft_config(),
+                boot,
+            )
+            .with_batched_compaction(),
             gossip: squall_swim::Agent::new(&config.gossip, boot),
             caller: Caller::new(boot),
             deadlines: Deadlines::default(),
-            lost: Revision::default(),
+            lock_lost_index: Revision::default(),
             delayed_until: LocalTime::default(),
-            let_through: 0,
-            told: BTreeMap::new(),
-            blocked: Vec::new(),
+            admitted_lock_requests: 0,
+            proposed_health: BTreeMap::new(),
+            blocked_queries: Vec::new(),
         }
     }
 
@@ -73,41 +77,41 @@ impl Server {
     }
 
     /// Submits an operation that originates on this server to Raft.
-    fn act(&mut self, cx: &mut Cx<'_>, operation: Operation) {
+    fn propose(&mut self, cx: &mut Cx<'_>, operation: Operation) {
         let request = self.caller.request(operation);
         self.raft.serve(cx, cx.id(), request);
     }
 
     /// Handles a direct or forwarded request. Stale reads are served locally, and all other
     /// requests are routed to the leader.
-    fn take(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
+    fn handle_request(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let operation = request.operation();
         let stale = self.config.consistency == ReadMode::Stale && caller.is_client();
         if stale && Catalogue::is_read(operation) {
-            let answer = self.catalogue().read(operation);
-            return cx.send(caller, Message::Tell(request.reply(answer)));
+            let response = self.catalogue().read(operation);
+            return cx.send(caller, Message::Tell(request.reply(response)));
         }
         if let Some(request) = self.raft.route(cx, caller, request) {
-            self.lead(cx, caller, request);
+            self.handle_as_leader(cx, caller, request);
         }
     }
 
-    fn lead(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
+    fn handle_as_leader(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let (now, operation) = (cx.now(), request.operation());
-        if self.is_blocked(operation) {
+        if self.should_block(operation) {
             let wait = self.config.default_query_time;
             let wait = wait + cx.random_span(SpanRange::new(Span::ZERO, wait / 16));
-            self.blocked.push(Blocked { caller, request, until: now + wait });
+            self.blocked_queries.push(BlockedQuery { caller, request, deadline: now + wait });
             return cx.set_timer(Timer::Query, wait);
         }
         match *operation {
             Operation::Lock(_) if now < self.delayed_until => {
                 cx.mark("lock-delayed");
                 let index = self.catalogue().lock().modified;
-                let answer = super::Answer { index, result: Outcome::Refused };
-                return cx.send(caller, Message::Tell(request.reply(answer)));
+                let response = super::Answer { index, result: Outcome::Refused };
+                return cx.send(caller, Message::Tell(request.reply(response)));
             }
-            Operation::Lock(_) => self.let_through += 1,
+            Operation::Lock(_) => self.admitted_lock_requests += 1,
             Operation::Renew(session) => {
                 self.deadlines.renew(session, now + self.config.session_ttl * 2);
             }
@@ -118,22 +122,24 @@ impl Server {
 
     /// Returns true if `operation` is a blocking query whose result has not changed since the
     /// query's index.
-    fn is_blocked(&self, operation: &Operation) -> bool {
-        let changed = self.catalogue().index_of(operation);
-        operation.blocks_until().is_some_and(|known| known > Revision(0) && changed <= known)
+    fn should_block(&self, operation: &Operation) -> bool {
+        let changed = self.catalogue().modify_index(operation);
+        operation
+            .min_query_index()
+            .is_some_and(|min_index| min_index > Revision(0) && changed <= min_index)
     }
 
     /// Serves the blocking queries whose result has changed or whose deadline has passed. A server
     /// that is no longer the leader reroutes all its queries.
-    fn answer_blocked(&mut self, cx: &mut Cx<'_>) {
-        let (now, leads) = (cx.now(), self.raft.is_leader());
-        for query in std::mem::take(&mut self.blocked) {
-            if !leads {
-                self.take(cx, query.caller, query.request);
-            } else if now >= query.until || !self.is_blocked(query.request.operation()) {
+    fn process_blocked_queries(&mut self, cx: &mut Cx<'_>) {
+        let (now, is_leader) = (cx.now(), self.raft.is_leader());
+        for query in std::mem::take(&mut self.blocked_queries) {
+            if !is_leader {
+                self.handle_request(cx, query.caller, query.request);
+            } else if now >= query.deadline || !self.should_block(query.request.operation()) {
                 self.raft.serve(cx, query.caller, query.request);
             } else {
-                self.blocked.push(query);
+                self.blocked_queries.push(query);
             }
         }
     }
@@ -142,46 +148,47 @@ impl Server {
     /// reconciles.
     fn reconcile(&mut self, cx: &mut Cx<'_>) {
         if !self.raft.is_leader() {
-            return self.told.clear();
+            return self.proposed_health.clear();
         }
         for node in cx.members(AGENT).to_vec() {
-            let Some((_, status)) = self.gossip.belief(node) else { continue };
+            let Some((_, status)) = self.gossip.member_state(node) else { continue };
             let alive = status != Status::Dead;
-            let known = self.told.get(&node).copied().or(self.catalogue().is_alive(node));
-            if known != Some(alive) {
-                self.told.insert(node, alive);
-                self.act(cx, Operation::SerfHealth(node, alive));
+            let recorded =
+                self.proposed_health.get(&node).copied().or(self.catalogue().is_alive(node));
+            if recorded != Some(alive) {
+                self.proposed_health.insert(node, alive);
+                self.propose(cx, Operation::SerfHealth(node, alive));
             }
         }
     }
 
-    fn on_sessions(&mut self, cx: &mut Cx<'_>) {
-        cx.set_timer(Timer::Sessions, SESSIONS_EVERY);
+    fn expire_sessions(&mut self, cx: &mut Cx<'_>) {
+        cx.set_timer(Timer::Sessions, SESSION_CHECK_INTERVAL);
         if self.raft.is_leader() {
-            for session in self.deadlines.due(cx.now()) {
+            for session in self.deadlines.expired_keys(cx.now()) {
                 cx.mark("session-ended");
-                self.act(cx, Operation::Close(session));
+                self.propose(cx, Operation::Close(session));
             }
         }
     }
 
     /// Updates session deadlines, the lock delay and waiting requests after Raft has processed an
     /// input.
-    fn settle(&mut self, cx: &mut Cx<'_>) {
-        let (now, lasts) = (cx.now(), self.config.session_ttl * 2);
-        let resets = self.config.bug != Bug::SessionTimerNotResetOnNewLeader;
-        let sessions = self.raft.service().sessions().map(|session| (session, lasts));
-        let keeps = self.raft.is_leader() || !resets;
-        self.deadlines.update(now, keeps, Span::ZERO, sessions);
+    fn after_raft_step(&mut self, cx: &mut Cx<'_>) {
+        let (now, lifetime) = (cx.now(), self.config.session_ttl * 2);
+        let resets_timers = self.config.bug != Bug::SessionTimerNotResetOnNewLeader;
+        let sessions = self.raft.service().sessions().map(|session| (session, lifetime));
+        let tracks_deadlines = self.raft.is_leader() || !resets_timers;
+        self.deadlines.update(now, tracks_deadlines, Span::ZERO, sessions);
         let lost = self.catalogue().lock().lost;
-        if lost > self.lost {
-            (self.lost, self.delayed_until) = (lost, now + self.config.lock_delay);
+        if lost > self.lock_lost_index {
+            (self.lock_lost_index, self.delayed_until) = (lost, now + self.config.lock_delay);
         }
         for (caller, request) in self.raft.take_waiting() {
-            self.take(cx, caller, request);
+            self.handle_request(cx, caller, request);
         }
-        if !self.blocked.is_empty() {
-            self.answer_blocked(cx);
+        if !self.blocked_queries.is_empty() {
+            self.process_blocked_queries(cx);
         }
     }
 
@@ -189,15 +196,15 @@ impl Server {
         self.raft.on_start(cx);
         let gossip = &mut self.gossip;
         cx.part(Message::Gossip, Timer::Gossip, |cx| gossip.on_start(cx));
-        self.lost = self.catalogue().lock().lost;
-        cx.set_timer(Timer::Sessions, SESSIONS_EVERY);
+        self.lock_lost_index = self.catalogue().lock().lost;
+        cx.set_timer(Timer::Sessions, SESSION_CHECK_INTERVAL);
         cx.set_timer(Timer::Reconcile, self.config.reconcile_interval);
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Ask(request) => self.take(cx, from, request),
-            Message::Forward(caller, request) => self.take(cx, caller, request),
+            Message::Ask(request) => self.handle_request(cx, from, request),
+            Message::Forward(caller, request) => self.handle_request(cx, caller, request),
             Message::Raft(message) => self.raft.on_message(cx, from, *message),
             Message::Gossip(message) => {
                 let gossip = &mut self.gossip;
@@ -205,7 +212,7 @@ impl Server {
             }
             Message::Tell(_) => {}
         }
-        self.settle(cx);
+        self.after_raft_step(cx);
         self.reconcile(cx);
     }
 
@@ -216,14 +223,14 @@ impl Server {
                 let gossip = &mut self.gossip;
                 cx.part(Message::Gossip, Timer::Gossip, |cx| gossip.on_timer(cx, timer));
             }
-            Timer::Sessions => self.on_sessions(cx),
+            Timer::Sessions => self.expire_sessions(cx),
             Timer::Reconcile => {
                 cx.set_timer(Timer::Reconcile, self.config.reconcile_interval);
-                self.told.clear();
+                self.proposed_health.clear();
             }
             _ => {}
         }
-        self.settle(cx);
+        self.after_raft_step(cx);
         self.reconcile(cx);
     }
 
@@ -234,7 +241,7 @@ impl Server {
         result: Result<(), DiskError>,
     ) {
         self.raft.on_disk(cx, ticket, result);
-        self.settle(cx);
+        self.after_raft_step(cx);
     }
 
     pub(super) fn view(&self, view: &mut View) {

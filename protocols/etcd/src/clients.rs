@@ -4,7 +4,7 @@
 //! Invariant: only clients modify the data keys, but every other change to the store also
 //! increments the revision.
 
-use super::operation::{Answer, Compare, Entry, Name, Names, Operation, Outcome, Step, Txn};
+use super::operation::{Answer, Compare, Entry, KeyRange, Operation, Outcome, Step, StoreKey, Txn};
 use squall::models::{Datum, TxnOp};
 use squall::prelude::*;
 use squall_shared::watches::Revision;
@@ -15,36 +15,36 @@ use std::collections::BTreeMap;
 pub struct Clients;
 
 /// A key with its value and version.
-type Held = (Name, u64, u64);
+type VersionedValue = (StoreKey, u64, u64);
 
 /// The part of the store's state that clients can observe.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Known {
+pub struct ModelState {
     /// The value and version of each key.
-    values: BTreeMap<Name, (u64, u64)>,
+    values: BTreeMap<StoreKey, (u64, u64)>,
     /// A lower bound on the revision of the last change.
     revision: Revision,
 }
 
-impl Known {
-    fn holds(&self, compare: &Compare) -> bool {
+impl ModelState {
+    fn evaluate_compare(&self, compare: &Compare) -> bool {
         match compare {
             Compare::Value(name, value) => {
-                self.values.get(name).is_some_and(|(held, _)| held == value)
+                self.values.get(name).is_some_and(|(current, _)| current == value)
             }
             Compare::Created(name, _) => !self.values.contains_key(name),
         }
     }
 
-    fn get(&self, names: Names) -> Vec<Held> {
-        let among = self.values.iter().filter(|(name, _)| names.have(**name));
-        among.map(|(name, (value, version))| (*name, *value, *version)).collect()
+    fn get(&self, names: KeyRange) -> Vec<VersionedValue> {
+        let matching = self.values.iter().filter(|(name, _)| names.contains(**name));
+        matching.map(|(name, (value, version))| (*name, *value, *version)).collect()
     }
 
     /// Executes a transaction. Returns whether its conditions held, the results of its reads, and
     /// whether it modified any key.
-    fn transact(&mut self, txn: &Txn) -> (bool, Vec<Vec<Held>>, bool) {
-        let succeeded = txn.compares.iter().all(|compare| self.holds(compare));
+    fn execute_txn(&mut self, txn: &Txn) -> (bool, Vec<Vec<VersionedValue>>, bool) {
+        let succeeded = txn.compares.iter().all(|compare| self.evaluate_compare(compare));
         let (mut found, mut changed) = (Vec::new(), false);
         for step in if succeeded { &txn.then } else { &txn.otherwise } {
             match *step {
@@ -62,45 +62,51 @@ impl Known {
 }
 
 /// Returns true if the entries have the expected keys, values and versions.
-fn are(entries: &[Vec<Entry>], expected: &[Vec<Held>]) -> bool {
-    let plain = |entry: &Entry| (entry.name, entry.value, entry.version);
+fn entries_match(entries: &[Vec<Entry>], expected: &[Vec<VersionedValue>]) -> bool {
+    let to_tuple = |entry: &Entry| (entry.name, entry.value, entry.version);
     let same =
-        |(one, other): (&Vec<Entry>, &Vec<_>)| one.iter().map(plain).eq(other.iter().copied());
+        |(one, other): (&Vec<Entry>, &Vec<_>)| one.iter().map(to_tuple).eq(other.iter().copied());
     entries.len() == expected.len() && entries.iter().zip(expected).all(same)
 }
 
 impl Model for Clients {
     type Operation = Operation;
     type Answer = Answer;
-    type State = Known;
+    type State = ModelState;
 
-    fn initial() -> Known {
-        Known::default()
+    fn initial() -> ModelState {
+        ModelState::default()
     }
 
-    fn step(state: &Known, operation: &Operation, answer: Option<&Answer>) -> Option<Known> {
+    fn step(
+        state: &ModelState,
+        operation: &Operation,
+        response: Option<&Answer>,
+    ) -> Option<ModelState> {
         let Operation::Txn(txn) = operation else { return Some(state.clone()) };
         let mut next = state.clone();
-        let (held, wanted, changed) = next.transact(txn);
-        let Some(Answer { revision, result }) = answer else {
+        let (conditions_held, expected, changed) = next.execute_txn(txn);
+        let Some(Answer { revision, result }) = response else {
             next.revision.0 += u64::from(changed);
             return Some(next);
         };
         let Outcome::Txn { succeeded, found } = result else { return None };
-        let grown = *revision > state.revision || (!changed && *revision == state.revision);
+        let revision_is_valid =
+            *revision > state.revision || (!changed && *revision == state.revision);
         if changed {
             next.revision = *revision;
         }
-        (*succeeded == held && are(found, &wanted) && grown).then_some(next)
+        (*succeeded == conditions_held && entries_match(found, &expected) && revision_is_valid)
+            .then_some(next)
     }
 
-    fn refusal(state: &Known, operation: &Operation, answer: &Answer) -> Option<String> {
+    fn refusal(state: &ModelState, operation: &Operation, response: &Answer) -> Option<String> {
         let Operation::Txn(txn) = operation else { return None };
-        let (_, found, _) = state.clone().transact(txn);
-        let row = |(name, value, _): &Held| format!("{name}={value}");
+        let (_, found, _) = state.clone().execute_txn(txn);
+        let row = |(name, value, _): &VersionedValue| format!("{name}={value}");
         let found: Vec<String> = found.iter().flatten().map(row).collect();
         Some(match found.is_empty() {
-            _ if answer.revision < state.revision => {
+            _ if response.revision < state.revision => {
                 format!("the revision had already reached {}", state.revision)
             }
             true => String::from("the model finds no entries"),
@@ -109,36 +115,37 @@ impl Model for Clients {
     }
 
     fn read_only(operation: &Operation, _: &Answer) -> bool {
-        matches!(operation, Operation::Txn(txn) if txn.only_reads())
+        matches!(operation, Operation::Txn(txn) if txn.is_read_only())
     }
 
     const TRANSACTIONS: bool = true;
 
     /// A successful value comparison counts as a read of that value.
-    fn transaction(operation: &Operation, answer: Option<&Answer>) -> Vec<TxnOp<Datum>> {
+    fn transaction(operation: &Operation, response: Option<&Answer>) -> Vec<TxnOp<Datum>> {
         let Operation::Txn(txn) = operation else { return Vec::new() };
         let write = |step: &Step| match step {
-            Step::Put { name, value, .. } => Some(written(*name, *value)),
+            Step::Put { name, value, .. } => Some(write_op(*name, *value)),
             Step::Get(_) | Step::Delete(_) => None,
         };
-        let Some(Outcome::Txn { succeeded, found }) = answer.map(|answer| &answer.result) else {
+        let Some(Outcome::Txn { succeeded, found }) = response.map(|response| &response.result)
+        else {
             return txn.then.iter().chain(&txn.otherwise).filter_map(write).collect();
         };
-        let held = txn.compares.iter().filter_map(|compare| match compare {
-            Compare::Value(name, value) if *succeeded => Some(read(*name, Some(*value))),
+        let compared = txn.compares.iter().filter_map(|compare| match compare {
+            Compare::Value(name, value) if *succeeded => Some(read_op(*name, Some(*value))),
             Compare::Value(..) | Compare::Created(..) => None,
         });
-        let mut steps: Vec<TxnOp<Datum>> = held.collect();
+        let mut steps: Vec<TxnOp<Datum>> = compared.collect();
         let mut found = found.iter();
         for step in if *succeeded { &txn.then } else { &txn.otherwise } {
             match step {
-                Step::Get(Names::One(name)) => {
+                Step::Get(KeyRange::One(name)) => {
                     let entry = found.next().and_then(|entries| entries.first());
-                    steps.push(read(*name, entry.map(|entry| entry.value)));
+                    steps.push(read_op(*name, entry.map(|entry| entry.value)));
                 }
                 Step::Get(_) => {
                     let entries = found.next().into_iter().flatten();
-                    steps.extend(entries.map(|entry| read(entry.name, Some(entry.value))));
+                    steps.extend(entries.map(|entry| read_op(entry.name, Some(entry.value))));
                 }
                 Step::Put { .. } | Step::Delete(_) => steps.extend(write(step)),
             }
@@ -147,11 +154,11 @@ impl Model for Clients {
     }
 }
 
-fn read(name: Name, value: Option<u64>) -> TxnOp<Datum> {
+fn read_op(name: StoreKey, value: Option<u64>) -> TxnOp<Datum> {
     TxnOp::Read { key: Datum::Text(name.to_string()), value: Some(value.map(Datum::from)) }
 }
 
-fn written(name: Name, value: u64) -> TxnOp<Datum> {
+fn write_op(name: StoreKey, value: u64) -> TxnOp<Datum> {
     TxnOp::Write { key: Datum::Text(name.to_string()), value: Datum::from(value) }
 }
 
@@ -165,26 +172,26 @@ impl Generate for Clients {
     ];
     const READS: &'static [&'static str] = &["read", "range"];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> Operation {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
         let key = draws.key();
-        let name = Name::Data(Key(key));
+        let name = StoreKey::Data(Key(key));
         let value = draws.unique_value();
-        let get = Step::Get(Names::One(name));
+        let get = Step::Get(KeyRange::One(name));
         let put = |name| Step::Put { name, value, lease: None };
         match kind {
-            0 => Operation::of(vec![get]),
-            1 => Operation::of(vec![get, put(name)]),
+            0 => Operation::from_steps(vec![get]),
+            1 => Operation::from_steps(vec![get, put(name)]),
             2 => {
                 let compares = vec![Compare::Value(name, draws.recent_value())];
                 Operation::Txn(Txn { compares, then: vec![put(name)], otherwise: vec![get] })
             }
-            3 => Operation::of(vec![Step::Get(Names::Data)]),
+            3 => Operation::from_steps(vec![Step::Get(KeyRange::Data)]),
             4 => {
                 // Read all keys, then write two keys atomically.
-                let other = Name::Data(Key((key + 1) % draws.keys.max(1)));
-                let mut then = vec![Step::Get(Names::Data), put(name), put(other)];
+                let other = StoreKey::Data(Key((key + 1) % draws.keys.max(1)));
+                let mut then = vec![Step::Get(KeyRange::Data), put(name), put(other)];
                 then.dedup(); // never write the same key twice
-                Operation::of(then)
+                Operation::from_steps(then)
             }
             _ => panic!("clients of etcd have kinds 0 to 4, not {kind}"),
         }
@@ -198,24 +205,24 @@ mod tests {
     use squall_raft::Service;
 
     fn put(value: u64) -> Operation {
-        Operation::of(vec![Step::Put { name: Name::Data(Key(0)), value, lease: None }])
+        Operation::from_steps(vec![Step::Put { name: StoreKey::Data(Key(0)), value, lease: None }])
     }
 
     #[test]
-    fn what_the_store_answers_is_right_and_another_value_or_revision_is_not() {
-        let (mut store, mut known) = (Store::default(), Clients::initial());
-        let get = Operation::of(vec![Step::Get(Names::Data)]);
-        for operation in [put(7), get.clone(), put(8), Operation::of(vec![]), get.clone()] {
-            let answer = store.apply(&operation);
-            known = Clients::step(&known, &operation, Some(&answer)).expect("a valid response");
+    fn model_accepts_store_responses_and_rejects_wrong_ones() {
+        let (mut store, mut state) = (Store::default(), Clients::initial());
+        let get = Operation::from_steps(vec![Step::Get(KeyRange::Data)]);
+        for operation in [put(7), get.clone(), put(8), Operation::from_steps(vec![]), get.clone()] {
+            let response = store.apply(&operation);
+            state = Clients::step(&state, &operation, Some(&response)).expect("a valid response");
         }
-        let right = store.apply(&get);
-        let mut late = right.clone();
-        late.revision = Revision(2);
-        assert_eq!(Clients::step(&known, &get, Some(&late)), None);
+        let valid = store.apply(&get);
+        let mut outdated = valid.clone();
+        outdated.revision = Revision(2);
+        assert_eq!(Clients::step(&state, &get, Some(&outdated)), None);
         let stale = Store::default().apply(&put(8));
-        assert_eq!(Clients::step(&known, &put(9), Some(&stale)), None, "no new revision");
+        assert_eq!(Clients::step(&state, &put(9), Some(&stale)), None, "no new revision");
         let empty = Answer { revision: Revision(9), ..Store::default().apply(&get) };
-        assert_eq!(Clients::step(&known, &get, Some(&empty)), None);
+        assert_eq!(Clients::step(&state, &get, Some(&empty)), None);
     }
 }

@@ -44,7 +44,7 @@ pub struct Config {
 
 impl Config {
     /// Checks the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("heartbeat_interval", self.heartbeat_interval),
             ("auto_compaction_interval", self.auto_compaction_interval),
@@ -65,11 +65,11 @@ impl Config {
     /// up to whole seconds (`minTTL` in server/etcdserver/server.go).
     pub(super) fn lease_ttl(&self) -> Span {
         let second = Span::secs(1).as_nanos();
-        let least = (self.election_timeout * 3 / 2).as_nanos().div_ceil(second);
-        self.session_ttl.max(Span::secs(least))
+        let min_secs = (self.election_timeout * 3 / 2).as_nanos().div_ceil(second);
+        self.session_ttl.max(Span::secs(min_secs))
     }
 
-    pub(super) fn raft(&self) -> squall_raft::Config {
+    pub(super) fn raft_config(&self) -> squall_raft::Config {
         squall_raft::Config {
             election_timeout: SpanRange::new(self.election_timeout, self.election_timeout * 2),
             heartbeat: self.heartbeat_interval,

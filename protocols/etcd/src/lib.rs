@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod clients;
+mod compat;
 mod config;
 mod member;
 mod monitors;
@@ -13,15 +14,20 @@ mod worker;
 pub use clients::Clients;
 pub use config::{Bug, Config};
 pub use member::Member;
-pub use operation::{Answer, Compare, Entry, Lease, Name, Names, Operation, Outcome, Step, Txn};
+pub use operation::{
+    Answer, Compare, Entry, KeyRange, Lease, Operation, Outcome, Step, StoreKey, Txn,
+};
 pub use store::{Change, Store};
 pub use watcher::Watcher;
 pub use worker::Worker;
 
-use squall::engine::subject::{Of, Subject};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
-use squall_raft::{Host, Raft, joined};
-use squall_shared::watches::{Revision, Seen};
+use squall_raft::{Host, Raft, concat_slices};
+use squall_shared::watches::{Revision, WatchEvent};
 use std::borrow::Cow;
 use std::fmt;
 
@@ -40,7 +46,7 @@ pub struct Etcd;
 /// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Etcd>::new() }
+    const { &ProtocolSubject::<Etcd>::new() }
 }
 
 /// A message between etcd nodes or clients.
@@ -59,7 +65,7 @@ pub enum Message {
         /// The watch id, chosen by the sender.
         number: u64,
         /// The keys to watch.
-        names: Names,
+        names: KeyRange,
         /// The first revision to report.
         since: Revision,
     },
@@ -68,7 +74,7 @@ pub enum Message {
     /// A periodic ping that lets an otherwise silent watcher detect a broken connection.
     Ping,
     /// A notification for the watch with the given id.
-    Seen(u64, Seen<Change>),
+    Seen(u64, WatchEvent<Change>),
 }
 
 impl Message {
@@ -101,8 +107,8 @@ impl fmt::Debug for Message {
             Message::Tell(reply) => write!(f, " {}#{} {reply}", reply.process, reply.number),
             Message::Forward(from, request) => write!(f, " of {from}: {}", request.operation()),
             Message::Watch { names, since, .. } => write!(f, " {names} from {since}"),
-            Message::Seen(_, Seen::Compacted(first)) => write!(f, ": compacted to {first}"),
-            Message::Seen(_, Seen::Changes(changes)) => match changes.as_slice() {
+            Message::Seen(_, WatchEvent::Compacted(first)) => write!(f, ": compacted to {first}"),
+            Message::Seen(_, WatchEvent::Changes(changes)) => match changes.as_slice() {
                 [(at, change)] => write!(f, " {change} @{at}"),
                 [.., (at, _)] => write!(f, " {} changes to {at}", changes.len()),
                 [] => Ok(()),
@@ -224,9 +230,9 @@ impl Protocol for Etcd {
     const KINDS: &'static [&'static str] = &[ETCD, WORKER, WATCHER];
     const KINDS_OPTIONAL: &'static [&'static str] = &[WORKER, WATCHER];
     const ROLES: &'static [&'static str] =
-        &joined::<_, { Raft::ROLES.len() + 2 }>(Raft::ROLES, &["holder", "waiter"]);
+        &concat_slices::<_, { Raft::ROLES.len() + 2 }>(Raft::ROLES, &["holder", "waiter"]);
     const MARKS: &'static [&'static str] =
-        &joined::<_, { Raft::MARKS.len() + MARKS.len() }>(Raft::MARKS, MARKS);
+        &concat_slices::<_, { Raft::MARKS.len() + MARKS.len() }>(Raft::MARKS, MARKS);
     const CHANCES: &'static [&'static str] = Raft::CHANCES;
     const MEASURES: &'static [Measure] = Raft::MEASURES;
     const CONSISTENCY: Consistency = Consistency::None;
@@ -248,11 +254,11 @@ impl Protocol for Etcd {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn ask(request: Request<Clients>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        let node = match cluster.answered() {
+        let node = match cluster.last_responder() {
             Some(node) if !request.number.is_multiple_of(8) => node,
             _ => cluster.any_of(ETCD),
         };

@@ -5,7 +5,7 @@
 //! (`ensureLeadership` in server/etcdserver/server.go).
 
 use super::config::{Bug, Config};
-use super::operation::{Answer, Lease, Names, Operation};
+use super::operation::{Answer, KeyRange, Lease, Operation};
 use super::store::{Change, Store};
 use super::{ETCD, Message, Participant, Timer};
 use squall::prelude::*;
@@ -17,10 +17,10 @@ use squall_shared::watches::{Revision, Watches};
 type Cx<'a> = Context<'a, Participant>;
 
 /// How often the leader checks for expired leases (server/lease/lessor.go).
-const LEASES_EVERY: Span = Span::millis(500);
+const LEASE_CHECK_INTERVAL: Span = Span::millis(500);
 /// How often a member sends missed changes to lagging watches
 /// (server/storage/mvcc/watchable_store.go).
-const WATCHES_EVERY: Span = Span::millis(100);
+const WATCH_SYNC_INTERVAL: Span = Span::millis(100);
 
 /// A member of an etcd cluster.
 #[derive(Debug)]
@@ -32,25 +32,29 @@ pub struct Member {
     deadlines: Deadlines<Lease>,
     /// Request number of the pending leadership check, which must succeed before leases are
     /// revoked.
-    ending: Option<u64>,
+    leadership_check: Option<u64>,
     /// Expired leases that are about to be revoked.
     expired: Vec<Lease>,
-    watches: Watches<Names>,
+    watches: Watches<KeyRange>,
     /// The latest revision that has been sent to all synced watches.
-    told: Revision,
+    notified_revision: Revision,
 }
 
 impl Member {
     pub(super) fn new(config: &Config, boot: &Boot) -> Member {
         Member {
             config: config.clone(),
-            raft: squall_raft::Server::among(boot.members(ETCD), &config.raft(), boot),
+            raft: squall_raft::Server::with_members(
+                boot.members(ETCD),
+                &config.raft_config(),
+                boot,
+            ),
             caller: Caller::new(boot),
             deadlines: Deadlines::default(),
-            ending: None,
+            leadership_check: None,
             expired: Vec::new(),
             watches: Watches::default(),
-            told: Revision::default(),
+            notified_revision: Revision::default(),
         }
     }
 
@@ -62,11 +66,11 @@ impl Member {
 
     /// Handles a direct or forwarded request. Serializable reads are served locally, and all other
     /// requests are routed to the leader.
-    fn take(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
+    fn handle_request(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let operation = request.operation();
         if self.config.serializable && caller.is_client() && Store::is_read(operation) {
-            let answer = self.store().read(operation);
-            return cx.send(caller, Message::Tell(request.reply(answer)));
+            let response = self.store().read(operation);
+            return cx.send(caller, Message::Tell(request.reply(response)));
         }
         let Some(request) = self.raft.route(cx, caller, request) else { return };
         if let Operation::KeepAlive(lease) = request.operation()
@@ -74,7 +78,7 @@ impl Member {
         {
             // An expired lease is not renewed, even if it has not been revoked yet. The owner will
             // retry.
-            if self.deadlines.is_due(*lease, cx.now()) {
+            if self.deadlines.is_expired(*lease, cx.now()) {
                 return;
             }
             self.deadlines.renew(*lease, cx.now() + self.config.lease_ttl());
@@ -84,23 +88,23 @@ impl Member {
 
     /// Handles the response to a leadership check, and revokes the expired leases if the check
     /// succeeded.
-    fn on_told(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
-        if self.ending == Some(reply.number) {
-            self.ending = None;
+    fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
+        if self.leadership_check == Some(reply.number) {
+            self.leadership_check = None;
             if reply.answer().is_some() {
-                self.expired = self.deadlines.due(cx.now());
-                self.end_leases(cx);
+                self.expired = self.deadlines.expired_keys(cx.now());
+                self.revoke_expired_leases(cx);
             }
         }
     }
 
     /// Looks for expired leases, and starts a leadership check before revoking them.
-    fn on_leases(&mut self, cx: &mut Cx<'_>) {
+    fn check_expired_leases(&mut self, cx: &mut Cx<'_>) {
         if !self.raft.is_leader() {
             return;
         }
-        cx.set_timer(Timer::Leases, LEASES_EVERY);
-        let due = self.deadlines.due(cx.now());
+        cx.set_timer(Timer::Leases, LEASE_CHECK_INTERVAL);
+        let due = self.deadlines.expired_keys(cx.now());
         let Some(first) = due.first() else { return };
         if self.config.bug == Bug::StaleLeaderRevokes {
             // etcd revokes leases in the background, so inputs that are already queued are handled
@@ -108,20 +112,20 @@ impl Member {
             self.expired = due;
             return cx.set_timer(Timer::Expired, Span::ZERO);
         }
-        let question = self.caller.request(Operation::KeepAlive(*first));
-        self.ending = Some(question.number);
-        self.raft.serve(cx, cx.id(), question);
+        let request = self.caller.request(Operation::KeepAlive(*first));
+        self.leadership_check = Some(request.number);
+        self.raft.serve(cx, cx.id(), request);
     }
 
-    fn end_leases(&mut self, cx: &mut Cx<'_>) {
+    fn revoke_expired_leases(&mut self, cx: &mut Cx<'_>) {
         for lease in std::mem::take(&mut self.expired) {
             cx.mark("lease-expired");
             let request = self.caller.request(Operation::Revoke(lease));
-            self.take(cx, cx.id(), request);
+            self.handle_request(cx, cx.id(), request);
         }
     }
 
-    fn on_compact(&mut self, cx: &mut Cx<'_>) {
+    fn compact_history(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Compact, self.config.auto_compaction_interval);
         let first = self.store().revision().0.saturating_sub(self.config.auto_compaction_retention);
         if self.raft.is_leader() && Revision(first) > self.store().changes().first() {
@@ -131,41 +135,42 @@ impl Member {
     }
 
     /// Sends new changes to the watches that have already received everything before `since`.
-    fn feed(&mut self, cx: &mut Cx<'_>, since: Revision) {
+    fn notify_watches(&mut self, cx: &mut Cx<'_>, since: Revision) {
         let store = self.raft.service();
         let (changes, revision) = (store.changes(), store.revision());
-        let loses = self.config.bug == Bug::WatchLosesDeleteAtCompaction;
+        let bug_enabled = self.config.bug == Bug::WatchLosesDeleteAtCompaction;
         let is_lost =
-            |at, change: &Change| loses && at == changes.first() && change.entry.is_none();
-        let brought = self.watches.bring(changes, (since, revision), |names, at, change| {
-            names.have(change.name) && !is_lost(at, change)
-        });
-        for (node, number, seen) in brought {
+            |at, change: &Change| bug_enabled && at == changes.first() && change.entry.is_none();
+        let notifications =
+            self.watches.take_events(changes, (since, revision), |names, at, change| {
+                names.contains(change.name) && !is_lost(at, change)
+            });
+        for (node, number, seen) in notifications {
             cx.send(node, Message::Seen(number, seen));
         }
     }
 
     /// Updates lease deadlines, waiting requests and watches after Raft has processed an input.
-    fn settle(&mut self, cx: &mut Cx<'_>) {
+    fn after_raft_step(&mut self, cx: &mut Cx<'_>) {
         let (now, grace) = (cx.now(), self.config.election_timeout);
         let leases = self.raft.service().leases();
         if self.deadlines.update(now, self.raft.is_leader(), grace, leases) {
-            cx.set_timer(Timer::Leases, LEASES_EVERY);
+            cx.set_timer(Timer::Leases, LEASE_CHECK_INTERVAL);
         }
         for (caller, request) in self.raft.take_waiting() {
-            self.take(cx, caller, request);
+            self.handle_request(cx, caller, request);
         }
         let revision = self.store().revision();
-        if revision > self.told {
-            self.feed(cx, self.told.next());
-            self.told = revision;
+        if revision > self.notified_revision {
+            self.notify_watches(cx, self.notified_revision.next());
+            self.notified_revision = revision;
         }
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.raft.on_start(cx);
-        self.told = self.store().revision();
-        cx.set_timer(Timer::Watches, WATCHES_EVERY);
+        self.notified_revision = self.store().revision();
+        cx.set_timer(Timer::Watches, WATCH_SYNC_INTERVAL);
         if self.config.auto_compaction_retention > 0 {
             cx.set_timer(Timer::Compact, self.config.auto_compaction_interval);
         }
@@ -173,9 +178,9 @@ impl Member {
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Ask(request) => self.take(cx, from, request),
-            Message::Forward(caller, request) => self.take(cx, caller, request),
-            Message::Tell(reply) => self.on_told(cx, &reply),
+            Message::Ask(request) => self.handle_request(cx, from, request),
+            Message::Forward(caller, request) => self.handle_request(cx, caller, request),
+            Message::Tell(reply) => self.on_reply(cx, &reply),
             Message::Raft(message) => self.raft.on_message(cx, from, *message),
             Message::Watch { number, names, since } => {
                 self.watches.open(from, number, names, since);
@@ -183,22 +188,22 @@ impl Member {
             Message::Unwatch(number) => self.watches.close(from, number),
             Message::Ping | Message::Seen(..) => {}
         }
-        self.settle(cx);
+        self.after_raft_step(cx);
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
             Timer::Raft(timer) => self.raft.on_timer(cx, timer),
-            Timer::Leases => self.on_leases(cx),
-            Timer::Expired => self.end_leases(cx),
+            Timer::Leases => self.check_expired_leases(cx),
+            Timer::Expired => self.revoke_expired_leases(cx),
             Timer::Watches => {
-                cx.set_timer(Timer::Watches, WATCHES_EVERY);
-                self.feed(cx, Revision::default());
+                cx.set_timer(Timer::Watches, WATCH_SYNC_INTERVAL);
+                self.notify_watches(cx, Revision::default());
             }
-            Timer::Compact => self.on_compact(cx),
+            Timer::Compact => self.compact_history(cx),
             Timer::Rest | Timer::KeepAlive | Timer::Patience => {}
         }
-        self.settle(cx);
+        self.after_raft_step(cx);
     }
 
     pub(super) fn on_disk(
@@ -208,12 +213,12 @@ impl Member {
         result: Result<(), DiskError>,
     ) {
         self.raft.on_disk(cx, ticket, result);
-        self.settle(cx);
+        self.after_raft_step(cx);
     }
 
     pub(super) fn on_session(&mut self, peer: NodeId, session: Session) {
         if session == Session::Down {
-            self.watches.forget(peer);
+            self.watches.close_all(peer);
         }
     }
 

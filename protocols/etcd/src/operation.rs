@@ -11,7 +11,7 @@ pub struct Lease(pub u64);
 /// A key in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Name {
+pub enum StoreKey {
     /// A data key, which clients read and write.
     Data(Key),
     /// A session's entry in the lock queue.
@@ -23,9 +23,9 @@ pub enum Name {
 /// A range of keys to read or watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Names {
+pub enum KeyRange {
     /// A single key.
-    One(Name),
+    One(StoreKey),
     /// All data keys.
     Data,
     /// All keys in the lock queue.
@@ -34,15 +34,15 @@ pub enum Names {
     All,
 }
 
-impl Names {
+impl KeyRange {
     /// Returns true if the range contains the key `name`.
     #[must_use]
-    pub fn have(self, name: Name) -> bool {
+    pub fn contains(self, name: StoreKey) -> bool {
         match self {
-            Names::One(one) => one == name,
-            Names::Data => matches!(name, Name::Data(_)),
-            Names::Locks => matches!(name, Name::Lock(_)),
-            Names::All => true,
+            KeyRange::One(one) => one == name,
+            KeyRange::Data => matches!(name, StoreKey::Data(_)),
+            KeyRange::Locks => matches!(name, StoreKey::Lock(_)),
+            KeyRange::All => true,
         }
     }
 }
@@ -87,9 +87,9 @@ pub struct Txn {
 #[serde(rename_all = "snake_case")]
 pub enum Compare {
     /// The key has the given value.
-    Value(Name, u64),
+    Value(StoreKey, u64),
     /// The key was created at the given revision. Revision 0 means that the key does not exist.
-    Created(Name, Revision),
+    Created(StoreKey, Revision),
 }
 
 /// A step of a transaction.
@@ -97,11 +97,11 @@ pub enum Compare {
 #[serde(rename_all = "snake_case")]
 pub enum Step {
     /// Reads a range of keys.
-    Get(Names),
+    Get(KeyRange),
     /// Sets the value of a key.
     Put {
         /// The key to write.
-        name: Name,
+        name: StoreKey,
         /// The new value.
         value: u64,
         /// The lease to attach the key to, if any.
@@ -109,14 +109,14 @@ pub enum Step {
         lease: Option<Lease>,
     },
     /// Deletes a key.
-    Delete(Name),
+    Delete(StoreKey),
 }
 
 /// A key-value pair with its metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
     /// The entry's key.
-    pub name: Name,
+    pub name: StoreKey,
     /// The current value of the key.
     pub value: u64,
     /// The revision at which the key was created.
@@ -158,7 +158,7 @@ pub enum Outcome {
 impl Operation {
     /// Creates a transaction without conditions.
     #[must_use]
-    pub fn of(then: Vec<Step>) -> Operation {
+    pub fn from_steps(then: Vec<Step>) -> Operation {
         Operation::Txn(Txn { then, ..Txn::default() })
     }
 }
@@ -166,7 +166,7 @@ impl Operation {
 impl Txn {
     /// Returns true if neither branch modifies the store.
     #[must_use]
-    pub fn only_reads(&self) -> bool {
+    pub fn is_read_only(&self) -> bool {
         self.then.iter().chain(&self.otherwise).all(|step| matches!(step, Step::Get(_)))
     }
 }
@@ -177,23 +177,23 @@ impl fmt::Display for Lease {
     }
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for StoreKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Name::Data(key) => key.fmt(f),
-            Name::Lock(lease) => write!(f, "lock/{lease}"),
-            Name::Guarded => f.write_str("guarded"),
+            StoreKey::Data(key) => key.fmt(f),
+            StoreKey::Lock(lease) => write!(f, "lock/{lease}"),
+            StoreKey::Guarded => f.write_str("guarded"),
         }
     }
 }
 
-impl fmt::Display for Names {
+impl fmt::Display for KeyRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Names::One(name) => name.fmt(f),
-            Names::Data => f.write_str("data"),
-            Names::Locks => f.write_str("lock/*"),
-            Names::All => f.write_str("*"),
+            KeyRange::One(name) => name.fmt(f),
+            KeyRange::Data => f.write_str("data"),
+            KeyRange::Locks => f.write_str("lock/*"),
+            KeyRange::All => f.write_str("*"),
         }
     }
 }
@@ -220,24 +220,24 @@ impl fmt::Display for Step {
 }
 
 /// Displays the items of a slice with a separator between them.
-struct Row<'a, T>(&'a [T], &'a str);
+struct SeparatedList<'a, T>(&'a [T], &'a str);
 
-impl<T: fmt::Display> fmt::Display for Row<'_, T> {
+impl<T: fmt::Display> fmt::Display for SeparatedList<'_, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some((first, others)) = self.0.split_first() else { return f.write_str("nothing") };
+        let Some((first, rest)) = self.0.split_first() else { return f.write_str("nothing") };
         first.fmt(f)?;
-        others.iter().try_for_each(|other| write!(f, "{}{other}", self.1))
+        rest.iter().try_for_each(|other| write!(f, "{}{other}", self.1))
     }
 }
 
 impl fmt::Display for Txn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.compares.is_empty() {
-            write!(f, "If {}: ", Row(&self.compares, " and "))?;
+            write!(f, "If {}: ", SeparatedList(&self.compares, " and "))?;
         }
-        Row(&self.then, ", ").fmt(f)?;
+        SeparatedList(&self.then, ", ").fmt(f)?;
         if !self.otherwise.is_empty() {
-            write!(f, "; else {}", Row(&self.otherwise, ", "))?;
+            write!(f, "; else {}", SeparatedList(&self.otherwise, ", "))?;
         }
         Ok(())
     }
@@ -272,8 +272,9 @@ impl fmt::Display for Answer {
             }
             Outcome::Txn { found, .. } if found.is_empty() => f.write_str("ok")?,
             Outcome::Txn { found, .. } => {
-                let rows: Vec<Row<'_, Entry>> = found.iter().map(|it| Row(it, " ")).collect();
-                Row(&rows, ", ").fmt(f)?;
+                let rows: Vec<SeparatedList<'_, Entry>> =
+                    found.iter().map(|entries| SeparatedList(entries, " ")).collect();
+                SeparatedList(&rows, ", ").fmt(f)?;
             }
             Outcome::Done => f.write_str("ok")?,
             Outcome::NoLease => f.write_str("no such lease")?,

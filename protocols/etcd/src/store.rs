@@ -5,7 +5,9 @@
 //! how many keys it modifies. Other operations leave the revision unchanged (`storeTxnWrite.End` in
 //! server/storage/mvcc/kvstore_txn.go).
 
-use super::operation::{Answer, Compare, Entry, Lease, Name, Names, Operation, Outcome, Step, Txn};
+use super::operation::{
+    Answer, Compare, Entry, KeyRange, Lease, Operation, Outcome, Step, StoreKey, Txn,
+};
 use squall::prelude::*;
 use squall_raft::Service;
 use squall_shared::watches::{Changes, Revision};
@@ -16,7 +18,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Change {
     /// The key that changed.
-    pub name: Name,
+    pub name: StoreKey,
     /// The new entry, or `None` if the key was deleted.
     pub entry: Option<Entry>,
 }
@@ -34,7 +36,7 @@ impl fmt::Display for Change {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Store {
     revision: Revision,
-    entries: BTreeMap<Name, Entry>,
+    entries: BTreeMap<StoreKey, Entry>,
     leases: BTreeMap<Lease, Span>,
     changes: Changes<Change>,
 }
@@ -75,7 +77,7 @@ impl Store {
         self.leases.contains_key(&lease)
     }
 
-    fn holds(&self, compare: &Compare) -> bool {
+    fn evaluate_compare(&self, compare: &Compare) -> bool {
         match compare {
             Compare::Value(name, value) => {
                 self.entries.get(name).is_some_and(|entry| entry.value == *value)
@@ -87,15 +89,17 @@ impl Store {
         }
     }
 
-    fn get(&self, names: Names) -> Vec<Entry> {
+    fn get(&self, names: KeyRange) -> Vec<Entry> {
         match names {
-            Names::One(name) => self.entries.get(&name).copied().into_iter().collect(),
-            _ => self.entries.values().filter(|entry| names.have(entry.name)).copied().collect(),
+            KeyRange::One(name) => self.entries.get(&name).copied().into_iter().collect(),
+            _ => {
+                self.entries.values().filter(|entry| names.contains(entry.name)).copied().collect()
+            }
         }
     }
 
     /// Writes a key as part of the next revision. The caller must increment the revision.
-    fn put(&mut self, name: Name, value: u64, lease: Option<Lease>) {
+    fn put(&mut self, name: StoreKey, value: u64, lease: Option<Lease>) {
         let modified = self.revision.next();
         let before = self.entries.get(&name);
         let created = before.map_or(modified, |entry| entry.created);
@@ -106,22 +110,22 @@ impl Store {
     }
 
     /// Deletes a key as part of the next revision. Returns true if the key existed.
-    fn delete(&mut self, name: Name) -> bool {
-        let gone = self.entries.remove(&name).is_some();
-        if gone {
+    fn delete(&mut self, name: StoreKey) -> bool {
+        let existed = self.entries.remove(&name).is_some();
+        if existed {
             self.changes.add(self.revision.next(), Change { name, entry: None });
         }
-        gone
+        existed
     }
 
-    fn transact(&mut self, txn: &Txn) -> Outcome {
-        let lacks = |step: &Step| match step {
+    fn execute_txn(&mut self, txn: &Txn) -> Outcome {
+        let has_unknown_lease = |step: &Step| match step {
             Step::Put { lease: Some(lease), .. } => !self.has_lease(*lease),
             Step::Put { .. } | Step::Get(_) | Step::Delete(_) => false,
         };
-        let succeeded = txn.compares.iter().all(|compare| self.holds(compare));
+        let succeeded = txn.compares.iter().all(|compare| self.evaluate_compare(compare));
         let steps = if succeeded { &txn.then } else { &txn.otherwise };
-        if steps.iter().any(lacks) {
+        if steps.iter().any(has_unknown_lease) {
             return Outcome::NoLease;
         }
         let (mut found, mut changed) = (Vec::new(), false);
@@ -141,12 +145,12 @@ impl Store {
         Outcome::Txn { succeeded, found }
     }
 
-    fn revoke(&mut self, lease: Lease) -> Outcome {
+    fn revoke_lease(&mut self, lease: Lease) -> Outcome {
         if self.leases.remove(&lease).is_none() {
             return Outcome::NoLease;
         }
         let attached = self.entries.values().filter(|entry| entry.lease == Some(lease));
-        let attached: Vec<Name> = attached.map(|entry| entry.name).collect();
+        let attached: Vec<StoreKey> = attached.map(|entry| entry.name).collect();
         for name in &attached {
             self.delete(*name);
         }
@@ -163,7 +167,7 @@ impl Service for Store {
 
     fn is_read(operation: &Operation) -> bool {
         match operation {
-            Operation::Txn(txn) => txn.only_reads(),
+            Operation::Txn(txn) => txn.is_read_only(),
             Operation::KeepAlive(_) => true,
             Operation::Grant { .. } | Operation::Revoke(_) | Operation::Compact(_) => false,
         }
@@ -172,7 +176,7 @@ impl Service for Store {
     fn read(&self, operation: &Operation) -> Answer {
         let result = match operation {
             Operation::Txn(txn) => {
-                let succeeded = txn.compares.iter().all(|compare| self.holds(compare));
+                let succeeded = txn.compares.iter().all(|compare| self.evaluate_compare(compare));
                 let steps = if succeeded { &txn.then } else { &txn.otherwise };
                 let found = steps.iter().filter_map(|step| match step {
                     Step::Get(names) => Some(self.get(*names)),
@@ -188,13 +192,13 @@ impl Service for Store {
 
     fn apply(&mut self, operation: &Operation) -> Answer {
         let result = match operation {
-            Operation::Txn(txn) => self.transact(txn),
+            Operation::Txn(txn) => self.execute_txn(txn),
             Operation::Grant { lease, ttl } => {
                 self.leases.insert(*lease, *ttl);
                 Outcome::Done
             }
             Operation::KeepAlive(_) => return self.read(operation),
-            Operation::Revoke(lease) => self.revoke(*lease),
+            Operation::Revoke(lease) => self.revoke_lease(*lease),
             Operation::Compact(revision) => {
                 self.changes.compact(*revision);
                 Outcome::Done
@@ -208,57 +212,66 @@ impl Service for Store {
 mod tests {
     use super::*;
 
-    const X: Name = Name::Data(Key(0));
-    const Y: Name = Name::Data(Key(1));
+    const X: StoreKey = StoreKey::Data(Key(0));
+    const Y: StoreKey = StoreKey::Data(Key(1));
 
-    fn put(name: Name, value: u64) -> Step {
+    fn put(name: StoreKey, value: u64) -> Step {
         Step::Put { name, value, lease: None }
     }
 
-    fn say(store: &mut Store, operation: Operation) -> String {
+    fn apply_and_format(store: &mut Store, operation: Operation) -> String {
         store.apply(&operation).to_string()
     }
 
     #[test]
-    fn a_transaction_leads_to_one_revision_and_one_that_changes_nothing_to_none() {
+    fn txn_increments_revision_once_unless_nothing_changes() {
         let mut store = Store::default();
-        assert_eq!(say(&mut store, Operation::of(vec![put(X, 7), put(Y, 8)])), "ok @2");
-        assert_eq!(say(&mut store, Operation::of(vec![Step::Delete(Name::Guarded)])), "ok @2");
-        assert_eq!(say(&mut store, Operation::of(vec![put(X, 9)])), "ok @3");
-        let entry = store.get(Names::One(X))[0];
+        assert_eq!(
+            apply_and_format(&mut store, Operation::from_steps(vec![put(X, 7), put(Y, 8)])),
+            "ok @2"
+        );
+        assert_eq!(
+            apply_and_format(
+                &mut store,
+                Operation::from_steps(vec![Step::Delete(StoreKey::Guarded)])
+            ),
+            "ok @2"
+        );
+        assert_eq!(apply_and_format(&mut store, Operation::from_steps(vec![put(X, 9)])), "ok @3");
+        let entry = store.get(KeyRange::One(X))[0];
         assert_eq!((entry.created, entry.modified, entry.version), (Revision(2), Revision(3), 2));
-        say(&mut store, Operation::of(vec![Step::Delete(X)]));
-        say(&mut store, Operation::of(vec![put(X, 1)]));
-        let entry = store.get(Names::One(X))[0];
+        apply_and_format(&mut store, Operation::from_steps(vec![Step::Delete(X)]));
+        apply_and_format(&mut store, Operation::from_steps(vec![put(X, 1)]));
+        let entry = store.get(KeyRange::One(X))[0];
         assert_eq!((entry.created, entry.version), (Revision(5), 1));
     }
 
     #[test]
-    fn one_branch_is_taken_by_all_conditions_together() {
+    fn txn_succeeds_only_if_all_conditions_hold() {
         let mut store = Store::default();
-        say(&mut store, Operation::of(vec![put(X, 7)]));
+        apply_and_format(&mut store, Operation::from_steps(vec![put(X, 7)]));
         let txn = |value| {
             let compares = vec![Compare::Value(X, value), Compare::Created(Y, Revision(0))];
-            let otherwise = vec![Step::Get(Names::Data)];
+            let otherwise = vec![Step::Get(KeyRange::Data)];
             Operation::Txn(Txn { compares, then: vec![put(Y, 1)], otherwise })
         };
-        assert_eq!(say(&mut store, txn(6)), "x=7 @2");
-        assert_eq!(say(&mut store, txn(7)), "ok @3");
-        assert_eq!(say(&mut store, txn(7)), "x=7 y=1 @3");
+        assert_eq!(apply_and_format(&mut store, txn(6)), "x=7 @2");
+        assert_eq!(apply_and_format(&mut store, txn(7)), "ok @3");
+        assert_eq!(apply_and_format(&mut store, txn(7)), "x=7 y=1 @3");
     }
 
     #[test]
-    fn what_hangs_on_a_lease_goes_with_it_at_one_revision() {
+    fn revoke_deletes_attached_keys_in_one_revision() {
         let mut store = Store::default();
         let lease = Lease(5);
-        let held = |name| Step::Put { name, value: 1, lease: Some(lease) };
-        let both = Operation::of(vec![held(X), held(Y)]);
-        assert_eq!(say(&mut store, both.clone()), "no such lease @1");
-        say(&mut store, Operation::Grant { lease, ttl: Span::secs(2) });
-        assert_eq!(say(&mut store, both), "ok @2");
-        assert_eq!(say(&mut store, Operation::Revoke(lease)), "ok @3");
-        assert!(store.get(Names::All).is_empty());
-        let gone = store.changes().since(Revision(3)).expect("nothing is compacted").count();
-        assert_eq!(gone, 2);
+        let put_with_lease = |name| Step::Put { name, value: 1, lease: Some(lease) };
+        let both = Operation::from_steps(vec![put_with_lease(X), put_with_lease(Y)]);
+        assert_eq!(apply_and_format(&mut store, both.clone()), "no such lease @1");
+        apply_and_format(&mut store, Operation::Grant { lease, ttl: Span::secs(2) });
+        assert_eq!(apply_and_format(&mut store, both), "ok @2");
+        assert_eq!(apply_and_format(&mut store, Operation::Revoke(lease)), "ok @3");
+        assert!(store.get(KeyRange::All).is_empty());
+        let deleted = store.changes().since(Revision(3)).expect("nothing is compacted").count();
+        assert_eq!(deleted, 2);
     }
 }

@@ -2,20 +2,20 @@
 //!
 //! Invariant: on any member, the watcher resumes at the revision after the last one it received.
 
-use super::operation::{Answer, Names, Operation, Step};
+use super::operation::{Answer, KeyRange, Operation, Step};
 use super::store::{Change, Store};
 use super::{ETCD, Message, Participant, Timer};
 use squall::prelude::*;
 use squall_shared::caller::Caller;
-use squall_shared::watches::{Revision, Seen};
+use squall_shared::watches::{Revision, WatchEvent};
 
 type Cx<'a> = Context<'a, Participant>;
 
 /// How long the watcher waits for a response before retrying on another member.
-const PATIENCE: Span = Span::secs(1);
+const REQUEST_TIMEOUT: Span = Span::secs(1);
 
 /// How often the watcher pings its member to detect a broken connection.
-const PING_EVERY: Span = Span::secs(1);
+const PING_INTERVAL: Span = Span::secs(1);
 
 /// A client that watches all keys.
 #[derive(Debug)]
@@ -24,15 +24,15 @@ pub struct Watcher {
     /// Index of the member that receives the watcher's requests.
     member: usize,
     /// Id of the current watch.
-    watch: u64,
+    watch_id: u64,
     /// The first revision that the watcher has not received yet.
-    next: Revision,
-    seen: Vec<Sight>,
+    next_revision: Revision,
+    observations: Vec<Observation>,
 }
 
 /// A snapshot or a set of changes that a watcher received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Sight {
+pub(super) enum Observation {
     /// A full read of the store. The watch resumes at the given revision.
     Whole(Revision),
     /// All changes made at one revision.
@@ -41,73 +41,82 @@ pub(super) enum Sight {
 
 impl Watcher {
     pub(super) fn new(boot: &Boot) -> Watcher {
-        let next = Store::default().revision().next();
-        let seen = vec![Sight::Whole(next)];
-        Watcher { caller: Caller::new(boot), member: boot.id.index(), watch: 0, next, seen }
+        let next_revision = Store::default().revision().next();
+        let observations = vec![Observation::Whole(next_revision)];
+        Watcher {
+            caller: Caller::new(boot),
+            member: boot.id.index(),
+            watch_id: 0,
+            next_revision,
+            observations,
+        }
     }
 
     /// Returns the watcher's observations since its last boot.
-    pub(super) fn seen(&self) -> &[Sight] {
-        &self.seen
+    pub(super) fn observations(&self) -> &[Observation] {
+        &self.observations
     }
 
-    pub(super) fn next(&self) -> Revision {
-        self.next
+    pub(super) fn next_revision(&self) -> Revision {
+        self.next_revision
     }
 
-    fn send(&self, cx: &mut Cx<'_>, message: Message) {
+    fn send_to_member(&self, cx: &mut Cx<'_>, message: Message) {
         let members = cx.members(ETCD);
         let member = members[self.member % members.len()];
         cx.send(member, message);
     }
 
-    fn watch(&mut self, cx: &mut Cx<'_>) {
-        self.watch += 1;
-        let (number, names, since) = (self.watch, Names::All, self.next);
-        self.send(cx, Message::Watch { number, names, since });
+    fn start_watch(&mut self, cx: &mut Cx<'_>) {
+        self.watch_id += 1;
+        let (number, names, since) = (self.watch_id, KeyRange::All, self.next_revision);
+        self.send_to_member(cx, Message::Watch { number, names, since });
     }
 
-    fn read(&mut self, cx: &mut Cx<'_>) {
-        let request = self.caller.ask(Operation::of(vec![Step::Get(Names::All)]));
-        cx.set_timer(Timer::Patience, PATIENCE);
-        self.send(cx, Message::Ask(request));
+    fn read_all_keys(&mut self, cx: &mut Cx<'_>) {
+        let request =
+            self.caller.start_request(Operation::from_steps(vec![Step::Get(KeyRange::All)]));
+        cx.set_timer(Timer::Patience, REQUEST_TIMEOUT);
+        self.send_to_member(cx, Message::Ask(request));
     }
 
-    fn on_seen(&mut self, cx: &mut Cx<'_>, seen: Seen<Change>) {
+    fn on_watch_response(&mut self, cx: &mut Cx<'_>, seen: WatchEvent<Change>) {
         match seen {
-            Seen::Compacted(_) => {
+            WatchEvent::Compacted(_) => {
                 cx.mark("compacted");
-                self.read(cx);
+                self.read_all_keys(cx);
             }
-            Seen::Changes(changes) => {
-                for together in changes.chunk_by(|one, other| one.0 == other.0) {
-                    let revision = together[0].0;
-                    let changes = together.iter().map(|(_, change)| *change).collect();
-                    self.seen.push(Sight::Changes(revision, changes));
-                    self.next = revision.next();
+            WatchEvent::Changes(changes) => {
+                for same_revision in changes.chunk_by(|one, other| one.0 == other.0) {
+                    let revision = same_revision[0].0;
+                    let changes = same_revision.iter().map(|(_, change)| *change).collect();
+                    self.observations.push(Observation::Changes(revision, changes));
+                    self.next_revision = revision.next();
                 }
             }
         }
     }
 
-    fn on_told(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
-        if let Some(answer) = self.caller.close(reply) {
+    fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
+        if let Some(response) = self.caller.complete_request(reply) {
             cx.cancel_timer(Timer::Patience);
-            self.next = answer.revision.next();
-            self.seen.push(Sight::Whole(self.next));
-            self.watch(cx);
+            self.next_revision = response.revision.next();
+            self.observations.push(Observation::Whole(self.next_revision));
+            self.start_watch(cx);
         }
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.watch(cx);
-        cx.set_timer(Timer::KeepAlive, PING_EVERY);
+        self.start_watch(cx);
+        cx.set_timer(Timer::KeepAlive, PING_INTERVAL);
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, message: Message) {
         match message {
-            Message::Seen(number, seen) if number == self.watch => self.on_seen(cx, seen),
-            Message::Tell(reply) => self.on_told(cx, &reply),
+            Message::Seen(number, seen) if number == self.watch_id => {
+                self.on_watch_response(cx, seen)
+            }
+            Message::Tell(reply) => self.on_reply(cx, &reply),
             _ => {}
         }
     }
@@ -115,12 +124,12 @@ impl Watcher {
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
             Timer::KeepAlive => {
-                cx.set_timer(Timer::KeepAlive, PING_EVERY);
-                self.send(cx, Message::Ping);
+                cx.set_timer(Timer::KeepAlive, PING_INTERVAL);
+                self.send_to_member(cx, Message::Ping);
             }
-            Timer::Patience if self.caller.open().is_some() => {
+            Timer::Patience if self.caller.pending().is_some() => {
                 self.member += 1;
-                self.read(cx);
+                self.read_all_keys(cx);
             }
             _ => {}
         }
@@ -131,13 +140,13 @@ impl Watcher {
         let members = cx.members(ETCD);
         if session == Session::Down && members[self.member % members.len()] == peer {
             self.member += 1;
-            if self.caller.open().is_none() {
-                self.watch(cx);
+            if self.caller.pending().is_none() {
+                self.start_watch(cx);
             }
         }
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        view.field("waits for", self.next);
+        view.field("waits for", self.next_revision);
     }
 }

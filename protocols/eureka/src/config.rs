@@ -39,7 +39,7 @@ pub struct Config {
 
 impl Config {
     /// Checks the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("lease_renewal_interval", self.lease_renewal_interval),
             ("lease_duration", self.lease_duration),

@@ -14,11 +14,11 @@ pub struct Consumer {
     /// Index of the registry that the consumer fetches from.
     registry: usize,
     /// Whether the last fetch has had no response yet.
-    unanswered: bool,
+    fetch_pending: bool,
     list: Vec<(NodeId, Dirty)>,
     /// Sequence number of the most recent call.
-    call: u64,
-    waits: bool,
+    call_number: u64,
+    call_pending: bool,
 }
 
 impl Consumer {
@@ -26,17 +26,17 @@ impl Consumer {
         Consumer {
             config: config.clone(),
             registry: boot.id.index(),
-            unanswered: false,
+            fetch_pending: false,
             list: Vec::new(),
-            call: 0,
-            waits: false,
+            call_number: 0,
+            call_pending: false,
         }
     }
 
-    fn fetch(&mut self, cx: &mut Cx<'_>) {
+    fn fetch_instances(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Fetch, self.config.registry_fetch_interval);
-        self.registry += usize::from(self.unanswered);
-        self.unanswered = true;
+        self.registry += usize::from(self.fetch_pending);
+        self.fetch_pending = true;
         let registries = cx.members(REGISTRY);
         let registry = registries[self.registry % registries.len()];
         cx.send(registry, Message::Fetch);
@@ -44,35 +44,35 @@ impl Consumer {
 
     /// Calls a random instance from the list. The previous call counts as failed if it is still
     /// pending.
-    fn call(&mut self, cx: &mut Cx<'_>) {
+    fn call_random_instance(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Call, self.config.call_interval);
-        cx.count("failed-calls", u64::from(self.waits));
-        self.waits = !self.list.is_empty();
-        if self.waits {
-            let place = cx.random().below(self.list.len() as u64) as usize;
-            self.call += 1;
+        cx.count("failed-calls", u64::from(self.call_pending));
+        self.call_pending = !self.list.is_empty();
+        if self.call_pending {
+            let index = cx.random().below(self.list.len() as u64) as usize;
+            self.call_number += 1;
             cx.count("calls", 1);
-            cx.send(self.list[place].0, Message::Call(self.call));
+            cx.send(self.list[index].0, Message::Call(self.call_number));
         }
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.fetch(cx);
+        self.fetch_instances(cx);
         cx.set_timer(Timer::Call, self.config.call_interval);
     }
 
     pub(super) fn on_message(&mut self, message: Message) {
         match message {
-            Message::List(list) => (self.list, self.unanswered) = (list, false),
-            Message::Answer(number) if number == self.call => self.waits = false,
+            Message::List(list) => (self.list, self.fetch_pending) = (list, false),
+            Message::Answer(number) if number == self.call_number => self.call_pending = false,
             _ => {}
         }
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Fetch => self.fetch(cx),
-            Timer::Call => self.call(cx),
+            Timer::Fetch => self.fetch_instances(cx),
+            Timer::Call => self.call_random_instance(cx),
             _ => {}
         }
     }

@@ -8,7 +8,7 @@ use squall::prelude::*;
 type Cx<'a> = Context<'a, Participant>;
 
 /// How long an instance is down during a redeployment.
-const AWAY: Span = Span::secs(5);
+const REDEPLOY_DOWNTIME: Span = Span::secs(5);
 
 /// An instance of a service.
 #[derive(Debug)]
@@ -18,9 +18,9 @@ pub struct Instance {
     registry: usize,
     dirty: Dirty,
     /// Whether the last renewal has had no response yet.
-    unanswered: bool,
+    renewal_pending: bool,
     /// Whether the instance is running. False during a redeployment.
-    runs: bool,
+    running: bool,
     /// Time at which the instance last started or stopped.
     since: LocalTime,
 }
@@ -31,43 +31,43 @@ impl Instance {
             config: config.clone(),
             registry: boot.id.index(),
             dirty: Dirty(u64::from(boot.restarts) * 1000),
-            unanswered: false,
-            runs: false,
+            renewal_pending: false,
+            running: false,
             since: LocalTime::default(),
         }
     }
 
     /// Returns true if the instance is running.
     #[must_use]
-    pub fn runs(&self) -> bool {
-        self.runs
+    pub fn is_running(&self) -> bool {
+        self.running
     }
 
-    fn tell(&self, cx: &mut Cx<'_>, event: Event) {
+    fn notify_registry(&self, cx: &mut Cx<'_>, event: Event) {
         let registries = cx.members(REGISTRY);
         let registry = registries[self.registry % registries.len()];
         cx.send(registry, Message::Instance(event));
     }
 
     fn start(&mut self, cx: &mut Cx<'_>) {
-        (self.runs, self.since) = (true, cx.now());
+        (self.running, self.since) = (true, cx.now());
         self.dirty.0 += 1;
         cx.set_timer(Timer::Register, self.config.initial_instance_info_replication_interval);
         cx.set_timer(Timer::Renew, self.config.lease_renewal_interval);
         if self.config.redeploy_interval > Span::ZERO {
             // Add jitter so that the instances are not all redeployed at the same time.
-            let after = SpanRange::new(Span::ZERO, self.config.redeploy_interval);
-            let after = self.config.redeploy_interval + cx.random_span(after);
-            cx.set_timer(Timer::Stop, after);
+            let jitter = SpanRange::new(Span::ZERO, self.config.redeploy_interval);
+            let delay = self.config.redeploy_interval + cx.random_span(jitter);
+            cx.set_timer(Timer::Stop, delay);
         }
     }
 
     fn stop(&mut self, cx: &mut Cx<'_>) {
-        (self.runs, self.since) = (false, cx.now());
-        self.tell(cx, Event::Cancel);
+        (self.running, self.since) = (false, cx.now());
+        self.notify_registry(cx, Event::Cancel);
         cx.cancel_timer(Timer::Register);
         cx.cancel_timer(Timer::Renew);
-        cx.set_timer(Timer::Start, AWAY);
+        cx.set_timer(Timer::Start, REDEPLOY_DOWNTIME);
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
@@ -76,24 +76,24 @@ impl Instance {
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Renewed => self.unanswered = false,
-            Message::NotFound(_) if self.runs => {
-                self.unanswered = false;
-                self.tell(cx, Event::Register(self.dirty));
+            Message::Renewed => self.renewal_pending = false,
+            Message::NotFound(_) if self.running => {
+                self.renewal_pending = false;
+                self.notify_registry(cx, Event::Register(self.dirty));
             }
-            Message::Call(number) if self.runs => cx.send(from, Message::Answer(number)),
+            Message::Call(number) if self.running => cx.send(from, Message::Answer(number)),
             _ => {}
         }
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Register => self.tell(cx, Event::Register(self.dirty)),
+            Timer::Register => self.notify_registry(cx, Event::Register(self.dirty)),
             Timer::Renew => {
                 cx.set_timer(timer, self.config.lease_renewal_interval);
-                self.registry += usize::from(self.unanswered);
-                self.unanswered = true;
-                self.tell(cx, Event::Renew(self.dirty));
+                self.registry += usize::from(self.renewal_pending);
+                self.renewal_pending = true;
+                self.notify_registry(cx, Event::Renew(self.dirty));
             }
             Timer::Stop => self.stop(cx),
             Timer::Start => self.start(cx),
@@ -102,7 +102,7 @@ impl Instance {
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        view.role(if self.runs { "up" } else { "away" });
+        view.role(if self.running { "up" } else { "away" });
         view.field("since", self.since);
     }
 }

@@ -1,6 +1,7 @@
 //! Eureka: a service registry that prefers keeping stale instances to evicting live ones.
 #![doc = include_str!("../page.md")]
 
+mod compat;
 mod config;
 mod consumer;
 mod instance;
@@ -14,7 +15,7 @@ pub use instance::Instance;
 pub use message::{Dirty, Event, Message};
 pub use registry::Registry;
 
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 
 /// Node kind of the registries.
@@ -32,7 +33,7 @@ pub struct Eureka;
 /// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Eureka>::new() }
+    const { &ProtocolSubject::<Eureka>::new() }
 }
 
 /// A Eureka node: a registry, an instance or a consumer.
@@ -146,7 +147,7 @@ impl Protocol for Eureka {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn ask(request: Request<NoClients>, _: &Cluster<'_>) -> (NodeId, Message) {

@@ -4,21 +4,23 @@ use super::{Eureka, Participant};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-type Verdict = Result<(), Breach>;
+type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a> = &'a dyn World<Eureka>;
 
 pub(super) fn properties() -> Properties<Eureka> {
-    let mut cancelled = Cancelled::default();
+    let mut cancellations = CancellationMonitor::default();
     Properties::none()
         .always(
             "preserves-itself",
-            "No registry evicts instances while the share that renewed in the last two minutes is at or below the renewal threshold.",
-            preserves_itself,
+            "No registry evicts instances while the share that renewed in the last two minutes \
+             is at or below the renewal threshold.",
+            check_self_preservation,
         )
         .always(
             "cancelled-stays-away",
-            "Once a registry has removed an instance that cancelled its lease, the instance reappears in that registry only after a restart.",
-            move |world, moment| cancelled.watch(world, moment),
+            "Once a registry has removed an instance that cancelled its lease, the instance \
+             reappears in that registry only after a restart.",
+            move |world, moment| cancellations.check(world, moment),
         )
         .eventually(
             "registries-agree",
@@ -27,57 +29,61 @@ pub(super) fn properties() -> Properties<Eureka> {
         )
 }
 
-fn preserves_itself(world: Cluster<'_>, moment: Moment) -> Verdict {
-    let Some((id, Participant::Registry(registry))) = moment.rested(world) else { return Ok(()) };
-    let Some(eviction) = registry.eviction() else { return Ok(()) };
-    let kept = u64::from(world.config().renewal_percent_threshold.as_ppm());
-    let renew = (eviction.known - eviction.silent) as u64 * 1_000_000;
-    if renew > eviction.known as u64 * kept || !world.config().enable_self_preservation {
+fn check_self_preservation(world: Cluster<'_>, moment: Moment) -> Verdict {
+    let Some((id, Participant::Registry(registry))) = moment.node_at_rest(world) else {
+        return Ok(());
+    };
+    let Some(eviction) = registry.last_eviction() else { return Ok(()) };
+    let threshold_ppm = u64::from(world.config().renewal_percent_threshold.as_ppm());
+    let renewing_scaled = (eviction.registered - eviction.silent) as u64 * 1_000_000;
+    if renewing_scaled > eviction.registered as u64 * threshold_ppm
+        || !world.config().enable_self_preservation
+    {
         return Ok(());
     }
-    let sentence = format!(
-        "{} evicted instances although {} of {} had not renewed for two minutes, which suggests a network partition.",
+    let message = format!(
+        "{} evicted instances although {} of {} had not renewed for two minutes, which suggests \
+         a network partition.",
         world.name(id),
         eviction.silent,
-        eviction.known,
+        eviction.registered,
     );
-    Err(Breach::new("evicted", sentence))
+    Err(PropertyFailure::new("evicted", message))
 }
 
 /// Checks that a cancelled instance does not reappear in a registry that removed it. Both
 /// collections are keyed by (registry, instance).
 #[derive(Default)]
-struct Cancelled {
-    known: BTreeSet<(NodeId, NodeId)>,
-    forgotten: BTreeMap<(NodeId, NodeId), EventId>,
+struct CancellationMonitor {
+    registered: BTreeSet<(NodeId, NodeId)>,
+    removed: BTreeMap<(NodeId, NodeId), EventId>,
 }
 
-impl Cancelled {
-    fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+impl CancellationMonitor {
+    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
         if let Moment::Down(id) = moment {
-            self.known.retain(|(registry, _)| *registry != id);
-            self.forgotten.retain(|(registry, _), _| *registry != id);
+            self.registered.retain(|(registry, _)| *registry != id);
+            self.removed.retain(|(registry, _), _| *registry != id);
         }
-        let Some((id, Participant::Registry(registry))) = moment.rested(world) else {
+        let Some((id, Participant::Registry(registry))) = moment.node_at_rest(world) else {
             return Ok(());
         };
         for (node, instance) in at_rest(world) {
             let Participant::Instance(instance) = instance else { continue };
-            let (pair, knows) = ((id, node), registry.knows(node));
-            let forgotten = self.forgotten.get(&pair).copied().filter(|_| !instance.runs());
-            if let (Some(event), true) = (forgotten, knows) {
+            let (pair, is_registered) = ((id, node), registry.is_registered(node));
+            let removed = self.removed.get(&pair).copied().filter(|_| !instance.is_running());
+            if let (Some(event), true) = (removed, is_registered) {
                 let (registry, node) = (world.name(id), world.name(node));
-                let sentence =
-                    format!("{node} cancelled its lease but reappeared in {registry}.");
-                return Err(Breach::new("came-back", sentence).witnessed([event]));
+                let message = format!("{node} cancelled its lease but reappeared in {registry}.");
+                return Err(PropertyFailure::new("came-back", message).with_witnesses([event]));
             }
-            if instance.runs() {
-                self.forgotten.remove(&pair);
+            if instance.is_running() {
+                self.removed.remove(&pair);
             }
-            if knows {
-                self.known.insert(pair);
-            } else if self.known.remove(&pair) && !instance.runs() {
-                self.forgotten.insert(pair, world.event());
+            if is_registered {
+                self.registered.insert(pair);
+            } else if self.registered.remove(&pair) && !instance.is_running() {
+                self.removed.insert(pair, world.event());
             }
         }
         Ok(())
@@ -85,9 +91,9 @@ impl Cancelled {
 }
 
 fn registries_agree(world: Cluster<'_>) -> bool {
-    let runs = |node: &Participant| matches!(node, Participant::Instance(it) if it.runs());
+    let is_running_instance = |node: &Participant| matches!(node, Participant::Instance(instance) if instance.is_running());
     let running: Vec<NodeId> =
-        at_rest(world).filter(|(_, node)| runs(node)).map(|(id, _)| id).collect();
+        at_rest(world).filter(|(_, node)| is_running_instance(node)).map(|(id, _)| id).collect();
     at_rest(world).all(|(_, node)| match node {
         Participant::Registry(registry) => registry.instances().eq(running.iter().copied()),
         Participant::Instance(_) | Participant::Consumer(_) => true,

@@ -25,15 +25,15 @@ pub struct Registry {
     /// Number of renewals received in the current minute and in the previous minute.
     renewals: (u64, u64),
     /// The cached instance list that is returned to fetch requests.
-    list: Vec<(NodeId, Dirty)>,
+    response_cache: Vec<(NodeId, Dirty)>,
     /// The registry ignores fetch requests until this time. Copying a peer's list ends the wait
     /// early.
-    silent_until: LocalTime,
+    serve_from: LocalTime,
     /// Number of attempts so far to copy a peer's list, or `None` once the startup sync is over.
-    copying: Option<u32>,
+    sync_attempts: Option<u32>,
     /// Time of the last check for expired leases.
-    looked: LocalTime,
-    eviction: Option<Eviction>,
+    last_eviction_check: LocalTime,
+    last_eviction: Option<Eviction>,
 }
 
 /// The lease of an instance.
@@ -43,7 +43,7 @@ struct Lease {
     renewed: LocalTime,
     /// The time from which the lease duration is counted. A renewal sets it one lease duration into
     /// the future, which reproduces a documented bug in Eureka's `Lease.renew`.
-    counted: LocalTime,
+    last_update: LocalTime,
 }
 
 /// A record of an eviction, for the self-preservation monitor.
@@ -52,7 +52,7 @@ pub(super) struct Eviction {
     at: LocalTime,
     /// Number of instances registered before the eviction. `silent` counts those without a renewal
     /// in the last two minutes.
-    pub(super) known: usize,
+    pub(super) registered: usize,
     pub(super) silent: usize,
 }
 
@@ -63,11 +63,11 @@ impl Registry {
             leases: BTreeMap::new(),
             expected: 0,
             renewals: (0, 0),
-            list: Vec::new(),
-            silent_until: LocalTime::default(),
-            copying: Some(0),
-            looked: LocalTime::default(),
-            eviction: None,
+            response_cache: Vec::new(),
+            serve_from: LocalTime::default(),
+            sync_attempts: Some(0),
+            last_eviction_check: LocalTime::default(),
+            last_eviction: None,
         }
     }
 
@@ -76,44 +76,45 @@ impl Registry {
         self.leases.keys().copied()
     }
 
-    pub(super) fn knows(&self, instance: NodeId) -> bool {
+    pub(super) fn is_registered(&self, instance: NodeId) -> bool {
         self.leases.contains_key(&instance)
     }
 
     /// Returns the registry's most recent eviction.
-    pub(super) fn eviction(&self) -> Option<Eviction> {
-        self.eviction
+    pub(super) fn last_eviction(&self) -> Option<Eviction> {
+        self.last_eviction
     }
 
     /// Returns the number of renewals per minute that the registry must exceed to evict instances.
-    fn threshold(&self) -> u64 {
-        let told = self.config.bug != Bug::RenewalIntervalNotTold;
-        let every = if told { self.config.lease_renewal_interval } else { MINUTE / 2 };
-        let share = u64::from(self.config.renewal_percent_threshold.as_ppm());
-        self.expected * MINUTE.as_nanos() / every.as_nanos() * share / 1_000_000
+    fn renewal_threshold(&self) -> u64 {
+        let uses_configured_interval = self.config.bug != Bug::RenewalIntervalNotTold;
+        let interval =
+            if uses_configured_interval { self.config.lease_renewal_interval } else { MINUTE / 2 };
+        let threshold_ppm = u64::from(self.config.renewal_percent_threshold.as_ppm());
+        self.expected * MINUTE.as_nanos() / interval.as_nanos() * threshold_ppm / 1_000_000
     }
 
     /// Returns true if eviction is suspended because too few renewals arrived in the previous
     /// minute.
-    fn preserves_itself(&self) -> bool {
-        self.config.enable_self_preservation && self.renewals.1 <= self.threshold()
+    fn is_in_self_preservation(&self) -> bool {
+        self.config.enable_self_preservation && self.renewals.1 <= self.renewal_threshold()
     }
 
     fn register(&mut self, now: LocalTime, node: NodeId, dirty: Dirty) {
-        let known = self.leases.get(&node).map(|lease| lease.dirty);
-        self.expected += u64::from(known.is_none());
-        let dirty = known.map_or(dirty, |known| known.max(dirty));
-        self.leases.insert(node, Lease { dirty, renewed: now, counted: now });
+        let current = self.leases.get(&node).map(|lease| lease.dirty);
+        self.expected += u64::from(current.is_none());
+        let dirty = current.map_or(dirty, |current| current.max(dirty));
+        self.leases.insert(node, Lease { dirty, renewed: now, last_update: now });
     }
 
     /// Renews the lease of `node`. Returns false if the instance is unknown or its registered
     /// version is older than `dirty`.
     fn renew(&mut self, now: LocalTime, node: NodeId, dirty: Dirty) -> bool {
-        let lasts = self.config.lease_duration;
+        let duration = self.config.lease_duration;
         let Some(lease) = self.leases.get_mut(&node).filter(|lease| lease.dirty >= dirty) else {
             return false;
         };
-        (lease.renewed, lease.counted) = (now, now + lasts);
+        (lease.renewed, lease.last_update) = (now, now + duration);
         self.renewals.0 += 1;
         true
     }
@@ -135,7 +136,12 @@ impl Registry {
     }
 
     /// Applies an event received from the instance itself or replicated by a peer.
-    fn hear(&mut self, cx: &mut Cx<'_>, (from, node): (NodeId, NodeId), event: Event) {
+    fn handle_instance_event(
+        &mut self,
+        cx: &mut Cx<'_>,
+        (from, node): (NodeId, NodeId),
+        event: Event,
+    ) {
         match event {
             Event::Register(dirty) => self.register(cx.now(), node, dirty),
             Event::Renew(dirty) if self.renew(cx.now(), node, dirty) => {
@@ -148,7 +154,7 @@ impl Registry {
                 cx.mark("cancelled");
                 self.cancel(node);
                 // Stop the startup sync, because a peer's list may predate this cancellation.
-                self.copying = None;
+                self.sync_attempts = None;
             }
         }
         if from == node {
@@ -161,61 +167,63 @@ impl Registry {
 
     /// Evicts expired leases in random order, up to the share of instances that the renewal
     /// threshold allows. If this check runs late, leases are extended by the delay.
-    fn evict(&mut self, cx: &mut Cx<'_>) {
+    fn evict_expired_leases(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
-        let late = now.since(self.looked).saturating_sub(self.config.eviction_interval);
-        self.looked = now;
-        if self.preserves_itself() {
+        let delay =
+            now.since(self.last_eviction_check).saturating_sub(self.config.eviction_interval);
+        self.last_eviction_check = now;
+        if self.is_in_self_preservation() {
             return cx.mark("self-preservation");
         }
-        let lasts = self.config.lease_duration + late;
-        let over = self.leases.iter().filter(|(_, lease)| now > lease.counted + lasts);
-        let mut over: Vec<NodeId> = over.map(|(node, _)| *node).collect();
-        let known = self.leases.len();
-        let share = u64::from(self.config.renewal_percent_threshold.as_ppm());
-        let most = known - (known as u64 * share / 1_000_000) as usize;
-        cx.random().shuffle(&mut over);
-        over.truncate(most);
-        if over.is_empty() {
+        let duration = self.config.lease_duration + delay;
+        let expired = self.leases.iter().filter(|(_, lease)| now > lease.last_update + duration);
+        let mut expired: Vec<NodeId> = expired.map(|(node, _)| *node).collect();
+        let registered = self.leases.len();
+        let threshold_ppm = u64::from(self.config.renewal_percent_threshold.as_ppm());
+        let limit = registered - (registered as u64 * threshold_ppm / 1_000_000) as usize;
+        cx.random().shuffle(&mut expired);
+        expired.truncate(limit);
+        if expired.is_empty() {
             return;
         }
-        let quiet = |lease: &&Lease| now.since(lease.renewed) > MINUTE * 2;
-        let silent = self.leases.values().filter(quiet).count();
-        self.eviction = Some(Eviction { at: now, known, silent });
+        let is_silent = |lease: &&Lease| now.since(lease.renewed) > MINUTE * 2;
+        let silent = self.leases.values().filter(is_silent).count();
+        self.last_eviction = Some(Eviction { at: now, registered, silent });
         cx.mark("evicted");
-        over.into_iter().for_each(|node| self.cancel(node));
+        expired.into_iter().for_each(|node| self.cancel(node));
     }
 
     /// Requests the instance list from the next peer, or gives up after `SYNC_RETRIES` attempts.
-    fn copy(&mut self, cx: &mut Cx<'_>) {
-        let Some(tries) = self.copying else { return };
+    fn sync_from_peer(&mut self, cx: &mut Cx<'_>) {
+        let Some(tries) = self.sync_attempts else { return };
         let peers: Vec<NodeId> =
             cx.members(REGISTRY).iter().copied().filter(|peer| *peer != cx.id()).collect();
         if tries == SYNC_RETRIES || peers.is_empty() {
-            self.copying = None;
+            self.sync_attempts = None;
             return;
         }
-        self.copying = Some(tries + 1);
+        self.sync_attempts = Some(tries + 1);
         cx.send(peers[tries as usize % peers.len()], Message::Fetch);
         cx.set_timer(Timer::Copy, SYNC_RETRY_WAIT);
     }
 
     /// Completes the startup sync with a peer's instance list, unless the list is empty.
-    fn on_list(&mut self, cx: &mut Cx<'_>, list: &[(NodeId, Dirty)]) {
-        if self.copying.is_some() && !list.is_empty() {
-            (self.copying, self.silent_until) = (None, cx.now());
+    fn on_peer_list(&mut self, cx: &mut Cx<'_>, list: &[(NodeId, Dirty)]) {
+        if self.sync_attempts.is_some() && !list.is_empty() {
+            (self.sync_attempts, self.serve_from) = (None, cx.now());
             list.iter().for_each(|(node, dirty)| self.register(cx.now(), *node, *dirty));
-            self.refresh();
+            self.refresh_response_cache();
         }
     }
 
-    fn refresh(&mut self) {
-        self.list = self.leases.iter().map(|(node, lease)| (*node, lease.dirty)).collect();
+    fn refresh_response_cache(&mut self) {
+        self.response_cache =
+            self.leases.iter().map(|(node, lease)| (*node, lease.dirty)).collect();
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.looked = cx.now();
-        self.silent_until = cx.now() + self.config.wait_time_when_sync_empty;
+        self.last_eviction_check = cx.now();
+        self.serve_from = cx.now() + self.config.wait_time_when_sync_empty;
         let timers = [
             (Timer::Minute, MINUTE),
             (Timer::Evict, self.config.eviction_interval),
@@ -223,13 +231,13 @@ impl Registry {
             (Timer::Recount, self.config.renewal_threshold_update_interval),
         ];
         timers.into_iter().for_each(|(timer, after)| cx.set_timer(timer, after));
-        self.copy(cx);
+        self.sync_from_peer(cx);
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Instance(event) => self.hear(cx, (from, from), event),
-            Message::Replicate(node, event) => self.hear(cx, (from, node), event),
+            Message::Instance(event) => self.handle_instance_event(cx, (from, from), event),
+            Message::Replicate(node, event) => self.handle_instance_event(cx, (from, node), event),
             // A peer received a renewal for an unknown or outdated instance, so send it the
             // registration.
             Message::NotFound(node) => {
@@ -237,10 +245,10 @@ impl Registry {
                     cx.send(from, Message::Replicate(node, Event::Register(lease.dirty)));
                 }
             }
-            Message::Fetch if cx.now() >= self.silent_until => {
-                cx.send(from, Message::List(self.list.clone()));
+            Message::Fetch if cx.now() >= self.serve_from => {
+                cx.send(from, Message::List(self.response_cache.clone()));
             }
-            Message::List(list) => self.on_list(cx, &list),
+            Message::List(list) => self.on_peer_list(cx, &list),
             Message::Fetch | Message::Renewed | Message::Call(_) | Message::Answer(_) => {}
         }
     }
@@ -253,21 +261,21 @@ impl Registry {
             }
             Timer::Evict => {
                 cx.set_timer(timer, self.config.eviction_interval);
-                self.evict(cx);
+                self.evict_expired_leases(cx);
             }
             Timer::Refresh => {
                 cx.set_timer(timer, self.config.response_cache_update_interval);
-                self.refresh();
+                self.refresh_response_cache();
             }
             Timer::Recount => {
                 cx.set_timer(timer, self.config.renewal_threshold_update_interval);
-                let known = self.leases.len() as u64;
-                let share = u64::from(self.config.renewal_percent_threshold.as_ppm());
-                if known * 1_000_000 > self.expected * share {
-                    self.expected = known;
+                let registered = self.leases.len() as u64;
+                let threshold_ppm = u64::from(self.config.renewal_percent_threshold.as_ppm());
+                if registered * 1_000_000 > self.expected * threshold_ppm {
+                    self.expected = registered;
                 }
             }
-            Timer::Copy => self.copy(cx),
+            Timer::Copy => self.sync_from_peer(cx),
             _ => {}
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! Timers are cancelled lazily: an entry with an outdated generation is dropped when it is popped.
 
-use crate::{Side, Workload};
+use crate::{EventLoop, Workload};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -11,7 +11,7 @@ use std::collections::BinaryHeap;
 type Entry = Reverse<(u64, u64, u32, u32)>;
 
 /// The minimal event loop that the kernel is compared with.
-pub(crate) struct Bare {
+pub(crate) struct BaselineLoop {
     heap: BinaryHeap<Entry>,
     now: u64,
     sequence: u64,
@@ -21,9 +21,9 @@ pub(crate) struct Bare {
     generations: Vec<u32>,
 }
 
-impl Bare {
-    pub(crate) fn new(workload: Workload) -> Bare {
-        let mut bare = Bare {
+impl BaselineLoop {
+    pub(crate) fn new(workload: Workload) -> BaselineLoop {
+        let mut baseline = BaselineLoop {
             heap: BinaryHeap::new(),
             now: 0,
             sequence: 0,
@@ -33,23 +33,23 @@ impl Bare {
             generations: vec![0; workload.nodes as usize],
         };
         for _ in 0..(workload.nodes * workload.each).max(1) {
-            let node = bare.below(workload.nodes);
-            bare.send(node);
+            let node = baseline.random_below(workload.nodes);
+            baseline.send(node);
         }
-        bare
+        baseline
     }
 
     /// Returns the next SplitMix64 value.
-    fn word(&mut self) -> u64 {
+    fn next_u64(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let mut word = self.random;
-        word = (word ^ (word >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
-        word ^ (word >> 31)
+        let mut bits = self.random;
+        bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
+        bits ^ (bits >> 31)
     }
 
-    fn below(&mut self, bound: u32) -> u32 {
-        ((u128::from(self.word()) * u128::from(bound)) >> 64) as u32
+    fn random_below(&mut self, bound: u32) -> u32 {
+        ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u32
     }
 
     fn push(&mut self, after: u64, node: u32, generation: u32) {
@@ -59,27 +59,27 @@ impl Bare {
 
     /// Schedules a message with a latency of 1 to 10 ms.
     fn send(&mut self, node: u32) {
-        let after = 1_000_000 + u64::from(self.below(9_000_001));
+        let after = 1_000_000 + u64::from(self.random_below(9_000_001));
         self.push(after, node, 0);
     }
 
     /// Resets the node's timer to fire in 150 to 300 ms.
-    fn arm(&mut self, node: u32) {
+    fn reset_timer(&mut self, node: u32) {
         self.generations[node as usize] += 1;
-        let after = 150_000_000 + u64::from(self.below(150_000_001));
+        let after = 150_000_000 + u64::from(self.random_below(150_000_001));
         self.push(after, node, self.generations[node as usize]);
     }
 }
 
-impl Side for Bare {
-    fn deliver(&mut self, about: u64) -> u64 {
+impl EventLoop for BaselineLoop {
+    fn deliver(&mut self, target: u64) -> u64 {
         let mut delivered = 0;
-        while delivered < about {
+        while delivered < target {
             let Some(Reverse((at, sequence, node, generation))) = self.heap.pop() else { break };
             self.now = at;
             if generation != 0 {
                 if self.generations[node as usize] == generation {
-                    self.arm(node);
+                    self.reset_timer(node);
                 }
                 continue;
             }
@@ -87,11 +87,11 @@ impl Side for Bare {
             self.hash = (self.hash.rotate_left(5) ^ at ^ u64::from(node) ^ sequence)
                 .wrapping_mul(0x517C_C1B7_2722_0A95);
             if self.workload.timers {
-                self.arm(node);
+                self.reset_timer(node);
             }
             let to = match self.workload.each {
                 0 => 1 - node,
-                _ => self.below(self.workload.nodes),
+                _ => self.random_below(self.workload.nodes),
             };
             self.send(to);
         }

@@ -2,10 +2,10 @@
 //!
 //! Handlers only choose a destination and send, so the benchmark measures the kernel's overhead.
 
-use crate::{Side, Workload};
+use crate::{EventLoop, Workload};
 use squall::engine::scenario::Document;
 use squall::engine::sim::Sim;
-use squall::engine::subject::{Of, Planner};
+use squall::engine::subject::{Planner, ProtocolSubject};
 use squall::prelude::*;
 
 /// A protocol whose nodes forward every message that they receive.
@@ -20,13 +20,13 @@ struct Config {
 }
 
 /// A node that forwards every message that it receives.
-struct Hand {
+struct FloodNode {
     nodes: u32,
     config: Config,
 }
 
-impl Hand {
-    fn pass(&self, cx: &mut Context<'_, Self>, from: Option<NodeId>, message: u64) {
+impl FloodNode {
+    fn forward(&self, cx: &mut Context<'_, Self>, from: Option<NodeId>, message: u64) {
         let to = match (self.config.each, from) {
             (0, Some(from)) => from,
             (0, None) => NodeId::node(1),
@@ -36,14 +36,14 @@ impl Hand {
     }
 }
 
-impl Node for Hand {
+impl Node for FloodNode {
     type Message = u64;
     type Timer = ();
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         let first = u32::from(self.config.each == 0 && cx.id() == NodeId::node(0));
         for message in 0..self.config.each.max(first) {
-            self.pass(cx, None, u64::from(message));
+            self.forward(cx, None, u64::from(message));
         }
     }
 
@@ -51,7 +51,7 @@ impl Node for Hand {
         if self.config.timers {
             self.on_timer(cx, ());
         }
-        self.pass(cx, Some(from), message + 1);
+        self.forward(cx, Some(from), message + 1);
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
@@ -65,11 +65,11 @@ impl Protocol for Flood {
     const CHANCES: &'static [&'static str] = &["hold-back"];
     const MEMBERSHIP: bool = true;
     type Config = Config;
-    type Node = Hand;
+    type Node = FloodNode;
     type Model = NoClients;
 
-    fn node(config: &Config, boot: Boot) -> Hand {
-        Hand { nodes: boot.peers().len() as u32 + 1, config: config.clone() }
+    fn node(config: &Config, boot: Boot) -> FloodNode {
+        FloodNode { nodes: boot.peers().len() as u32 + 1, config: config.clone() }
     }
 
     fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, u64) {
@@ -86,16 +86,16 @@ impl Protocol for Flood {
 }
 
 /// A simulation of the flood protocol, used to benchmark the kernel.
-pub struct Kernel {
+pub struct KernelBench {
     sim: Sim<Flood>,
     in_flight: u64,
 }
 
-impl Kernel {
+impl KernelBench {
     /// Creates a simulation of `workload` at time zero.
     #[must_use]
-    pub fn new(workload: Workload) -> Kernel {
-        Kernel::with(workload, 0, "")
+    pub fn new(workload: Workload) -> KernelBench {
+        KernelBench::with_scenario(workload, 0, "")
     }
 
     /// Creates a simulation with `spares` spare nodes and `extra_toml` appended to the scenario.
@@ -103,7 +103,7 @@ impl Kernel {
     /// # Panics
     /// Panics if the resulting scenario is invalid.
     #[must_use]
-    pub fn with(workload: Workload, spares: u32, more: &str) -> Kernel {
+    pub fn with_scenario(workload: Workload, spares: u32, extra_toml: &str) -> KernelBench {
         let Workload { nodes, each, timers, .. } = workload;
         let text = format!(
             "format = 1
@@ -120,29 +120,29 @@ impl Kernel {
             latency = '1ms..10ms'
             [limits]
             events = 1_000_000_000_000
-            {more}",
+            {extra_toml}",
         );
         let document = Document::parse("flood", &text).expect("it is TOML");
-        let subject = Of::<Flood>::new();
+        let subject = ProtocolSubject::<Flood>::new();
         let planner = Planner::new(&subject, document).expect("it is a scenario");
         let plan = planner.plan(1).expect("nothing varies");
         let config = Config { each, timers };
-        Kernel { sim: Sim::new(plan, config), in_flight: u64::from(nodes * each).max(1) }
+        KernelBench { sim: Sim::new(plan, config), in_flight: u64::from(nodes * each).max(1) }
     }
 }
 
-impl std::fmt::Debug for Kernel {
+impl std::fmt::Debug for KernelBench {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("KernelBench").field("in_flight", &self.in_flight).finish_non_exhaustive()
     }
 }
 
-impl Side for Kernel {
+impl EventLoop for KernelBench {
     /// Runs the simulation long enough for about `target` deliveries, given the mean latency of 5.5
     /// ms.
-    fn deliver(&mut self, about: u64) -> u64 {
+    fn deliver(&mut self, target: u64) -> u64 {
         let before = self.sim.stats().delivered;
-        let span = Span::micros(about * 5_500 / self.in_flight);
+        let span = Span::micros(target * 5_500 / self.in_flight);
         self.sim.run_until(self.sim.now() + span);
         self.sim.stats().delivered - before
     }

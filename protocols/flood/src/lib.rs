@@ -2,11 +2,15 @@
 //! on a minimal event loop, and compares the delivery rates.
 
 mod bare;
+mod compat;
 mod kernel;
 
-pub use kernel::Kernel;
+pub use kernel::KernelBench;
 
-use bare::Bare;
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use bare::BaselineLoop;
 use std::time::Duration;
 
 /// A benchmark workload that runs on both the kernel and the baseline loop.
@@ -36,32 +40,36 @@ pub const WORKLOADS: [Workload; 6] = [
 ];
 
 /// An event loop whose message throughput can be measured.
-pub trait Side {
+pub trait EventLoop {
     /// Delivers approximately `target` messages and returns the actual number.
-    fn deliver(&mut self, about: u64) -> u64;
+    fn deliver(&mut self, target: u64) -> u64;
 }
 
 impl Workload {
     /// Returns the deliveries per second of the kernel and of the baseline loop. Each rate is the
     /// median of `rounds` measurements, which alternate between the two.
-    pub fn compare(&self, turns: usize, clock: &dyn Fn() -> Duration) -> [f64; 2] {
-        let (mut kernel, mut bare) = (Kernel::new(*self), Bare::new(*self));
+    pub fn compare_throughput(&self, rounds: usize, clock: &dyn Fn() -> Duration) -> [f64; 2] {
+        let (mut kernel, mut baseline) = (KernelBench::new(*self), BaselineLoop::new(*self));
         // Warm up, so that all buffers reach their steady-state size.
         kernel.deliver(self.deliveries);
-        bare.deliver(self.deliveries);
+        baseline.deliver(self.deliveries);
         let mut rates = [Vec::new(), Vec::new()];
-        for _ in 0..turns.max(1) {
-            rates[0].push(rate(&mut kernel, self.deliveries, clock));
-            rates[1].push(rate(&mut bare, self.deliveries, clock));
+        for _ in 0..rounds.max(1) {
+            rates[0].push(measure_throughput(&mut kernel, self.deliveries, clock));
+            rates[1].push(measure_throughput(&mut baseline, self.deliveries, clock));
         }
         rates.map(median)
     }
 }
 
 /// Runs about `deliveries` deliveries and returns the rate per second.
-pub fn rate(side: &mut impl Side, deliveries: u64, clock: &dyn Fn() -> Duration) -> f64 {
+pub fn measure_throughput(
+    event_loop: &mut impl EventLoop,
+    deliveries: u64,
+    clock: &dyn Fn() -> Duration,
+) -> f64 {
     let start = clock();
-    let delivered = side.deliver(deliveries);
+    let delivered = event_loop.deliver(deliveries);
     delivered as f64 / clock().saturating_sub(start).as_secs_f64().max(1e-9)
 }
 

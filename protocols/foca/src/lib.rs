@@ -1,10 +1,12 @@
 //! Runs the SWIM implementation of the `foca` crate as a simulated node.
 #![doc = include_str!("../page.md")]
 
+mod compat;
+
 use ::foca::{Error, Identity, Notification, PeriodicParams, PostcardCodec, Runtime, State};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,9 +15,12 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::rc::Rc;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 type Cx<'a> = Context<'a, Host>;
-type Library = ::foca::Foca<Name, PostcardCodec, ChaCha8Rng, ::foca::NoCustomBroadcast>;
-type LibraryTimer = ::foca::Timer<Name>;
+type Library = ::foca::Foca<MemberId, PostcardCodec, ChaCha8Rng, ::foca::NoCustomBroadcast>;
+type LibraryTimer = ::foca::Timer<MemberId>;
 
 /// The SWIM protocol as implemented by the `foca` crate.
 #[derive(Debug)]
@@ -25,7 +30,7 @@ pub struct Foca;
 /// instead of the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Foca>::new() }
+    const { &ProtocolSubject::<Foca>::new() }
 }
 
 /// The `[config]` table of a foca scenario. Its keys override the library's LAN defaults.
@@ -74,23 +79,23 @@ impl Default for Config {
 }
 
 impl Config {
-    fn settings(&self, size: u32) -> ::foca::Config {
+    fn library_config(&self, size: u32) -> ::foca::Config {
         let size = NonZeroU32::new(size).expect("a cluster has a node");
         let mut settings = ::foca::Config::new_lan(size);
-        settings.probe_period = host_time(self.probe_period);
-        settings.probe_rtt = host_time(self.probe_rtt);
+        settings.probe_period = to_duration(self.probe_period);
+        settings.probe_rtt = to_duration(self.probe_rtt);
         if let Some(after) = self.suspect_to_down_after {
-            settings.suspect_to_down_after = host_time(after);
+            settings.suspect_to_down_after = to_duration(after);
         }
         settings.periodic_announce_to_down_members = Some(PeriodicParams {
-            frequency: host_time(self.ask_the_down_every),
+            frequency: to_duration(self.ask_the_down_every),
             num_members: NonZeroUsize::new(2).expect("two is not zero"),
         });
         settings
     }
 }
 
-fn host_time(span: Span) -> Duration {
+fn to_duration(span: Span) -> Duration {
     Duration::from_nanos(span.as_nanos())
 }
 
@@ -135,17 +140,18 @@ impl Protocol for Foca {
     }
 
     fn properties(_: &Config) -> Properties<Foca> {
-        let mut held = Held::default();
+        let mut down_monitor = DownIsFinalMonitor::default();
         Properties::none()
             .always(
                 "down-is-final",
-                "Once a node has declared a member's identity down, the member never comes back with that identity or an earlier one.",
-                move |world, moment| held.watch(world, moment),
+                "Once a node has declared a member's identity down, the member never comes back \
+                 with that identity or an earlier one.",
+                move |world, moment| down_monitor.check(world, moment),
             )
             .eventually(
                 "membership-converges",
                 "The member list of every running node contains exactly the running nodes.",
-                |world, _| agree(world),
+                |world, _| membership_converged(world),
             )
     }
 }
@@ -153,25 +159,25 @@ impl Protocol for Foca {
 /// The identity of one incarnation of a node. A later identity supersedes all earlier ones for the
 /// same node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Name {
+pub struct MemberId {
     node: NodeId,
     boot: u32,
     /// Number of times the identity has been renewed since boot, or `None` if renewal is disabled.
     renewed: Option<u32>,
 }
 
-impl Identity for Name {
+impl Identity for MemberId {
     type Addr = NodeId;
 
-    fn renew(&self) -> Option<Name> {
-        Some(Name { renewed: Some(self.renewed? + 1), ..*self })
+    fn renew(&self) -> Option<MemberId> {
+        Some(MemberId { renewed: Some(self.renewed? + 1), ..*self })
     }
 
     fn addr(&self) -> NodeId {
         self.node
     }
 
-    fn win_addr_conflict(&self, other: &Name) -> bool {
+    fn win_addr_conflict(&self, other: &MemberId) -> bool {
         self > other
     }
 }
@@ -181,7 +187,7 @@ impl Identity for Name {
 pub struct Packet(Rc<[u8]>);
 
 impl Packet {
-    fn header(&self) -> Option<::foca::Header<Name>> {
+    fn header(&self) -> Option<::foca::Header<MemberId>> {
         ::foca::Codec::decode_header(&mut PostcardCodec, &*self.0).ok()
     }
 
@@ -220,14 +226,14 @@ pub enum Timer {
 
 /// A cluster member that wraps an instance of the `foca` library.
 pub struct Host {
-    name: Name,
+    name: MemberId,
     config: Config,
     size: u32,
     joined: bool,
     member: Option<Library>,
     /// The library's pending timer events, by timer id.
     timers: BTreeMap<u64, LibraryTimer>,
-    armed: u64,
+    last_timer_id: u64,
 }
 
 impl fmt::Debug for Host {
@@ -237,15 +243,15 @@ impl fmt::Debug for Host {
 }
 
 /// Adapts the library's `Runtime` interface to the node's `Context`.
-struct Bridge<'a, 'cx> {
+struct RuntimeAdapter<'a, 'cx> {
     cx: &'a mut Cx<'cx>,
     timers: &'a mut BTreeMap<u64, LibraryTimer>,
-    armed: &'a mut u64,
+    last_timer_id: &'a mut u64,
     joined: &'a mut bool,
 }
 
-impl Runtime<Name> for Bridge<'_, '_> {
-    fn notify(&mut self, notification: Notification<'_, Name>) {
+impl Runtime<MemberId> for RuntimeAdapter<'_, '_> {
+    fn notify(&mut self, notification: Notification<'_, MemberId>) {
         match notification {
             Notification::Active => {
                 *self.joined = true;
@@ -264,48 +270,49 @@ impl Runtime<Name> for Bridge<'_, '_> {
         }
     }
 
-    fn send_to(&mut self, to: Name, data: &[u8]) {
+    fn send_to(&mut self, to: MemberId, data: &[u8]) {
         self.cx.send(to.node, Packet(data.into()));
     }
 
     fn submit_after(&mut self, event: LibraryTimer, after: Duration) {
-        *self.armed += 1;
-        self.timers.insert(*self.armed, event);
+        *self.last_timer_id += 1;
+        self.timers.insert(*self.last_timer_id, event);
         let after = u64::try_from(after.as_nanos()).unwrap_or(u64::MAX);
-        self.cx.set_timer(Timer::Library(*self.armed), Span::nanos(after));
+        self.cx.set_timer(Timer::Library(*self.last_timer_id), Span::nanos(after));
     }
 }
 
 impl Host {
     fn new(config: &Config, boot: &Boot) -> Host {
-        let (life, renewed) = match config.bug {
+        let (incarnation, renewed) = match config.bug {
             Bug::None => (boot.restarts, Some(0)),
             Bug::SameName => (0, None),
         };
         Host {
-            name: Name { node: boot.id, boot: life, renewed },
+            name: MemberId { node: boot.id, boot: incarnation, renewed },
             config: config.clone(),
             size: boot.peers().len() as u32 + 1,
             joined: false,
             member: None,
             timers: BTreeMap::new(),
-            armed: 0,
+            last_timer_id: 0,
         }
     }
 
     /// Calls into the library. Errors that the library documents as bugs violate the
     /// `library-consistent` property. Other errors only mean that a datagram was not intended for
     /// this node.
-    fn call(
+    fn with_library(
         &mut self,
         cx: &mut Cx<'_>,
-        work: impl FnOnce(&mut Library, Bridge<'_, '_>) -> Result<(), Error>,
+        action: impl FnOnce(&mut Library, RuntimeAdapter<'_, '_>) -> Result<(), Error>,
     ) {
-        let Host { member: library, timers, armed, joined, .. } = self;
+        let Host { member: library, timers, last_timer_id, joined, .. } = self;
         let Some(library) = library else { return };
-        let was_in = *joined;
-        let result = work(library, Bridge { cx: &mut *cx, timers, armed, joined });
-        if was_in && !*joined {
+        let was_joined = *joined;
+        let result =
+            action(library, RuntimeAdapter { cx: &mut *cx, timers, last_timer_id, joined });
+        if was_joined && !*joined {
             cx.set_timer(Timer::Join, self.config.retry_join);
         }
         let bug = matches!(result, Err(Error::NotConnected | Error::IncompleteProbeCycle));
@@ -319,8 +326,8 @@ impl Host {
         cx.set_timer(Timer::Join, self.config.retry_join);
         let own = self.name.node;
         for node in (0..self.size.min(3)).map(NodeId::node).filter(|node| *node != own) {
-            let first = Name { node, boot: 0, renewed: Some(0) };
-            self.call(cx, |library, bridge| library.announce(first, bridge));
+            let first = MemberId { node, boot: 0, renewed: Some(0) };
+            self.with_library(cx, |library, runtime| library.announce(first, runtime));
         }
     }
 
@@ -336,14 +343,14 @@ impl Node for Host {
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        let generator = ChaCha8Rng::seed_from_u64(cx.random().long());
-        let settings = self.config.settings(self.size);
+        let generator = ChaCha8Rng::seed_from_u64(cx.random().next_u64());
+        let settings = self.config.library_config(self.size);
         self.member = Some(Library::new(self.name, settings, generator, PostcardCodec));
         self.join(cx);
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, _: NodeId, Packet(bytes): Packet) {
-        self.call(cx, |library, bridge| library.handle_data(&bytes, bridge));
+        self.with_library(cx, |library, runtime| library.handle_data(&bytes, runtime));
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
@@ -351,7 +358,7 @@ impl Node for Host {
             Timer::Join => self.join(cx),
             Timer::Library(number) => {
                 if let Some(event) = self.timers.remove(&number) {
-                    self.call(cx, |library, bridge| library.handle_timer(event, bridge));
+                    self.with_library(cx, |library, runtime| library.handle_timer(event, runtime));
                 }
             }
         }
@@ -376,15 +383,15 @@ impl Node for Host {
 /// Checks that an identity that was declared down never becomes alive again. For each node, stores
 /// the latest down identity of every peer and the event that declared it down.
 #[derive(Default)]
-struct Held(Vec<BTreeMap<NodeId, (Name, EventId)>>);
+struct DownIsFinalMonitor(Vec<BTreeMap<NodeId, (MemberId, EventId)>>);
 
-impl Held {
-    fn watch(&mut self, world: &dyn World<Foca>, moment: Moment) -> Result<(), Breach> {
+impl DownIsFinalMonitor {
+    fn check(&mut self, world: &dyn World<Foca>, moment: Moment) -> Result<(), PropertyFailure> {
         self.0.resize_with(world.size() as usize, BTreeMap::new);
         if let Moment::Down(id) = moment {
             self.0[id.index()].clear();
         }
-        let Some((id, host)) = moment.rested(world) else { return Ok(()) };
+        let Some((id, host)) = moment.node_at_rest(world) else { return Ok(()) };
         let Some(library) = &host.member else { return Ok(()) };
         let down = &mut self.0[id.index()];
         for member in library.iter_membership_state() {
@@ -397,9 +404,10 @@ impl Held {
             } else if let Some((latest, since)) = down.get(&name.node)
                 && name <= *latest
             {
-                let (one, other) = (world.name(id), world.name(name.node));
-                let sentence = format!("{one} declared {other} down but now considers it alive again.");
-                return Err(Breach::new("risen", sentence).witnessed([*since]));
+                let (observer, peer) = (world.name(id), world.name(name.node));
+                let message =
+                    format!("{observer} declared {peer} down but now considers it alive again.");
+                return Err(PropertyFailure::new("risen", message).with_witnesses([*since]));
             }
         }
         Ok(())
@@ -407,7 +415,7 @@ impl Held {
 }
 
 /// Returns true if the member list of every running node contains exactly the running nodes.
-fn agree(world: &dyn World<Foca>) -> bool {
+fn membership_converged(world: &dyn World<Foca>) -> bool {
     let nodes = (0..world.size()).map(NodeId::node);
     let up: Vec<NodeId> = nodes.filter(|node| world.is_up(*node)).collect();
     up.iter().all(|node| {

@@ -5,9 +5,14 @@
 
 use super::config::{Acks, Bug, Config};
 use super::group::Coordinator;
-use super::log::{Arrival, Content, Entry, Epoch, Incarnation, Log, Partition, Place};
-use super::message::{Fetch, Fetched, Found, Leadership, Message, Metadata, Produce, Produced};
-use super::replica::{Replica, Waiting};
+use super::log::{
+    Entry, EntryPayload, Epoch, Incarnation, Log, LogPosition, Partition, SequenceCheck,
+};
+use super::message::{
+    FetchRequest, FetchResponse, FetchResult, Leadership, Message, Metadata, ProduceRequest,
+    ProduceResult,
+};
+use super::replica::{DelayedProduce, Replica};
 use super::{CONTROLLER, Timer};
 use squall::engine::disk::Replay;
 use squall::prelude::*;
@@ -25,22 +30,24 @@ const FETCH_BACKOFF: Span = Span::secs(1);
 
 /// An append or truncation, as recorded in the log file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Change {
+enum LogChange {
     Append(Partition, Entry),
     Truncate(Partition, u64),
 }
 
 /// The partition logs, rebuilt by replaying the log file.
 #[derive(Clone, Default, PartialEq)]
-struct Logs(BTreeMap<Partition, Log>);
+struct PartitionLogs(BTreeMap<Partition, Log>);
 
-impl Replay for Logs {
-    type Record = Change;
+impl Replay for PartitionLogs {
+    type Record = LogChange;
 
-    fn apply(&mut self, change: Change) {
+    fn apply(&mut self, change: LogChange) {
         match change {
-            Change::Append(partition, entry) => self.0.entry(partition).or_default().append(entry),
-            Change::Truncate(partition, to) => self.0.entry(partition).or_default().truncate(to),
+            LogChange::Append(partition, entry) => {
+                self.0.entry(partition).or_default().append(entry)
+            }
+            LogChange::Truncate(partition, to) => self.0.entry(partition).or_default().truncate(to),
         }
     }
 }
@@ -53,7 +60,7 @@ pub struct Broker {
     pub(super) metadata: Rc<Metadata>,
     pub(super) replicas: BTreeMap<Partition, Replica>,
     /// Offset and epoch of the first removed entry, for each truncation by the most recent handler.
-    pub(super) cut_off: Vec<(Partition, Place)>,
+    pub(super) truncations: Vec<(Partition, LogPosition)>,
     /// Whether the broker has rejected a record since boot because too few replicas were in sync.
     pub(super) has_refused_record: bool,
     /// Number of records written since the last flush.
@@ -69,7 +76,7 @@ impl Broker {
             id: Incarnation { node: boot.id, restarts: boot.restarts },
             metadata: Rc::default(),
             replicas: BTreeMap::new(),
-            cut_off: Vec::new(),
+            truncations: Vec::new(),
             has_refused_record: false,
             unflushed: 0,
             group: Coordinator::default(),
@@ -81,87 +88,87 @@ impl Broker {
     }
 
     /// Appends an entry to a partition's log, both in memory and on disk.
-    fn write(&mut self, cx: &mut Cx<'_>, partition: Partition, entry: Entry) {
-        cx.disk().log(LOG).append(&Change::Append(partition, entry.clone()));
+    fn write_entry(&mut self, cx: &mut Cx<'_>, partition: Partition, entry: Entry) {
+        cx.disk().log(LOG).append(&LogChange::Append(partition, entry.clone()));
         self.replica(partition).log.append(entry);
         self.unflushed += 1;
-        if self.config.flush_messages.is_some_and(|most| self.unflushed >= most.get()) {
+        if self.config.flush_messages.is_some_and(|limit| self.unflushed >= limit.get()) {
             cx.disk().sync_file(LOG);
             self.unflushed = 0;
         }
     }
 
     /// Truncates a partition's log to offset `to`. Does nothing if the log is not longer than that.
-    fn cut(&mut self, cx: &mut Cx<'_>, partition: Partition, to: u64) {
+    fn truncate_log(&mut self, cx: &mut Cx<'_>, partition: Partition, to: u64) {
         let replica = self.replica(partition);
-        if replica.log.end() <= to {
+        if replica.log.end_offset() <= to {
             return;
         }
-        let first = replica.log.place_at(to + 1);
+        let first = replica.log.position_at(to + 1);
         replica.log.truncate(to);
         replica.high_watermark = replica.high_watermark.min(to);
-        self.cut_off.push((partition, Place { offset: to, ..first }));
-        cx.disk().log(LOG).append(&Change::Truncate(partition, to));
+        self.truncations.push((partition, LogPosition { offset: to, ..first }));
+        cx.disk().log(LOG).append(&LogChange::Truncate(partition, to));
         cx.mark("log-truncated");
     }
 
     /// Applies new metadata from the controller to the partitions that this broker hosts.
     fn on_metadata(&mut self, cx: &mut Cx<'_>, metadata: Rc<Metadata>) {
-        let is_in = metadata.live.get(&self.id.node) == Some(&self.id);
-        if !is_in || metadata.version <= self.metadata.version {
+        let is_registered = metadata.live.get(&self.id.node) == Some(&self.id);
+        if !is_registered || metadata.version <= self.metadata.version {
             return;
         }
         self.metadata = metadata.clone();
-        for (partition, known) in (0..).map(Partition).zip(&metadata.partitions) {
-            if !known.replicas.contains(&self.id.node) {
+        for (partition, state) in (0..).map(Partition).zip(&metadata.partitions) {
+            if !state.replicas.contains(&self.id.node) {
                 continue;
             }
             let replica = self.replica(partition);
-            let before = std::mem::replace(&mut replica.known, known.clone());
-            if before.epoch != known.epoch {
-                self.change_role(cx, partition, known);
-            } else if before.version != known.version {
-                replica.forget_proposal();
+            let previous = std::mem::replace(&mut replica.state, state.clone());
+            if previous.epoch != state.epoch {
+                self.change_role(cx, partition, state);
+            } else if previous.version != state.version {
+                replica.clear_isr_proposal();
             }
-            self.settle(cx, partition);
+            self.complete_pending_requests(cx, partition);
         }
     }
 
     /// Becomes leader or follower in a new epoch. Requests still pending from the previous epoch
     /// fail with `NotLeader`.
-    fn change_role(&mut self, cx: &mut Cx<'_>, partition: Partition, known: &Leadership) {
-        if let Some(leading) = self.replica(partition).leading.take() {
-            for Waiting { producer, ticket, .. } in leading.waiting {
-                cx.send(producer, Message::Produced(partition, ticket, Produced::NotLeader));
+    fn change_role(&mut self, cx: &mut Cx<'_>, partition: Partition, state: &Leadership) {
+        if let Some(leading) = self.replica(partition).leader_state.take() {
+            for DelayedProduce { producer, ticket, .. } in leading.delayed_produces {
+                cx.send(producer, Message::Produced(partition, ticket, ProduceResult::NotLeader));
             }
-            for (asker, fetch) in leading.held {
-                cx.cancel_timer(Timer::Hold(partition, asker));
-                let found = Found::NotLeader;
-                cx.send(asker, Message::Fetched(Fetched { fetch, found }));
+            for (fetcher, fetch) in leading.delayed_fetches {
+                cx.cancel_timer(Timer::Hold(partition, fetcher));
+                let found = FetchResult::NotLeader;
+                cx.send(fetcher, Message::Fetched(FetchResponse { fetch, found }));
             }
         }
         let now = cx.now();
-        if known.leader == Some(self.id.node) {
-            self.replica(partition).lead(now);
-            self.begin_group(cx, partition);
-        } else if known.leader.is_some() {
+        if state.leader == Some(self.id.node) {
+            self.replica(partition).become_leader(now);
+            self.load_group(cx, partition);
+        } else if state.leader.is_some() {
             if self.config.bug == Bug::TruncateToHighWatermark {
                 let high_watermark = self.replica(partition).high_watermark;
-                self.cut(cx, partition, high_watermark);
+                self.truncate_log(cx, partition, high_watermark);
             }
-            self.follow(cx, partition);
+            self.fetch_from_leader(cx, partition);
         }
     }
 
     /// Sends the next fetch request to the partition leader.
-    fn follow(&mut self, cx: &mut Cx<'_>, partition: Partition) {
+    fn fetch_from_leader(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let replica = self.replica(partition);
-        let known = &replica.known;
-        let Some(leader) = known.leader.filter(|_| replica.leading.is_none()) else { return };
-        let fetch = Fetch {
+        let known = &replica.state;
+        let Some(leader) = known.leader.filter(|_| replica.leader_state.is_none()) else { return };
+        let fetch = FetchRequest {
             partition,
             leadership: known.epoch,
-            from: replica.log.place(),
+            from: replica.log.end_position(),
             high_watermark: Some(replica.high_watermark),
         };
         cx.send(leader, Message::Fetch(fetch));
@@ -169,193 +176,213 @@ impl Broker {
     }
 
     /// Handles the leader's response to a follower fetch.
-    fn on_fetched(&mut self, cx: &mut Cx<'_>, Fetched { fetch, found }: Fetched) {
+    fn on_fetch_response(
+        &mut self,
+        cx: &mut Cx<'_>,
+        FetchResponse { fetch, found }: FetchResponse,
+    ) {
         let partition = fetch.partition;
         let replica = self.replica(partition);
-        let is_current = replica.known.epoch == fetch.leadership && replica.leading.is_none();
-        if !is_current || replica.log.place() != fetch.from {
+        let is_current = replica.state.epoch == fetch.leadership && replica.leader_state.is_none();
+        if !is_current || replica.log.end_position() != fetch.from {
             return;
         }
         match found {
-            Found::Entries(entries, high_watermark) => {
+            FetchResult::Entries(entries, high_watermark) => {
                 for entry in entries.iter() {
-                    self.write(cx, partition, entry.clone());
+                    self.write_entry(cx, partition, entry.clone());
                 }
                 let replica = self.replica(partition);
-                replica.high_watermark = high_watermark.min(replica.log.end());
+                replica.high_watermark = high_watermark.min(replica.log.end_offset());
             }
-            Found::Parting(place) => {
-                let shared = replica.log.shared(place);
-                self.cut(cx, partition, shared);
+            FetchResult::Parting(position) => {
+                let common_end = replica.log.truncation_offset(position);
+                self.truncate_log(cx, partition, common_end);
             }
-            Found::NotLeader => return cx.set_timer(Timer::Fetch(partition), FETCH_BACKOFF),
+            FetchResult::NotLeader => return cx.set_timer(Timer::Fetch(partition), FETCH_BACKOFF),
         }
-        self.follow(cx, partition);
+        self.fetch_from_leader(cx, partition);
     }
 
     /// Handles a fetch request from a follower or a consumer.
-    fn on_fetch(&mut self, cx: &mut Cx<'_>, asker: NodeId, fetch: Fetch) {
+    fn on_fetch(&mut self, cx: &mut Cx<'_>, fetcher: NodeId, fetch: FetchRequest) {
         let (now, partition) = (cx.now(), fetch.partition);
         let replica = self.replica(partition);
-        let parting = replica.log.parting(fetch.from);
-        let epoch = replica.known.epoch;
-        let found = match &mut replica.leading {
-            Some(leading) if epoch == fetch.leadership => match parting {
-                Some(place) => Found::Parting(place),
+        let divergence = replica.log.find_divergence(fetch.from);
+        let epoch = replica.state.epoch;
+        let found = match &mut replica.leader_state {
+            Some(leading) if epoch == fetch.leadership => match divergence {
+                Some(position) => FetchResult::Parting(position),
                 None => {
-                    leading.held.insert(asker, fetch);
-                    cx.set_timer(Timer::Hold(partition, asker), self.config.fetch_max_wait);
+                    leading.delayed_fetches.insert(fetcher, fetch);
+                    cx.set_timer(Timer::Hold(partition, fetcher), self.config.fetch_max_wait);
                     if fetch.high_watermark.is_some() {
-                        self.replica(partition).heard(asker, fetch.from.offset, now);
-                        self.alter(cx, partition);
+                        self.replica(partition).record_follower_fetch(
+                            fetcher,
+                            fetch.from.offset,
+                            now,
+                        );
+                        self.maybe_alter_isr(cx, partition);
                     }
-                    return self.settle(cx, partition);
+                    return self.complete_pending_requests(cx, partition);
                 }
             },
-            _ => Found::NotLeader,
+            _ => FetchResult::NotLeader,
         };
-        cx.send(asker, Message::Fetched(Fetched { fetch, found }));
+        cx.send(fetcher, Message::Fetched(FetchResponse { fetch, found }));
     }
 
     /// Handles a produce request.
-    fn on_produce(&mut self, cx: &mut Cx<'_>, producer: NodeId, record: Produce) {
-        let Produce { partition, ticket, sequence, key, value } = record;
-        let (acks, least) = (self.config.acks, self.config.min_insync_replicas.get() as usize);
+    fn on_produce(&mut self, cx: &mut Cx<'_>, producer: NodeId, record: ProduceRequest) {
+        let ProduceRequest { partition, ticket, sequence, key, value } = record;
+        let (acks, min_isr) = (self.config.acks, self.config.min_insync_replicas.get() as usize);
         let replica = self.replica(partition);
-        let epoch = replica.known.epoch;
-        let refused = match &replica.leading {
-            None => Some(Produced::NotLeader),
-            Some(_) if acks == Acks::All && replica.known.isr.len() < least => {
-                Some(Produced::NotEnoughReplicas)
+        let epoch = replica.state.epoch;
+        let rejection = match &replica.leader_state {
+            None => Some(ProduceResult::NotLeader),
+            Some(_) if acks == Acks::All && replica.state.isr.len() < min_isr => {
+                Some(ProduceResult::NotEnoughReplicas)
             }
             Some(_) => None,
         };
-        let arrival = sequence.map_or(Arrival::Next, |sequence| replica.log.arrival(sequence));
-        let offset = match (refused, arrival) {
-            (Some(refused), _) => {
-                self.has_refused_record |= matches!(refused, Produced::NotEnoughReplicas);
-                return cx.send(producer, Message::Produced(partition, ticket, refused));
+        let arrival =
+            sequence.map_or(SequenceCheck::Next, |sequence| replica.log.check_sequence(sequence));
+        let offset = match (rejection, arrival) {
+            (Some(rejection), _) => {
+                self.has_refused_record |= matches!(rejection, ProduceResult::NotEnoughReplicas);
+                return cx.send(producer, Message::Produced(partition, ticket, rejection));
             }
-            (None, Arrival::Gap) => {
-                let refused = Produced::OutOfOrder;
-                return cx.send(producer, Message::Produced(partition, ticket, refused));
+            (None, SequenceCheck::Gap) => {
+                let rejection = ProduceResult::OutOfOrder;
+                return cx.send(producer, Message::Produced(partition, ticket, rejection));
             }
-            (None, Arrival::Known(offset)) => {
+            (None, SequenceCheck::Known(offset)) => {
                 cx.mark("heard-again");
                 offset
             }
-            (None, Arrival::Next) => {
-                let offset = replica.log.end();
-                let content = Content::Record { key, value };
-                self.write(cx, partition, Entry { epoch, sequence, content });
+            (None, SequenceCheck::Next) => {
+                let offset = replica.log.end_offset();
+                let content = EntryPayload::Record { key, value };
+                self.write_entry(cx, partition, Entry { epoch, sequence, content });
                 offset
             }
         };
-        match (acks, &mut self.replica(partition).leading) {
+        match (acks, &mut self.replica(partition).leader_state) {
             (Acks::All, Some(leading)) => {
-                leading.waiting.push(Waiting { offset, producer, ticket });
+                leading.delayed_produces.push(DelayedProduce { offset, producer, ticket });
             }
             (Acks::Leader, _) => {
-                cx.send(producer, Message::Produced(partition, ticket, Produced::At(offset)));
+                cx.send(producer, Message::Produced(partition, ticket, ProduceResult::At(offset)));
             }
             _ => {}
         }
-        self.settle(cx, partition);
+        self.complete_pending_requests(cx, partition);
     }
 
     /// Appends broker-generated entries to a partition that this broker leads.
-    pub(super) fn append(&mut self, cx: &mut Cx<'_>, partition: Partition, contents: Vec<Content>) {
-        let epoch = self.replica(partition).known.epoch;
+    pub(super) fn append_as_leader(
+        &mut self,
+        cx: &mut Cx<'_>,
+        partition: Partition,
+        contents: Vec<EntryPayload>,
+    ) {
+        let epoch = self.replica(partition).state.epoch;
         for content in contents {
-            self.write(cx, partition, Entry { epoch, sequence: None, content });
+            self.write_entry(cx, partition, Entry { epoch, sequence: None, content });
         }
-        self.settle(cx, partition);
+        self.complete_pending_requests(cx, partition);
     }
 
     /// On the leader, advances the high watermark and completes the produce and fetch requests that
     /// are now satisfied.
-    fn settle(&mut self, cx: &mut Cx<'_>, partition: Partition) {
+    fn complete_pending_requests(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let now = cx.now();
         let Some(replica) = self.replicas.get_mut(&partition) else { return };
-        replica.advance(&self.config, now);
+        replica.advance_high_watermark(&self.config, now);
         let (log, high_watermark) = (&replica.log, replica.high_watermark);
-        let Some(leading) = &mut replica.leading else { return };
-        leading.waiting.retain(|&Waiting { offset, producer, ticket }| {
+        let Some(leading) = &mut replica.leader_state else { return };
+        leading.delayed_produces.retain(|&DelayedProduce { offset, producer, ticket }| {
             if offset < high_watermark {
-                cx.send(producer, Message::Produced(partition, ticket, Produced::At(offset)));
+                cx.send(producer, Message::Produced(partition, ticket, ProduceResult::At(offset)));
             }
             offset >= high_watermark
         });
-        leading.held.retain(|asker, fetch| {
-            let to = if fetch.high_watermark.is_some() { log.end() } else { high_watermark };
-            let is_news = fetch.high_watermark.is_some_and(|known| known != high_watermark);
-            let has_news = fetch.from.offset < to || is_news;
-            if has_news {
-                cx.cancel_timer(Timer::Hold(partition, *asker));
-                let found = Found::Entries(log.range(fetch.from.offset, to).into(), high_watermark);
-                cx.send(*asker, Message::Fetched(Fetched { fetch: *fetch, found }));
+        leading.delayed_fetches.retain(|fetcher, fetch| {
+            let to = if fetch.high_watermark.is_some() { log.end_offset() } else { high_watermark };
+            let watermark_changed =
+                fetch.high_watermark.is_some_and(|reported| reported != high_watermark);
+            let is_satisfied = fetch.from.offset < to || watermark_changed;
+            if is_satisfied {
+                cx.cancel_timer(Timer::Hold(partition, *fetcher));
+                let found =
+                    FetchResult::Entries(log.range(fetch.from.offset, to).into(), high_watermark);
+                cx.send(*fetcher, Message::Fetched(FetchResponse { fetch: *fetch, found }));
             }
-            !has_news
+            !is_satisfied
         });
-        self.read_group(cx, partition);
+        self.replay_group_log(cx, partition);
     }
 
     /// Sends the controller an `AlterPartition` request if the ISR needs to change.
-    fn alter(&mut self, cx: &mut Cx<'_>, partition: Partition) {
+    fn maybe_alter_isr(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let (now, config) = (cx.now(), self.config.clone());
-        if let Some(wanted) = self.replica(partition).alter(&config, now) {
-            cx.send(cx.members(CONTROLLER)[0], Message::AlterIsr(wanted));
+        if let Some(request) = self.replica(partition).propose_isr_change(&config, now) {
+            cx.send(cx.members(CONTROLLER)[0], Message::AlterIsr(request));
         }
     }
 
     /// Sends an empty response to a delayed fetch whose maximum wait has elapsed.
-    fn release(&mut self, cx: &mut Cx<'_>, partition: Partition, asker: NodeId) {
+    fn expire_delayed_fetch(&mut self, cx: &mut Cx<'_>, partition: Partition, fetcher: NodeId) {
         let replica = self.replica(partition);
         let high_watermark = replica.high_watermark;
-        let held = replica.leading.as_mut().and_then(|leading| leading.held.remove(&asker));
-        if let Some(fetch) = held {
-            let found = Found::Entries(Rc::new([]), high_watermark);
-            cx.send(asker, Message::Fetched(Fetched { fetch, found }));
+        let delayed = replica
+            .leader_state
+            .as_mut()
+            .and_then(|leading| leading.delayed_fetches.remove(&fetcher));
+        if let Some(fetch) = delayed {
+            let found = FetchResult::Entries(Rc::new([]), high_watermark);
+            cx.send(fetcher, Message::Fetched(FetchResponse { fetch, found }));
         }
     }
 
-    fn beat(&mut self, cx: &mut Cx<'_>) {
-        let beat = Message::Heartbeat(self.id, self.metadata.version);
-        cx.send(cx.members(CONTROLLER)[0], beat);
+    fn send_heartbeat(&mut self, cx: &mut Cx<'_>) {
+        let heartbeat = Message::Heartbeat(self.id, self.metadata.version);
+        cx.send(cx.members(CONTROLLER)[0], heartbeat);
         cx.set_timer(Timer::Beat, self.config.broker_heartbeat);
     }
 
     /// Persists the high watermarks of all partitions.
-    fn checkpoint(&mut self, cx: &mut Cx<'_>) {
-        let marks = self.replicas.iter().map(|(partition, one)| (*partition, one.high_watermark));
-        let marks: Vec<(Partition, u64)> = marks.collect();
-        cx.disk().slot(CHECKPOINT).write(&marks);
+    fn checkpoint_high_watermarks(&mut self, cx: &mut Cx<'_>) {
+        let watermarks =
+            self.replicas.iter().map(|(partition, replica)| (*partition, replica.high_watermark));
+        let watermarks: Vec<(Partition, u64)> = watermarks.collect();
+        cx.disk().slot(CHECKPOINT).write(&watermarks);
         cx.disk().sync_file(CHECKPOINT);
         cx.set_timer(Timer::Checkpoint, self.config.checkpoint_interval);
     }
 
     /// Restores the logs and high watermarks from disk after a restart.
-    fn load(&mut self, cx: &mut Cx<'_>) {
-        for (partition, log) in cx.disk().log(LOG).replay(Logs::default()).0 {
+    fn recover_from_disk(&mut self, cx: &mut Cx<'_>) {
+        for (partition, log) in cx.disk().log(LOG).replay(PartitionLogs::default()).0 {
             self.replica(partition).log = log;
         }
-        let marks: Option<Vec<(Partition, u64)>> = cx.disk().slot(CHECKPOINT).read();
-        for (partition, high_watermark) in marks.unwrap_or_default() {
+        let watermarks: Option<Vec<(Partition, u64)>> = cx.disk().slot(CHECKPOINT).read();
+        for (partition, high_watermark) in watermarks.unwrap_or_default() {
             let replica = self.replica(partition);
-            replica.high_watermark = high_watermark.min(replica.log.end());
+            replica.high_watermark = high_watermark.min(replica.log.end_offset());
         }
     }
 
     /// Returns the committed entries of a partition, or `None` if this broker is not its leader.
-    pub(super) fn committed(&self, partition: Partition) -> Option<&[Entry]> {
+    pub(super) fn committed_entries(&self, partition: Partition) -> Option<&[Entry]> {
         let replica = self.replicas.get(&partition)?;
-        replica.leading.as_ref().map(|_| replica.log.range(0, replica.high_watermark))
+        replica.leader_state.as_ref().map(|_| replica.log.range(0, replica.high_watermark))
     }
 
     /// Returns the leader epoch of partition 0, or `None` if this broker is not its leader.
-    fn leads_first(&self) -> Option<Epoch> {
+    fn first_partition_leader_epoch(&self) -> Option<Epoch> {
         let replica = self.replicas.get(&Partition(0))?;
-        replica.leading.as_ref().map(|_| replica.known.epoch)
+        replica.leader_state.as_ref().map(|_| replica.state.epoch)
     }
 }
 
@@ -364,8 +391,8 @@ impl Node for Broker {
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.load(cx);
-        self.beat(cx);
+        self.recover_from_disk(cx);
+        self.send_heartbeat(cx);
         cx.set_timer(Timer::Checkpoint, self.config.checkpoint_interval);
         cx.set_timer(Timer::WriteBack, self.config.write_back);
         cx.set_timer(Timer::Isr, self.config.replica_lag_time_max / 2);
@@ -373,42 +400,42 @@ impl Node for Broker {
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        self.cut_off.clear();
+        self.truncations.clear();
         match message {
             Message::Metadata(metadata) => self.on_metadata(cx, metadata),
             Message::AskMetadata => cx.send(from, Message::Metadata(self.metadata.clone())),
             Message::Produce(record) => self.on_produce(cx, from, record),
             Message::Fetch(fetch) => self.on_fetch(cx, from, fetch),
-            Message::Fetched(fetched) => self.on_fetched(cx, fetched),
+            Message::Fetched(fetched) => self.on_fetch_response(cx, fetched),
             Message::AskEnd(partition) => {
                 let replica = self.replica(partition);
-                if replica.leading.is_some() {
-                    let end = replica.log.place_at(replica.high_watermark);
+                if replica.leader_state.is_some() {
+                    let end = replica.log.position_at(replica.high_watermark);
                     cx.send(from, Message::End(partition, end));
                 }
             }
-            Message::Group(group) => self.on_group(cx, from, group),
+            Message::Group(group) => self.on_group_message(cx, from, group),
             _ => {}
         }
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
-        self.cut_off.clear();
+        self.truncations.clear();
         match timer {
-            Timer::Beat => self.beat(cx),
-            Timer::Checkpoint => self.checkpoint(cx),
+            Timer::Beat => self.send_heartbeat(cx),
+            Timer::Checkpoint => self.checkpoint_high_watermarks(cx),
             Timer::WriteBack => {
                 cx.disk().begin_sync();
                 cx.set_timer(Timer::WriteBack, self.config.write_back);
             }
-            Timer::Fetch(partition) => self.follow(cx, partition),
-            Timer::Hold(partition, asker) => self.release(cx, partition, asker),
-            Timer::Sessions => self.look_after_group(cx),
-            Timer::Rebalance => self.end_rebalance(cx),
+            Timer::Fetch(partition) => self.fetch_from_leader(cx, partition),
+            Timer::Hold(partition, fetcher) => self.expire_delayed_fetch(cx, partition, fetcher),
+            Timer::Sessions => self.expire_group_members(cx),
+            Timer::Rebalance => self.on_rebalance_timeout(cx),
             Timer::Isr => {
                 for partition in self.replicas.keys().copied().collect::<Vec<_>>() {
-                    self.replica(partition).forget_proposal();
-                    self.alter(cx, partition);
+                    self.replica(partition).clear_isr_proposal();
+                    self.maybe_alter_isr(cx, partition);
                 }
                 cx.set_timer(Timer::Isr, self.config.replica_lag_time_max / 2);
             }
@@ -417,32 +444,32 @@ impl Node for Broker {
     }
 
     fn on_disk(&mut self, _: &mut Cx<'_>, _: Ticket, _: Result<(), DiskError>) {
-        self.cut_off.clear();
+        self.truncations.clear();
     }
 
     fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
-        self.cut_off.clear();
+        self.truncations.clear();
         if session == Session::Up {
             return;
         }
         for (partition, replica) in &self.replicas {
-            if replica.known.leader == Some(peer) {
+            if replica.state.leader == Some(peer) {
                 cx.set_timer(Timer::Fetch(*partition), FETCH_BACKOFF);
             }
         }
     }
 
     fn view(&self, view: &mut View) {
-        view.role(match self.leads_first() {
+        view.role(match self.first_partition_leader_epoch() {
             Some(_) => "leader",
-            None if self.coordinates() => "coordinator",
+            None if self.is_coordinator() => "coordinator",
             None => "follower",
         });
-        if let Some(epoch) = self.leads_first() {
+        if let Some(epoch) = self.first_partition_leader_epoch() {
             view.field("term", epoch.0);
         }
         let logs = self.replicas.iter().map(|(partition, replica)| {
-            format!("{partition} {}/{}", replica.high_watermark, replica.log.end())
+            format!("{partition} {}/{}", replica.high_watermark, replica.log.end_offset())
         });
         view.field("committed", logs.collect::<Vec<_>>().join(", "));
     }

@@ -86,7 +86,7 @@ pub struct Config {
 
 impl Config {
     /// Checks the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("replica_lag_time_max", self.replica_lag_time_max),
             ("fetch_max_wait", self.fetch_max_wait),

@@ -5,9 +5,9 @@
 //! results are on disk. This gives at-least-once processing.
 
 use super::config::{Bug, Config, Reset};
-use super::log::{Content, Entry, Incarnation, Partition, Place};
-use super::message::{Fetch, Fetched, Found, Group, Message, Metadata};
-use super::producer::ask_metadata;
+use super::log::{Entry, EntryPayload, Incarnation, LogPosition, Partition};
+use super::message::{FetchRequest, FetchResponse, FetchResult, GroupMessage, Message, Metadata};
+use super::producer::request_metadata;
 use super::{BROKER, Timer};
 use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,11 +16,11 @@ use std::rc::Rc;
 type Cx<'a> = Context<'a, Consumer>;
 
 /// Name of the file that lists the processed records.
-pub(super) const DONE: &str = "done";
+pub(super) const PROCESSED_LOG: &str = "done";
 
 /// A record that a poll returned. The consumer writes it to disk after processing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Done {
+pub(super) struct ConsumedRecord {
     /// The poll that returned this record, as (restart count, poll number).
     pub(super) poll: (u32, u32),
     pub(super) offset: u64,
@@ -34,21 +34,21 @@ pub struct Consumer {
     config: Config,
     id: Incarnation,
     metadata: Rc<Metadata>,
-    standing: Standing,
+    membership: Membership,
     /// Read state of each assigned partition.
-    reading: BTreeMap<Partition, Reading>,
+    assignments: BTreeMap<Partition, AssignedPartition>,
     /// Records that were polled but not yet processed.
-    work: VecDeque<Done>,
+    unprocessed: VecDeque<ConsumedRecord>,
     polls: u32,
     polled_at: LocalTime,
     committed_at: LocalTime,
     /// Whether the coordinator has responded to the last heartbeat.
-    is_heard: bool,
+    heartbeat_acked: bool,
 }
 
 /// A consumer's membership status in the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Membership {
     /// The consumer will join at its next poll. If it still has a generation, it first commits its
     /// offsets in that generation.
     Out(Option<u32>),
@@ -60,16 +60,16 @@ enum Standing {
 
 /// A consumer's read state for one assigned partition.
 #[derive(Debug, Default)]
-struct Reading {
+struct AssignedPartition {
     /// Position of the next fetch, or `None` while the consumer is looking up the end of the
     /// partition.
-    next: Option<Place>,
+    fetch_position: Option<LogPosition>,
     /// The broker that is handling the outstanding fetch, if any.
-    asked: Option<NodeId>,
+    fetching_from: Option<NodeId>,
     fetched: VecDeque<(u64, Entry)>,
     /// Position just past the last record that a poll returned.
-    position: Option<Place>,
-    committed: Option<Place>,
+    position: Option<LogPosition>,
+    committed: Option<LogPosition>,
 }
 
 impl Consumer {
@@ -78,180 +78,190 @@ impl Consumer {
             config: config.clone(),
             id: Incarnation { node: boot.id, restarts: boot.restarts },
             metadata: Rc::default(),
-            standing: Standing::Out(None),
-            reading: BTreeMap::new(),
-            work: VecDeque::new(),
+            membership: Membership::Out(None),
+            assignments: BTreeMap::new(),
+            unprocessed: VecDeque::new(),
             polls: 0,
             polled_at: LocalTime::ZERO,
             committed_at: LocalTime::ZERO,
-            is_heard: true,
+            heartbeat_acked: true,
         }
     }
 
     /// Returns the consumer's offset in `partition`, or `None` if the partition is not assigned or
     /// polled records are still unprocessed.
-    pub(super) fn position(&self, partition: Partition) -> Option<u64> {
-        let position = self.reading.get(&partition)?.position?;
-        self.work.is_empty().then_some(position.offset)
+    pub(super) fn processed_offset(&self, partition: Partition) -> Option<u64> {
+        let position = self.assignments.get(&partition)?.position?;
+        self.unprocessed.is_empty().then_some(position.offset)
     }
 
     /// Moves fetched records to the processing queue, once the previous batch has been processed.
     /// Also commits offsets or rejoins the group when required.
     fn poll(&mut self, cx: &mut Cx<'_>) {
-        if !self.work.is_empty() && self.config.bug != Bug::CommitsBeforeWork {
+        if !self.unprocessed.is_empty() && self.config.bug != Bug::CommitsBeforeWork {
             return;
         }
         self.polled_at = cx.now();
-        if let Standing::Out(generation) = self.standing {
-            generation.into_iter().for_each(|generation| self.commit(cx, generation));
-            return self.join(cx);
+        if let Membership::Out(generation) = self.membership {
+            generation.into_iter().for_each(|generation| self.commit_offsets(cx, generation));
+            return self.join_group(cx);
         }
-        if let Standing::In(generation) = self.standing {
+        if let Membership::In(generation) = self.membership {
             let age = cx.now().since(self.committed_at);
             if !self.config.auto_commit || age >= self.config.auto_commit_interval {
-                self.commit(cx, generation);
+                self.commit_offsets(cx, generation);
             }
         }
-        let (was_idle, before) = (self.work.is_empty(), self.work.len());
+        let (was_idle, previous_len) = (self.unprocessed.is_empty(), self.unprocessed.len());
         self.polls += 1;
-        let most = self.config.max_poll_records.get();
-        for reading in self.reading.values_mut() {
-            let room = most - (self.work.len() - before);
-            let returned = reading.fetched.len().min(room);
-            for (offset, entry) in reading.fetched.drain(..returned) {
-                reading.position = Some(Place { offset: offset + 1, epoch: entry.epoch });
-                if let Content::Record { key, value } = entry.content {
+        let max_records = self.config.max_poll_records.get();
+        for assignment in self.assignments.values_mut() {
+            let capacity = max_records - (self.unprocessed.len() - previous_len);
+            let returned = assignment.fetched.len().min(capacity);
+            for (offset, entry) in assignment.fetched.drain(..returned) {
+                assignment.position = Some(LogPosition { offset: offset + 1, epoch: entry.epoch });
+                if let EntryPayload::Record { key, value } = entry.content {
                     let poll = (self.id.restarts, self.polls);
-                    self.work.push_back(Done { poll, offset, key, value });
+                    self.unprocessed.push_back(ConsumedRecord { poll, offset, key, value });
                 }
             }
         }
-        if was_idle && !self.work.is_empty() {
+        if was_idle && !self.unprocessed.is_empty() {
             cx.set_timer(Timer::Work, self.config.work);
         }
-        for partition in self.reading.keys().copied().collect::<Vec<_>>() {
-            self.fetch(cx, partition);
+        for partition in self.assignments.keys().copied().collect::<Vec<_>>() {
+            self.maybe_fetch(cx, partition);
         }
     }
 
     /// Persists the record that was just processed, then starts the next record or polls again.
-    fn finish(&mut self, cx: &mut Cx<'_>) {
-        if let Some(done) = self.work.pop_front() {
-            cx.disk().log(DONE).append(&done);
+    fn finish_record(&mut self, cx: &mut Cx<'_>) {
+        if let Some(record) = self.unprocessed.pop_front() {
+            cx.disk().log(PROCESSED_LOG).append(&record);
             cx.disk().sync();
         }
-        match self.work.is_empty() {
+        match self.unprocessed.is_empty() {
             true => self.poll(cx),
             false => cx.set_timer(Timer::Work, self.config.work),
         }
     }
 
     /// Sends the coordinator the position of each partition that has changed since the last commit.
-    fn commit(&mut self, cx: &mut Cx<'_>, generation: u32) {
+    fn commit_offsets(&mut self, cx: &mut Cx<'_>, generation: u32) {
         self.committed_at = cx.now();
-        let mut places = Vec::new();
-        for (partition, reading) in &mut self.reading {
+        let mut positions = Vec::new();
+        for (partition, assignment) in &mut self.assignments {
             if let Some(position) =
-                reading.position.filter(|_| reading.position != reading.committed)
+                assignment.position.filter(|_| assignment.position != assignment.committed)
             {
-                reading.committed = reading.position;
-                places.push((*partition, position));
+                assignment.committed = assignment.position;
+                positions.push((*partition, position));
             }
         }
-        if !places.is_empty() {
-            self.tell_coordinator(cx, Group::Commit(self.id, generation, places));
+        if !positions.is_empty() {
+            self.send_to_coordinator(cx, GroupMessage::Commit(self.id, generation, positions));
         }
     }
 
     /// Releases all assigned partitions and requests to join the next generation.
-    fn join(&mut self, cx: &mut Cx<'_>) {
-        self.reading.clear();
-        self.standing = Standing::Joining;
-        self.tell_coordinator(cx, Group::Join(self.id));
+    fn join_group(&mut self, cx: &mut Cx<'_>) {
+        self.assignments.clear();
+        self.membership = Membership::Joining;
+        self.send_to_coordinator(cx, GroupMessage::Join(self.id));
     }
 
-    fn tell_coordinator(&mut self, cx: &mut Cx<'_>, group: Group) {
-        match self.metadata.leader(self.metadata.offsets()) {
+    fn send_to_coordinator(&mut self, cx: &mut Cx<'_>, group: GroupMessage) {
+        match self.metadata.leader(self.metadata.offsets_partition()) {
             Some(coordinator) => cx.send(coordinator, Message::Group(group)),
-            None => ask_metadata(cx),
+            None => request_metadata(cx),
         }
     }
 
     /// Sends a heartbeat, or leaves the group if `max_poll_interval` has passed since the last
     /// poll.
-    fn beat(&mut self, cx: &mut Cx<'_>) {
+    fn send_heartbeat(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Beat, self.config.heartbeat);
         // A real application keeps polling even when no records are available.
-        if self.work.is_empty() {
+        if self.unprocessed.is_empty() {
             self.poll(cx);
         }
-        if !std::mem::take(&mut self.is_heard) {
-            ask_metadata(cx);
+        if !std::mem::take(&mut self.heartbeat_acked) {
+            request_metadata(cx);
         }
         let is_slow = cx.now().since(self.polled_at) > self.config.max_poll_interval;
-        match self.standing {
-            Standing::In(_) if is_slow => {
+        match self.membership {
+            Membership::In(_) if is_slow => {
                 cx.mark("left-the-group");
-                self.standing = Standing::Out(None);
-                self.tell_coordinator(cx, Group::Leave(self.id));
+                self.membership = Membership::Out(None);
+                self.send_to_coordinator(cx, GroupMessage::Leave(self.id));
             }
-            Standing::In(generation) | Standing::Out(Some(generation)) => {
-                self.tell_coordinator(cx, Group::Heartbeat(self.id, generation));
+            Membership::In(generation) | Membership::Out(Some(generation)) => {
+                self.send_to_coordinator(cx, GroupMessage::Heartbeat(self.id, generation));
             }
-            Standing::Joining => self.tell_coordinator(cx, Group::Heartbeat(self.id, 0)),
-            Standing::Out(None) => {}
+            Membership::Joining => {
+                self.send_to_coordinator(cx, GroupMessage::Heartbeat(self.id, 0))
+            }
+            Membership::Out(None) => {}
         }
     }
 
-    fn on_group(&mut self, cx: &mut Cx<'_>, group: Group) {
-        self.is_heard = true;
-        match (group, self.standing) {
-            (Group::Joined(id, generation, partitions), Standing::Joining) if id == self.id => {
-                self.standing = Standing::In(generation);
+    fn on_group_message(&mut self, cx: &mut Cx<'_>, group: GroupMessage) {
+        self.heartbeat_acked = true;
+        match (group, self.membership) {
+            (GroupMessage::Joined(id, generation, partitions), Membership::Joining)
+                if id == self.id =>
+            {
+                self.membership = Membership::In(generation);
                 self.committed_at = cx.now();
-                let begin = match self.config.auto_offset_reset {
-                    Reset::Earliest => Some(Place::default()),
+                let reset_position = match self.config.auto_offset_reset {
+                    Reset::Earliest => Some(LogPosition::default()),
                     Reset::Latest => None,
                 };
                 for (partition, committed) in partitions {
-                    let (next, position) = (committed.or(begin), committed);
-                    let reading = Reading { next, position, committed, ..Reading::default() };
-                    self.reading.insert(partition, reading);
-                    self.fetch(cx, partition);
+                    let (next, position) = (committed.or(reset_position), committed);
+                    let assignment = AssignedPartition {
+                        fetch_position: next,
+                        position,
+                        committed,
+                        ..AssignedPartition::default()
+                    };
+                    self.assignments.insert(partition, assignment);
+                    self.maybe_fetch(cx, partition);
                 }
             }
-            (Group::Rebalance(old), Standing::In(generation)) if old == generation => {
-                self.standing = Standing::Out(Some(generation));
+            (GroupMessage::Rebalance(old), Membership::In(generation)) if old == generation => {
+                self.membership = Membership::Out(Some(generation));
                 self.poll(cx);
             }
-            (Group::Unknown(0), Standing::Joining) => self.join(cx),
-            (Group::Unknown(old), Standing::In(generation) | Standing::Out(Some(generation)))
-                if old == generation =>
-            {
-                self.standing = Standing::Out(None);
+            (GroupMessage::Unknown(0), Membership::Joining) => self.join_group(cx),
+            (
+                GroupMessage::Unknown(old),
+                Membership::In(generation) | Membership::Out(Some(generation)),
+            ) if old == generation => {
+                self.membership = Membership::Out(None);
                 self.poll(cx);
             }
-            (Group::NotCoordinator, _) => self.is_heard = false,
+            (GroupMessage::NotCoordinator, _) => self.heartbeat_acked = false,
             _ => {}
         }
     }
 
     /// Fetches more records from a partition, unless records are still buffered or a fetch is
     /// outstanding.
-    fn fetch(&mut self, cx: &mut Cx<'_>, partition: Partition) {
-        let Some(reading) = self.reading.get_mut(&partition) else { return };
-        let Some(known) = self.metadata.of(partition) else { return };
-        if !reading.fetched.is_empty() || reading.asked.is_some() {
+    fn maybe_fetch(&mut self, cx: &mut Cx<'_>, partition: Partition) {
+        let Some(assignment) = self.assignments.get_mut(&partition) else { return };
+        let Some(state) = self.metadata.partition_state(partition) else { return };
+        if !assignment.fetched.is_empty() || assignment.fetching_from.is_some() {
             return;
         }
-        let (Some(leader), leadership) = (known.leader, known.epoch) else {
-            return self.ask_later(cx, partition);
+        let (Some(leader), leadership) = (state.leader, state.epoch) else {
+            return self.retry_fetch_later(cx, partition);
         };
-        reading.asked = Some(leader);
+        assignment.fetching_from = Some(leader);
         cx.set_timer(Timer::Fetch(partition), self.config.request_timeout);
-        let message = match reading.next {
+        let message = match assignment.fetch_position {
             Some(from) => {
-                Message::Fetch(Fetch { partition, leadership, from, high_watermark: None })
+                Message::Fetch(FetchRequest { partition, leadership, from, high_watermark: None })
             }
             None => Message::AskEnd(partition),
         };
@@ -259,33 +269,37 @@ impl Consumer {
     }
 
     /// Refreshes the metadata and retries the fetch after a backoff.
-    fn ask_later(&mut self, cx: &mut Cx<'_>, partition: Partition) {
-        ask_metadata(cx);
+    fn retry_fetch_later(&mut self, cx: &mut Cx<'_>, partition: Partition) {
+        request_metadata(cx);
         cx.set_timer(Timer::Fetch(partition), self.config.retry_backoff);
     }
 
-    fn on_fetched(&mut self, cx: &mut Cx<'_>, Fetched { fetch, found }: Fetched) {
+    fn on_fetch_response(
+        &mut self,
+        cx: &mut Cx<'_>,
+        FetchResponse { fetch, found }: FetchResponse,
+    ) {
         let partition = fetch.partition;
-        let Some(reading) = self.reading.get_mut(&partition) else { return };
-        if reading.next != Some(fetch.from) {
+        let Some(assignment) = self.assignments.get_mut(&partition) else { return };
+        if assignment.fetch_position != Some(fetch.from) {
             return;
         }
-        reading.asked = None;
+        assignment.fetching_from = None;
         match found {
-            Found::Entries(entries, _) => {
+            FetchResult::Entries(entries, _) => {
                 for entry in entries.iter() {
-                    let next = reading.next.unwrap_or_default();
-                    reading.fetched.push_back((next.offset, entry.clone()));
-                    reading.next = Some(next.after(entry));
+                    let next = assignment.fetch_position.unwrap_or_default();
+                    assignment.fetched.push_back((next.offset, entry.clone()));
+                    assignment.fetch_position = Some(next.advance_past(entry));
                 }
                 self.poll(cx);
             }
-            Found::Parting(place) => {
+            FetchResult::Parting(position) => {
                 cx.mark("offset-reset");
-                (reading.next, reading.position) = (Some(place), Some(place));
-                self.fetch(cx, partition);
+                (assignment.fetch_position, assignment.position) = (Some(position), Some(position));
+                self.maybe_fetch(cx, partition);
             }
-            Found::NotLeader => self.ask_later(cx, partition),
+            FetchResult::NotLeader => self.retry_fetch_later(cx, partition),
         }
     }
 }
@@ -296,7 +310,7 @@ impl Node for Consumer {
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.polled_at = cx.now();
-        ask_metadata(cx);
+        request_metadata(cx);
         cx.set_timer(Timer::Beat, self.config.retry_backoff);
     }
 
@@ -305,29 +319,32 @@ impl Node for Consumer {
             Message::Metadata(metadata) if metadata.version > self.metadata.version => {
                 self.metadata = metadata;
             }
-            Message::Fetched(fetched) => self.on_fetched(cx, fetched),
-            Message::End(partition, place) => {
-                let reading = self.reading.get_mut(&partition);
-                if let Some(reading) = reading.filter(|reading| reading.next.is_none()) {
-                    reading.asked = None;
-                    (reading.next, reading.position) = (Some(place), Some(place));
-                    self.fetch(cx, partition);
+            Message::Fetched(fetched) => self.on_fetch_response(cx, fetched),
+            Message::End(partition, position) => {
+                let assignment = self.assignments.get_mut(&partition);
+                if let Some(assignment) =
+                    assignment.filter(|assignment| assignment.fetch_position.is_none())
+                {
+                    assignment.fetching_from = None;
+                    (assignment.fetch_position, assignment.position) =
+                        (Some(position), Some(position));
+                    self.maybe_fetch(cx, partition);
                 }
             }
-            Message::Group(group) => self.on_group(cx, group),
+            Message::Group(group) => self.on_group_message(cx, group),
             _ => {}
         }
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Work => self.finish(cx),
-            Timer::Beat => self.beat(cx),
+            Timer::Work => self.finish_record(cx),
+            Timer::Beat => self.send_heartbeat(cx),
             Timer::Fetch(partition) => {
-                if let Some(reading) = self.reading.get_mut(&partition) {
-                    reading.asked = None;
+                if let Some(assignment) = self.assignments.get_mut(&partition) {
+                    assignment.fetching_from = None;
                 }
-                self.fetch(cx, partition);
+                self.maybe_fetch(cx, partition);
             }
             _ => {}
         }
@@ -337,23 +354,26 @@ impl Node for Consumer {
         if session == Session::Up || !cx.members(BROKER).contains(&peer) {
             return;
         }
-        let broken = self.reading.iter().filter(|(_, reading)| reading.asked == Some(peer));
+        let broken = self
+            .assignments
+            .iter()
+            .filter(|(_, assignment)| assignment.fetching_from == Some(peer));
         for partition in broken.map(|(partition, _)| *partition).collect::<Vec<_>>() {
-            self.ask_later(cx, partition);
+            self.retry_fetch_later(cx, partition);
         }
     }
 
     fn view(&self, view: &mut View) {
         view.role("consumer");
-        match self.standing {
-            Standing::In(generation) => view.field("generation", generation),
-            Standing::Joining => view.field("generation", "joins"),
-            Standing::Out(_) => view.field("generation", "none"),
+        match self.membership {
+            Membership::In(generation) => view.field("generation", generation),
+            Membership::Joining => view.field("generation", "joins"),
+            Membership::Out(_) => view.field("generation", "none"),
         }
-        let show = |(partition, reading): (&Partition, &Reading)| {
-            format!("{partition} to {}", reading.position.map_or(0, |place| place.offset))
+        let describe = |(partition, assignment): (&Partition, &AssignedPartition)| {
+            format!("{partition} to {}", assignment.position.map_or(0, |position| position.offset))
         };
-        view.field("read", self.reading.iter().map(show).collect::<Vec<_>>().join(", "));
-        view.field("at-work", self.work.len());
+        view.field("read", self.assignments.iter().map(describe).collect::<Vec<_>>().join(", "));
+        view.field("at-work", self.unprocessed.len());
     }
 }

@@ -26,7 +26,7 @@ pub struct Controller {
     config: Config,
     metadata: Metadata,
     /// Time of the last heartbeat from each live broker.
-    heard_at: BTreeMap<NodeId, LocalTime>,
+    last_heartbeat: BTreeMap<NodeId, LocalTime>,
 }
 
 impl Controller {
@@ -34,22 +34,24 @@ impl Controller {
         Controller {
             config: config.clone(),
             metadata: Metadata::default(),
-            heard_at: BTreeMap::new(),
+            last_heartbeat: BTreeMap::new(),
         }
     }
 
     /// Assigns replicas round-robin for the topic's partitions and the offsets partition.
-    fn partitions(&self, brokers: &[NodeId]) -> Vec<Leadership> {
-        let deal = |(number, copies): (usize, usize)| {
-            let replicas = brokers.iter().cycle().skip(number % brokers.len());
-            let replicas: Vec<NodeId> = replicas.take(copies.min(brokers.len())).copied().collect();
+    fn assign_replicas(&self, brokers: &[NodeId]) -> Vec<Leadership> {
+        let assign = |(index, replication_factor): (usize, usize)| {
+            let replicas = brokers.iter().cycle().skip(index % brokers.len());
+            let replicas: Vec<NodeId> =
+                replicas.take(replication_factor.min(brokers.len())).copied().collect();
             let (isr, epoch) = (replicas.clone(), Epoch::default());
             Leadership { leader: None, epoch, replicas, isr, version: 0 }
         };
-        let copies = self.config.replication_factor.get() as usize;
-        let topic = (0..self.config.partitions.get() as usize).map(|number| (number, copies));
+        let replication_factor = self.config.replication_factor.get() as usize;
+        let topic =
+            (0..self.config.partitions.get() as usize).map(|index| (index, replication_factor));
         let offsets = (self.config.partitions.get() as usize, OFFSETS_REPLICAS);
-        topic.chain([offsets]).map(deal).collect()
+        topic.chain([offsets]).map(assign).collect()
     }
 
     /// Handles a broker heartbeat. A restarted broker can register only after the session of its
@@ -60,84 +62,88 @@ impl Controller {
             return;
         }
         let is_new = live.is_none();
-        self.heard_at.insert(broker.node, cx.now());
+        self.last_heartbeat.insert(broker.node, cx.now());
         if is_new {
             self.metadata.live.insert(broker.node, broker);
             let brokers = cx.members(BROKER);
             if self.metadata.partitions.is_empty() && self.metadata.live.len() == brokers.len() {
-                self.metadata.partitions = self.partitions(brokers);
+                self.metadata.partitions = self.assign_replicas(brokers);
             }
-            self.elect(cx);
-            self.publish(cx);
+            self.elect_leaders(cx);
+            self.publish_metadata(cx);
         } else if version < self.metadata.version {
             cx.send(broker.node, Message::Metadata(Rc::new(self.metadata.clone())));
         }
     }
 
     /// Fences brokers whose session has expired. The last replica in an ISR is never removed.
-    fn fence(&mut self, cx: &mut Cx<'_>) {
+    fn fence_expired_brokers(&mut self, cx: &mut Cx<'_>) {
         let (now, timeout) = (cx.now(), self.config.broker_session_timeout);
-        let silent = self.heard_at.iter().filter(|(_, heard_at)| now.since(**heard_at) > timeout);
-        let silent: Vec<NodeId> = silent.map(|(broker, _)| *broker).collect();
-        if silent.is_empty() {
+        let expired = self
+            .last_heartbeat
+            .iter()
+            .filter(|(_, last_heartbeat)| now.since(**last_heartbeat) > timeout);
+        let expired: Vec<NodeId> = expired.map(|(broker, _)| *broker).collect();
+        if expired.is_empty() {
             return;
         }
         cx.mark("broker-fenced");
-        for broker in silent {
-            self.heard_at.remove(&broker);
+        for broker in expired {
+            self.last_heartbeat.remove(&broker);
             self.metadata.live.remove(&broker);
-            for one in &mut self.metadata.partitions {
-                if one.isr.len() > 1 && one.isr.contains(&broker) {
-                    one.isr.retain(|replica| *replica != broker);
-                    one.version += 1;
+            for state in &mut self.metadata.partitions {
+                if state.isr.len() > 1 && state.isr.contains(&broker) {
+                    state.isr.retain(|replica| *replica != broker);
+                    state.version += 1;
                 }
             }
         }
-        self.elect(cx);
-        self.publish(cx);
+        self.elect_leaders(cx);
+        self.publish_metadata(cx);
     }
 
     /// Elects a new leader for each partition without a live leader. Prefers the first live in-sync
     /// replica, and falls back to any live replica if unclean election is enabled.
-    fn elect(&mut self, cx: &mut Cx<'_>) {
+    fn elect_leaders(&mut self, cx: &mut Cx<'_>) {
         let Metadata { live, partitions, .. } = &mut self.metadata;
-        for (number, one) in (0..).map(Partition).zip(partitions) {
-            if one.leader.is_some_and(|leader| live.contains_key(&leader)) {
+        for (partition, state) in (0..).map(Partition).zip(partitions) {
+            if state.leader.is_some_and(|leader| live.contains_key(&leader)) {
                 continue;
             }
-            let alive = || one.replicas.iter().copied().filter(|one| live.contains_key(one));
-            let clean = alive().find(|replica| one.isr.contains(replica));
+            let alive =
+                || state.replicas.iter().copied().filter(|replica| live.contains_key(replica));
+            let clean = alive().find(|replica| state.isr.contains(replica));
             let unclean = alive().next().filter(|_| self.config.unclean_leader_election);
             let leader = clean.or(unclean);
-            if leader == one.leader {
+            if leader == state.leader {
                 continue;
             }
             if let (None, Some(leader)) = (clean, leader) {
                 cx.mark("unclean-election");
-                cx.note(format_args!("{leader} leads {number} though it was not in sync"));
-                one.isr = vec![leader];
+                cx.note(format_args!("{leader} leads {partition} though it was not in sync"));
+                state.isr = vec![leader];
             }
-            one.leader = leader;
-            one.epoch.0 += 1;
-            one.version += 1;
+            state.leader = leader;
+            state.epoch.0 += 1;
+            state.version += 1;
         }
     }
 
     /// Handles a leader's request to change the ISR.
-    fn on_alter(&mut self, cx: &mut Cx<'_>, from: NodeId, wanted: AlterIsr) {
-        let AlterIsr { partition, epoch, version, isr } = wanted;
+    fn on_alter_isr(&mut self, cx: &mut Cx<'_>, from: NodeId, request: AlterIsr) {
+        let AlterIsr { partition, epoch, version, isr } = request;
         let Metadata { live, partitions, .. } = &mut self.metadata;
-        let Some(one) = partitions.get_mut(partition.0 as usize) else { return };
-        let is_current = (one.leader, one.epoch, one.version) == (Some(from), epoch, version);
+        let Some(state) = partitions.get_mut(partition.0 as usize) else { return };
+        let is_current = (state.leader, state.epoch, state.version) == (Some(from), epoch, version);
         if is_current && isr.iter().all(|replica| live.contains_key(replica)) {
-            cx.mark(if isr.len() < one.isr.len() { "isr-shrunk" } else { "isr-expanded" });
-            (one.isr, one.version) = (isr, version + 1);
-            self.publish(cx);
+            cx.mark(if isr.len() < state.isr.len() { "isr-shrunk" } else { "isr-expanded" });
+            (state.isr, state.version) = (isr, version + 1);
+            self.publish_metadata(cx);
         }
     }
 
     /// Persists the metadata and sends it to every live broker.
-    fn publish(&mut self, cx: &mut Cx<'_>) {
+    fn publish_metadata(&mut self, cx: &mut Cx<'_>) {
         self.metadata.version += 1;
         cx.disk().slot(METADATA).write(&self.metadata);
         cx.disk().sync();
@@ -155,20 +161,20 @@ impl Node for Controller {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.metadata = cx.disk().slot(METADATA).read().unwrap_or_default();
         let now = cx.now();
-        self.heard_at = self.metadata.live.keys().map(|broker| (*broker, now)).collect();
+        self.last_heartbeat = self.metadata.live.keys().map(|broker| (*broker, now)).collect();
         cx.set_timer(Timer::Sessions, self.config.broker_heartbeat);
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Heartbeat(broker, version) => self.on_heartbeat(cx, broker, version),
-            Message::AlterIsr(wanted) => self.on_alter(cx, from, wanted),
+            Message::AlterIsr(request) => self.on_alter_isr(cx, from, request),
             _ => {}
         }
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, _: Timer) {
-        self.fence(cx);
+        self.fence_expired_brokers(cx);
         cx.set_timer(Timer::Sessions, self.config.broker_heartbeat);
     }
 

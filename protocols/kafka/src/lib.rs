@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod broker;
+mod compat;
 mod config;
 mod consumer;
 mod controller;
@@ -17,17 +18,21 @@ pub use broker::Broker;
 pub use config::{Acks, Bug, Config, Reset};
 pub use consumer::Consumer;
 pub use controller::Controller;
-pub use log::{Content, Entry, Epoch, Incarnation, Partition, Place, Sequence};
+pub use log::{Entry, EntryPayload, Epoch, Incarnation, LogPosition, Partition, Sequence};
 pub use message::{
-    AlterIsr, Fetch, Fetched, Found, Group, Leadership, Message, Metadata, Produce, Produced,
+    AlterIsr, FetchRequest, FetchResponse, FetchResult, GroupMessage, Leadership, Message,
+    Metadata, ProduceRequest, ProduceResult,
 };
 pub use producer::Producer;
 pub use records::Records;
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
-use squall_shared::requests::home;
+use squall_shared::requests::home_node;
 use std::borrow::Cow;
 use std::convert::identity;
 
@@ -38,10 +43,10 @@ const PRODUCER: &str = "producer";
 const CONSUMER: &str = "consumer";
 
 /// Names of the measures.
-const LOST: &str = "lost-records";
-const SKIPPED: &str = "skipped-records";
-const DOUBLED: &str = "doubled-records";
-const AGAIN: &str = "records-done-again";
+const LOST_RECORDS: &str = "lost-records";
+const SKIPPED_RECORDS: &str = "skipped-records";
+const DUPLICATE_RECORDS: &str = "doubled-records";
+const REPROCESSED_RECORDS: &str = "records-done-again";
 
 /// The Kafka protocol.
 #[derive(Debug)]
@@ -51,7 +56,7 @@ pub struct Kafka;
 /// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Kafka>::new() }
+    const { &ProtocolSubject::<Kafka>::new() }
 }
 
 /// A node in the Kafka cluster.
@@ -181,22 +186,22 @@ impl Protocol for Kafka {
     ];
     const MEASURES: &'static [Measure] = &[
         Measure {
-            name: LOST,
+            name: LOST_RECORDS,
             about: "How many acknowledged records are no longer in their partition.",
             unit: Unit::Number,
         },
         Measure {
-            name: SKIPPED,
+            name: SKIPPED_RECORDS,
             about: "How many acknowledged records the group has skipped.",
             unit: Unit::Number,
         },
         Measure {
-            name: DOUBLED,
+            name: DUPLICATE_RECORDS,
             about: "How many records were written twice.",
             unit: Unit::Number,
         },
         Measure {
-            name: AGAIN,
+            name: REPROCESSED_RECORDS,
             about: "How many records consumers have processed again.",
             unit: Unit::Number,
         },
@@ -220,17 +225,22 @@ impl Protocol for Kafka {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
         let brokers = cluster.members_of(BROKER).map_or(0, |members| members.len());
-        let copies = config.replication_factor.get();
-        ConfigError::at_most("replication_factor", copies, brokers, "the number of brokers")
+        let replication_factor = config.replication_factor.get();
+        ConfigError::at_most(
+            "replication_factor",
+            replication_factor,
+            brokers,
+            "the number of brokers",
+        )
     }
 
     fn ask(request: Request<Records>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        (home(&request, cluster, PRODUCER), Message::Ask(request))
+        (home_node(&request, cluster, PRODUCER), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Records>> {

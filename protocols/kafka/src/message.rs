@@ -1,6 +1,6 @@
 //! Messages exchanged between clients, brokers, the controller, producers and consumers.
 
-use super::log::{Entry, Epoch, Incarnation, Partition, Place, Sequence};
+use super::log::{Entry, Epoch, Incarnation, LogPosition, Partition, Sequence};
 use super::records::Records;
 use squall::prelude::*;
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ pub struct AlterIsr {
 
 /// A request to append a record to a partition (Kafka's `Produce`).
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Produce {
+pub struct ProduceRequest {
     /// The target partition.
     pub partition: Partition,
     /// Correlation id, which the broker echoes in its response.
@@ -64,7 +64,7 @@ pub struct Produce {
 
 /// The result of a produce request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Produced {
+pub enum ProduceResult {
     /// The record was written at the given offset.
     At(u64),
     /// The broker does not lead the partition.
@@ -77,51 +77,51 @@ pub enum Produced {
 
 /// A follower's or consumer's request for log entries (Kafka's `Fetch`).
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Fetch {
+pub struct FetchRequest {
     /// The partition to read.
     pub partition: Partition,
     /// The leader epoch known to the sender.
     pub leadership: Epoch,
     /// The position to read from. The sender already has all earlier entries.
-    pub from: Place,
+    pub from: LogPosition,
     /// The follower's high watermark. `None` for a consumer, which receives only committed entries.
     pub high_watermark: Option<u64>,
 }
 
 /// The response to a fetch request.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Fetched {
+pub struct FetchResponse {
     /// The original request.
-    pub fetch: Fetch,
+    pub fetch: FetchRequest,
     /// The fetched entries, or the reason why the fetch failed.
-    pub found: Found,
+    pub found: FetchResult,
 }
 
 /// The result of a fetch request.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub enum Found {
+pub enum FetchResult {
     /// The fetched entries, possibly none, and the leader's high watermark.
     Entries(Rc<[Entry]>, u64),
     /// The fetcher's log diverges from the leader's at the given position.
-    Parting(Place),
+    Parting(LogPosition),
     /// The broker is not the partition leader in the requested epoch.
     NotLeader,
 }
 
 /// A message between the group coordinator and a consumer.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub enum Group {
+pub enum GroupMessage {
     /// A consumer's request to join the next generation (`JoinGroup`).
     Join(Incarnation),
     /// The response to a join, with the new generation, the assigned partitions and their committed
     /// positions. Combines `JoinGroup`, `SyncGroup` and `OffsetFetch`.
-    Joined(Incarnation, u32, Vec<(Partition, Option<Place>)>),
+    Joined(Incarnation, u32, Vec<(Partition, Option<LogPosition>)>),
     /// A heartbeat from a member of the given generation (`Heartbeat`).
     Heartbeat(Incarnation, u32),
     /// A consumer's request to leave the group (`LeaveGroup`).
     Leave(Incarnation),
     /// A consumer's request to commit its positions (`OffsetCommit`).
-    Commit(Incarnation, u32, Vec<(Partition, Place)>),
+    Commit(Incarnation, u32, Vec<(Partition, LogPosition)>),
     /// Members of the given generation must rejoin (`REBALANCE_IN_PROGRESS`).
     Rebalance(u32),
     /// The consumer is not a member of the given generation, or that generation has ended
@@ -150,38 +150,38 @@ pub enum Message {
     /// The cluster metadata, sent by the controller or a broker.
     Metadata(Rc<Metadata>),
     /// A produce request to a partition leader.
-    Produce(Produce),
+    Produce(ProduceRequest),
     /// The response to the produce request with the given correlation id.
-    Produced(Partition, u64, Produced),
+    Produced(Partition, u64, ProduceResult),
     /// A fetch request to a partition leader.
-    Fetch(Fetch),
+    Fetch(FetchRequest),
     /// The response to a fetch request.
-    Fetched(Fetched),
+    Fetched(FetchResponse),
     /// A consumer's request for the end of a partition, where it will start reading
     /// (`ListOffsets`).
     AskEnd(Partition),
     /// The response to `AskEnd`, with the position at the leader's high watermark.
-    End(Partition, Place),
+    End(Partition, LogPosition),
     /// A consumer group message.
-    Group(Group),
+    Group(GroupMessage),
 }
 
 impl Metadata {
     /// Returns the state of a partition, or `None` if the partition does not exist.
     #[must_use]
-    pub fn of(&self, partition: Partition) -> Option<&Leadership> {
+    pub fn partition_state(&self, partition: Partition) -> Option<&Leadership> {
         self.partitions.get(partition.0 as usize)
     }
 
     /// Returns the leader of a partition, if it has one.
     #[must_use]
     pub fn leader(&self, partition: Partition) -> Option<NodeId> {
-        self.of(partition)?.leader
+        self.partition_state(partition)?.leader
     }
 
     /// Returns the offsets partition, whose leader is the group coordinator.
     #[must_use]
-    pub fn offsets(&self) -> Partition {
+    pub fn offsets_partition(&self) -> Partition {
         Partition((self.partitions.len() as u32).saturating_sub(1))
     }
 }
@@ -203,15 +203,15 @@ impl Message {
             Message::Fetched(_) => "Fetched",
             Message::AskEnd(_) => "ListOffsets",
             Message::End(..) => "End",
-            Message::Group(Group::Join(_)) => "JoinGroup",
-            Message::Group(Group::Joined(..)) => "Joined",
-            Message::Group(Group::Heartbeat(..)) => "Heartbeat",
-            Message::Group(Group::Leave(_)) => "LeaveGroup",
-            Message::Group(Group::Commit(..)) => "OffsetCommit",
-            Message::Group(Group::Rebalance(_)) => "Rebalance",
-            Message::Group(Group::Unknown(_)) => "UnknownMember",
-            Message::Group(Group::NotCoordinator) => "NotCoordinator",
-            Message::Group(Group::Fine) => "Fine",
+            Message::Group(GroupMessage::Join(_)) => "JoinGroup",
+            Message::Group(GroupMessage::Joined(..)) => "Joined",
+            Message::Group(GroupMessage::Heartbeat(..)) => "Heartbeat",
+            Message::Group(GroupMessage::Leave(_)) => "LeaveGroup",
+            Message::Group(GroupMessage::Commit(..)) => "OffsetCommit",
+            Message::Group(GroupMessage::Rebalance(_)) => "Rebalance",
+            Message::Group(GroupMessage::Unknown(_)) => "UnknownMember",
+            Message::Group(GroupMessage::NotCoordinator) => "NotCoordinator",
+            Message::Group(GroupMessage::Fine) => "Fine",
         }
     }
 }
@@ -225,20 +225,20 @@ impl fmt::Debug for Message {
                 write!(f, " {}#{} {}", request.process, request.number, request.operation())
             }
             Message::Tell(reply) => write!(f, " {}#{} {reply}", reply.process, reply.number),
-            Message::Heartbeat(who, version) => write!(f, " {who:?}, metadata {version}"),
+            Message::Heartbeat(broker, version) => write!(f, " {broker:?}, metadata {version}"),
             Message::AlterIsr(AlterIsr { partition, isr, .. }) => {
                 write!(f, " {partition} in sync {isr:?}")
             }
             Message::AskMetadata => Ok(()),
             Message::Metadata(metadata) => write!(f, " {metadata}"),
-            Message::Produce(Produce { partition, key, value, .. }) => {
+            Message::Produce(ProduceRequest { partition, key, value, .. }) => {
                 write!(f, " {partition} {key}={value}")
             }
             Message::Produced(partition, _, produced) => write!(f, " {partition} {produced:?}"),
             Message::Fetch(fetch) => write!(f, " {fetch:?}"),
-            Message::Fetched(Fetched { fetch, found }) => write!(f, " {fetch:?}: {found:?}"),
+            Message::Fetched(FetchResponse { fetch, found }) => write!(f, " {fetch:?}: {found:?}"),
             Message::AskEnd(partition) => write!(f, " {partition}"),
-            Message::End(partition, place) => write!(f, " {partition} at {}", place.offset),
+            Message::End(partition, position) => write!(f, " {partition} at {}", position.offset),
             Message::Group(group) => group.fmt(f),
         }
     }
@@ -247,49 +247,55 @@ impl fmt::Debug for Message {
 impl fmt::Display for Metadata {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.version)?;
-        for (number, one) in (0..).map(Partition).zip(&self.partitions) {
-            match one.leader {
-                Some(leader) => write!(f, ", {number} led by {leader}")?,
-                None => write!(f, ", {number} offline")?,
+        for (partition, state) in (0..).map(Partition).zip(&self.partitions) {
+            match state.leader {
+                Some(leader) => write!(f, ", {partition} led by {leader}")?,
+                None => write!(f, ", {partition} offline")?,
             }
-            write!(f, " in epoch {} with {:?}", one.epoch.0, one.isr)?;
+            write!(f, " in epoch {} with {:?}", state.epoch.0, state.isr)?;
         }
         Ok(())
     }
 }
 
-impl fmt::Debug for Fetch {
+impl fmt::Debug for FetchRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} from {}", self.partition, self.from.offset)
     }
 }
 
-impl fmt::Debug for Found {
+impl fmt::Debug for FetchResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Found::Entries(entries, high) if entries.is_empty() => write!(f, "committed to {high}"),
-            Found::Entries(entries, high) => write!(f, "{entries:?}, committed to {high}"),
-            Found::Parting(place) => write!(f, "parts at {place:?}"),
-            Found::NotLeader => f.write_str("not the leader"),
+            FetchResult::Entries(entries, high) if entries.is_empty() => {
+                write!(f, "committed to {high}")
+            }
+            FetchResult::Entries(entries, high) => write!(f, "{entries:?}, committed to {high}"),
+            FetchResult::Parting(position) => write!(f, "parts at {position:?}"),
+            FetchResult::NotLeader => f.write_str("not the leader"),
         }
     }
 }
 
-impl fmt::Debug for Group {
+impl fmt::Debug for GroupMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Group::Join(member) | Group::Leave(member) => write!(f, " {member:?}"),
-            Group::Joined(_, generation, partitions) => {
-                let partitions: Vec<Partition> = partitions.iter().map(|one| one.0).collect();
+            GroupMessage::Join(member) | GroupMessage::Leave(member) => write!(f, " {member:?}"),
+            GroupMessage::Joined(_, generation, partitions) => {
+                let partitions: Vec<Partition> = partitions.iter().map(|entry| entry.0).collect();
                 write!(f, " generation {generation} with {partitions:?}")
             }
-            Group::Heartbeat(member, generation) => write!(f, " {member:?} of {generation}"),
-            Group::Commit(member, generation, places) => {
+            GroupMessage::Heartbeat(member, generation) => write!(f, " {member:?} of {generation}"),
+            GroupMessage::Commit(member, generation, positions) => {
                 write!(f, " {member:?} of {generation}:")?;
-                places.iter().try_for_each(|(one, place)| write!(f, " {one} to {}", place.offset))
+                positions.iter().try_for_each(|(partition, position)| {
+                    write!(f, " {partition} to {}", position.offset)
+                })
             }
-            Group::Rebalance(generation) | Group::Unknown(generation) => write!(f, " {generation}"),
-            Group::NotCoordinator | Group::Fine => Ok(()),
+            GroupMessage::Rebalance(generation) | GroupMessage::Unknown(generation) => {
+                write!(f, " {generation}")
+            }
+            GroupMessage::NotCoordinator | GroupMessage::Fine => Ok(()),
         }
     }
 }

@@ -28,7 +28,7 @@ impl Model for Records {
 impl Generate for Records {
     const KINDS: &'static [Kind] = &[Kind { name: "send", weight: 1 }];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> KafkaOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> KafkaOp {
         assert_eq!(kind, 0, "clients only send");
         Kafka::generate(0, draws)
     }

@@ -6,7 +6,7 @@
 
 use super::config::Config;
 use super::log::{Epoch, Log, Partition};
-use super::message::{AlterIsr, Fetch, Leadership};
+use super::message::{AlterIsr, FetchRequest, Leadership};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
@@ -18,28 +18,28 @@ pub(super) struct Replica {
     /// Offset below which all entries are committed.
     pub(super) high_watermark: u64,
     /// The partition state that the broker last received from the controller.
-    pub(super) known: Leadership,
+    pub(super) state: Leadership,
     /// Leader-only state, or `None` on a follower.
-    pub(super) leading: Option<Leading>,
+    pub(super) leader_state: Option<LeaderState>,
 }
 
 /// State that a replica maintains only while it is the leader.
 #[derive(Debug)]
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     /// Log offset at which the current leader epoch starts.
-    pub(super) since: u64,
-    followers: BTreeMap<NodeId, Follower>,
+    pub(super) epoch_start_offset: u64,
+    followers: BTreeMap<NodeId, FollowerProgress>,
     /// The ISR that was proposed to the controller and is not confirmed yet.
-    proposed: Option<Vec<NodeId>>,
+    proposed_isr: Option<Vec<NodeId>>,
     /// Produce requests that are waiting for their record to be committed.
-    pub(super) waiting: Vec<Waiting>,
+    pub(super) delayed_produces: Vec<DelayedProduce>,
     /// Fetch requests that are waiting for new data.
-    pub(super) held: BTreeMap<NodeId, Fetch>,
+    pub(super) delayed_fetches: BTreeMap<NodeId, FetchRequest>,
 }
 
 /// A produce request that is waiting for its record to be committed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Waiting {
+pub(super) struct DelayedProduce {
     pub(super) offset: u64,
     pub(super) producer: NodeId,
     pub(super) ticket: u64,
@@ -47,11 +47,11 @@ pub(super) struct Waiting {
 
 /// The leader's view of a follower's replication progress.
 #[derive(Debug, Default)]
-struct Follower {
+struct FollowerProgress {
     /// The follower's log end offset.
     end: u64,
     /// Time of the follower's last fetch, and the leader's log end offset at that time.
-    fetched: Option<(LocalTime, u64)>,
+    last_fetch: Option<(LocalTime, u64)>,
     /// The last time at which the follower was fully caught up.
     caught_up_at: Option<LocalTime>,
 }
@@ -59,90 +59,100 @@ struct Follower {
 impl Replica {
     pub(super) fn new(partition: Partition) -> Replica {
         let (replicas, isr) = (Vec::new(), Vec::new());
-        let known = Leadership { leader: None, epoch: Epoch::default(), replicas, isr, version: 0 };
-        Replica { partition, log: Log::default(), high_watermark: 0, known, leading: None }
+        let state = Leadership { leader: None, epoch: Epoch::default(), replicas, isr, version: 0 };
+        Replica { partition, log: Log::default(), high_watermark: 0, state, leader_state: None }
     }
 
     /// Initialises the leader state. Followers in the ISR are treated as caught up.
-    pub(super) fn lead(&mut self, now: LocalTime) {
-        let known = |id: &NodeId| {
-            let caught_up_at = self.known.isr.contains(id).then_some(now);
-            (*id, Follower { caught_up_at, ..Follower::default() })
+    pub(super) fn become_leader(&mut self, now: LocalTime) {
+        let new_follower = |id: &NodeId| {
+            let caught_up_at = self.state.isr.contains(id).then_some(now);
+            (*id, FollowerProgress { caught_up_at, ..FollowerProgress::default() })
         };
-        let others = self.known.replicas.iter().filter(|id| Some(**id) != self.known.leader);
-        self.leading = Some(Leading {
-            since: self.log.end(),
-            followers: others.map(known).collect(),
-            proposed: None,
-            waiting: Vec::new(),
-            held: BTreeMap::new(),
+        let others = self.state.replicas.iter().filter(|id| Some(**id) != self.state.leader);
+        self.leader_state = Some(LeaderState {
+            epoch_start_offset: self.log.end_offset(),
+            followers: others.map(new_follower).collect(),
+            proposed_isr: None,
+            delayed_produces: Vec::new(),
+            delayed_fetches: BTreeMap::new(),
         });
     }
 
     /// Records a follower's fetch, which implies that the follower has all entries before `offset`.
-    pub(super) fn heard(&mut self, follower: NodeId, offset: u64, now: LocalTime) {
-        let end = self.log.end();
-        let Some(leading) = &mut self.leading else { return };
-        let Some(follower) = leading.followers.get_mut(&follower) else { return };
-        match follower.fetched {
+    pub(super) fn record_follower_fetch(&mut self, follower: NodeId, offset: u64, now: LocalTime) {
+        let end = self.log.end_offset();
+        let Some(leader_state) = &mut self.leader_state else { return };
+        let Some(follower) = leader_state.followers.get_mut(&follower) else { return };
+        match follower.last_fetch {
             _ if offset >= end => follower.caught_up_at = Some(now),
-            Some((before, end_then)) if offset >= end_then => {
-                follower.caught_up_at = follower.caught_up_at.max(Some(before));
+            Some((fetched_at, end_at_fetch)) if offset >= end_at_fetch => {
+                follower.caught_up_at = follower.caught_up_at.max(Some(fetched_at));
             }
             _ => {}
         }
-        (follower.end, follower.fetched) = (offset, Some((now, end)));
+        (follower.end, follower.last_fetch) = (offset, Some((now, end)));
     }
 
     /// Advances the high watermark to the lowest log end among replicas that are in the ISR,
     /// proposed for it or recently caught up. Does nothing while the ISR is smaller than
     /// `min_insync_replicas`.
-    pub(super) fn advance(&mut self, config: &Config, now: LocalTime) {
-        let Some(leading) = &self.leading else { return };
-        if self.known.isr.len() < config.min_insync_replicas.get() as usize {
+    pub(super) fn advance_high_watermark(&mut self, config: &Config, now: LocalTime) {
+        let Some(leader_state) = &self.leader_state else { return };
+        if self.state.isr.len() < config.min_insync_replicas.get() as usize {
             return;
         }
-        let counts = |(id, follower): &(&NodeId, &Follower)| {
-            let proposed = leading.proposed.as_ref().is_some_and(|isr| isr.contains(id));
-            self.known.isr.contains(id) || proposed || follower.keeps_up(config, now)
+        let is_required = |(id, follower): &(&NodeId, &FollowerProgress)| {
+            let is_proposed =
+                leader_state.proposed_isr.as_ref().is_some_and(|isr| isr.contains(id));
+            self.state.isr.contains(id) || is_proposed || follower.is_caught_up(config, now)
         };
-        let ends = leading.followers.iter().filter(counts).map(|(_, follower)| follower.end);
-        let least = ends.min().unwrap_or(u64::MAX).min(self.log.end());
-        self.high_watermark = self.high_watermark.max(least);
+        let ends =
+            leader_state.followers.iter().filter(is_required).map(|(_, follower)| follower.end);
+        let min_end = ends.min().unwrap_or(u64::MAX).min(self.log.end_offset());
+        self.high_watermark = self.high_watermark.max(min_end);
     }
 
     /// Returns a request for the controller if the ISR should change and no proposal is pending.
-    pub(super) fn alter(&mut self, config: &Config, now: LocalTime) -> Option<AlterIsr> {
-        let (high_watermark, known) = (self.high_watermark, &self.known);
-        let leading = self.leading.as_mut().filter(|leading| leading.proposed.is_none())?;
-        let since = leading.since;
-        let in_sync = |id: &NodeId| match leading.followers.get(id) {
+    pub(super) fn propose_isr_change(
+        &mut self,
+        config: &Config,
+        now: LocalTime,
+    ) -> Option<AlterIsr> {
+        let (high_watermark, state) = (self.high_watermark, &self.state);
+        let leader_state = self
+            .leader_state
+            .as_mut()
+            .filter(|leader_state| leader_state.proposed_isr.is_none())?;
+        let epoch_start_offset = leader_state.epoch_start_offset;
+        let in_sync = |id: &NodeId| match leader_state.followers.get(id) {
             None => true,
-            Some(follower) if known.isr.contains(id) => follower.keeps_up(config, now),
+            Some(follower) if state.isr.contains(id) => follower.is_caught_up(config, now),
             Some(follower) => {
-                follower.fetched.is_some() && follower.end >= high_watermark.max(since)
+                follower.last_fetch.is_some()
+                    && follower.end >= high_watermark.max(epoch_start_offset)
             }
         };
-        let isr: Vec<NodeId> = known.replicas.iter().copied().filter(in_sync).collect();
-        if isr.len() == known.isr.len() && isr.iter().all(|id| known.isr.contains(id)) {
+        let isr: Vec<NodeId> = state.replicas.iter().copied().filter(in_sync).collect();
+        if isr.len() == state.isr.len() && isr.iter().all(|id| state.isr.contains(id)) {
             return None;
         }
-        leading.proposed = Some(isr.clone());
-        let (partition, epoch, version) = (self.partition, known.epoch, known.version);
+        leader_state.proposed_isr = Some(isr.clone());
+        let (partition, epoch, version) = (self.partition, state.epoch, state.version);
         Some(AlterIsr { partition, epoch, version, isr })
     }
 
     /// Clears the pending ISR proposal after the controller has responded or the request has timed
     /// out.
-    pub(super) fn forget_proposal(&mut self) {
-        if let Some(leading) = &mut self.leading {
-            leading.proposed = None;
+    pub(super) fn clear_isr_proposal(&mut self) {
+        if let Some(leader_state) = &mut self.leader_state {
+            leader_state.proposed_isr = None;
         }
     }
 }
 
-impl Follower {
-    fn keeps_up(&self, config: &Config, now: LocalTime) -> bool {
+impl FollowerProgress {
+    fn is_caught_up(&self, config: &Config, now: LocalTime) -> bool {
         self.caught_up_at.is_some_and(|at| now.since(at) <= config.replica_lag_time_max)
     }
 }

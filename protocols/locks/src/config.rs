@@ -30,7 +30,7 @@ pub struct Config {
 
 impl Config {
     /// Checks the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         if self.ttl == Span::ZERO {
             return Err(ConfigError::new("ttl", "must be longer than 0s"));
         }

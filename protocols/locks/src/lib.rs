@@ -12,7 +12,7 @@ pub use resource::Resource;
 pub use store::Store;
 pub use worker::Worker;
 
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::convert::identity;
 
@@ -31,7 +31,7 @@ pub struct Locks;
 /// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Locks>::new() }
+    const { &ProtocolSubject::<Locks>::new() }
 }
 
 /// Messages exchanged between stores, workers and the resource.
@@ -167,7 +167,7 @@ impl Protocol for Locks {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn ask(request: Request<NoClients>, _: &Cluster<'_>) -> (NodeId, Message) {

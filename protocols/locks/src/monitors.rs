@@ -7,12 +7,12 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 
 pub(super) fn properties() -> Properties<Locks> {
-    let mut updates = Updates::default();
+    let mut updates = UpdateHistory::default();
     Properties::none()
         .always(
             "no-lost-update",
             "A worker that writes the resource has read the version that it replaces.",
-            move |world, moment| updates.watch(world, moment),
+            move |world, moment| updates.check_lost_update(world, moment),
         )
         .eventually("lock-is-acquired", "In the calm a worker acquires the lock.", |_, moment| {
             matches!(moment, Moment::Mark(_, "acquired"))
@@ -21,17 +21,25 @@ pub(super) fn properties() -> Properties<Locks> {
 
 /// The event at which each version of the resource was written.
 #[derive(Default)]
-struct Updates(BTreeMap<Version, EventId>);
+struct UpdateHistory(BTreeMap<Version, EventId>);
 
-impl Updates {
-    fn watch(&mut self, world: &dyn World<Locks>, moment: Moment) -> Result<(), Breach> {
-        let Some((_, Member::Resource(resource))) = moment.rested(world) else { return Ok(()) };
+impl UpdateHistory {
+    fn check_lost_update(
+        &mut self,
+        world: &dyn World<Locks>,
+        moment: Moment,
+    ) -> Result<(), PropertyFailure> {
+        let Some((_, Member::Resource(resource))) = moment.node_at_rest(world) else {
+            return Ok(());
+        };
         self.0.entry(resource.version).or_insert(world.event());
-        let Some(LostUpdate { worker, replaced, read }) = resource.lost else { return Ok(()) };
+        let Some(LostUpdate { worker, replaced, read }) = resource.lost_update else {
+            return Ok(());
+        };
         let (worker, written) = (world.name(worker), self.0.get(&replaced).copied());
         let (replaced, read) = (replaced.0, read.0);
-        let sentence =
+        let message =
             format!("{worker} overwrote version {replaced}, but had read version {read}.");
-        Err(Breach::new("overwritten", sentence).witnessed(written))
+        Err(PropertyFailure::new("overwritten", message).with_witnesses(written))
     }
 }

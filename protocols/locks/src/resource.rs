@@ -11,8 +11,8 @@ use squall::prelude::*;
 pub struct Resource {
     fencing: bool,
     pub(super) version: Version,
-    greatest: Token,
-    pub(super) lost: Option<LostUpdate>,
+    highest_token: Token,
+    pub(super) lost_update: Option<LostUpdate>,
 }
 
 /// A write that replaced a different version than the worker had read.
@@ -27,19 +27,23 @@ pub(super) struct LostUpdate {
 
 impl Resource {
     pub(super) fn new(config: &Config) -> Resource {
-        let (version, greatest) = (Version::default(), Token::default());
-        Resource { fencing: config.fencing, version, greatest, lost: None }
+        let (version, highest_token) = (Version::default(), Token::default());
+        Resource { fencing: config.fencing, version, highest_token, lost_update: None }
     }
 
     /// Returns true if a request with this fencing token is accepted, and tracks the highest token.
-    fn admit(&mut self, cx: &mut Context<'_, Resource>, token: Option<Token>) -> bool {
+    fn check_fencing_token(
+        &mut self,
+        cx: &mut Context<'_, Resource>,
+        token: Option<Token>,
+    ) -> bool {
         let token = token.unwrap_or_default();
-        if self.fencing && token < self.greatest {
+        if self.fencing && token < self.highest_token {
             cx.mark("fenced");
             cx.count("fenced-writes", 1);
             return false;
         }
-        self.greatest = self.greatest.max(token);
+        self.highest_token = self.highest_token.max(token);
         true
     }
 }
@@ -51,23 +55,23 @@ impl Node for Resource {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match message {
             Message::Read(value, token) => {
-                let answer = if self.admit(cx, token) {
+                let response = if self.check_fencing_token(cx, token) {
                     Message::Contents(value, self.version)
                 } else {
                     Message::Written(value, false)
                 };
-                cx.send(from, answer);
+                cx.send(from, response);
             }
             Message::Write(value, token, base) => {
-                let admitted = self.admit(cx, token);
-                if admitted {
+                let accepted = self.check_fencing_token(cx, token);
+                if accepted {
                     if base != self.version {
-                        self.lost =
+                        self.lost_update =
                             Some(LostUpdate { worker: from, replaced: self.version, read: base });
                     }
                     self.version.0 += 1;
                 }
-                cx.send(from, Message::Written(value, admitted));
+                cx.send(from, Message::Written(value, accepted));
             }
             Message::Acquire(..)
             | Message::Granted(..)
@@ -81,7 +85,7 @@ impl Node for Resource {
     fn view(&self, view: &mut View) {
         view.field("version", self.version.0);
         if self.fencing {
-            view.field("token", self.greatest.0);
+            view.field("token", self.highest_token.0);
         }
     }
 }

@@ -10,14 +10,14 @@ const LOCK: &str = "lock";
 
 /// The lock state that is written to disk when persistence is enabled.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-struct Durable {
+struct DurableState {
     token: Token,
-    held: Option<Held>,
+    held: Option<LockGrant>,
 }
 
 /// A granted lock, with the holder's attempt id, the wall-clock expiry time and the time to live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Held {
+struct LockGrant {
     value: Value,
     until: WallTime,
     ttl: Span,
@@ -28,9 +28,9 @@ struct Held {
 pub struct Store {
     expiry: Expiry,
     persistence: Persistence,
-    durable: Durable,
+    durable: DurableState,
     /// Expiry time of the lock on the monotonic clock.
-    until: LocalTime,
+    expires_at: LocalTime,
 }
 
 impl Store {
@@ -38,8 +38,8 @@ impl Store {
         Store {
             expiry: config.expiry,
             persistence: config.persistence(),
-            durable: Durable::default(),
-            until: LocalTime::ZERO,
+            durable: DurableState::default(),
+            expires_at: LocalTime::ZERO,
         }
     }
 
@@ -54,7 +54,7 @@ impl Store {
     fn is_held(&self, cx: &Context<'_, Store>) -> bool {
         self.durable.held.is_some_and(|held| match self.expiry {
             Expiry::Wall => cx.wall_clock() < held.until,
-            Expiry::Monotonic => cx.now() < self.until,
+            Expiry::Monotonic => cx.now() < self.expires_at,
         })
     }
 
@@ -66,9 +66,9 @@ impl Store {
             cx.mark("expired");
         }
         self.durable.token.0 += 1;
-        self.durable.held = Some(Held { value, until: cx.wall_clock() + ttl, ttl });
+        self.durable.held = Some(LockGrant { value, until: cx.wall_clock() + ttl, ttl });
         self.persist(cx);
-        self.until = cx.now() + ttl;
+        self.expires_at = cx.now() + ttl;
         cx.send(from, Message::Granted(value, self.durable.token));
     }
 }
@@ -79,7 +79,7 @@ impl Node for Store {
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         self.durable = cx.disk().slot(LOCK).read().unwrap_or_default();
-        self.until = cx.now() + self.durable.held.map_or(Span::ZERO, |held| held.ttl);
+        self.expires_at = cx.now() + self.durable.held.map_or(Span::ZERO, |held| held.ttl);
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {

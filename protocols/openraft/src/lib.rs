@@ -1,6 +1,7 @@
 //! Runs the `openraft` crate in the simulator, with each server as a node of async tasks.
 #![doc = include_str!("../page.md")]
 
+mod compat;
 mod machine;
 mod network;
 mod runtime;
@@ -8,12 +9,15 @@ mod server;
 mod storage;
 
 pub use network::Message;
-pub use runtime::Tasks;
+pub use runtime::TaskRuntime;
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 use openraft::{ServerState, SnapshotPolicy};
-use server::Standing;
+use server::ServerStatus;
 use squall::TaskNode;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,7 +30,7 @@ pub struct OpenRaft;
 /// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<OpenRaft>::new() }
+    const { &ProtocolSubject::<OpenRaft>::new() }
 }
 
 /// The `[config]` of an openraft scenario. Names and defaults match the library's settings.
@@ -61,7 +65,7 @@ impl Default for Config {
 }
 
 impl Config {
-    fn settings(&self) -> openraft::Config {
+    fn to_openraft_config(&self) -> openraft::Config {
         let millis = |span: Span| span.as_nanos() / 1_000_000;
         openraft::Config {
             heartbeat_interval: millis(self.heartbeat_interval),
@@ -93,7 +97,7 @@ openraft::declare_raft_types!(
         NodeId = NodeId,
         Node = openraft::impls::EmptyNode,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
-        AsyncRuntime = Tasks,
+        AsyncRuntime = TaskRuntime,
 );
 
 impl Protocol for OpenRaft {
@@ -112,8 +116,8 @@ impl Protocol for OpenRaft {
     type Model = Kv;
 
     fn node(config: &Config, _: Boot) -> TaskNode<Message> {
-        let settings = config.settings();
-        squall::task_node(|cx| server::serve(cx, settings))
+        let settings = config.to_openraft_config();
+        squall::task_node(|cx| server::run_server(cx, settings))
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
@@ -121,8 +125,9 @@ impl Protocol for OpenRaft {
         if config.heartbeat_interval < Span::millis(1) {
             return Err(ConfigError::new("heartbeat_interval", "must be at least 1ms"));
         }
-        let refused = |error| ConfigError::new("election_timeout", format!("refused: {error}"));
-        config.settings().validate().map(drop).map_err(refused)
+        let to_config_error =
+            |error| ConfigError::new("election_timeout", format!("refused: {error}"));
+        config.to_openraft_config().validate().map(drop).map_err(to_config_error)
     }
 
     fn ask(request: Request<Kv>, cluster: &Cluster<'_>) -> (NodeId, Message) {
@@ -138,15 +143,17 @@ impl Protocol for OpenRaft {
         let mut first_leader = None;
         Properties::none()
             .always("election-safety", "No term has two leaders.", move |world, _| {
-                for (id, standing) in standings(world) {
-                    let (state, term) = standing.role.get();
+                for (id, status) in server_statuses(world) {
+                    let (state, term) = status.role.get();
                     if state != ServerState::Leader {
                         continue;
                     }
                     let (first, since) = *leaders.entry(term).or_insert((id, world.event()));
                     if first != id {
-                        let words = format!("{first} and {id} both lead term {term}");
-                        return Err(Breach::new("two-leaders", words).witnessed([since]));
+                        let message = format!("{first} and {id} both lead term {term}");
+                        return Err(
+                            PropertyFailure::new("two-leaders", message).with_witnesses([since])
+                        );
                     }
                 }
                 Ok(())
@@ -156,7 +163,7 @@ impl Protocol for OpenRaft {
                 *first_leader.get_or_insert(id) != id
             })
             .eventually("all-applied", "All servers have applied the same entries.", |world, _| {
-                let mut applied = standings(world).map(|(_, standing)| standing.machine.borrow());
+                let mut applied = server_statuses(world).map(|(_, status)| status.machine.borrow());
                 let Some(first) = applied.next() else { return false };
                 first.last.is_some() && applied.all(|other| *other == *first)
             })
@@ -164,6 +171,6 @@ impl Protocol for OpenRaft {
 }
 
 /// Returns the status of each running server that is at rest.
-fn standings(world: &dyn World<OpenRaft>) -> impl Iterator<Item = (NodeId, &Standing)> {
-    at_rest(world).filter_map(|(id, node)| Some((id, node.exposed::<Standing>()?)))
+fn server_statuses(world: &dyn World<OpenRaft>) -> impl Iterator<Item = (NodeId, &ServerStatus)> {
+    at_rest(world).filter_map(|(id, node)| Some((id, node.exposed::<ServerStatus>()?)))
 }

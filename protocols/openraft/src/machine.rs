@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// The replicated state, including the id of the last applied log entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Machine {
+pub struct StateMachine {
     values: <Kv as Model>::State,
     sessions: BTreeMap<Process, (u64, KvAnswer)>,
     pub(crate) last: Option<LogIdOf<Types>>,
@@ -17,26 +17,28 @@ pub struct Machine {
 }
 
 /// The result of applying a command to the state machine.
-pub(crate) enum Applied {
+pub(crate) enum ApplyResult {
     /// The command was applied and produced this response.
-    Now(KvAnswer),
+    Applied(KvAnswer),
     /// The command was already applied; this is the cached response.
-    Before(KvAnswer),
+    Duplicate(KvAnswer),
     /// The session has moved on to a later request, so no client is waiting for this command.
-    Passed,
+    Stale,
 }
 
-impl Machine {
+impl StateMachine {
     /// Applies a command unless it is a duplicate or stale.
-    pub(crate) fn apply(&mut self, request: &Request<Kv>) -> Applied {
+    pub(crate) fn apply(&mut self, request: &Request<Kv>) -> ApplyResult {
         match self.sessions.get(&request.process) {
-            Some((last, answer)) if *last == request.number => return Applied::Before(*answer),
-            Some((last, _)) if *last > request.number => return Applied::Passed,
+            Some((last, response)) if *last == request.number => {
+                return ApplyResult::Duplicate(*response);
+            }
+            Some((last, _)) if *last > request.number => return ApplyResult::Stale,
             _ => {}
         }
-        let answer = Kv::serve(&mut self.values, request.operation());
-        self.sessions.insert(request.process, (request.number, answer));
-        Applied::Now(answer)
+        let response = Kv::serve(&mut self.values, request.operation());
+        self.sessions.insert(request.process, (request.number, response));
+        ApplyResult::Applied(response)
     }
 
     /// Executes a read-only operation.

@@ -2,7 +2,7 @@
 //! peers.
 
 use crate::Types;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout};
 use openraft::impls::EmptyNode;
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
@@ -22,9 +22,9 @@ pub enum Message {
     /// A server's reply to a client.
     Reply(Reply<Kv>),
     /// An RPC request to a peer, with a unique correlation id.
-    Call(u64, ByDebug<Box<Call>>),
+    Call(u64, ByDebug<Box<RpcRequest>>),
     /// The response to the RPC request with the given correlation id.
-    Return(u64, ByDebug<Return>),
+    Return(u64, ByDebug<RpcResponse>),
 }
 
 impl fmt::Debug for Message {
@@ -33,14 +33,14 @@ impl fmt::Debug for Message {
             Message::Request(request) => write!(f, "Request {request:?}"),
             Message::Reply(reply) => write!(f, "Reply {reply:?}"),
             Message::Call(_, call) => call.fmt(f),
-            Message::Return(_, answer) => answer.fmt(f),
+            Message::Return(_, response) => response.fmt(f),
         }
     }
 }
 
 /// A Raft RPC request.
 #[derive(Clone)]
-pub enum Call {
+pub enum RpcRequest {
     /// An `AppendEntries` request, which also serves as a heartbeat.
     Append(AppendEntriesRequest<Types>),
     /// A request to vote for the sender.
@@ -48,23 +48,23 @@ pub enum Call {
     /// A request to check whether the peer would vote for the sender.
     PreVote(VoteRequest<Types>),
     /// A request to install a snapshot.
-    Snapshot(VoteOf<Types>, SnapshotOf<Types, Machine>),
+    Snapshot(VoteOf<Types>, SnapshotOf<Types, StateMachine>),
 }
 
-impl fmt::Debug for Call {
+impl fmt::Debug for RpcRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Call::Append(request) => write!(f, "AppendEntries {request}"),
-            Call::Vote(request) => write!(f, "RequestVote {request}"),
-            Call::PreVote(request) => write!(f, "PreVote {request}"),
-            Call::Snapshot(vote, snapshot) => write!(f, "InstallSnapshot {vote} {snapshot}"),
+            RpcRequest::Append(request) => write!(f, "AppendEntries {request}"),
+            RpcRequest::Vote(request) => write!(f, "RequestVote {request}"),
+            RpcRequest::PreVote(request) => write!(f, "PreVote {request}"),
+            RpcRequest::Snapshot(vote, snapshot) => write!(f, "InstallSnapshot {vote} {snapshot}"),
         }
     }
 }
 
 /// A Raft RPC response.
 #[derive(Clone)]
-pub enum Return {
+pub enum RpcResponse {
     /// The response to [`RpcRequest::Append`].
     Append(AppendEntriesResponse<Types>),
     /// The response to [`RpcRequest::Vote`] or [`RpcRequest::PreVote`].
@@ -73,75 +73,76 @@ pub enum Return {
     Snapshot(SnapshotResponse<Types>),
 }
 
-impl fmt::Debug for Return {
+impl fmt::Debug for RpcResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Return::Append(answer) => write!(f, "AppendReply {answer}"),
-            Return::Vote(answer) => write!(f, "VoteReply {answer}"),
-            Return::Snapshot(answer) => write!(f, "SnapshotReply {answer}"),
+            RpcResponse::Append(response) => write!(f, "AppendReply {response}"),
+            RpcResponse::Vote(response) => write!(f, "VoteReply {response}"),
+            RpcResponse::Snapshot(response) => write!(f, "SnapshotReply {response}"),
         }
     }
 }
 
 /// Factory that creates an RPC client for each peer.
-pub(crate) struct Peers(pub(crate) Handle<Message>);
+pub(crate) struct PeerClientFactory(pub(crate) Handle<Message>);
 
 /// An RPC client for one peer.
-pub(crate) struct Peer {
+pub(crate) struct PeerClient {
     cx: Handle<Message>,
     to: NodeId,
 }
 
-impl RaftNetworkFactory<Types> for Peers {
-    type Network = Peer;
+impl RaftNetworkFactory<Types> for PeerClientFactory {
+    type Network = PeerClient;
 
-    async fn new_client(&mut self, to: NodeId, _: &EmptyNode) -> Peer {
-        Peer { cx: self.0.clone(), to }
+    async fn new_client(&mut self, to: NodeId, _: &EmptyNode) -> PeerClient {
+        PeerClient { cx: self.0.clone(), to }
     }
 }
 
-impl Peer {
+impl PeerClient {
     /// Sends an RPC to the peer, waits for the response and unwraps it with `extract`.
-    async fn call<R>(
+    async fn send_rpc<R>(
         &self,
         action: RPCTypes,
-        call: Call,
+        call: RpcRequest,
         option: RPCOption,
-        returned: fn(Return) -> Option<R>,
+        extract: fn(RpcResponse) -> Option<R>,
     ) -> Result<R, Timeout<Types>> {
-        let number = self.cx.random(|stream| stream.long());
-        let answers = move |_, message: &Message| match message {
-            Message::Return(other, _) => *other == number,
+        let call_id = self.cx.random(|stream| stream.next_u64());
+        let is_response = move |_, message: &Message| match message {
+            Message::Return(other, _) => *other == call_id,
             _ => false,
         };
         let (message, deadline) =
-            (Message::Call(number, ByDebug(Box::new(call))), option.hard_ttl());
-        if let Ok(Message::Return(_, ByDebug(answer))) =
-            self.cx.request(self.to, message, deadline.into(), answers).await
-            && let Some(answer) = returned(answer)
+            (Message::Call(call_id, ByDebug(Box::new(call))), option.hard_ttl());
+        if let Ok(Message::Return(_, ByDebug(response))) =
+            self.cx.request(self.to, message, deadline.into(), is_response).await
+            && let Some(response) = extract(response)
         {
-            return Ok(answer);
+            return Ok(response);
         }
         Err(Timeout { action, id: self.cx.id(), target: self.to, timeout: deadline })
     }
 }
 
-fn vote(answer: Return) -> Option<VoteResponse<Types>> {
-    if let Return::Vote(vote) = answer { Some(vote) } else { None }
+fn into_vote_response(response: RpcResponse) -> Option<VoteResponse<Types>> {
+    if let RpcResponse::Vote(vote) = response { Some(vote) } else { None }
 }
 
-impl RaftNetworkV2<Types> for Peer {
-    type SnapshotData = Machine;
+impl RaftNetworkV2<Types> for PeerClient {
+    type SnapshotData = StateMachine;
 
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let returned =
-            |answer| if let Return::Append(answer) = answer { Some(answer) } else { None };
-        let call = Call::Append(request);
-        Ok(self.call(RPCTypes::AppendEntries, call, option, returned).await?)
+        let extract = |response| {
+            if let RpcResponse::Append(response) = response { Some(response) } else { None }
+        };
+        let call = RpcRequest::Append(request);
+        Ok(self.send_rpc(RPCTypes::AppendEntries, call, option, extract).await?)
     }
 
     async fn vote(
@@ -149,7 +150,9 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        Ok(self.call(RPCTypes::Vote, Call::Vote(request), option, vote).await?)
+        Ok(self
+            .send_rpc(RPCTypes::Vote, RpcRequest::Vote(request), option, into_vote_response)
+            .await?)
     }
 
     async fn pre_vote(
@@ -157,19 +160,22 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        Ok(self.call(RPCTypes::Vote, Call::PreVote(request), option, vote).await?)
+        Ok(self
+            .send_rpc(RPCTypes::Vote, RpcRequest::PreVote(request), option, into_vote_response)
+            .await?)
     }
 
     async fn full_snapshot(
         &mut self,
         vote: VoteOf<Types>,
-        snapshot: SnapshotOf<Types, Machine>,
+        snapshot: SnapshotOf<Types, StateMachine>,
         _: impl Future<Output = ReplicationClosed> + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let returned =
-            |answer| if let Return::Snapshot(answer) = answer { Some(answer) } else { None };
-        let call = Call::Snapshot(vote, snapshot);
-        Ok(self.call(RPCTypes::InstallSnapshot, call, option, returned).await?)
+        let extract = |response| {
+            if let RpcResponse::Snapshot(response) = response { Some(response) } else { None }
+        };
+        let call = RpcRequest::Snapshot(vote, snapshot);
+        Ok(self.send_rpc(RPCTypes::InstallSnapshot, call, option, extract).await?)
     }
 }

@@ -16,20 +16,20 @@ use std::time::Duration;
 
 /// The async runtime of the simulated node that is currently executing.
 #[derive(Debug)]
-pub struct Tasks;
+pub struct TaskRuntime;
 
-impl AsyncRuntime for Tasks {
+impl AsyncRuntime for TaskRuntime {
     type JoinError = channel::Closed;
     type JoinHandle<T: 'static> = channel::OneshotReceiver<T>;
     type Sleep = Sleep;
-    type Instant = Reading;
+    type Instant = NodeInstant;
     type TimeoutError = Elapsed;
     type Timeout<R, T: Future<Output = R>> = Timeout<T>;
     type ThreadLocalRng = ChaCha8Rng;
-    type Mpsc = Tasks;
-    type Watch = Tasks;
-    type Oneshot = Tasks;
-    type Mutex<T: 'static> = Lock<T>;
+    type Mpsc = TaskRuntime;
+    type Watch = TaskRuntime;
+    type Oneshot = TaskRuntime;
+    type Mutex<T: 'static> = AsyncMutex<T>;
 
     fn spawn<T: Future<Output: 'static> + 'static>(future: T) -> Self::JoinHandle<T::Output> {
         runtime::spawn(future)
@@ -39,16 +39,16 @@ impl AsyncRuntime for Tasks {
         runtime::sleep(duration.into())
     }
 
-    fn sleep_until(deadline: Reading) -> Sleep {
-        Self::sleep(deadline - Reading::now())
+    fn sleep_until(deadline: NodeInstant) -> Sleep {
+        Self::sleep(deadline - NodeInstant::now())
     }
 
     fn timeout<R, F: Future<Output = R>>(duration: Duration, future: F) -> Timeout<F> {
         runtime::timeout(duration.into(), future)
     }
 
-    fn timeout_at<R, F: Future<Output = R>>(deadline: Reading, future: F) -> Timeout<F> {
-        Self::timeout(deadline - Reading::now(), future)
+    fn timeout_at<R, F: Future<Output = R>>(deadline: NodeInstant, future: F) -> Timeout<F> {
+        Self::timeout(deadline - NodeInstant::now(), future)
     }
 
     /// Always returns false, because a panic in a task ends the whole run.
@@ -60,8 +60,8 @@ impl AsyncRuntime for Tasks {
         ChaCha8Rng::seed_from_u64(runtime::random())
     }
 
-    fn new(_: usize) -> Tasks {
-        Tasks
+    fn new(_: usize) -> TaskRuntime {
+        TaskRuntime
     }
 
     fn block_on<F: Future<Output = T>, T>(&mut self, _: F) -> T {
@@ -71,59 +71,59 @@ impl AsyncRuntime for Tasks {
 
 /// An instant on the node's monotonic clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Reading(Duration);
+pub struct NodeInstant(Duration);
 
-impl Instant for Reading {
-    fn now() -> Reading {
-        Reading(Duration::from_nanos(runtime::now().as_nanos()))
+impl Instant for NodeInstant {
+    fn now() -> NodeInstant {
+        NodeInstant(Duration::from_nanos(runtime::now().as_nanos()))
     }
 }
 
-impl Add<Duration> for Reading {
-    type Output = Reading;
-    fn add(self, time: Duration) -> Reading {
-        Reading(self.0 + time)
+impl Add<Duration> for NodeInstant {
+    type Output = NodeInstant;
+    fn add(self, time: Duration) -> NodeInstant {
+        NodeInstant(self.0 + time)
     }
 }
 
-impl Sub<Duration> for Reading {
-    type Output = Reading;
-    fn sub(self, time: Duration) -> Reading {
-        Reading(self.0.saturating_sub(time))
+impl Sub<Duration> for NodeInstant {
+    type Output = NodeInstant;
+    fn sub(self, time: Duration) -> NodeInstant {
+        NodeInstant(self.0.saturating_sub(time))
     }
 }
 
-impl Sub for Reading {
+impl Sub for NodeInstant {
     type Output = Duration;
-    fn sub(self, earlier: Reading) -> Duration {
+    fn sub(self, earlier: NodeInstant) -> Duration {
         self.0.saturating_sub(earlier.0)
     }
 }
 
-impl AddAssign<Duration> for Reading {
+impl AddAssign<Duration> for NodeInstant {
     fn add_assign(&mut self, time: Duration) {
         *self = *self + time;
     }
 }
 
-impl SubAssign<Duration> for Reading {
+impl SubAssign<Duration> for NodeInstant {
     fn sub_assign(&mut self, time: Duration) {
         *self = *self - time;
     }
 }
 
-impl Mpsc for Tasks {
+impl Mpsc for TaskRuntime {
     type Sender<T> = channel::Sender<T>;
-    type Receiver<T> = Inbox<T>;
+    type Receiver<T> = ChannelReceiver<T>;
     type WeakSender<T> = channel::WeakSender<T>;
 
-    fn channel<T>(buffer: usize) -> (channel::Sender<T>, Inbox<T>) {
+    fn channel<T>(buffer: usize) -> (channel::Sender<T>, ChannelReceiver<T>) {
         let (sender, receiver) = channel::bounded(buffer);
-        (sender, Inbox(receiver))
+        (sender, ChannelReceiver(receiver))
     }
 }
 
-impl<T> MpscSender<Tasks, T> for channel::Sender<T> {
+impl<T> MpscSender<TaskRuntime, T> for channel::Sender<T> {
     async fn send(&self, value: T) -> Result<(), SendError<T>> {
         self.send_or_return(value).await.map_err(SendError)
     }
@@ -133,7 +133,7 @@ impl<T> MpscSender<Tasks, T> for channel::Sender<T> {
     }
 }
 
-impl<T> MpscWeakSender<Tasks, T> for channel::WeakSender<T> {
+impl<T> MpscWeakSender<TaskRuntime, T> for channel::WeakSender<T> {
     fn upgrade(&self) -> Option<channel::Sender<T>> {
         channel::WeakSender::upgrade(self)
     }
@@ -141,9 +141,9 @@ impl<T> MpscWeakSender<Tasks, T> for channel::WeakSender<T> {
 
 /// The receiving half of an mpsc channel.
 #[derive(Debug)]
-pub struct Inbox<T>(channel::Receiver<T>);
+pub struct ChannelReceiver<T>(channel::Receiver<T>);
 
-impl<T> MpscReceiver<T> for Inbox<T> {
+impl<T> MpscReceiver<T> for ChannelReceiver<T> {
     async fn recv(&mut self) -> Option<T> {
         self.0.recv().await
     }
@@ -156,28 +156,28 @@ impl<T> MpscReceiver<T> for Inbox<T> {
     }
 }
 
-impl Oneshot for Tasks {
-    type Sender<T> = Answer<T>;
+impl Oneshot for TaskRuntime {
+    type Sender<T> = OneshotTx<T>;
     type Receiver<T> = channel::OneshotReceiver<T>;
     type ReceiverError = channel::Closed;
 
-    fn channel<T>() -> (Answer<T>, channel::OneshotReceiver<T>) {
+    fn channel<T>() -> (OneshotTx<T>, channel::OneshotReceiver<T>) {
         let (sender, receiver) = channel::oneshot();
-        (Answer(sender), receiver)
+        (OneshotTx(sender), receiver)
     }
 }
 
 /// The sending half of a oneshot channel.
 #[derive(Debug)]
-pub struct Answer<T>(channel::OneshotSender<T>);
+pub struct OneshotTx<T>(channel::OneshotSender<T>);
 
-impl<T> OneshotSender<T> for Answer<T> {
+impl<T> OneshotSender<T> for OneshotTx<T> {
     fn send(self, value: T) -> Result<(), T> {
         self.0.try_send(value)
     }
 }
 
-impl Watch for Tasks {
+impl Watch for TaskRuntime {
     type Sender<T> = channel::WatchSender<T>;
     type Receiver<T> = channel::WatchReceiver<T>;
     type Ref<'a, T: 'a> = Ref<'a, T>;
@@ -187,7 +187,7 @@ impl Watch for Tasks {
     }
 }
 
-impl<T> WatchSender<Tasks, T> for channel::WatchSender<T> {
+impl<T> WatchSender<TaskRuntime, T> for channel::WatchSender<T> {
     fn send(&self, value: T) -> Result<(), watch::SendError<T>> {
         channel::WatchSender::send(self, value);
         Ok(())
@@ -206,9 +206,9 @@ impl<T> WatchSender<Tasks, T> for channel::WatchSender<T> {
     }
 }
 
-impl<T> WatchReceiver<Tasks, T> for channel::WatchReceiver<T> {
+impl<T> WatchReceiver<TaskRuntime, T> for channel::WatchReceiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
-        self.updated().await.map_err(|_| RecvError(()))
+        self.wait_for_update().await.map_err(|_| RecvError(()))
     }
 
     fn borrow_watched(&self) -> Ref<'_, T> {
@@ -221,13 +221,13 @@ impl<T> WatchReceiver<Tasks, T> for channel::WatchReceiver<T> {
 }
 
 /// An async mutex.
-pub struct Lock<T>(lock::Mutex<T>);
+pub struct AsyncMutex<T>(lock::Mutex<T>);
 
-impl<T: 'static> Mutex<T> for Lock<T> {
+impl<T: 'static> Mutex<T> for AsyncMutex<T> {
     type Guard<'a> = lock::MutexGuard<'a, T>;
 
-    fn new(value: T) -> Lock<T> {
-        Lock(lock::Mutex::new(value))
+    fn new(value: T) -> AsyncMutex<T> {
+        AsyncMutex(lock::Mutex::new(value))
     }
 
     async fn lock(&self) -> lock::MutexGuard<'_, T> {

@@ -7,8 +7,10 @@ use super::config::{Bug, Config};
 use squall::engine::disk::Replay;
 use squall::models::{AuditedBankAnswer, Balance};
 use squall::prelude::*;
-use squall_shared::accounts::{Accounts, AuditId, Audits, Balances, Ledger, Transfer, keeper};
-use squall_shared::requests::{Received, Requests};
+use squall_shared::accounts::{
+    Accounts, AuditId, Audits, Balances, Ledger, Transfer, account_owner,
+};
+use squall_shared::requests::{RequestStatus, Requests};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -36,7 +38,7 @@ impl fmt::Display for Payment {
 
 /// A record in a bank's log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Record {
+enum LogRecord {
     /// The payment was debited from the given account and added to the outbox.
     Taken(u32, Payment),
     /// The payment with the given number was acknowledged.
@@ -80,24 +82,24 @@ pub struct Bank {
     config: Config,
     requests: Requests<AuditedBankAnswer>,
     audits: Audits,
-    books: Books,
+    state: BankState,
     /// When each payment in the outbox was first sent since the last boot.
     sent_at: BTreeMap<u64, LocalTime>,
 }
 
 /// A bank's durable state, rebuilt by replaying its log.
 #[derive(Clone, Debug, PartialEq)]
-struct Books {
+struct BankState {
     bug: Bug,
     ledger: Ledger,
     /// Numbers of the payments that this bank has debited.
-    taken: BTreeSet<u64>,
+    debited: BTreeSet<u64>,
     /// Outgoing payments that have not been acknowledged yet.
     outbox: BTreeMap<u64, Payment>,
     /// Idempotency keys of the credited payments.
     keys: BTreeSet<u64>,
     /// The credited payments, in order.
-    given: Vec<Payment>,
+    credited: Vec<Payment>,
 }
 
 impl Bank {
@@ -106,72 +108,73 @@ impl Bank {
             config: config.clone(),
             requests: Requests::new(boot),
             audits: Audits::default(),
-            books: Books {
+            state: BankState {
                 bug: config.bug,
                 ledger: Ledger::new(boot),
-                taken: BTreeSet::new(),
+                debited: BTreeSet::new(),
                 outbox: BTreeMap::new(),
                 keys: BTreeSet::new(),
-                given: Vec::new(),
+                credited: Vec::new(),
             },
             sent_at: BTreeMap::new(),
         }
     }
 
     /// Returns the payments that this bank has credited, in order.
-    pub(super) fn given(&self) -> &[Payment] {
-        &self.books.given
+    pub(super) fn credited_payments(&self) -> &[Payment] {
+        &self.state.credited
     }
 
     /// Returns true if every outgoing payment has been acknowledged.
     pub(super) fn is_idle(&self) -> bool {
-        self.books.outbox.is_empty()
+        self.state.outbox.is_empty()
     }
 
     /// Returns the sum of all balances at this bank.
-    pub(super) fn total(&self) -> u64 {
-        self.books.ledger.total()
+    pub(super) fn total_balance(&self) -> u64 {
+        self.state.ledger.total()
     }
 
     /// Starts an audit, or debits a transfer from its source account and sends the payment.
-    fn begin(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Accounts>) {
-        let Some(transfer) = Transfer::of(request.operation()) else {
+    fn handle_request(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Accounts>) {
+        let Some(transfer) = Transfer::from_operation(request.operation()) else {
             let audit = self.audits.begin(client, request);
-            return self.look(cx, audit);
+            return self.send_audit_requests(cx, audit);
         };
         let Transfer { number, from, to, amount } = transfer;
         // This transfer was already debited before a restart.
-        if self.books.taken.contains(&number) {
+        if self.state.debited.contains(&number) {
             return self.reply(cx, client, request.unknown());
         }
-        let paying = self.books.ledger.get(from);
-        if paying.amount < amount {
+        let source = self.state.ledger.get(from);
+        if source.amount < amount {
             cx.mark("refused");
             return self.reply(
                 cx,
                 client,
-                request.reply(AuditedBankAnswer::Refused { from: paying }),
+                request.reply(AuditedBankAnswer::Refused { from: source }),
             );
         }
         let payment = Payment { number, to, amount };
-        self.write(cx, Record::Taken(from, payment));
+        self.persist_record(cx, LogRecord::Taken(from, payment));
         self.sent_at.insert(number, cx.now());
         // The destination account's balance is not known to the sending bank.
-        let answer = AuditedBankAnswer::Moved { from: paying, to: Balance { amount: 0, by: None } };
-        self.reply(cx, client, request.reply(answer));
-        self.send(cx, payment);
+        let response =
+            AuditedBankAnswer::Moved { from: source, to: Balance { amount: 0, by: None } };
+        self.reply(cx, client, request.reply(response));
+        self.send_payment(cx, payment);
         match self.config.bug {
-            Bug::DualWrite => self.books.outbox.clear(),
+            Bug::DualWrite => self.state.outbox.clear(),
             Bug::None | Bug::KeyAfterEffect => cx.set_timer(Timer::Retry, self.config.retry),
         }
     }
 
-    fn send(&self, cx: &mut Cx<'_>, payment: Payment) {
+    fn send_payment(&self, cx: &mut Cx<'_>, payment: Payment) {
         cx.count("deliveries", 1);
-        cx.send(keeper(cx.members("bank"), payment.to), Message::Pay(payment));
+        cx.send(account_owner(cx.members("bank"), payment.to), Message::Pay(payment));
     }
 
-    fn look(&mut self, cx: &mut Cx<'_>, audit: AuditId) {
+    fn send_audit_requests(&mut self, cx: &mut Cx<'_>, audit: AuditId) {
         if !self.audits.is_open(audit) {
             return;
         }
@@ -183,62 +186,69 @@ impl Bank {
 
     /// Credits a payment unless it is a duplicate. The credit and its idempotency key are stored in
     /// one atomic write.
-    fn give(&mut self, cx: &mut Cx<'_>, payment: Payment) {
-        if self.books.keys.contains(&payment.number) {
+    fn credit_payment(&mut self, cx: &mut Cx<'_>, payment: Payment) {
+        if self.state.keys.contains(&payment.number) {
             return cx.mark("heard-again");
         }
-        self.write(cx, Record::Given(payment));
+        self.persist_record(cx, LogRecord::Given(payment));
         if self.config.bug == Bug::KeyAfterEffect {
-            self.write(cx, Record::Key(payment.number));
+            self.persist_record(cx, LogRecord::Key(payment.number));
         }
         cx.mark("paid");
     }
 
-    fn write(&mut self, cx: &mut Cx<'_>, record: Record) {
+    fn persist_record(&mut self, cx: &mut Cx<'_>, record: LogRecord) {
         cx.disk().log(LOG).append(&record);
         cx.disk().sync();
-        self.books.apply(record);
+        self.state.apply(record);
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, client: NodeId, reply: Reply<Accounts>) {
-        self.requests.remember(&reply);
+        self.requests.cache_reply(&reply);
         cx.send(client, Message::Tell(reply));
     }
 }
 
-impl Replay for Books {
-    type Record = Record;
+impl Replay for BankState {
+    type Record = LogRecord;
 
-    fn apply(&mut self, record: Record) {
+    fn apply(&mut self, record: LogRecord) {
         match record {
-            Record::Taken(from, payment) => {
-                self.change(from, payment.number, |held| held.checked_sub(payment.amount));
-                self.taken.insert(payment.number);
+            LogRecord::Taken(from, payment) => {
+                self.update_balance(from, payment.number, |balance| {
+                    balance.checked_sub(payment.amount)
+                });
+                self.debited.insert(payment.number);
                 if self.bug != Bug::DualWrite {
                     self.outbox.insert(payment.number, payment);
                 }
             }
-            Record::Sent(number) => {
+            LogRecord::Sent(number) => {
                 self.outbox.remove(&number);
             }
-            Record::Given(payment) => {
-                let more = |held: u64| held.checked_add(payment.amount);
-                self.change(payment.to, payment.number, more);
-                self.given.push(payment);
+            LogRecord::Given(payment) => {
+                let add_amount = |balance: u64| balance.checked_add(payment.amount);
+                self.update_balance(payment.to, payment.number, add_amount);
+                self.credited.push(payment);
                 if self.bug != Bug::KeyAfterEffect {
                     self.keys.insert(payment.number);
                 }
             }
-            Record::Key(number) => {
+            LogRecord::Key(number) => {
                 self.keys.insert(number);
             }
         }
     }
 }
 
-impl Books {
-    fn change(&mut self, account: u32, number: u64, how: impl FnOnce(u64) -> Option<u64>) {
-        let amount = how(self.ledger.get(account).amount).expect("what is taken was there");
+impl BankState {
+    fn update_balance(
+        &mut self,
+        account: u32,
+        number: u64,
+        update: impl FnOnce(u64) -> Option<u64>,
+    ) {
+        let amount = update(self.ledger.get(account).amount).expect("what is taken was there");
         self.ledger.set(account, Balance { amount, by: Some(number) });
     }
 }
@@ -249,32 +259,34 @@ impl Node for Bank {
 
     /// Replays the log and resends all unacknowledged payments.
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.books = cx.disk().log(LOG).replay(self.books.clone());
-        self.sent_at = self.books.outbox.keys().map(|number| (*number, cx.now())).collect();
+        self.state = cx.disk().log(LOG).replay(self.state.clone());
+        self.sent_at = self.state.outbox.keys().map(|number| (*number, cx.now())).collect();
         self.on_timer(cx, Timer::Retry);
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Ask(request) => match self.requests.receive(&request) {
-                Received::New => self.begin(cx, from, request),
-                Received::Known => {}
-                Received::Answered(reply) => cx.send(from, Message::Tell(reply)),
+                RequestStatus::New => self.handle_request(cx, from, request),
+                RequestStatus::Known => {}
+                RequestStatus::Answered(reply) => cx.send(from, Message::Tell(reply)),
             },
             Message::Pay(payment) => {
-                self.give(cx, payment);
+                self.credit_payment(cx, payment);
                 cx.send(from, Message::Paid(payment.number));
             }
             Message::Paid(number) => {
                 if let (Some(since), Some(_)) =
-                    (self.sent_at.remove(&number), self.books.outbox.remove(&number))
+                    (self.sent_at.remove(&number), self.state.outbox.remove(&number))
                 {
                     cx.sample("under-way", cx.now().since(since).as_nanos());
                     // No sync is needed: if this record is lost, the payment is only sent again.
-                    cx.disk().log(LOG).append(&Record::Sent(number));
+                    cx.disk().log(LOG).append(&LogRecord::Sent(number));
                 }
             }
-            Message::Look(audit) => cx.send(from, Message::Seen(audit, self.books.ledger.all())),
+            Message::Look(audit) => {
+                cx.send(from, Message::Seen(audit, self.state.ledger.balances()))
+            }
             Message::Seen(audit, balances) => {
                 if let Some((client, reply)) = self.audits.add(audit, balances) {
                     cx.cancel_timer(Timer::Audit(audit));
@@ -287,12 +299,12 @@ impl Node for Bank {
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Audit(audit) => self.look(cx, audit),
-            Timer::Retry if self.books.outbox.is_empty() => {}
+            Timer::Audit(audit) => self.send_audit_requests(cx, audit),
+            Timer::Retry if self.state.outbox.is_empty() => {}
             Timer::Retry => {
                 cx.mark("sent-again");
-                for payment in self.books.outbox.values() {
-                    self.send(cx, *payment);
+                for payment in self.state.outbox.values() {
+                    self.send_payment(cx, *payment);
                 }
                 cx.set_timer(Timer::Retry, self.config.retry);
             }
@@ -300,9 +312,9 @@ impl Node for Bank {
     }
 
     fn view(&self, view: &mut View) {
-        view.role(if self.books.outbox.is_empty() { "idle" } else { "sending" });
-        view.field("accounts", self.books.ledger.shown());
-        view.field("outbox", self.books.outbox.len());
-        view.field("given", self.books.given.len());
+        view.role(if self.state.outbox.is_empty() { "idle" } else { "sending" });
+        view.field("accounts", self.state.ledger.format_balances());
+        view.field("outbox", self.state.outbox.len());
+        view.field("given", self.state.credited.len());
     }
 }

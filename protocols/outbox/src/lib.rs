@@ -9,10 +9,10 @@ mod monitors;
 pub use bank::{Bank, Message, Payment, Timer};
 pub use config::{Bug, Config};
 
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
-use squall_shared::accounts::{Accounts, Transfer, keeper};
-use squall_shared::requests::{check_retry, home};
+use squall_shared::accounts::{Accounts, Transfer, account_owner};
+use squall_shared::requests::{check_retry, home_node};
 
 /// The transactional outbox protocol.
 #[derive(Debug)]
@@ -22,12 +22,13 @@ pub struct Outbox;
 /// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Outbox>::new() }
+    const { &ProtocolSubject::<Outbox>::new() }
 }
 
 impl Protocol for Outbox {
     const NAME: &'static str = "outbox";
-    const ABOUT: &'static str = "transactional outbox with idempotent consumers: payments between banks, each debited and credited exactly once";
+    const ABOUT: &'static str = "transactional outbox with idempotent consumers: payments \
+         between banks, each debited and credited exactly once";
     const PAGE: &'static str = include_str!("../page.md");
     const KINDS: &'static [&'static str] = &["bank"];
     const ROLES: &'static [&'static str] = &["idle", "sending"];
@@ -61,9 +62,9 @@ impl Protocol for Outbox {
     /// Routes a transfer to the bank that owns the source account, and an audit to the client's
     /// home bank.
     fn ask(request: Request<Accounts>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        let to = match Transfer::of(request.operation()) {
-            Some(transfer) => keeper(cluster.members("bank"), transfer.from),
-            None => home(&request, cluster, "bank"),
+        let to = match Transfer::from_operation(request.operation()) {
+            Some(transfer) => account_owner(cluster.members("bank"), transfer.from),
+            None => home_node(&request, cluster, "bank"),
         };
         (to, Message::Ask(request))
     }

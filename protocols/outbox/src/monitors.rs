@@ -2,40 +2,46 @@
 
 use super::Outbox;
 use squall::prelude::*;
-use squall_shared::accounts::{TOTAL, imbalance};
-use squall_shared::unseen::Unseen;
+use squall_shared::accounts::{TOTAL, describe_imbalance};
+use squall_shared::unseen::ListCursors;
 use std::collections::BTreeMap;
 
 pub(super) fn properties() -> Properties<Outbox> {
-    let mut given = Given::default();
+    let mut credits = CreditHistory::default();
     Properties::none()
         .always("effects-once", "A payment is credited at most once.", move |world, moment| {
-            given.watch(world, moment)
+            credits.check_credited_once(world, moment)
         })
         .eventually(
             "money-conserved",
             "With no payment in transit, the balances of all banks add up to the initial total.",
-            |world, _| is_whole(world),
+            |world, _| is_money_conserved(world),
         )
-        .hindered_by(|world| imbalance(at_rest(world).map(|(_, bank)| bank.total())))
+        .explain_failure(|world| {
+            describe_imbalance(at_rest(world).map(|(_, bank)| bank.total_balance()))
+        })
 }
 
 /// The event at which each payment was credited.
 #[derive(Default)]
-struct Given {
-    unseen: Unseen,
+struct CreditHistory {
+    unseen: ListCursors,
     payments: BTreeMap<u64, EventId>,
 }
 
-impl Given {
-    fn watch(&mut self, world: &dyn World<Outbox>, moment: Moment) -> Result<(), Breach> {
-        let Some((id, bank)) = moment.rested(world) else { return Ok(()) };
+impl CreditHistory {
+    fn check_credited_once(
+        &mut self,
+        world: &dyn World<Outbox>,
+        moment: Moment,
+    ) -> Result<(), PropertyFailure> {
+        let Some((id, bank)) = moment.node_at_rest(world) else { return Ok(()) };
         // A bank at rest has synced all its credits, so they survive a crash.
-        for payment in self.unseen.of(id, bank.given().iter()) {
+        for payment in self.unseen.new_items(id, bank.credited_payments().iter()) {
             if let Some(first) = self.payments.insert(payment.number, world.event()) {
                 let name = world.name(id);
-                let sentence = format!("{name} credited the {payment} at {first} and again now.");
-                return Err(Breach::new("given-twice", sentence).witnessed([first]));
+                let message = format!("{name} credited the {payment} at {first} and again now.");
+                return Err(PropertyFailure::new("given-twice", message).with_witnesses([first]));
             }
         }
         Ok(())
@@ -43,7 +49,7 @@ impl Given {
 }
 
 /// Returns true if no payment is in transit and the balances add up to the initial total.
-fn is_whole(world: &dyn World<Outbox>) -> bool {
+fn is_money_conserved(world: &dyn World<Outbox>) -> bool {
     let idle = at_rest(world).all(|(_, bank)| bank.is_idle());
-    idle && at_rest(world).map(|(_, bank)| bank.total()).sum::<u64>() == TOTAL
+    idle && at_rest(world).map(|(_, bank)| bank.total_balance()).sum::<u64>() == TOTAL
 }

@@ -1,6 +1,7 @@
 //! Percolator, which builds snapshot-isolated transactions on top of single-row atomic operations.
 #![doc = include_str!("../page.md")]
 
+mod compat;
 mod config;
 mod message;
 mod monitors;
@@ -10,15 +11,18 @@ mod store;
 mod worker;
 
 pub use config::{Bug, CommitMode, Config};
-pub use message::{Claim, Message, Prewrite, Status, Timestamp};
+pub use message::{Claim, Message, PrewriteResult, Timestamp, TransactionStatus};
 pub use oracle::Oracle;
 pub use store::Store;
 pub use worker::Worker;
 
-use squall::engine::subject::{Of, Subject};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::models::{Key, ListAppend, TransactOp, TransactStep};
 use squall::prelude::*;
-use squall_shared::requests::{check_retry, home};
+use squall_shared::requests::{check_retry, home_node};
 
 /// Amount added to every key number on each key rotation.
 const KEY_STRIDE: u32 = 1000;
@@ -31,7 +35,7 @@ pub struct Percolator;
 /// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Percolator>::new() }
+    const { &ProtocolSubject::<Percolator>::new() }
 }
 
 /// A node in a Percolator cluster.
@@ -55,7 +59,7 @@ pub enum Timer {
 }
 
 /// Returns the store that holds `key`.
-fn store_of(cx: &Context<'_, Member>, key: Key) -> NodeId {
+fn store_for_key(cx: &Context<'_, Member>, key: Key) -> NodeId {
     let stores = cx.members("store");
     stores[key.0 as usize % stores.len()]
 }
@@ -82,8 +86,8 @@ impl Node for Member {
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
         match (self, timer) {
-            (Member::Worker(worker), Timer::Retry(number)) => worker.retry(cx, number),
-            (Member::Store(store), Timer::LearnTime) => store.learn_time(cx),
+            (Member::Worker(worker), Timer::Retry(txn_id)) => worker.on_retry_timeout(cx, txn_id),
+            (Member::Store(store), Timer::LearnTime) => store.request_read_bound(cx),
             (Member::Oracle(_) | Member::Store(_), Timer::Retry(_))
             | (Member::Oracle(_) | Member::Worker(_), Timer::LearnTime) => {}
         }
@@ -150,7 +154,7 @@ impl Protocol for Percolator {
     }
 
     fn ask(request: Request<ListAppend>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        (home(&request, cluster, "worker"), Message::Ask(request))
+        (home_node(&request, cluster, "worker"), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<ListAppend>> {

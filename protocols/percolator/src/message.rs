@@ -44,7 +44,7 @@ pub struct Claim {
 
 /// The status of a transaction at one key, as reported by a store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Status {
+pub enum TransactionStatus {
     /// The transaction committed at the given timestamp.
     Committed(Timestamp),
     /// The transaction was rolled back at this key and can never commit.
@@ -58,7 +58,7 @@ pub enum Status {
 
 /// The result of a prewrite request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Prewrite {
+pub enum PrewriteResult {
     /// The key is locked. Contains the minimum commit timestamp for an async commit.
     Locked(Timestamp),
     /// Another transaction wrote or locked the key, or rolled this transaction back.
@@ -88,7 +88,7 @@ pub enum Message {
     /// A request to lock a key and stage its new value.
     Prewrite(Key, Claim, Vec<u64>),
     /// The response to a prewrite by the transaction with the given start timestamp.
-    Prewritten(Key, Timestamp, Prewrite),
+    Prewritten(Key, Timestamp, PrewriteResult),
     /// A request to commit a key, with the transaction's start and commit timestamps.
     Commit(Key, Timestamp, Timestamp),
     /// The response to `Commit`. The flag is false if the transaction was rolled back instead.
@@ -99,5 +99,5 @@ pub enum Message {
     /// true, the store rolls the transaction back when it has no record of it.
     Check(Key, Timestamp, bool),
     /// The response to `Check`, with the transaction's status.
-    Checked(Key, Timestamp, Status),
+    Checked(Key, Timestamp, TransactionStatus),
 }

@@ -14,14 +14,14 @@ const LIMIT: &str = "limit";
 /// The timestamp oracle.
 #[derive(Debug)]
 pub struct Oracle {
-    at_once: u64,
+    batch_size: u64,
     last: u64,
     limit: u64,
 }
 
 impl Oracle {
     pub(super) fn new(config: &Config) -> Oracle {
-        Oracle { at_once: u64::from(config.timestamps.get()), last: 0, limit: 0 }
+        Oracle { batch_size: u64::from(config.timestamps.get()), last: 0, limit: 0 }
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Context<'_, Member>) {
@@ -35,14 +35,14 @@ impl Oracle {
         from: NodeId,
         message: &Message,
     ) {
-        let Message::Time(question) = *message else { return };
+        let Message::Time(request_id) = *message else { return };
         if self.last == self.limit {
-            self.limit += self.at_once;
+            self.limit += self.batch_size;
             cx.disk().slot(LIMIT).write(&self.limit);
             cx.disk().sync();
         }
         self.last += 1;
-        cx.send(from, Message::Timed(question, Timestamp(self.last)));
+        cx.send(from, Message::Timed(request_id, Timestamp(self.last)));
     }
 
     pub(super) fn view(&self, view: &mut View) {

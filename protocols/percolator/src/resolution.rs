@@ -3,8 +3,8 @@
 //!
 //! Invariant: a transaction is rolled forward only if it has committed or is guaranteed to commit.
 
-use super::message::{Claim, Message, Status, Timestamp};
-use super::{Member, store_of};
+use super::message::{Claim, Message, Timestamp, TransactionStatus};
+use super::{Member, store_for_key};
 use squall::models::Key;
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,74 +13,77 @@ type Cx<'a> = Context<'a, Member>;
 
 /// Progress of resolving the locks of one transaction.
 #[derive(Debug)]
-struct Resolution {
+struct LockResolution {
     primary: Key,
     /// Keys where the transaction's locks were encountered, plus the secondaries listed in its
     /// primary lock.
     keys: BTreeSet<Key>,
     /// For an async commit, the keys that are confirmed to be locked.
-    seen: BTreeSet<Key>,
-    at_least: Timestamp,
+    confirmed: BTreeSet<Key>,
+    min_commit_ts: Timestamp,
 }
 
 /// Lock resolutions in progress, keyed by the transaction's start timestamp.
 #[derive(Debug, Default)]
-pub(super) struct Resolutions(BTreeMap<Timestamp, Resolution>);
+pub(super) struct LockResolver(BTreeMap<Timestamp, LockResolution>);
 
-impl Resolutions {
+impl LockResolver {
     /// Starts resolving a lock by querying its primary key. If the primary is not locked yet, the
     /// transaction is rolled back only when `expired` is true.
-    pub(super) fn begin(&mut self, cx: &mut Cx<'_>, key: Key, claim: &Claim, expired: bool) {
-        let resolution = self.0.entry(claim.start).or_insert_with(|| Resolution {
+    pub(super) fn resolve_lock(&mut self, cx: &mut Cx<'_>, key: Key, claim: &Claim, expired: bool) {
+        let resolution = self.0.entry(claim.start).or_insert_with(|| LockResolution {
             primary: claim.primary,
             keys: BTreeSet::new(),
-            seen: BTreeSet::new(),
-            at_least: Timestamp::default(),
+            confirmed: BTreeSet::new(),
+            min_commit_ts: Timestamp::default(),
         });
         resolution.keys.insert(key);
-        cx.send(store_of(cx, claim.primary), Message::Check(claim.primary, claim.start, expired));
+        cx.send(
+            store_for_key(cx, claim.primary),
+            Message::Check(claim.primary, claim.start, expired),
+        );
     }
 
     /// Handles a store's status response. Returns true if the transaction is now resolved.
-    pub(super) fn checked(
+    pub(super) fn on_status_response(
         &mut self,
         cx: &mut Cx<'_>,
         start: Timestamp,
         key: Key,
-        status: Status,
+        status: TransactionStatus,
     ) -> bool {
         let Some(resolution) = self.0.get_mut(&start) else { return false };
         let commit = match status {
-            Status::Alive => {
+            TransactionStatus::Alive => {
                 self.0.remove(&start);
                 return false;
             }
-            Status::Committed(commit) => Some(commit),
-            Status::RolledBack => None,
-            Status::Held(at_least, others) => {
-                resolution.at_least = resolution.at_least.max(at_least);
-                resolution.seen.insert(key);
+            TransactionStatus::Committed(commit) => Some(commit),
+            TransactionStatus::RolledBack => None,
+            TransactionStatus::Held(min_commit_ts, others) => {
+                resolution.min_commit_ts = resolution.min_commit_ts.max(min_commit_ts);
+                resolution.confirmed.insert(key);
                 resolution.keys.insert(key);
                 resolution.keys.extend(others);
-                let unseen = resolution.keys.difference(&resolution.seen);
-                let unseen: Vec<Key> = unseen.copied().collect();
-                for other in &unseen {
-                    cx.send(store_of(cx, *other), Message::Check(*other, start, true));
+                let unconfirmed = resolution.keys.difference(&resolution.confirmed);
+                let unconfirmed: Vec<Key> = unconfirmed.copied().collect();
+                for other in &unconfirmed {
+                    cx.send(store_for_key(cx, *other), Message::Check(*other, start, true));
                 }
                 // Only the primary lock lists all keys, so its response is required.
-                if !unseen.is_empty() || !resolution.seen.contains(&resolution.primary) {
+                if !unconfirmed.is_empty() || !resolution.confirmed.contains(&resolution.primary) {
                     return false;
                 }
-                Some(resolution.at_least)
+                Some(resolution.min_commit_ts)
             }
         };
-        let Some(Resolution { keys, .. }) = self.0.remove(&start) else { return false };
+        let Some(LockResolution { keys, .. }) = self.0.remove(&start) else { return false };
         for key in keys {
             let message = match commit {
                 Some(commit) => Message::Commit(key, start, commit),
                 None => Message::Rollback(key, start),
             };
-            cx.send(store_of(cx, key), message);
+            cx.send(store_for_key(cx, key), message);
         }
         true
     }

@@ -5,7 +5,7 @@
 //! persisted before it is reported.
 
 use super::config::{Bug, Config};
-use super::message::{Claim, Message, Prewrite, Status, Timestamp};
+use super::message::{Claim, Message, PrewriteResult, Timestamp, TransactionStatus};
 use super::{Member, Timer};
 use squall::engine::disk::Replay;
 use squall::models::Key;
@@ -20,7 +20,7 @@ const LOG: &str = "log";
 
 /// A change to one row, as recorded in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Change {
+enum RowChange {
     /// The row was locked. Includes the new value and the minimum commit timestamp for an async
     /// commit.
     Locked(Claim, Vec<u64>, Timestamp),
@@ -33,13 +33,13 @@ enum Change {
 #[derive(Clone, Debug, PartialEq)]
 struct Lock {
     claim: Claim,
-    at_least: Timestamp,
-    placed: LocalTime,
+    min_commit_ts: Timestamp,
+    acquired_at: LocalTime,
 }
 
 impl Lock {
     fn is_expired(&self, now: LocalTime, ttl: Span) -> bool {
-        now.since(self.placed) >= ttl
+        now.since(self.acquired_at) >= ttl
     }
 }
 
@@ -52,7 +52,7 @@ struct Row {
     writes: BTreeMap<Timestamp, Timestamp>,
     /// Maps the start timestamp of each finished transaction to its commit timestamp, or to `None`
     /// after a rollback.
-    ends: BTreeMap<Timestamp, Option<Timestamp>>,
+    outcomes: BTreeMap<Timestamp, Option<Timestamp>>,
 }
 
 /// A store's durable state, rebuilt by replaying its log.
@@ -62,7 +62,7 @@ struct Table {
     rows: BTreeMap<Key, Rc<Row>>,
     /// Start timestamp of each transaction that finished at a key of this store, in order, and
     /// whether it committed.
-    ended: Vec<(Timestamp, bool)>,
+    outcomes: Vec<(Timestamp, bool)>,
 }
 
 /// A store, which holds a subset of the rows.
@@ -71,11 +71,11 @@ pub struct Store {
     config: Config,
     table: Table,
     /// The highest read timestamp known since the last boot.
-    read: Timestamp,
+    max_read_ts: Timestamp,
     /// Whether the oracle has supplied an upper bound for reads that were served before the last
     /// boot.
-    is_known: bool,
-    question: u64,
+    has_read_bound: bool,
+    request_id: u64,
 }
 
 impl Store {
@@ -83,16 +83,16 @@ impl Store {
         Store {
             config: config.clone(),
             table: Table::default(),
-            read: Timestamp::default(),
-            is_known: false,
-            question: u64::from(boot.restarts),
+            max_read_ts: Timestamp::default(),
+            has_read_bound: false,
+            request_id: u64::from(boot.restarts),
         }
     }
 
     /// Returns the start timestamp of each transaction that finished at a key of this store, in
     /// order, and whether it committed.
-    pub(super) fn ended(&self) -> &[(Timestamp, bool)] {
-        &self.table.ended
+    pub(super) fn transaction_outcomes(&self) -> &[(Timestamp, bool)] {
+        &self.table.outcomes
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
@@ -100,35 +100,37 @@ impl Store {
         // A recovered lock gets its full time to live again.
         for row in self.table.rows.values_mut().filter(|row| row.lock.is_some()) {
             if let Some(lock) = &mut Rc::make_mut(row).lock {
-                lock.placed = cx.now();
+                lock.acquired_at = cx.now();
             }
         }
-        self.learn_time(cx);
+        self.request_read_bound(cx);
     }
 
     /// Requests a fresh timestamp from the oracle as an upper bound for reads that were served
     /// before the last boot.
-    pub(super) fn learn_time(&mut self, cx: &mut Cx<'_>) {
-        if !self.is_known {
-            cx.send(cx.members("oracle")[0], Message::Time(self.question));
+    pub(super) fn request_read_bound(&mut self, cx: &mut Cx<'_>) {
+        if !self.has_read_bound {
+            cx.send(cx.members("oracle")[0], Message::Time(self.request_id));
             cx.set_timer(Timer::LearnTime, self.config.retry);
         }
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Timed(question, now) if question == self.question => {
-                (self.read, self.is_known) = (self.read.max(now), true);
+            Message::Timed(request_id, now) if request_id == self.request_id => {
+                (self.max_read_ts, self.has_read_bound) = (self.max_read_ts.max(now), true);
                 cx.cancel_timer(Timer::LearnTime);
             }
-            Message::Get(key, at) => self.get(cx, from, key, at),
+            Message::Get(key, at) => self.handle_get(cx, from, key, at),
             Message::Prewrite(key, claim, contents) => {
-                self.prewrite(cx, from, key, claim, contents)
+                self.handle_prewrite(cx, from, key, claim, contents)
             }
-            Message::Commit(key, start, commit) => self.commit(cx, from, key, (start, commit)),
+            Message::Commit(key, start, commit) => {
+                self.handle_commit(cx, from, key, (start, commit))
+            }
             Message::Rollback(key, start) => self.roll_back(cx, key, start),
             Message::Check(key, start, expired) => {
-                let status = self.check(cx, key, start, expired);
+                let status = self.check_transaction_status(cx, key, start, expired);
                 cx.send(from, Message::Checked(key, start, status));
             }
             Message::Ask(_)
@@ -151,14 +153,14 @@ impl Store {
 
     /// Responds with the latest value committed at or before `at`, unless the row is locked by a
     /// transaction that could still commit by then.
-    fn get(&mut self, cx: &mut Cx<'_>, from: NodeId, key: Key, at: Timestamp) {
+    fn handle_get(&mut self, cx: &mut Cx<'_>, from: NodeId, key: Key, at: Timestamp) {
         if self.config.bug != Bug::AsyncCommitIgnoresReads {
-            self.read = self.read.max(at);
+            self.max_read_ts = self.max_read_ts.max(at);
         }
         let row = self.table.rows.entry(key).or_default();
         if let Some(lock) = &row.lock
             && lock.claim.start <= at
-            && !(lock.claim.asynchronous && lock.at_least > at)
+            && !(lock.claim.asynchronous && lock.min_commit_ts > at)
         {
             let expired = lock.is_expired(cx.now(), self.config.lock_ttl);
             return cx.send(from, Message::Blocked(key, at, lock.claim.clone(), expired));
@@ -170,7 +172,7 @@ impl Store {
 
     /// Locks a row, unless another transaction holds its lock or has written it since this
     /// transaction started.
-    fn prewrite(
+    fn handle_prewrite(
         &mut self,
         cx: &mut Cx<'_>,
         from: NodeId,
@@ -181,33 +183,39 @@ impl Store {
         let start = claim.start;
         let row = self.table.rows.entry(key).or_default();
         let newer = row.writes.last_key_value().is_some_and(|(commit, _)| *commit > start);
-        let answer = match (row.ends.get(&start), &row.lock) {
-            (Some(Some(commit)), _) => Prewrite::Committed(*commit),
-            (Some(None), _) => Prewrite::Conflict,
-            (None, Some(lock)) if lock.claim.start == start => Prewrite::Locked(lock.at_least),
+        let result = match (row.outcomes.get(&start), &row.lock) {
+            (Some(Some(commit)), _) => PrewriteResult::Committed(*commit),
+            (Some(None), _) => PrewriteResult::Conflict,
+            (None, Some(lock)) if lock.claim.start == start => {
+                PrewriteResult::Locked(lock.min_commit_ts)
+            }
             // Never wait for a younger transaction. This prevents deadlock, as in TiKV's client.
-            (None, Some(lock)) if lock.claim.start > start => Prewrite::Conflict,
+            (None, Some(lock)) if lock.claim.start > start => PrewriteResult::Conflict,
             (None, Some(lock)) => {
                 let expired = lock.is_expired(cx.now(), self.config.lock_ttl);
                 return cx.send(from, Message::Blocked(key, start, lock.claim.clone(), expired));
             }
-            (None, None) if newer => Prewrite::Conflict,
+            (None, None) if newer => PrewriteResult::Conflict,
             // Reads from before the boot are still unknown, so drop the request. The worker will
             // retry.
-            (None, None) if claim.asynchronous && !self.is_known => return,
+            (None, None) if claim.asynchronous && !self.has_read_bound => return,
             (None, None) => {
-                let known = match self.config.bug {
+                let lower_bound = match self.config.bug {
                     Bug::AsyncCommitIgnoresReads => start,
-                    Bug::None | Bug::NoPrimaryCheck => self.read.max(start),
+                    Bug::None | Bug::NoPrimaryCheck => self.max_read_ts.max(start),
                 };
-                self.change(cx, key, Change::Locked(claim, contents, known.next()));
-                Prewrite::Locked(known.next())
+                self.persist_change(
+                    cx,
+                    key,
+                    RowChange::Locked(claim, contents, lower_bound.next()),
+                );
+                PrewriteResult::Locked(lower_bound.next())
             }
         };
-        cx.send(from, Message::Prewritten(key, start, answer));
+        cx.send(from, Message::Prewritten(key, start, result));
     }
 
-    fn commit(
+    fn handle_commit(
         &mut self,
         cx: &mut Cx<'_>,
         from: NodeId,
@@ -217,12 +225,12 @@ impl Store {
         let row = self.table.rows.entry(key).or_default();
         let held = row.lock.as_ref().is_some_and(|lock| lock.claim.start == start);
         let unchecked = self.config.bug == Bug::NoPrimaryCheck && row.data.contains_key(&start);
-        let committed = match row.ends.get(&start) {
+        let committed = match row.outcomes.get(&start) {
             Some(Some(_)) => true,
             Some(None) if !unchecked => false,
             None if !held => false,
             Some(None) | None => {
-                self.change(cx, key, Change::Committed(start, commit));
+                self.persist_change(cx, key, RowChange::Committed(start, commit));
                 true
             }
         };
@@ -232,70 +240,76 @@ impl Store {
     /// Rolls back a transaction at `key` unless it has already finished there, even if its prewrite
     /// has not arrived yet.
     fn roll_back(&mut self, cx: &mut Cx<'_>, key: Key, start: Timestamp) {
-        if !self.table.rows.entry(key).or_default().ends.contains_key(&start) {
-            self.change(cx, key, Change::RolledBack(start));
+        if !self.table.rows.entry(key).or_default().outcomes.contains_key(&start) {
+            self.persist_change(cx, key, RowChange::RolledBack(start));
         }
     }
 
     /// Returns a transaction's status at `key`. Rolls the transaction back if its lock has expired,
     /// or if the lock is missing and the caller found another of its locks `expired`. An existing
     /// async-commit lock is never rolled back here, because the outcome depends on all locks.
-    fn check(&mut self, cx: &mut Cx<'_>, key: Key, start: Timestamp, expired: bool) -> Status {
+    fn check_transaction_status(
+        &mut self,
+        cx: &mut Cx<'_>,
+        key: Key,
+        start: Timestamp,
+        expired: bool,
+    ) -> TransactionStatus {
         let row = self.table.rows.entry(key).or_default();
-        match (row.ends.get(&start), &row.lock) {
-            (Some(Some(commit)), _) => return Status::Committed(*commit),
-            (Some(None), _) => return Status::RolledBack,
+        match (row.outcomes.get(&start), &row.lock) {
+            (Some(Some(commit)), _) => return TransactionStatus::Committed(*commit),
+            (Some(None), _) => return TransactionStatus::RolledBack,
             (None, Some(lock)) if lock.claim.start == start => {
-                let young = !lock.is_expired(cx.now(), self.config.lock_ttl);
-                if young && lock.claim.primary == key {
-                    return Status::Alive;
+                let is_live = !lock.is_expired(cx.now(), self.config.lock_ttl);
+                if is_live && lock.claim.primary == key {
+                    return TransactionStatus::Alive;
                 }
                 if lock.claim.asynchronous {
-                    return Status::Held(lock.at_least, lock.claim.others.clone());
+                    return TransactionStatus::Held(lock.min_commit_ts, lock.claim.others.clone());
                 }
             }
             // The transaction's prewrite may still be in flight.
-            (None, Some(_) | None) if !expired => return Status::Alive,
+            (None, Some(_) | None) if !expired => return TransactionStatus::Alive,
             (None, Some(_) | None) => {}
         }
         cx.mark("rolled-back");
         self.roll_back(cx, key, start);
-        Status::RolledBack
+        TransactionStatus::RolledBack
     }
 
     /// Persists a row change and applies it in memory.
-    fn change(&mut self, cx: &mut Cx<'_>, key: Key, change: Change) {
+    fn persist_change(&mut self, cx: &mut Cx<'_>, key: Key, change: RowChange) {
         cx.disk().log(LOG).append(&(key, change.clone()));
         cx.disk().sync();
-        self.table.change(key, change, cx.now());
+        self.table.apply_change(key, change, cx.now());
     }
 }
 
 impl Replay for Table {
-    type Record = (Key, Change);
+    type Record = (Key, RowChange);
 
-    fn apply(&mut self, (key, change): (Key, Change)) {
-        self.change(key, change, LocalTime::default());
+    fn apply(&mut self, (key, change): (Key, RowChange)) {
+        self.apply_change(key, change, LocalTime::default());
     }
 }
 
 impl Table {
-    fn change(&mut self, key: Key, change: Change, now: LocalTime) {
+    fn apply_change(&mut self, key: Key, change: RowChange, now: LocalTime) {
         let row = Rc::make_mut(self.rows.entry(key).or_default());
         let (start, commit) = match change {
-            Change::Locked(claim, contents, at_least) => {
+            RowChange::Locked(claim, contents, min_commit_ts) => {
                 row.data.insert(claim.start, contents.into());
-                row.lock = Some(Lock { claim, at_least, placed: now });
+                row.lock = Some(Lock { claim, min_commit_ts, acquired_at: now });
                 return;
             }
-            Change::Committed(start, commit) => {
+            RowChange::Committed(start, commit) => {
                 row.writes.insert(commit, start);
                 (start, Some(commit))
             }
-            Change::RolledBack(start) => (start, None),
+            RowChange::RolledBack(start) => (start, None),
         };
         row.lock.take_if(|lock| lock.claim.start == start);
-        row.ends.insert(start, commit);
-        self.ended.push((start, commit.is_some()));
+        row.outcomes.insert(start, commit);
+        self.outcomes.push((start, commit.is_some()));
     }
 }

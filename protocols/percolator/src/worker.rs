@@ -3,19 +3,19 @@
 //! Invariant: a commit is reported to the client only after it has become irreversible.
 
 use super::config::{CommitMode, Config};
-use super::message::{Claim, Message, Prewrite, Timestamp};
-use super::resolution::Resolutions;
-use super::{Member, Timer, store_of};
+use super::message::{Claim, Message, PrewriteResult, Timestamp};
+use super::resolution::LockResolver;
+use super::{Member, Timer, store_for_key};
 use squall::models::{Key, List, ListAppend, TransactAnswer, TransactStep};
 use squall::prelude::*;
-use squall_shared::requests::{Received, Requests};
+use squall_shared::requests::{RequestStatus, Requests};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Member>;
 
 /// The current phase of a transaction.
 #[derive(Debug)]
-enum Phase {
+enum TransactionPhase {
     /// Waiting for a start timestamp. Contains the id of the oracle request.
     Starting(u64),
     /// Waiting for the reads of the given keys.
@@ -31,15 +31,15 @@ enum Phase {
 
 /// A transaction in progress.
 #[derive(Debug)]
-struct Flight {
+struct Transaction {
     client: NodeId,
     request: Request<ListAppend>,
     attempt: u32,
-    since: LocalTime,
+    started_at: LocalTime,
     start: Timestamp,
-    found: BTreeMap<Key, Vec<u64>>,
+    reads: BTreeMap<Key, Vec<u64>>,
     writes: BTreeMap<Key, Vec<u64>>,
-    phase: Phase,
+    phase: TransactionPhase,
 }
 
 /// A worker, which runs transactions for clients.
@@ -47,12 +47,12 @@ struct Flight {
 pub struct Worker {
     config: Config,
     requests: Requests<TransactAnswer<List>>,
-    flights: BTreeMap<u64, Flight>,
+    transactions: BTreeMap<u64, Transaction>,
     /// Maps each start timestamp to its transaction id.
-    starts: BTreeMap<Timestamp, u64>,
-    resolutions: Resolutions,
+    ids_by_start: BTreeMap<Timestamp, u64>,
+    resolver: LockResolver,
     /// The last id assigned to a transaction or oracle request. Ids are unique across restarts.
-    numbers: u64,
+    last_id: u64,
 }
 
 impl Worker {
@@ -60,33 +60,37 @@ impl Worker {
         Worker {
             config: config.clone(),
             requests: Requests::new(boot),
-            flights: BTreeMap::new(),
-            starts: BTreeMap::new(),
-            resolutions: Resolutions::default(),
-            numbers: u64::from(boot.restarts) << 32,
+            transactions: BTreeMap::new(),
+            ids_by_start: BTreeMap::new(),
+            resolver: LockResolver::default(),
+            last_id: u64::from(boot.restarts) << 32,
         }
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Ask(request) => match self.requests.receive(&request) {
-                Received::New => self.begin(cx, from, request, 1),
-                Received::Known => {}
-                Received::Answered(reply) => cx.send(from, Message::Tell(reply)),
+                RequestStatus::New => self.begin_transaction(cx, from, request, 1),
+                RequestStatus::Known => {}
+                RequestStatus::Answered(reply) => cx.send(from, Message::Tell(reply)),
             },
-            Message::Timed(question, now) => self.timed(cx, question, now),
-            Message::Got(key, start, contents) => self.got(cx, start, key, contents),
+            Message::Timed(request_id, now) => self.on_timestamp(cx, request_id, now),
+            Message::Got(key, start, contents) => self.on_get_response(cx, start, key, contents),
             Message::Blocked(key, start, claim, expired) => {
-                if self.flight(start).is_some() {
-                    self.resolutions.begin(cx, key, &claim, expired);
+                if self.find_transaction(start).is_some() {
+                    self.resolver.resolve_lock(cx, key, &claim, expired);
                 }
             }
-            Message::Prewritten(key, start, answer) => self.prewritten(cx, start, key, answer),
-            Message::Committed(_, start, committed) => self.committed(cx, start, committed),
+            Message::Prewritten(key, start, result) => {
+                self.on_prewrite_response(cx, start, key, result)
+            }
+            Message::Committed(_, start, committed) => {
+                self.on_commit_response(cx, start, committed)
+            }
             Message::Checked(key, start, status) => {
-                if self.resolutions.checked(cx, start, key, status) {
+                if self.resolver.on_status_response(cx, start, key, status) {
                     cx.mark("lock-resolved");
-                    self.ask_all(cx);
+                    self.retry_blocked_transactions(cx);
                 }
             }
             Message::Tell(_)
@@ -100,238 +104,260 @@ impl Worker {
     }
 
     /// Resends a transaction's outstanding requests, or gives up if the transaction has timed out.
-    pub(super) fn retry(&mut self, cx: &mut Cx<'_>, number: u64) {
-        let Some(flight) = self.flights.get_mut(&number) else { return };
-        if cx.now().since(flight.since) < self.config.patience {
+    pub(super) fn on_retry_timeout(&mut self, cx: &mut Cx<'_>, txn_id: u64) {
+        let Some(txn) = self.transactions.get_mut(&txn_id) else { return };
+        if cx.now().since(txn.started_at) < self.config.patience {
             // Use a new request id, so that a delayed response to an earlier timestamp request is
             // ignored.
-            if let Phase::Starting(question) | Phase::Stamping(question) = &mut flight.phase {
-                self.numbers += 1;
-                *question = self.numbers;
+            if let TransactionPhase::Starting(request_id) | TransactionPhase::Stamping(request_id) =
+                &mut txn.phase
+            {
+                self.last_id += 1;
+                *request_id = self.last_id;
             }
-            return self.ask(cx, number);
+            return self.send_phase_requests(cx, txn_id);
         }
-        let flight = self.end(cx, number);
-        let reply = match flight.phase {
-            Phase::Starting(_) | Phase::Reading(_) => self.requests.failed(&flight.request),
-            Phase::Locking(..) | Phase::Stamping(_) | Phase::Committing(_) => {
-                flight.request.unknown()
+        let txn = self.remove_transaction(cx, txn_id);
+        let reply = match txn.phase {
+            TransactionPhase::Starting(_) | TransactionPhase::Reading(_) => {
+                self.requests.failure_reply(&txn.request)
             }
+            TransactionPhase::Locking(..)
+            | TransactionPhase::Stamping(_)
+            | TransactionPhase::Committing(_) => txn.request.unknown(),
         };
-        self.reply(cx, flight.client, reply);
+        self.reply(cx, txn.client, reply);
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        view.role(if self.flights.is_empty() { "idle" } else { "working" });
-        view.field("transactions", self.flights.len());
+        view.role(if self.transactions.is_empty() { "idle" } else { "working" });
+        view.field("transactions", self.transactions.len());
     }
 
-    fn flight(&mut self, start: Timestamp) -> Option<(u64, &mut Flight)> {
-        let number = *self.starts.get(&start)?;
-        Some((number, self.flights.get_mut(&number)?))
+    fn find_transaction(&mut self, start: Timestamp) -> Option<(u64, &mut Transaction)> {
+        let txn_id = *self.ids_by_start.get(&start)?;
+        Some((txn_id, self.transactions.get_mut(&txn_id)?))
     }
 
-    fn begin(
+    fn begin_transaction(
         &mut self,
         cx: &mut Cx<'_>,
         client: NodeId,
         request: Request<ListAppend>,
         attempt: u32,
     ) {
-        self.numbers += 2;
-        let (number, phase) = (self.numbers - 1, Phase::Starting(self.numbers));
-        let flight = Flight {
+        self.last_id += 2;
+        let (txn_id, phase) = (self.last_id - 1, TransactionPhase::Starting(self.last_id));
+        let txn = Transaction {
             client,
             request,
             attempt,
-            since: cx.now(),
+            started_at: cx.now(),
             start: Timestamp::default(),
-            found: BTreeMap::new(),
+            reads: BTreeMap::new(),
             writes: BTreeMap::new(),
             phase,
         };
-        self.flights.insert(number, flight);
-        self.ask(cx, number);
+        self.transactions.insert(txn_id, txn);
+        self.send_phase_requests(cx, txn_id);
     }
 
     /// Sends the outstanding requests of a transaction's current phase.
-    fn ask(&self, cx: &mut Cx<'_>, number: u64) {
-        let flight = &self.flights[&number];
-        let start = flight.start;
-        match &flight.phase {
-            Phase::Starting(question) | Phase::Stamping(question) => {
-                cx.send(cx.members("oracle")[0], Message::Time(*question));
+    fn send_phase_requests(&self, cx: &mut Cx<'_>, txn_id: u64) {
+        let txn = &self.transactions[&txn_id];
+        let start = txn.start;
+        match &txn.phase {
+            TransactionPhase::Starting(request_id) | TransactionPhase::Stamping(request_id) => {
+                cx.send(cx.members("oracle")[0], Message::Time(*request_id));
             }
-            Phase::Reading(keys) => {
+            TransactionPhase::Reading(keys) => {
                 for key in keys {
-                    cx.send(store_of(cx, *key), Message::Get(*key, start));
+                    cx.send(store_for_key(cx, *key), Message::Get(*key, start));
                 }
             }
-            Phase::Locking(keys, _) => {
+            TransactionPhase::Locking(keys, _) => {
                 for key in keys {
-                    let claim = flight.claim(*key, self.config.commit);
-                    let contents = flight.writes[key].clone();
-                    cx.send(store_of(cx, *key), Message::Prewrite(*key, claim, contents));
+                    let claim = txn.lock_claim(*key, self.config.commit);
+                    let contents = txn.writes[key].clone();
+                    cx.send(store_for_key(cx, *key), Message::Prewrite(*key, claim, contents));
                 }
             }
-            Phase::Committing(commit) => {
-                let primary = flight.primary();
-                cx.send(store_of(cx, primary), Message::Commit(primary, start, *commit));
+            TransactionPhase::Committing(commit) => {
+                let primary = txn.primary_key();
+                cx.send(store_for_key(cx, primary), Message::Commit(primary, start, *commit));
             }
         }
-        cx.set_timer(Timer::Retry(number), self.config.retry);
+        cx.set_timer(Timer::Retry(txn_id), self.config.retry);
     }
 
     /// Resends the reads and prewrites of all transactions after a lock is resolved, since any of
     /// them may have been blocked.
-    fn ask_all(&self, cx: &mut Cx<'_>) {
-        let waits =
-            |flight: &&Flight| matches!(flight.phase, Phase::Reading(_) | Phase::Locking(..));
-        for (number, _) in self.flights.iter().filter(|(_, flight)| waits(flight)) {
-            self.ask(cx, *number);
+    fn retry_blocked_transactions(&self, cx: &mut Cx<'_>) {
+        let may_be_blocked = |txn: &&Transaction| {
+            matches!(txn.phase, TransactionPhase::Reading(_) | TransactionPhase::Locking(..))
+        };
+        for (txn_id, _) in self.transactions.iter().filter(|(_, txn)| may_be_blocked(txn)) {
+            self.send_phase_requests(cx, *txn_id);
         }
     }
 
-    fn timed(&mut self, cx: &mut Cx<'_>, question: u64, now: Timestamp) {
-        let asked = |flight: &Flight| match flight.phase {
-            Phase::Starting(own) | Phase::Stamping(own) => own == question,
-            Phase::Reading(_) | Phase::Locking(..) | Phase::Committing(_) => false,
+    fn on_timestamp(&mut self, cx: &mut Cx<'_>, request_id: u64, now: Timestamp) {
+        let is_requester = |txn: &Transaction| match txn.phase {
+            TransactionPhase::Starting(pending_id) | TransactionPhase::Stamping(pending_id) => {
+                pending_id == request_id
+            }
+            TransactionPhase::Reading(_)
+            | TransactionPhase::Locking(..)
+            | TransactionPhase::Committing(_) => false,
         };
-        let Some((number, flight)) = self.flights.iter_mut().find(|(_, flight)| asked(flight))
+        let Some((txn_id, txn)) = self.transactions.iter_mut().find(|(_, txn)| is_requester(txn))
         else {
             return;
         };
-        let number = *number;
-        if matches!(flight.phase, Phase::Stamping(_)) {
-            flight.phase = Phase::Committing(now);
+        let txn_id = *txn_id;
+        if matches!(txn.phase, TransactionPhase::Stamping(_)) {
+            txn.phase = TransactionPhase::Committing(now);
         } else {
-            flight.start = now;
-            flight.phase = Phase::Reading(flight.request.operation().keys().into_iter().collect());
-            self.starts.insert(now, number);
+            txn.start = now;
+            txn.phase =
+                TransactionPhase::Reading(txn.request.operation().keys().into_iter().collect());
+            self.ids_by_start.insert(now, txn_id);
         }
-        self.ask(cx, number);
+        self.send_phase_requests(cx, txn_id);
     }
 
-    fn got(&mut self, cx: &mut Cx<'_>, start: Timestamp, key: Key, contents: Vec<u64>) {
-        let Some((number, flight)) = self.flight(start) else { return };
-        let Phase::Reading(left) = &mut flight.phase else { return };
-        if !left.remove(&key) {
+    fn on_get_response(&mut self, cx: &mut Cx<'_>, start: Timestamp, key: Key, contents: Vec<u64>) {
+        let Some((txn_id, txn)) = self.find_transaction(start) else { return };
+        let TransactionPhase::Reading(remaining) = &mut txn.phase else { return };
+        if !remaining.remove(&key) {
             return;
         }
-        flight.found.insert(key, contents);
-        if !left.is_empty() {
+        txn.reads.insert(key, contents);
+        if !remaining.is_empty() {
             return;
         }
-        flight.write();
-        if flight.writes.is_empty() {
-            return self.succeed(cx, number);
+        txn.compute_writes();
+        if txn.writes.is_empty() {
+            return self.reply_success(cx, txn_id);
         }
-        let keys = flight.writes.keys().copied().collect();
-        flight.phase = Phase::Locking(keys, start.next());
-        self.ask(cx, number);
+        let keys = txn.writes.keys().copied().collect();
+        txn.phase = TransactionPhase::Locking(keys, start.next());
+        self.send_phase_requests(cx, txn_id);
     }
 
-    fn prewritten(&mut self, cx: &mut Cx<'_>, start: Timestamp, key: Key, answer: Prewrite) {
+    fn on_prewrite_response(
+        &mut self,
+        cx: &mut Cx<'_>,
+        start: Timestamp,
+        key: Key,
+        result: PrewriteResult,
+    ) {
         let mode = self.config.commit;
-        let Some((number, flight)) = self.flight(start) else { return };
-        let Phase::Locking(left, at_least) = &mut flight.phase else { return };
-        match answer {
-            Prewrite::Locked(earliest) => {
-                *at_least = earliest.max(*at_least);
-                left.remove(&key);
+        let Some((txn_id, txn)) = self.find_transaction(start) else { return };
+        let TransactionPhase::Locking(remaining, min_commit_ts) = &mut txn.phase else { return };
+        match result {
+            PrewriteResult::Locked(earliest) => {
+                *min_commit_ts = earliest.max(*min_commit_ts);
+                remaining.remove(&key);
             }
-            Prewrite::Committed(commit) => {
-                let keys = flight.writes.keys().copied().collect();
-                return self.commit_all(cx, number, (commit, keys));
+            PrewriteResult::Committed(commit) => {
+                let keys = txn.writes.keys().copied().collect();
+                return self.finish_commit(cx, txn_id, (commit, keys));
             }
-            Prewrite::Conflict => return self.conflict(cx, number),
+            PrewriteResult::Conflict => return self.retry_after_conflict(cx, txn_id),
         }
-        if !left.is_empty() {
+        if !remaining.is_empty() {
             return;
         }
-        let commit = *at_least;
+        let commit = *min_commit_ts;
         match mode {
             CommitMode::Async => {
-                let keys = flight.writes.keys().copied().collect();
-                self.commit_all(cx, number, (commit, keys));
+                let keys = txn.writes.keys().copied().collect();
+                self.finish_commit(cx, txn_id, (commit, keys));
             }
             CommitMode::Primary => {
-                self.numbers += 1;
-                let question = self.numbers;
-                if let Some((_, flight)) = self.flight(start) {
-                    flight.phase = Phase::Stamping(question);
+                self.last_id += 1;
+                let request_id = self.last_id;
+                if let Some((_, txn)) = self.find_transaction(start) {
+                    txn.phase = TransactionPhase::Stamping(request_id);
                 }
-                self.ask(cx, number);
+                self.send_phase_requests(cx, txn_id);
             }
         }
     }
 
     /// Handles the primary's commit response. The commit fails if another worker found the lock
     /// expired and rolled it back.
-    fn committed(&mut self, cx: &mut Cx<'_>, start: Timestamp, committed: bool) {
-        let Some((number, flight)) = self.flight(start) else { return };
-        let Phase::Committing(commit) = flight.phase else { return };
-        let others = flight.writes.keys().copied().skip(1).collect();
+    fn on_commit_response(&mut self, cx: &mut Cx<'_>, start: Timestamp, committed: bool) {
+        let Some((txn_id, txn)) = self.find_transaction(start) else { return };
+        let TransactionPhase::Committing(commit) = txn.phase else { return };
+        let secondaries = txn.writes.keys().copied().skip(1).collect();
         match committed {
-            true => self.commit_all(cx, number, (commit, others)),
-            false => self.conflict(cx, number),
+            true => self.finish_commit(cx, txn_id, (commit, secondaries)),
+            false => self.retry_after_conflict(cx, txn_id),
         }
     }
 
     /// Sends commit requests for `keys` and replies to the client of a committed transaction. If a
     /// request is lost, lock resolution commits that key later.
-    fn commit_all(&mut self, cx: &mut Cx<'_>, number: u64, (commit, keys): (Timestamp, Vec<Key>)) {
-        let start = self.flights[&number].start;
+    fn finish_commit(
+        &mut self,
+        cx: &mut Cx<'_>,
+        txn_id: u64,
+        (commit, keys): (Timestamp, Vec<Key>),
+    ) {
+        let start = self.transactions[&txn_id].start;
         for key in keys {
-            cx.send(store_of(cx, key), Message::Commit(key, start, commit));
+            cx.send(store_for_key(cx, key), Message::Commit(key, start, commit));
         }
         cx.mark("committed");
-        self.succeed(cx, number);
+        self.reply_success(cx, txn_id);
     }
 
-    fn succeed(&mut self, cx: &mut Cx<'_>, number: u64) {
-        let flight = self.end(cx, number);
-        cx.sample("attempts", u64::from(flight.attempt));
-        let reply = flight.request.reply(flight.answer());
-        self.reply(cx, flight.client, reply);
+    fn reply_success(&mut self, cx: &mut Cx<'_>, txn_id: u64) {
+        let txn = self.remove_transaction(cx, txn_id);
+        cx.sample("attempts", u64::from(txn.attempt));
+        let reply = txn.request.reply(txn.read_results());
+        self.reply(cx, txn.client, reply);
     }
 
     /// Rolls back a conflicting transaction and restarts it with a new start timestamp, up to the
     /// attempt limit.
-    fn conflict(&mut self, cx: &mut Cx<'_>, number: u64) {
-        let Flight { client, request, attempt, start, writes, .. } = self.end(cx, number);
+    fn retry_after_conflict(&mut self, cx: &mut Cx<'_>, txn_id: u64) {
+        let Transaction { client, request, attempt, start, writes, .. } =
+            self.remove_transaction(cx, txn_id);
         cx.mark("conflict");
         for key in writes.keys() {
-            cx.send(store_of(cx, *key), Message::Rollback(*key, start));
+            cx.send(store_for_key(cx, *key), Message::Rollback(*key, start));
         }
         if attempt < self.config.attempts.get() {
-            return self.begin(cx, client, request, attempt + 1);
+            return self.begin_transaction(cx, client, request, attempt + 1);
         }
-        let reply = self.requests.failed(&request);
+        let reply = self.requests.failure_reply(&request);
         self.reply(cx, client, reply);
     }
 
-    fn end(&mut self, cx: &mut Cx<'_>, number: u64) -> Flight {
-        cx.cancel_timer(Timer::Retry(number));
-        let flight = self.flights.remove(&number).expect("a transaction ends once");
-        self.starts.remove(&flight.start);
-        flight
+    fn remove_transaction(&mut self, cx: &mut Cx<'_>, txn_id: u64) -> Transaction {
+        cx.cancel_timer(Timer::Retry(txn_id));
+        let txn = self.transactions.remove(&txn_id).expect("a transaction ends once");
+        self.ids_by_start.remove(&txn.start);
+        txn
     }
 
     fn reply(&mut self, cx: &mut Cx<'_>, client: NodeId, reply: Reply<ListAppend>) {
-        self.requests.remember(&reply);
+        self.requests.cache_reply(&reply);
         cx.send(client, Message::Tell(reply));
     }
 }
 
-impl Flight {
+impl Transaction {
     /// Returns the primary key, which is the lowest written key.
-    fn primary(&self) -> Key {
+    fn primary_key(&self) -> Key {
         *self.writes.first_key_value().expect("who commits writes").0
     }
 
-    fn claim(&self, key: Key, mode: CommitMode) -> Claim {
-        let (primary, asynchronous) = (self.primary(), mode == CommitMode::Async);
+    fn lock_claim(&self, key: Key, mode: CommitMode) -> Claim {
+        let (primary, asynchronous) = (self.primary_key(), mode == CommitMode::Async);
         let others = match asynchronous && key == primary {
             true => self.writes.keys().copied().skip(1).collect(),
             false => Vec::new(),
@@ -340,22 +366,24 @@ impl Flight {
     }
 
     /// Computes the new value of each written key by applying the appends to the values read.
-    fn write(&mut self) {
+    fn compute_writes(&mut self) {
         for step in &self.request.operation().0 {
             if let TransactStep::Write { key, value } = step {
-                let found = || self.found.get(key).cloned().unwrap_or_default();
-                self.writes.entry(*key).or_insert_with(found).push(*value);
+                let read_value = || self.reads.get(key).cloned().unwrap_or_default();
+                self.writes.entry(*key).or_insert_with(read_value).push(*value);
             }
         }
     }
 
     /// Returns the result of each read step, including the transaction's own earlier writes.
-    fn answer(&self) -> TransactAnswer<List> {
-        let (mut now, mut found) = (self.found.clone(), Vec::new());
+    fn read_results(&self) -> TransactAnswer<List> {
+        let (mut values, mut found) = (self.reads.clone(), Vec::new());
         for step in &self.request.operation().0 {
             match step {
-                TransactStep::Read { key } => found.push(now.get(key).cloned().unwrap_or_default()),
-                TransactStep::Write { key, value } => now.entry(*key).or_default().push(*value),
+                TransactStep::Read { key } => {
+                    found.push(values.get(key).cloned().unwrap_or_default())
+                }
+                TransactStep::Write { key, value } => values.entry(*key).or_default().push(*value),
             }
         }
         TransactAnswer { found }

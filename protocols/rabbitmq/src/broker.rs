@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 type Cx<'a> = Context<'a, Participant>;
 
 /// Interval between checks for heartbeat and consumer timeouts.
-const LOOK_EVERY: Span = Span::millis(500);
+const TIMEOUT_CHECK_INTERVAL: Span = Span::millis(500);
 
 /// A RabbitMQ broker.
 #[derive(Debug)]
@@ -26,9 +26,9 @@ pub struct Broker {
     /// Channels of the connected consumers, each with the time of its last heartbeat.
     channels: BTreeMap<Channel, LocalTime>,
     /// Time of the last message from each broker.
-    heard: BTreeMap<NodeId, LocalTime>,
+    last_seen: BTreeMap<NodeId, LocalTime>,
     /// On the leader, the highest delivery tag sent to each channel.
-    sent: BTreeMap<Channel, Tag>,
+    last_sent_tags: BTreeMap<Channel, Tag>,
     /// On the leader, the acknowledgement deadline of each unacknowledged delivery.
     deadlines: Deadlines<(Channel, Tag)>,
 }
@@ -38,12 +38,12 @@ impl Broker {
         let raft = squall_raft::Config::default();
         Broker {
             config: config.clone(),
-            raft: squall_raft::Server::among(boot.members(RABBIT), &raft, boot)
-                .dropping_in_batches(),
+            raft: squall_raft::Server::with_members(boot.members(RABBIT), &raft, boot)
+                .with_batched_compaction(),
             caller: Caller::new(boot),
             channels: BTreeMap::new(),
-            heard: BTreeMap::new(),
-            sent: BTreeMap::new(),
+            last_seen: BTreeMap::new(),
+            last_sent_tags: BTreeMap::new(),
             deadlines: Deadlines::default(),
         }
     }
@@ -55,81 +55,83 @@ impl Broker {
     }
 
     /// Handles a direct or forwarded request, routing it to the leader if necessary.
-    fn take(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
+    fn handle_request(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         if let Some(request) = self.raft.route(cx, caller, request) {
             self.raft.serve(cx, caller, request);
         }
     }
 
     /// Proposes closing the given channels. Redundant close requests are harmless.
-    fn close(&mut self, cx: &mut Cx<'_>, channels: impl IntoIterator<Item = Channel>) {
+    fn close_channels(&mut self, cx: &mut Cx<'_>, channels: impl IntoIterator<Item = Channel>) {
         for channel in channels {
             cx.mark("channel-closed");
             let request = self.caller.request(Operation::Close(channel));
-            self.take(cx, cx.id(), request);
+            self.handle_request(cx, cx.id(), request);
         }
     }
 
     /// Closes the channels of consumers that missed their heartbeats. The leader also closes the
     /// channels of unresponsive brokers and channels that exceeded `consumer_timeout`.
-    fn look(&mut self, cx: &mut Cx<'_>) {
-        cx.set_timer(Timer::Look, LOOK_EVERY);
-        let (now, own) = (cx.now(), cx.id());
-        self.channels.retain(|_, heard| now.since(*heard) <= self.config.heartbeat);
-        let late: Vec<Channel> =
-            self.deadlines.due(now).into_iter().map(|(channel, _)| channel).collect();
-        let is_gone = |broker: NodeId| {
-            let heard = self.heard.get(&broker);
+    fn check_timeouts(&mut self, cx: &mut Cx<'_>) {
+        cx.set_timer(Timer::Look, TIMEOUT_CHECK_INTERVAL);
+        let (now, own_id) = (cx.now(), cx.id());
+        self.channels.retain(|_, last_seen| now.since(*last_seen) <= self.config.heartbeat);
+        let overdue: Vec<Channel> =
+            self.deadlines.expired_keys(now).into_iter().map(|(channel, _)| channel).collect();
+        let is_broker_down = |broker: NodeId| {
+            let last_seen = self.last_seen.get(&broker);
             self.raft.is_leader()
-                && heard.is_some_and(|heard| now.since(*heard) > self.config.net_ticktime)
+                && last_seen
+                    .is_some_and(|last_seen| now.since(*last_seen) > self.config.net_ticktime)
         };
-        let is_over = |channel: Channel, broker: NodeId| match broker == own {
+        let is_disconnected = |channel: Channel, broker: NodeId| match broker == own_id {
             true => !self.channels.contains_key(&channel),
-            false => is_gone(broker),
+            false => is_broker_down(broker),
         };
         let channels = self.queue().consumers();
-        let over = channels.filter(|(channel, consumer)| {
-            is_over(*channel, consumer.subscription.broker) || late.contains(channel)
+        let to_close = channels.filter(|(channel, consumer)| {
+            is_disconnected(*channel, consumer.subscription.broker) || overdue.contains(channel)
         });
-        let over: Vec<Channel> = over.map(|(channel, _)| channel).collect();
-        self.close(cx, over);
+        let to_close: Vec<Channel> = to_close.map(|(channel, _)| channel).collect();
+        self.close_channels(cx, to_close);
     }
 
     /// Processes the effects of a Raft step: retries queued requests, updates deadlines and sends
     /// new deliveries.
-    fn settle(&mut self, cx: &mut Cx<'_>) {
+    fn after_raft_step(&mut self, cx: &mut Cx<'_>) {
         for (caller, request) in self.raft.take_waiting() {
-            self.take(cx, caller, request);
+            self.handle_request(cx, caller, request);
         }
         let (now, queue) = (cx.now(), self.raft.service());
         let unacked = queue.consumers().flat_map(|(channel, consumer)| {
             consumer.unacked.keys().map(move |tag| (channel, *tag))
         });
         let unacked = unacked.map(|key| (key, self.config.consumer_timeout));
-        let leads = self.raft.is_leader();
-        if self.deadlines.update(now, leads, Span::ZERO, unacked) {
-            self.heard = cx.members(RABBIT).iter().map(|broker| (*broker, now)).collect();
-            self.sent.clear();
+        let is_leader = self.raft.is_leader();
+        if self.deadlines.update(now, is_leader, Span::ZERO, unacked) {
+            self.last_seen = cx.members(RABBIT).iter().map(|broker| (*broker, now)).collect();
+            self.last_sent_tags.clear();
             if self.config.bug == Bug::DeliveriesNotSentAgain {
                 let last =
                     |tags: &BTreeMap<Tag, _>| tags.keys().last().copied().unwrap_or_default();
-                let all = queue.consumers().map(|(channel, one)| (channel, last(&one.unacked)));
-                self.sent = all.collect();
+                let last_tags =
+                    queue.consumers().map(|(channel, consumer)| (channel, last(&consumer.unacked)));
+                self.last_sent_tags = last_tags.collect();
             }
         }
-        if leads {
-            self.deliver(cx);
+        if is_leader {
+            self.send_deliveries(cx);
         }
     }
 
     /// Sends each channel's unsent deliveries to the channel's broker.
-    fn deliver(&mut self, cx: &mut Cx<'_>) {
+    fn send_deliveries(&mut self, cx: &mut Cx<'_>) {
         let queue = self.raft.service();
         for (channel, consumer) in queue.consumers() {
-            let sent = self.sent.entry(channel).or_default();
-            for (tag, message) in consumer.unacked.range(Tag(sent.0 + 1)..) {
+            let last_sent = self.last_sent_tags.entry(channel).or_default();
+            for (tag, message) in consumer.unacked.range(Tag(last_sent.0 + 1)..) {
                 cx.send(consumer.subscription.broker, Message::Deliver(channel, *tag, *message));
-                *sent = *tag;
+                *last_sent = *tag;
             }
         }
     }
@@ -137,28 +139,28 @@ impl Broker {
     /// Handles a consumer heartbeat, and notifies the consumer if its channel is closed.
     fn on_heartbeat(&mut self, cx: &mut Cx<'_>, channel: Channel) {
         match self.channels.get_mut(&channel) {
-            Some(heard) => *heard = cx.now(),
+            Some(last_seen) => *last_seen = cx.now(),
             None => cx.send(channel.consumer, Message::Closed(channel)),
         }
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.raft.on_start(cx);
-        cx.set_timer(Timer::Look, LOOK_EVERY);
+        cx.set_timer(Timer::Look, TIMEOUT_CHECK_INTERVAL);
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        if let Some(heard) = self.heard.get_mut(&from) {
-            *heard = cx.now();
+        if let Some(last_seen) = self.last_seen.get_mut(&from) {
+            *last_seen = cx.now();
         }
         match message {
             Message::Ask(request) => {
                 if let Operation::Consume(channel, _) = request.operation() {
                     self.channels.insert(*channel, cx.now());
                 }
-                self.take(cx, from, request);
+                self.handle_request(cx, from, request);
             }
-            Message::Forward(caller, request) => self.take(cx, caller, request),
+            Message::Forward(caller, request) => self.handle_request(cx, caller, request),
             Message::Raft(message) => self.raft.on_message(cx, from, *message),
             Message::Deliver(channel, ..) if self.channels.contains_key(&channel) => {
                 cx.send(channel.consumer, message);
@@ -166,16 +168,16 @@ impl Broker {
             Message::Heartbeat(channel) => self.on_heartbeat(cx, channel),
             Message::Tell(_) | Message::Deliver(..) | Message::Closed(_) => {}
         }
-        self.settle(cx);
+        self.after_raft_step(cx);
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
             Timer::Raft(timer) => self.raft.on_timer(cx, timer),
-            Timer::Look => self.look(cx),
+            Timer::Look => self.check_timeouts(cx),
             Timer::Work | Timer::Heartbeat | Timer::Patience => {}
         }
-        self.settle(cx);
+        self.after_raft_step(cx);
     }
 
     pub(super) fn on_disk(
@@ -185,7 +187,7 @@ impl Broker {
         result: Result<(), DiskError>,
     ) {
         self.raft.on_disk(cx, ticket, result);
-        self.settle(cx);
+        self.after_raft_step(cx);
     }
 
     /// When a connection breaks, drops the peer's channels and arranges to resend the deliveries
@@ -195,16 +197,17 @@ impl Broker {
             self.channels.retain(|channel, _| channel.consumer != peer);
             if self.config.bug != Bug::DeliveriesNotSentAgain {
                 let queue = self.raft.service();
-                let via = queue.consumers().filter(|(_, one)| one.subscription.broker == peer);
-                via.for_each(|(channel, _)| _ = self.sent.remove(&channel));
+                let affected =
+                    queue.consumers().filter(|(_, consumer)| consumer.subscription.broker == peer);
+                affected.for_each(|(channel, _)| _ = self.last_sent_tags.remove(&channel));
             }
         }
     }
 
     pub(super) fn view(&self, view: &mut View) {
         self.raft.view(view);
-        view.field("messages", self.queue().open().count());
-        view.field("dead", self.queue().dead().len());
+        view.field("messages", self.queue().pending_messages().count());
+        view.field("dead", self.queue().dead_letters().len());
         view.field("channels", self.channels.len());
     }
 }

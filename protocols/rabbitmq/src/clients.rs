@@ -22,7 +22,7 @@ impl Model for Publishers {
 impl Generate for Publishers {
     const KINDS: &'static [Kind] = &[Kind { name: "publish", weight: 1 }];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> Operation {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
         assert_eq!(kind, 0, "clients only publish");
         Operation::Publish(draws.unique_value())
     }

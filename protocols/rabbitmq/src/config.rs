@@ -37,7 +37,7 @@ pub struct Config {
 
 impl Config {
     /// Checks the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("consumer_timeout", self.consumer_timeout),
             ("heartbeat", self.heartbeat),

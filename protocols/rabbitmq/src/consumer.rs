@@ -14,9 +14,9 @@ use std::collections::VecDeque;
 type Cx<'a> = Context<'a, Participant>;
 
 /// Name of the file that lists the processed messages.
-pub(super) const DONE: &str = "done";
+pub(super) const PROCESSED_LOG: &str = "done";
 /// How long a consumer waits for a response before it resends a request.
-const PATIENCE: Span = Span::secs(1);
+const REQUEST_TIMEOUT: Span = Span::secs(1);
 
 /// A message that was delivered to the consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,17 +32,17 @@ pub struct Consumer {
     config: Config,
     caller: Caller<Operation>,
     /// Index of the connected broker, modulo the number of brokers.
-    broker: usize,
+    broker_index: usize,
     channel: Channel,
     /// Tag of the last delivery on the current channel.
-    last: Tag,
+    last_tag: Tag,
     inbox: VecDeque<Delivery>,
     /// The delivery that is being processed.
-    work: Option<Delivery>,
+    in_progress: Option<Delivery>,
     /// Acks and nacks waiting to be sent, each with the value of its message.
     outbox: VecDeque<(Operation, u64)>,
     /// The most recent message whose acknowledgement the queue has confirmed.
-    pub(super) acked: Option<u64>,
+    pub(super) last_acked: Option<u64>,
 }
 
 impl Consumer {
@@ -50,89 +50,89 @@ impl Consumer {
         Consumer {
             config: config.clone(),
             caller: Caller::new(boot),
-            broker: boot.id.index(),
+            broker_index: boot.id.index(),
             channel: Channel { consumer: boot.id, number: u64::from(boot.restarts) << 32 },
-            last: Tag::default(),
+            last_tag: Tag::default(),
             inbox: VecDeque::new(),
-            work: None,
+            in_progress: None,
             outbox: VecDeque::new(),
-            acked: None,
+            last_acked: None,
         }
     }
 
     /// Returns the value of the message that is being processed, if any.
     #[must_use]
-    pub fn at_work_on(&self) -> Option<u64> {
-        self.work.map(|delivery| delivery.message.value)
+    pub fn current_message(&self) -> Option<u64> {
+        self.in_progress.map(|delivery| delivery.message.value)
     }
 
     /// Returns the values of all messages that were received but not yet fully processed.
-    pub(super) fn held(&self) -> impl Iterator<Item = u64> {
-        self.work.iter().chain(&self.inbox).map(|delivery| delivery.message.value)
+    pub(super) fn unprocessed_messages(&self) -> impl Iterator<Item = u64> {
+        self.in_progress.iter().chain(&self.inbox).map(|delivery| delivery.message.value)
     }
 
-    fn broker(&self, cx: &Cx<'_>) -> NodeId {
+    fn connected_broker(&self, cx: &Cx<'_>) -> NodeId {
         let brokers = cx.members(RABBIT);
-        brokers[self.broker % brokers.len()]
+        brokers[self.broker_index % brokers.len()]
     }
 
     /// Opens a new channel. Buffered deliveries from the previous channel are dropped, because the
     /// queue will redeliver them.
     fn connect(&mut self, cx: &mut Cx<'_>) {
         self.channel.number += 1;
-        self.last = Tag::default();
+        self.last_tag = Tag::default();
         self.inbox.clear();
         self.outbox.clear();
         let subscription = Subscription {
-            broker: self.broker(cx),
+            broker: self.connected_broker(cx),
             prefetch_count: self.config.prefetch_count,
             delivery_limit: self.config.delivery_limit,
         };
-        self.caller.ask(Operation::Consume(self.channel, subscription));
-        self.ask(cx);
+        self.caller.start_request(Operation::Consume(self.channel, subscription));
+        self.send_request(cx);
     }
 
     /// Resends the outstanding request, or sends the next queued request if none is outstanding.
-    fn ask(&mut self, cx: &mut Cx<'_>) {
-        if self.caller.open().is_none()
+    fn send_request(&mut self, cx: &mut Cx<'_>) {
+        if self.caller.pending().is_none()
             && let Some((operation, _)) = self.outbox.front()
         {
-            self.caller.ask(operation.clone());
+            self.caller.start_request(operation.clone());
         }
-        if let Some(request) = self.caller.open().cloned() {
-            cx.set_timer(Timer::Patience, PATIENCE);
-            cx.send(self.broker(cx), Message::Ask(request));
+        if let Some(request) = self.caller.pending().cloned() {
+            cx.set_timer(Timer::Patience, REQUEST_TIMEOUT);
+            cx.send(self.connected_broker(cx), Message::Ask(request));
         }
     }
 
-    fn say(&mut self, cx: &mut Cx<'_>, operation: Operation, message: u64) {
+    fn enqueue_request(&mut self, cx: &mut Cx<'_>, operation: Operation, message: u64) {
         self.outbox.push_back((operation, message));
-        if self.caller.open().is_none() {
-            self.ask(cx);
+        if self.caller.pending().is_none() {
+            self.send_request(cx);
         }
     }
 
     fn on_delivery(&mut self, cx: &mut Cx<'_>, delivery: Delivery) {
-        if delivery.channel != self.channel || delivery.tag <= self.last {
+        if delivery.channel != self.channel || delivery.tag <= self.last_tag {
             return;
         }
-        self.last = delivery.tag;
+        self.last_tag = delivery.tag;
         if delivery.message.returns > 0 {
             cx.mark("redelivered");
         }
         self.inbox.push_back(delivery);
         if self.config.no_ack {
             let ack = Operation::Ack(delivery.channel, delivery.tag);
-            self.say(cx, ack, delivery.message.value);
+            self.enqueue_request(cx, ack, delivery.message.value);
         }
-        self.begin(cx);
+        self.start_next_delivery(cx);
     }
 
     /// Starts processing the next delivery if the consumer is idle.
-    fn begin(&mut self, cx: &mut Cx<'_>) {
-        if self.work.is_none() {
-            self.work = self.inbox.pop_front();
-            if self.work.is_some() {
+    fn start_next_delivery(&mut self, cx: &mut Cx<'_>) {
+        if self.in_progress.is_none() {
+            self.in_progress = self.inbox.pop_front();
+            if self.in_progress.is_some() {
                 let work = cx.random_span(self.config.work);
                 cx.set_timer(Timer::Work, work);
             }
@@ -140,11 +140,12 @@ impl Consumer {
     }
 
     /// Finishes processing the current delivery, then acknowledges or requeues it.
-    fn finish(&mut self, cx: &mut Cx<'_>) {
-        let Some(Delivery { channel, tag, message }) = self.work.take() else { return };
-        let is_poison = self.config.poison.is_some_and(|by| message.value.is_multiple_of(by.get()));
+    fn finish_delivery(&mut self, cx: &mut Cx<'_>) {
+        let Some(Delivery { channel, tag, message }) = self.in_progress.take() else { return };
+        let is_poison =
+            self.config.poison.is_some_and(|divisor| message.value.is_multiple_of(divisor.get()));
         if !is_poison {
-            cx.disk().log(DONE).append(&message.value);
+            cx.disk().log(PROCESSED_LOG).append(&message.value);
             cx.disk().sync();
         }
         if channel != self.channel {
@@ -157,25 +158,25 @@ impl Consumer {
                 true => Operation::Requeue(self.channel, tag),
                 false => Operation::Ack(self.channel, tag),
             };
-            self.say(cx, operation, message.value);
+            self.enqueue_request(cx, operation, message.value);
         }
-        self.begin(cx);
+        self.start_next_delivery(cx);
     }
 
-    fn on_told(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
-        let asked = self.caller.open().map(|request| request.operation().clone());
-        let Some(answer) = self.caller.close(reply) else { return };
+    fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
+        let pending = self.caller.pending().map(|request| request.operation().clone());
+        let Some(response) = self.caller.complete_request(reply) else { return };
         cx.cancel_timer(Timer::Patience);
-        if let Some(Operation::Ack(..) | Operation::Requeue(..)) = asked {
-            let said = self.outbox.pop_front();
-            if answer == Answer::Refused {
+        if let Some(Operation::Ack(..) | Operation::Requeue(..)) = pending {
+            let completed = self.outbox.pop_front();
+            if response == Answer::Refused {
                 return self.connect(cx);
             }
-            if let Some((Operation::Ack(..), message)) = said {
-                self.acked = Some(message);
+            if let Some((Operation::Ack(..), message)) = completed {
+                self.last_acked = Some(message);
             }
         }
-        self.ask(cx);
+        self.send_request(cx);
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
@@ -185,7 +186,7 @@ impl Consumer {
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, message: Message) {
         match message {
-            Message::Tell(reply) => self.on_told(cx, &reply),
+            Message::Tell(reply) => self.on_reply(cx, &reply),
             Message::Deliver(channel, tag, message) => {
                 self.on_delivery(cx, Delivery { channel, tag, message });
             }
@@ -196,11 +197,11 @@ impl Consumer {
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Work => self.finish(cx),
-            Timer::Patience => self.ask(cx),
+            Timer::Work => self.finish_delivery(cx),
+            Timer::Patience => self.send_request(cx),
             Timer::Heartbeat => {
                 cx.set_timer(Timer::Heartbeat, self.config.heartbeat / 2);
-                cx.send(self.broker(cx), Message::Heartbeat(self.channel));
+                cx.send(self.connected_broker(cx), Message::Heartbeat(self.channel));
             }
             Timer::Raft(_) | Timer::Look => {}
         }
@@ -208,14 +209,14 @@ impl Consumer {
 
     /// Reconnects to the next broker when the current connection breaks.
     pub(super) fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
-        if session == Session::Down && peer == self.broker(cx) {
-            self.broker += 1;
+        if session == Session::Down && peer == self.connected_broker(cx) {
+            self.broker_index += 1;
             self.connect(cx);
         }
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        if let Some(message) = self.at_work_on() {
+        if let Some(message) = self.current_message() {
             view.role("working");
             view.field("message", message);
         }

@@ -3,6 +3,7 @@
 
 mod broker;
 mod clients;
+mod compat;
 mod config;
 mod consumer;
 mod monitors;
@@ -16,9 +17,9 @@ pub use consumer::Consumer;
 pub use operation::{Answer, Channel, Operation, Subscription, Tag};
 pub use queue::Queue;
 
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
-use squall_raft::{Host, Raft, joined};
+use squall_raft::{Host, Raft, concat_slices};
 use std::borrow::Cow;
 use std::fmt;
 
@@ -28,8 +29,8 @@ const RABBIT: &str = "rabbit";
 const CONSUMER: &str = "consumer";
 
 /// Names of the measures.
-const AGAIN: &str = "messages-done-again";
-const DEAD: &str = "dead-letters";
+const REPROCESSED_MESSAGES: &str = "messages-done-again";
+const DEAD_LETTERS: &str = "dead-letters";
 
 /// The RabbitMQ protocol.
 #[derive(Debug)]
@@ -39,7 +40,7 @@ pub struct Rabbitmq;
 /// instead of in each caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Rabbitmq>::new() }
+    const { &ProtocolSubject::<Rabbitmq>::new() }
 }
 
 /// A message between nodes.
@@ -188,12 +189,12 @@ const MARKS: &[&str] = &["channel-closed", "redelivered", "acknowledged-too-late
 /// Measures recorded in addition to Raft's measures.
 const MEASURES: &[Measure] = &[
     Measure {
-        name: AGAIN,
+        name: REPROCESSED_MESSAGES,
         about: "How often consumers processed a message that had already been processed.",
         unit: Unit::Number,
     },
     Measure {
-        name: DEAD,
+        name: DEAD_LETTERS,
         about: "How many messages were returned more often than `delivery_limit` allows.",
         unit: Unit::Number,
     },
@@ -206,12 +207,12 @@ impl Protocol for Rabbitmq {
     const PAGE: &'static str = include_str!("../page.md");
     const KINDS: &'static [&'static str] = &[RABBIT, CONSUMER];
     const ROLES: &'static [&'static str] =
-        &joined::<_, { Raft::ROLES.len() + 1 }>(Raft::ROLES, &["working"]);
+        &concat_slices::<_, { Raft::ROLES.len() + 1 }>(Raft::ROLES, &["working"]);
     const MARKS: &'static [&'static str] =
-        &joined::<_, { Raft::MARKS.len() + MARKS.len() }>(Raft::MARKS, MARKS);
+        &concat_slices::<_, { Raft::MARKS.len() + MARKS.len() }>(Raft::MARKS, MARKS);
     const CHANCES: &'static [&'static str] = Raft::CHANCES;
     const MEASURES: &'static [Measure] =
-        &joined::<_, { Raft::MEASURES.len() + MEASURES.len() }>(Raft::MEASURES, MEASURES);
+        &concat_slices::<_, { Raft::MEASURES.len() + MEASURES.len() }>(Raft::MEASURES, MEASURES);
     const CONSISTENCY: Consistency = Consistency::None;
     const LINKS: Links = Links::Stream;
     const ENFORCE_RANGES: bool = true;
@@ -228,11 +229,11 @@ impl Protocol for Rabbitmq {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn ask(request: Request<Publishers>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        (cluster.answered().unwrap_or_else(|| cluster.any_of(RABBIT)), Message::Ask(request))
+        (cluster.last_responder().unwrap_or_else(|| cluster.any_of(RABBIT)), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Publishers>> {

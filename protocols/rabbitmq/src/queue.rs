@@ -48,18 +48,18 @@ impl Queue {
     }
 
     /// Returns all messages that are neither acknowledged nor dead-lettered.
-    pub fn open(&self) -> impl Iterator<Item = &Message> {
+    pub fn pending_messages(&self) -> impl Iterator<Item = &Message> {
         let with_consumers = self.consumers.values().flat_map(|consumer| consumer.unacked.values());
         self.ready.iter().chain(&self.returned).chain(with_consumers)
     }
 
     /// Returns the dead-lettered messages.
     #[must_use]
-    pub fn dead(&self) -> &[Message] {
+    pub fn dead_letters(&self) -> &[Message] {
         &self.dead
     }
 
-    fn give_back(&mut self, message: Message, limit: i32) {
+    fn requeue_or_dead_letter(&mut self, message: Message, limit: i32) {
         let message = Message { returns: message.returns + 1, ..message };
         if limit >= 0 && i64::from(message.returns) > i64::from(limit) {
             self.dead.push(message);
@@ -68,33 +68,33 @@ impl Queue {
         }
     }
 
-    fn close(&mut self, channel: Channel) -> Answer {
+    fn close_channel(&mut self, channel: Channel) -> Answer {
         let Some(consumer) = self.consumers.remove(&channel) else { return Answer::Refused };
         self.turns.retain(|other| *other != channel);
         for message in consumer.unacked.into_values() {
-            self.give_back(message, consumer.subscription.delivery_limit);
+            self.requeue_or_dead_letter(message, consumer.subscription.delivery_limit);
         }
         Answer::Done
     }
 
-    fn take(&mut self, channel: Channel, tag: Tag) -> Option<(Message, i32)> {
+    fn remove_unacked(&mut self, channel: Channel, tag: Tag) -> Option<(Message, i32)> {
         let consumer = self.consumers.get_mut(&channel)?;
         Some((consumer.unacked.remove(&tag)?, consumer.subscription.delivery_limit))
     }
 
     /// Assigns waiting messages round-robin to the channels that are below their prefetch limit.
-    fn deal(&mut self) {
-        let mut idle = 0;
-        while idle < self.turns.len() && !(self.ready.is_empty() && self.returned.is_empty()) {
+    fn assign_messages(&mut self) {
+        let mut skipped = 0;
+        while skipped < self.turns.len() && !(self.ready.is_empty() && self.returned.is_empty()) {
             self.turns.rotate_left(1);
             let Some(channel) = self.turns.back() else { return };
             let Some(consumer) = self.consumers.get_mut(channel) else { return };
             let prefetch = consumer.subscription.prefetch_count as usize;
             if prefetch > 0 && consumer.unacked.len() >= prefetch {
-                idle += 1;
+                skipped += 1;
                 continue;
             }
-            idle = 0;
+            skipped = 0;
             if let Some(message) = self.returned.pop_front().or_else(|| self.ready.pop_front()) {
                 consumer.last.0 += 1;
                 consumer.unacked.insert(consumer.last, message);
@@ -116,32 +116,32 @@ impl Service for Queue {
     }
 
     fn apply(&mut self, operation: &Operation) -> Answer {
-        let answer = match *operation {
+        let result = match *operation {
             Operation::Publish(value) => {
                 self.ready.push_back(Message { value, returns: 0 });
                 Answer::Done
             }
             Operation::Consume(channel, subscription) => {
-                self.close(channel);
+                self.close_channel(channel);
                 let (unacked, last) = (BTreeMap::new(), Tag::default());
                 self.consumers.insert(channel, Consumer { subscription, unacked, last });
                 self.turns.push_back(channel);
                 Answer::Done
             }
-            Operation::Ack(channel, tag) => match self.take(channel, tag) {
+            Operation::Ack(channel, tag) => match self.remove_unacked(channel, tag) {
                 Some(_) => Answer::Done,
                 None => Answer::Refused,
             },
-            Operation::Requeue(channel, tag) => match self.take(channel, tag) {
+            Operation::Requeue(channel, tag) => match self.remove_unacked(channel, tag) {
                 Some((message, limit)) => {
-                    self.give_back(message, limit);
+                    self.requeue_or_dead_letter(message, limit);
                     Answer::Done
                 }
                 None => Answer::Refused,
             },
-            Operation::Close(channel) => self.close(channel),
+            Operation::Close(channel) => self.close_channel(channel),
         };
-        self.deal();
-        answer
+        self.assign_messages();
+        result
     }
 }

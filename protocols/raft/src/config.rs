@@ -41,7 +41,7 @@ pub struct Config {
 
 impl Config {
     /// Validates the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans =
             [("heartbeat", self.heartbeat), ("election_timeout", self.election_timeout.high)];
         match spans.iter().find(|(_, span)| *span == Span::ZERO) {

@@ -3,30 +3,30 @@
 //! Invariant: only members count towards a majority. This also applies to the leader itself.
 
 use super::log::{Conflict, Index, Term};
-use super::membership::{Joining, Pending};
+use super::membership::{JoiningServer, PendingChange};
 use super::message::Round;
 use super::reads::{Lease, PendingReads};
-use super::replica::Asked;
+use super::replica::ClientRequest;
 use super::service::Service;
 use squall::prelude::*;
 use std::collections::VecDeque;
 
 /// The volatile state of a leader.
 #[derive(Debug)]
-pub(super) struct Leadership<S: Service> {
+pub(super) struct LeaderState<S: Service> {
     /// The term in which this leader was elected.
     pub(super) term: Term,
     /// The replication progress of each follower, sorted by id.
     pub(super) followers: Vec<Progress>,
-    counts: bool,
+    is_member: bool,
     /// Commands that are queued until the current log write completes.
-    pub(super) batch: VecDeque<Asked<S>>,
+    pub(super) batch: VecDeque<ClientRequest<S>>,
     /// Requests whose entries have not been applied yet, in log order.
     pub(super) proposals: VecDeque<Proposal<S>>,
     /// The server that is catching up before it becomes a member.
-    pub(super) joining: Option<Joining>,
+    pub(super) joining: Option<JoiningServer>,
     /// The membership change that is in the log but not yet committed.
-    pub(super) pending: Option<Pending>,
+    pub(super) pending_change: Option<PendingChange>,
     pub(super) reads: PendingReads<S>,
     pub(super) lease: Lease,
     /// A reusable buffer for sorting.
@@ -39,7 +39,7 @@ pub(super) struct Progress {
     pub(super) id: NodeId,
     /// Whether the follower is a voting member, rather than a new server that is catching up
     /// (§4.2.1).
-    counts: bool,
+    is_member: bool,
     /// The highest index known to be durable on the follower.
     matched: Index,
     /// The index of the next entry to send.
@@ -57,97 +57,112 @@ pub(super) struct Progress {
 #[derive(Debug)]
 pub(super) struct Proposal<S: Service> {
     pub(super) index: Index,
-    pub(super) asked: Asked<S>,
+    pub(super) request: ClientRequest<S>,
     pub(super) since: LocalTime,
 }
 
-impl<S: Service> Leadership<S> {
+impl<S: Service> LeaderState<S> {
     /// Creates the state of a new leader, with `next` as the next index of every follower.
-    pub(super) fn new(term: Term, own: NodeId, members: &[NodeId], next: Index) -> Leadership<S> {
-        let mut lead = Leadership {
+    pub(super) fn new(
+        term: Term,
+        own_id: NodeId,
+        members: &[NodeId],
+        next: Index,
+    ) -> LeaderState<S> {
+        let mut lead = LeaderState {
             term,
             followers: Vec::new(),
-            counts: false,
+            is_member: false,
             batch: VecDeque::new(),
             proposals: VecDeque::new(),
             joining: None,
-            pending: None,
+            pending_change: None,
             reads: PendingReads::default(),
             lease: Lease::default(),
             scratch: Vec::new(),
         };
-        lead.regroup(members, own, next);
+        lead.set_members(members, own_id, next);
         lead
     }
 
     /// Updates the list of followers after a membership change.
-    pub(super) fn regroup(&mut self, members: &[NodeId], own: NodeId, next: Index) {
-        self.counts = members.contains(&own);
+    pub(super) fn set_members(&mut self, members: &[NodeId], own_id: NodeId, next: Index) {
+        self.is_member = members.contains(&own_id);
         self.followers.retain(|follower| members.contains(&follower.id));
-        for member in members.iter().filter(|member| **member != own) {
-            let place = self.learn_of(*member, next);
-            self.followers[place].counts = true;
+        for member in members.iter().filter(|member| **member != own_id) {
+            let position = self.find_or_add_follower(*member, next);
+            self.followers[position].is_member = true;
         }
     }
 
     /// Returns the position of a follower in `followers`, inserting it as a non-member if
     /// necessary.
-    pub(super) fn learn_of(&mut self, id: NodeId, next: Index) -> usize {
-        self.place(id).unwrap_or_else(|place| {
-            self.followers.insert(place, Progress::new(id, next));
-            place
+    pub(super) fn find_or_add_follower(&mut self, id: NodeId, next: Index) -> usize {
+        self.find_follower(id).unwrap_or_else(|position| {
+            self.followers.insert(position, Progress::new(id, next));
+            position
         })
     }
 
     /// Binary-searches `followers` for `id`.
-    pub(super) fn place(&self, id: NodeId) -> Result<usize, usize> {
+    pub(super) fn find_follower(&self, id: NodeId) -> Result<usize, usize> {
         self.followers.binary_search_by_key(&id, |follower| follower.id)
     }
 
     /// Stops replicating to a server, unless it is a member.
-    pub(super) fn forget(&mut self, id: NodeId) {
-        self.followers.retain(|follower| follower.counts || follower.id != id);
+    pub(super) fn remove_learner(&mut self, id: NodeId) {
+        self.followers.retain(|follower| follower.is_member || follower.id != id);
     }
 
     /// Returns true if the follower has responded since the last quorum check.
-    pub(super) fn hears(&self, id: NodeId) -> bool {
-        self.place(id).is_ok_and(|place| self.followers[place].active)
+    pub(super) fn is_follower_active(&self, id: NodeId) -> bool {
+        self.find_follower(id).is_ok_and(|position| self.followers[position].active)
     }
 
     /// Counts the members that have responded since the last call, including the leader.
     pub(super) fn count_active(&mut self) -> usize {
         let followers = self.followers.iter_mut();
-        let active = followers
-            .filter_map(|follower| std::mem::take(&mut follower.active).then_some(follower.counts));
-        usize::from(self.counts) + active.filter(|counts| *counts).count()
+        let active = followers.filter_map(|follower| {
+            std::mem::take(&mut follower.active).then_some(follower.is_member)
+        });
+        usize::from(self.is_member) + active.filter(|is_member| *is_member).count()
     }
 
     /// Returns true if a majority has entries beyond `commit`. This is cheaper than
     /// `majority_index`.
-    pub(super) fn agrees_beyond(&self, commit: Index, durable: Index, majority: usize) -> bool {
-        let beyond = self.followers.iter().filter(|it| it.counts & (it.matched > commit));
-        beyond.count() + usize::from(self.counts && durable > commit) >= majority
+    pub(super) fn has_majority_beyond(
+        &self,
+        commit: Index,
+        durable: Index,
+        majority: usize,
+    ) -> bool {
+        let beyond = self.followers.iter().filter(|it| it.is_member & (it.matched > commit));
+        beyond.count() + usize::from(self.is_member && durable > commit) >= majority
     }
 
     /// Returns the highest index that is durable on a majority.
-    pub(super) fn agreed_index(&mut self, durable: Index, majority: usize) -> Index {
-        let own = self.counts.then_some(durable.count());
-        let members = self.followers.iter().filter(|follower| follower.counts);
+    pub(super) fn majority_index(&mut self, durable: Index, majority: usize) -> Index {
+        let own = self.is_member.then_some(durable.count());
+        let members = self.followers.iter().filter(|follower| follower.is_member);
         let others = members.map(|follower| follower.matched.count());
-        Index::ZERO + reached(&mut self.scratch, others.chain(own), majority)
+        Index::ZERO + majority_value(&mut self.scratch, others.chain(own), majority)
     }
 
     /// Returns the latest heartbeat round that a majority has acknowledged.
-    pub(super) fn agreed_round(&mut self, majority: usize) -> Round {
-        let own = self.counts.then_some(self.reads.round.0);
-        let members = self.followers.iter().filter(|follower| follower.counts);
+    pub(super) fn majority_round(&mut self, majority: usize) -> Round {
+        let own = self.is_member.then_some(self.reads.round.0);
+        let members = self.followers.iter().filter(|follower| follower.is_member);
         let others = members.map(|follower| follower.round.0);
-        Round(reached(&mut self.scratch, others.chain(own), majority))
+        Round(majority_value(&mut self.scratch, others.chain(own), majority))
     }
 }
 
 /// Returns the largest value that at least `majority` of `numbers` have reached.
-fn reached(scratch: &mut Vec<u64>, numbers: impl Iterator<Item = u64>, majority: usize) -> u64 {
+fn majority_value(
+    scratch: &mut Vec<u64>,
+    numbers: impl Iterator<Item = u64>,
+    majority: usize,
+) -> u64 {
     scratch.clear();
     scratch.extend(numbers);
     scratch.sort_unstable();
@@ -158,7 +173,7 @@ impl Progress {
     fn new(id: NodeId, next: Index) -> Progress {
         Progress {
             id,
-            counts: false,
+            is_member: false,
             matched: Index::ZERO,
             next,
             probing: true,
@@ -168,16 +183,16 @@ impl Progress {
     }
 
     /// Marks the follower as active and records the heartbeat round that it acknowledged.
-    pub(super) fn answered(&mut self, round: Round) {
+    pub(super) fn record_reply(&mut self, round: Round) {
         self.active = true;
         self.round = self.round.max(round);
     }
 
     /// Records that the follower's log matches up to `matched`. Returns false for a stale or
     /// duplicate reply, which must be ignored so that duplicated messages do not multiply.
-    pub(super) fn accept(&mut self, matched: Index) -> bool {
-        let found = self.probing && matched == self.next.previous();
-        if matched <= self.matched && !found {
+    pub(super) fn update_matched(&mut self, matched: Index) -> bool {
+        let probe_succeeded = self.probing && matched == self.next.previous();
+        if matched <= self.matched && !probe_succeeded {
             return false;
         }
         self.matched = self.matched.max(matched);
@@ -188,13 +203,13 @@ impl Progress {
 
     /// Returns false if a rejection is stale: the entries after `previous` have since been matched
     /// or resent, or the follower's log has grown.
-    pub(super) fn is_news(&self, previous: Index, conflict: Conflict) -> bool {
+    pub(super) fn is_fresh_rejection(&self, previous: Index, conflict: Conflict) -> bool {
         let grown = conflict.term.is_none() && conflict.first <= self.matched;
-        let open = match self.probing {
+        let outstanding = match self.probing {
             true => previous == self.next.previous(),
             false => previous > self.matched,
         };
-        open && !grown
+        outstanding && !grown
     }
 
     /// Moves `next` back after a rejection, but never below `matched + 1`. Returns false if `next`

@@ -4,6 +4,7 @@
 //!
 #![doc = include_str!("../page.md")]
 
+mod compat;
 mod config;
 mod election;
 mod following;
@@ -28,16 +29,21 @@ pub mod tikv;
 
 pub use config::{Applied, Bug, Config, LogWrites, Reads};
 pub use log::{Command, Conflict, Entry, Index, Log, Position, Term};
-pub use message::{Append, Appended, Ballot, Install, Message, Outcome, Round, Vote};
+pub use message::{
+    AppendRequest, AppendResponse, Ballot, Message, Outcome, Round, SnapshotRequest, Vote,
+};
 pub use replica::{Replica, Timer};
 pub use server::{Host, Server};
-pub use service::{Service, joined};
+pub use service::{Service, concat_slices};
 pub use snapshot::Snapshot;
 pub use store::Store;
 #[cfg(feature = "tikv-raft")]
 pub use tikv::TikvRaft;
 
-use squall::engine::subject::{Of, Subject};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 
 /// The Raft protocol.
@@ -47,7 +53,7 @@ pub struct Raft;
 /// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Raft>::new() }
+    const { &ProtocolSubject::<Raft>::new() }
 }
 
 impl Protocol for Raft {
@@ -88,7 +94,8 @@ impl Protocol for Raft {
         },
         Measure {
             name: "commit-latency",
-            about: "The time from appending a command to the leader's log until the leader applies it.",
+            about: "The time from appending a command to the leader's log until the leader \
+                 applies it.",
             unit: Unit::Span,
         },
     ];
@@ -105,7 +112,7 @@ impl Protocol for Raft {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn ask(request: Request<Kv>, cluster: &Cluster<'_>) -> (NodeId, Message) {
@@ -134,7 +141,7 @@ impl Protocol for Raft {
 
     fn reconfigured(message: &Message) -> Option<Reconfigured> {
         match message {
-            Message::Reconfigured(told) => Some(*told),
+            Message::Reconfigured(response) => Some(*response),
             Message::Request(_)
             | Message::Reply(_)
             | Message::Reconfigure(_)

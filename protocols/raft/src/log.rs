@@ -3,7 +3,7 @@
 //! Invariant: entries are numbered from 1 without gaps. Only [`Log::truncate`] removes a suffix,
 //! and only [`Log::compact`] removes the prefix that a snapshot covers.
 
-use super::message::words;
+use super::message::format_change;
 use squall::prelude::*;
 use std::fmt;
 use std::ops::{Add, AddAssign};
@@ -17,7 +17,7 @@ pub struct Term(u64);
 impl Term {
     /// Creates a term from its number.
     #[must_use]
-    pub const fn of(number: u64) -> Term {
+    pub const fn new(number: u64) -> Term {
         Term(number)
     }
 
@@ -143,7 +143,7 @@ impl<O: fmt::Display> fmt::Display for Command<O> {
         match self {
             Command::Noop => f.write_str("no-op"),
             Command::Operate { session, operation, .. } => write!(f, "{session}'s {operation}"),
-            Command::Change(change) => f.write_str(&words(*change)),
+            Command::Change(change) => f.write_str(&format_change(*change)),
         }
     }
 }
@@ -163,21 +163,21 @@ pub struct Log<O: fmt::Display = KvOp> {
     /// The position of the last compacted entry (§5.1).
     base: Position,
     entries: Vec<Entry<O>>,
-    cuts: u64,
-    last_cut: Index,
+    truncation_count: u64,
+    last_truncated_at: Index,
 }
 
 impl<O: fmt::Display> Default for Log<O> {
     fn default() -> Log<O> {
-        Log::of(Position::default(), Vec::new())
+        Log::new(Position::default(), Vec::new())
     }
 }
 
 impl<O: fmt::Display> Log<O> {
     /// Creates a log whose `entries` follow `base`.
     #[must_use]
-    pub fn of(base: Position, entries: Vec<Entry<O>>) -> Log<O> {
-        Log { base, entries, cuts: 0, last_cut: Index::ZERO }
+    pub fn new(base: Position, entries: Vec<Entry<O>>) -> Log<O> {
+        Log { base, entries, truncation_count: 0, last_truncated_at: Index::ZERO }
     }
 
     /// Returns the position of the last compacted entry, or zero if nothing has been compacted.
@@ -195,8 +195,8 @@ impl<O: fmt::Display> Log<O> {
     /// Returns the entry at `index`, if the log contains it.
     #[must_use]
     pub fn entry(&self, index: Index) -> Option<&Entry<O>> {
-        let place = index.0.checked_sub(self.base.index.0 + 1)?;
-        self.entries.get(usize::try_from(place).ok()?)
+        let offset = index.0.checked_sub(self.base.index.0 + 1)?;
+        self.entries.get(usize::try_from(offset).ok()?)
     }
 
     /// Returns the term at `index`, which may also be the last compacted entry. Index zero has term
@@ -221,7 +221,7 @@ impl<O: fmt::Display> Log<O> {
 
     /// Returns up to `limit` entries, starting at `first` or at the oldest retained entry.
     #[must_use]
-    pub fn from(&self, first: Index, limit: u64) -> &[Entry<O>] {
+    pub fn entries_from(&self, first: Index, limit: u64) -> &[Entry<O>] {
         let length = self.entries.len() as u64;
         let start = first.0.saturating_sub(self.base.index.0 + 1).min(length);
         let end = start.saturating_add(limit).min(length);
@@ -231,7 +231,7 @@ impl<O: fmt::Display> Log<O> {
     /// Returns the conflict that prevents appending entries after `previous`, if any. Compacted
     /// entries are committed, so they never conflict with a leader's log.
     #[must_use]
-    pub fn conflict(&self, previous: Position) -> Option<Conflict> {
+    pub fn find_conflict(&self, previous: Position) -> Option<Conflict> {
         if previous.index < self.base.index {
             return None;
         }
@@ -246,7 +246,7 @@ impl<O: fmt::Display> Log<O> {
     /// Returns the next index to send after a follower reports `conflict`: the index after this
     /// log's last entry of the conflicting term, or `conflict.first` if there is no such entry.
     #[must_use]
-    pub fn after(&self, conflict: Conflict) -> Index {
+    pub fn next_index_after_conflict(&self, conflict: Conflict) -> Index {
         let Some(term) = conflict.term else { return conflict.first };
         let upto = self.entries.partition_point(|entry| entry.term <= term) as u64;
         let end = self.base.index + upto;
@@ -258,10 +258,10 @@ impl<O: fmt::Display> Log<O> {
     }
 
     /// Removes the entry at `first` and all later entries.
-    pub(super) fn cut(&mut self, first: Index) {
+    pub(super) fn truncate(&mut self, first: Index) {
         self.entries.truncate(first.0.saturating_sub(self.base.index.0 + 1) as usize);
-        self.cuts += 1;
-        self.last_cut = first;
+        self.truncation_count += 1;
+        self.last_truncated_at = first;
     }
 
     /// Removes the entries covered by a snapshot that ends at `last`. If the log does not contain
@@ -270,15 +270,15 @@ impl<O: fmt::Display> Log<O> {
         if self.term(last.index) == Some(last.term) {
             self.entries.drain(..(last.index.0 - self.base.index.0) as usize);
         } else {
-            self.cut(self.base.index.next());
+            self.truncate(self.base.index.next());
         }
         self.base = last;
     }
 
     /// Returns the number of truncations since boot, and the first index removed by the latest one.
     #[must_use]
-    pub fn cuts(&self) -> (u64, Index) {
-        (self.cuts, self.last_cut)
+    pub fn truncations(&self) -> (u64, Index) {
+        (self.truncation_count, self.last_truncated_at)
     }
 }
 
@@ -287,9 +287,9 @@ mod tests {
     use super::*;
 
     /// Builds a log of no-op entries with the given terms.
-    fn log(terms: &[u64]) -> Log {
+    fn log_with_terms(terms: &[u64]) -> Log {
         let entry = |term: &u64| Entry { term: Term(*term), command: Command::Noop };
-        Log::of(Position::default(), terms.iter().map(entry).collect())
+        Log::new(Position::default(), terms.iter().map(entry).collect())
     }
 
     fn position(index: u64, term: u64) -> Position {
@@ -297,27 +297,27 @@ mod tests {
     }
 
     #[test]
-    fn the_log_with_the_later_last_term_is_more_up_to_date_else_the_longer() {
+    fn positions_compare_by_term_then_index() {
         assert!(position(3, 2) > position(9, 1));
         assert!(position(4, 2) > position(3, 2));
-        assert_eq!(log(&[1, 1, 2]).last(), position(3, 2));
+        assert_eq!(log_with_terms(&[1, 1, 2]).last(), position(3, 2));
     }
 
     #[test]
-    fn entries_fit_behind_a_position_that_the_log_has() {
-        let log = log(&[1, 1, 2]);
-        assert_eq!(log.conflict(position(0, 0)), None);
-        assert_eq!(log.conflict(position(2, 1)), None);
+    fn find_conflict_detects_missing_and_mismatched_entries() {
+        let log = log_with_terms(&[1, 1, 2]);
+        assert_eq!(log.find_conflict(position(0, 0)), None);
+        assert_eq!(log.find_conflict(position(2, 1)), None);
         let short = Conflict { term: None, first: Index(4) };
-        assert_eq!(log.conflict(position(5, 2)), Some(short));
+        assert_eq!(log.find_conflict(position(5, 2)), Some(short));
         let other = Conflict { term: Some(Term(1)), first: Index(1) };
-        assert_eq!(log.conflict(position(2, 2)), Some(other));
+        assert_eq!(log.find_conflict(position(2, 2)), Some(other));
     }
 
     /// Uses the logs of the leader and of followers a to f from figure 7 of the Raft paper.
     #[test]
-    fn a_leader_finds_back_with_one_rejection_per_conflicting_term() {
-        let leader = log(&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6]);
+    fn backtracking_needs_one_rejection_per_conflicting_term() {
+        let leader = log_with_terms(&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6]);
         let cases: [(&[u64], &[u64]); 6] = [
             (&[1, 1, 1, 4, 4, 5, 5, 6, 6], &[10]),
             (&[1, 1, 1, 4], &[5]),
@@ -327,9 +327,10 @@ mod tests {
             (&[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3], &[7, 4]),
         ];
         for (terms, want) in cases {
-            let (follower, mut next, mut tried) = (log(terms), leader.last().index.next(), vec![]);
-            while let Some(conflict) = follower.conflict(leader.position(next.previous())) {
-                next = leader.after(conflict).min(next.previous());
+            let (follower, mut next, mut tried) =
+                (log_with_terms(terms), leader.last().index.next(), vec![]);
+            while let Some(conflict) = follower.find_conflict(leader.position(next.previous())) {
+                next = leader.next_index_after_conflict(conflict).min(next.previous());
                 tried.push(next.count());
             }
             assert_eq!(tried, want, "a follower with terms {terms:?}");
@@ -337,36 +338,42 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_removes_the_tail_and_is_counted() {
-        let mut log = log(&[1, 1, 2]);
-        log.cut(Index(2));
-        assert_eq!((log.last(), log.cuts()), (position(1, 1), (1, Index(2))));
-        assert_eq!(log.from(Index(1), 9).len(), 1);
-        assert!(log.from(Index(2), 9).is_empty());
+    fn truncate_removes_suffix_and_increments_count() {
+        let mut log = log_with_terms(&[1, 1, 2]);
+        log.truncate(Index(2));
+        assert_eq!((log.last(), log.truncations()), (position(1, 1), (1, Index(2))));
+        assert_eq!(log.entries_from(Index(1), 9).len(), 1);
+        assert!(log.entries_from(Index(2), 9).is_empty());
     }
 
     #[test]
-    fn a_snapshot_takes_the_place_of_a_prefix() {
-        let mut log = log(&[1, 1, 2, 2, 3]);
+    fn compact_removes_prefix_covered_by_snapshot() {
+        let mut log = log_with_terms(&[1, 1, 2, 2, 3]);
         log.compact(position(3, 2));
         assert_eq!((log.base(), log.last()), (position(3, 2), position(5, 3)));
         assert_eq!((log.term(Index(2)), log.term(Index(3))), (None, Some(Term(2))));
-        assert_eq!(log.from(Index(4), 9).len(), 2);
-        assert_eq!(log.conflict(position(2, 1)), None);
-        assert_eq!(log.conflict(position(3, 2)), None);
+        assert_eq!(log.entries_from(Index(4), 9).len(), 2);
+        assert_eq!(log.find_conflict(position(2, 1)), None);
+        assert_eq!(log.find_conflict(position(3, 2)), None);
         let other = Conflict { term: Some(Term(2)), first: Index(4) };
-        assert_eq!(log.conflict(position(4, 1)), Some(other));
-        assert_eq!(log.after(Conflict { term: Some(Term(2)), first: Index(2) }), Index(5));
-        assert_eq!(log.after(Conflict { term: Some(Term(1)), first: Index(1) }), Index(1));
-        assert_eq!(log.cuts().0, 0);
+        assert_eq!(log.find_conflict(position(4, 1)), Some(other));
+        assert_eq!(
+            log.next_index_after_conflict(Conflict { term: Some(Term(2)), first: Index(2) }),
+            Index(5)
+        );
+        assert_eq!(
+            log.next_index_after_conflict(Conflict { term: Some(Term(1)), first: Index(1) }),
+            Index(1)
+        );
+        assert_eq!(log.truncations().0, 0);
     }
 
     #[test]
-    fn a_log_without_the_last_entry_of_a_snapshot_is_discarded() {
+    fn compact_discards_log_that_conflicts_with_snapshot() {
         for last in [position(2, 4), position(9, 4)] {
-            let mut log = log(&[1, 1, 2]);
+            let mut log = log_with_terms(&[1, 1, 2]);
             log.compact(last);
-            assert_eq!((log.base(), log.last(), log.cuts().0), (last, last, 1));
+            assert_eq!((log.base(), log.last(), log.truncations().0), (last, last, 1));
         }
     }
 }

@@ -35,11 +35,11 @@ pub enum Message<S: Service = Store> {
     /// The reply to `RequestVote`.
     VoteReply(Vote),
     /// Log entries from the leader, or a heartbeat if there are none (§3.5).
-    AppendEntries(Append<S::Operation>),
+    AppendEntries(AppendRequest<S::Operation>),
     /// A snapshot from the leader, sent when the required entries have been compacted (§5.1).
-    InstallSnapshot(Install<S>),
+    InstallSnapshot(SnapshotRequest<S>),
     /// The reply to `AppendEntries` or `InstallSnapshot`.
-    AppendReply(Appended),
+    AppendReply(AppendResponse),
 }
 
 /// The arguments of a vote or pre-vote request.
@@ -62,7 +62,7 @@ pub struct Vote {
 
 /// The arguments of an AppendEntries request.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Append<O = KvOp> {
+pub struct AppendRequest<O = KvOp> {
     /// The leader's term.
     pub term: Term,
     /// The position of the entry that precedes `entries` in the leader's log.
@@ -78,7 +78,7 @@ pub struct Append<O = KvOp> {
 /// The arguments of an InstallSnapshot request. Snapshots are small here, so they are not split
 /// into chunks as in figure 5.3.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Install<S: Service = Store> {
+pub struct SnapshotRequest<S: Service = Store> {
     /// The leader's term.
     pub term: Term,
     /// The leader's snapshot.
@@ -89,7 +89,7 @@ pub struct Install<S: Service = Store> {
 
 /// A follower's reply to AppendEntries or InstallSnapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Appended {
+pub struct AppendResponse {
     /// The follower's term.
     pub term: Term,
     /// The heartbeat round of the request, or zero if the request was from an earlier term.
@@ -147,20 +147,20 @@ impl<S: Service> fmt::Debug for Message<S> {
                 write!(f, " {}#{} {}", request.process, request.number, request.operation())
             }
             Message::Reply(reply) => write!(f, " {}#{} {reply}", reply.process, reply.number),
-            Message::Reconfigure(change) => write!(f, ": {}", words(*change)),
+            Message::Reconfigure(change) => write!(f, ": {}", format_change(*change)),
             Message::Reconfigured(Reconfigured::Done(change)) => {
-                write!(f, ": {} is done", words(*change))
+                write!(f, ": {} is done", format_change(*change))
             }
             Message::Reconfigured(Reconfigured::Refused(change)) => {
-                write!(f, ": {} is refused", words(*change))
+                write!(f, ": {} is refused", format_change(*change))
             }
             Message::Reconfigured(Reconfigured::Ask(node)) => write!(f, ": ask {node}"),
             Message::PreVote(ballot) | Message::RequestVote(ballot) => {
                 write!(f, " term {}, log to {:?}", ballot.term, ballot.last)
             }
             Message::PreVoteReply(vote) | Message::VoteReply(vote) => {
-                let word = if vote.granted { "granted" } else { "refused" };
-                write!(f, " term {}, {word}", vote.term)
+                let result = if vote.granted { "granted" } else { "refused" };
+                write!(f, " term {}, {result}", vote.term)
             }
             Message::AppendEntries(append) => append.fmt(f),
             Message::InstallSnapshot(install) => {
@@ -172,14 +172,14 @@ impl<S: Service> fmt::Debug for Message<S> {
 }
 
 /// Formats a membership change, such as `add n4`.
-pub(super) fn words(change: Change) -> String {
+pub(super) fn format_change(change: Change) -> String {
     match change {
         Change::Add(node) => format!("add {node}"),
         Change::Remove(node) => format!("remove {node}"),
     }
 }
 
-impl<O: fmt::Display> fmt::Debug for Append<O> {
+impl<O: fmt::Display> fmt::Debug for AppendRequest<O> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " term {}, after {:?}", self.term, self.previous)?;
         match self.entries.as_slice() {
@@ -191,7 +191,7 @@ impl<O: fmt::Display> fmt::Debug for Append<O> {
     }
 }
 
-impl fmt::Debug for Appended {
+impl fmt::Debug for AppendResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, " term {}, ", self.term)?;
         match self.outcome {

@@ -4,10 +4,10 @@
 //! ensures this with a later heartbeat round that a majority acknowledges, or with a lease.
 
 use super::config::{Bug, Reads};
-use super::leadership::Leadership;
+use super::leadership::LeaderState;
 use super::log::Index;
 use super::message::{Message, Round};
-use super::replica::{Asked, Cx, Replica, Role};
+use super::replica::{ClientRequest, Cx, Replica, Role};
 use super::service::Service;
 use squall::prelude::*;
 use std::collections::VecDeque;
@@ -18,17 +18,17 @@ pub(super) struct PendingReads<S: Service> {
     /// The latest heartbeat round.
     pub(super) round: Round,
     /// Reads that arrived before the leader committed an entry in its own term.
-    early: Vec<Asked<S>>,
+    early: Vec<ClientRequest<S>>,
     /// Reads that are waiting for a majority to acknowledge their round, oldest first.
-    waiting: VecDeque<Waiting<S>>,
+    waiting: VecDeque<WaitingRead<S>>,
 }
 
 #[derive(Debug)]
-struct Waiting<S: Service> {
+struct WaitingRead<S: Service> {
     round: Round,
     /// The commit index when the read arrived.
     index: Index,
-    asked: Asked<S>,
+    request: ClientRequest<S>,
 }
 
 /// A leader's read lease. No other leader can be elected during the lease, because the majority
@@ -36,70 +36,71 @@ struct Waiting<S: Service> {
 #[derive(Debug, Default)]
 pub(super) struct Lease {
     /// The heartbeat rounds that a majority has not acknowledged yet, with their start times.
-    begun: VecDeque<(Round, LocalTime)>,
+    unconfirmed: VecDeque<(Round, LocalTime)>,
     /// The start time of the latest round that a majority acknowledged.
     since: Option<LocalTime>,
 }
 
 impl Lease {
     /// Extends the lease after a majority has acknowledged all rounds up to `confirmed`.
-    fn renew(&mut self, agreed: Round) {
-        while let Some((_, began)) = self.begun.pop_front_if(|(round, _)| *round <= agreed) {
+    fn renew(&mut self, confirmed: Round) {
+        while let Some((_, began)) = self.unconfirmed.pop_front_if(|(round, _)| *round <= confirmed)
+        {
             self.since = Some(began);
         }
     }
 }
 
-impl<S: Service> Leadership<S> {
+impl<S: Service> LeaderState<S> {
     /// Redirects waiting clients when the leader steps down. Their requests have had no effect.
-    pub(super) fn refer_clients(self, cx: &mut Cx<'_, S>, leader: Option<NodeId>) {
-        let waiting = self.reads.waiting.into_iter().map(|waiting| waiting.asked);
-        for Asked { client, request } in waiting.chain(self.reads.early).chain(self.batch) {
+    pub(super) fn redirect_clients(self, cx: &mut Cx<'_, S>, leader: Option<NodeId>) {
+        let waiting = self.reads.waiting.into_iter().map(|waiting| waiting.request);
+        for ClientRequest { client, request } in waiting.chain(self.reads.early).chain(self.batch) {
             cx.send(client, Message::Reply(request.redirect(leader)));
         }
     }
 }
 
 impl<S: Service> Replica<S> {
-    pub(super) fn read(&mut self, cx: &mut Cx<'_, S>, asked: Asked<S>) {
-        if self.has(Bug::ReadLocalLeader) {
-            return self.answer_read(cx, asked);
+    pub(super) fn handle_read(&mut self, cx: &mut Cx<'_, S>, request: ClientRequest<S>) {
+        if self.has_bug(Bug::ReadLocalLeader) {
+            return self.reply_to_read(cx, request);
         }
         let Role::Leader(lead) = &mut self.role else { return };
-        lead.reads.early.push(asked);
-        self.begin_reads(cx);
+        lead.reads.early.push(request);
+        self.start_reads(cx);
     }
 
     /// Starts a heartbeat round that renews the lease once a majority acknowledges it.
-    pub(super) fn begin_lease(&mut self, cx: &mut Cx<'_, S>) {
+    pub(super) fn start_lease_round(&mut self, cx: &mut Cx<'_, S>) {
         let Role::Leader(lead) = &mut self.role else { return };
         if self.config.reads == Reads::Lease {
             lead.reads.round = Round(lead.reads.round.0 + 1);
-            lead.lease.begun.push_back((lead.reads.round, cx.now()));
+            lead.lease.unconfirmed.push_back((lead.reads.round, cx.now()));
         }
     }
 
     /// Returns true if the lease is still valid. The lease assumes the worst drift: a slow clock on
     /// the leader and fast clocks on the followers.
     fn holds_lease(&mut self, now: LocalTime) -> bool {
-        const WHOLE: u64 = 1_000_000;
+        const MILLION: u64 = 1_000_000;
         let drift = match self.config.bug {
             Bug::LeaseReadClockDrift => 0,
             _ => u64::from(self.config.clock_drift_max.as_ppm()),
         };
-        let span = self.config.election_timeout.low * (WHOLE - drift) / (WHOLE + drift);
+        let span = self.config.election_timeout.low * (MILLION - drift) / (MILLION + drift);
         let majority = self.majority();
         let Role::Leader(lead) = &mut self.role else { return false };
-        let agreed = lead.agreed_round(majority);
-        lead.lease.renew(agreed);
+        let confirmed = lead.majority_round(majority);
+        lead.lease.renew(confirmed);
         lead.lease.since.is_some_and(|since| now.since(since) < span)
     }
 
     /// Assigns the commit index to newly arrived reads and starts a heartbeat round for them. This
     /// requires a committed entry in the current term. With a valid lease, no round is needed.
-    pub(super) fn begin_reads(&mut self, cx: &mut Cx<'_, S>) {
-        let own = self.log().term(self.commit) == Some(self.term());
-        let ready = own || self.has(Bug::ReadIndexBeforeOwnCommit);
+    pub(super) fn start_reads(&mut self, cx: &mut Cx<'_, S>) {
+        let committed_in_term = self.log().term(self.commit) == Some(self.term());
+        let ready = committed_in_term || self.has_bug(Bug::ReadIndexBeforeOwnCommit);
         let index = self.commit;
         let Role::Leader(lead) = &mut self.role else { return };
         if !ready || lead.reads.early.is_empty() {
@@ -111,12 +112,16 @@ impl<S: Service> Replica<S> {
         if !leased {
             *round = Round(round.0 + 1);
         }
-        let needs = if leased { Round::default() } else { *round };
-        waiting.extend(early.drain(..).map(|asked| Waiting { round: needs, index, asked }));
+        let required_round = if leased { Round::default() } else { *round };
+        waiting.extend(early.drain(..).map(|request| WaitingRead {
+            round: required_round,
+            index,
+            request,
+        }));
         if leased {
             cx.mark("lease-read");
         } else {
-            self.send_round(cx);
+            self.send_heartbeat_round(cx);
         }
         self.serve_reads(cx);
     }
@@ -128,24 +133,28 @@ impl<S: Service> Replica<S> {
         if lead.reads.waiting.is_empty() {
             return;
         }
-        let confirmed = lead.agreed_round(majority);
-        let ready = |read: &mut Waiting<S>| read.round <= confirmed && read.index <= applied;
+        let confirmed = lead.majority_round(majority);
+        let ready = |read: &mut WaitingRead<S>| read.round <= confirmed && read.index <= applied;
         while let Role::Leader(lead) = &mut self.role
             && let Some(read) = lead.reads.waiting.pop_front_if(ready)
         {
             cx.mark("read-index");
-            self.answer_read(cx, read.asked);
+            self.reply_to_read(cx, read.request);
         }
     }
 
-    fn answer_read(&self, cx: &mut Cx<'_, S>, Asked { client, request }: Asked<S>) {
+    fn reply_to_read(
+        &self,
+        cx: &mut Cx<'_, S>,
+        ClientRequest { client, request }: ClientRequest<S>,
+    ) {
         let operation = request.operation();
-        let answer = self.service().read(operation);
+        let result = self.service().read(operation);
         cx.note(format_args!(
-            "serves {client}'s {operation} = {answer} in term {}, applied to {}",
+            "serves {client}'s {operation} = {result} in term {}, applied to {}",
             self.term(),
             self.applied,
         ));
-        cx.send(client, Message::Reply(request.reply(answer)));
+        cx.send(client, Message::Reply(request.reply(result)));
     }
 }

@@ -6,12 +6,12 @@
 
 use super::config::{Bug, Config, Reads};
 use super::election::Votes;
-use super::following::Owed;
-use super::leadership::Leadership;
+use super::following::PendingAck;
+use super::leadership::LeaderState;
 use super::log::{Index, Log, Term};
-use super::machine::{Applied, Machine};
+use super::machine::{ApplyResult, StateMachine};
 use super::message::Message;
-use super::monitors::Server;
+use super::monitors::ObservedServer;
 use super::service::Service;
 use super::storage::Storage;
 use super::store::Store;
@@ -22,7 +22,7 @@ use std::fmt;
 pub(super) type Cx<'a, S> = Context<'a, Replica<S>>;
 
 /// The time that applying entries takes when the `apply-slowly` fault point fires.
-const SLOWLY: Span = Span::millis(20);
+const SLOW_APPLY_DELAY: Span = Span::millis(20);
 
 /// A Raft server.
 #[derive(Debug)]
@@ -35,12 +35,12 @@ pub struct Replica<S: Service = Store> {
     pub(super) leader: Option<NodeId>,
     /// The time of the last message from a leader. Initialised to the boot time, because a message
     /// may have arrived just before a restart.
-    pub(super) heard: LocalTime,
+    pub(super) last_leader_contact: LocalTime,
     /// The acknowledgement to send to the leader once the log is durable.
-    pub(super) owed: Option<Owed>,
+    pub(super) pending_ack: Option<PendingAck>,
     pub(super) commit: Index,
     pub(super) applied: Index,
-    pub(super) machine: Machine<S>,
+    pub(super) machine: StateMachine<S>,
 }
 
 /// A server's role in the current term.
@@ -49,7 +49,7 @@ pub(super) enum Role<S: Service> {
     Follower,
     PreCandidate(Votes),
     Candidate(Votes),
-    Leader(Box<Leadership<S>>),
+    Leader(Box<LeaderState<S>>),
 }
 
 /// A server's timers.
@@ -67,7 +67,7 @@ pub enum Timer {
 
 /// A request, and the client to reply to.
 #[derive(Debug)]
-pub(super) struct Asked<S: Service> {
+pub(super) struct ClientRequest<S: Service> {
     pub(super) client: NodeId,
     pub(super) request: RequestOf<S::Operation>,
 }
@@ -76,39 +76,39 @@ impl<S: Service> Replica<S> {
     /// Creates a server for a cluster in which all nodes are Raft servers.
     #[must_use]
     pub fn new(config: &Config, boot: &Boot) -> Replica<S> {
-        let mut founders: Vec<NodeId> = boot.peers().collect();
+        let mut initial_members: Vec<NodeId> = boot.peers().collect();
         if boot.founder {
-            founders.push(boot.id);
-            founders.sort_unstable();
+            initial_members.push(boot.id);
+            initial_members.sort_unstable();
         }
-        Replica::among(founders, config, boot)
+        Replica::with_members(initial_members, config, boot)
     }
 
     /// Creates a server for a cluster with the given initial members.
     #[must_use]
-    pub fn among(founders: Vec<NodeId>, config: &Config, boot: &Boot) -> Replica<S> {
-        let fresh = Replica::of(config, boot.id, founders);
-        Replica { storage: fresh.storage.of(boot), ..fresh }
+    pub fn with_members(initial_members: Vec<NodeId>, config: &Config, boot: &Boot) -> Replica<S> {
+        let fresh = Replica::empty(config, boot.id, initial_members);
+        Replica { storage: fresh.storage.with_boot(boot), ..fresh }
     }
 
     /// Creates a server without peers, for testing monitors.
     #[cfg(test)]
-    pub(super) fn alone(id: NodeId) -> Replica<S> {
-        Replica::of(&Config::default(), id, vec![id])
+    pub(super) fn without_peers(id: NodeId) -> Replica<S> {
+        Replica::empty(&Config::default(), id, vec![id])
     }
 
-    fn of(config: &Config, id: NodeId, founders: Vec<NodeId>) -> Replica<S> {
+    fn empty(config: &Config, id: NodeId, initial_members: Vec<NodeId>) -> Replica<S> {
         Replica {
             id,
-            storage: Storage::new(config, founders),
+            storage: Storage::new(config, initial_members),
             config: config.clone(),
             role: Role::Follower,
             leader: None,
-            heard: LocalTime::default(),
-            owed: None,
+            last_leader_contact: LocalTime::default(),
+            pending_ack: None,
             commit: Index::ZERO,
             applied: Index::ZERO,
-            machine: Machine::default(),
+            machine: StateMachine::default(),
         }
     }
 
@@ -156,7 +156,7 @@ impl<S: Service> Replica<S> {
     /// Returns the members according to the committed entries.
     #[must_use]
     pub fn members(&self) -> Vec<NodeId> {
-        self.storage.configuration().at(self.commit).into_owned()
+        self.storage.configuration().members_at(self.commit).into_owned()
     }
 
     /// Returns the members according to the whole log, including uncommitted entries.
@@ -171,7 +171,7 @@ impl<S: Service> Replica<S> {
         self.machine.fingerprint()
     }
 
-    pub(super) fn has(&self, bug: Bug) -> bool {
+    pub(super) fn has_bug(&self, bug: Bug) -> bool {
         self.config.bug == bug
     }
 
@@ -180,7 +180,7 @@ impl<S: Service> Replica<S> {
         self.storage.configuration().majority()
     }
 
-    pub(super) fn arm_election(&self, cx: &mut Cx<'_, S>) {
+    pub(super) fn reset_election_timer(&self, cx: &mut Cx<'_, S>) {
         let after = cx.random_span(self.config.election_timeout);
         cx.set_timer(Timer::Election, after);
     }
@@ -190,40 +190,40 @@ impl<S: Service> Replica<S> {
             return cx.send(client, Message::Reply(request.redirect(self.leader)));
         }
         let read = S::is_read(request.operation());
-        let asked = Asked { client, request };
+        let client_request = ClientRequest { client, request };
         match self.config.reads {
-            Reads::ReadIndex | Reads::Lease if read => self.read(cx, asked),
-            Reads::ReadIndex | Reads::Lease | Reads::Log => self.propose(cx, asked),
+            Reads::ReadIndex | Reads::Lease if read => self.handle_read(cx, client_request),
+            Reads::ReadIndex | Reads::Lease | Reads::Log => self.propose(cx, client_request),
         }
     }
 
     /// Applies the entries that are committed and locally durable, and replies to waiting clients.
     #[inline]
     pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S>) {
-        let until = self.commit.min(self.storage.durable());
+        let until = self.commit.min(self.storage.durable_index());
         if self.applied < until {
-            self.apply(cx, until);
+            self.apply_entries(cx, until);
         }
     }
 
     #[inline(never)]
-    fn apply(&mut self, cx: &mut Cx<'_, S>, until: Index) {
+    fn apply_entries(&mut self, cx: &mut Cx<'_, S>, until: Index) {
         if cx.chance("apply-slowly") {
-            cx.work(SLOWLY);
+            cx.work(SLOW_APPLY_DELAY);
         }
-        let suppress = !self.has(Bug::NoSessionDedup);
+        let deduplicate = !self.has_bug(Bug::NoSessionDedup);
         while self.applied < until {
             let index = self.applied.next();
             let entry = self.storage.log().entry(index).expect("what is committed is in the log");
-            let applied = self.machine.apply(&entry.command, suppress);
+            let applied = self.machine.apply(&entry.command, deduplicate);
             self.applied = index;
-            if let Applied::Again(_) = applied {
+            if let ApplyResult::Again(_) = applied {
                 cx.mark("duplicate-suppressed");
             }
-            self.answer_proposal(cx, index, applied);
+            self.reply_to_proposal(cx, index, applied);
         }
-        self.storage.keep(cx, self.applied, &self.machine);
-        self.watch_log(cx);
+        self.storage.save_applied_state(cx, self.applied, &self.machine);
+        self.maybe_schedule_snapshot(cx);
     }
 
     fn role_name(&self) -> &'static str {
@@ -236,7 +236,7 @@ impl<S: Service> Replica<S> {
     }
 }
 
-impl Server for Replica {
+impl ObservedServer for Replica {
     fn term(&self) -> Term {
         self.term()
     }
@@ -256,7 +256,7 @@ impl Server for Replica {
         self.applied()
     }
     fn members(&self) -> Cow<'_, [NodeId]> {
-        self.storage.configuration().at(self.commit)
+        self.storage.configuration().members_at(self.commit)
     }
     fn latest_members(&self) -> &[NodeId] {
         self.latest_members()
@@ -272,9 +272,9 @@ impl<S: Service> Node for Replica<S> {
 
     fn on_start(&mut self, cx: &mut Cx<'_, S>) {
         self.storage.load(cx);
-        self.restore(cx);
-        self.heard = cx.now();
-        self.arm_election(cx);
+        self.restore_state(cx);
+        self.last_leader_contact = cx.now();
+        self.reset_election_timer(cx);
         self.storage.flush(cx);
     }
 
@@ -285,8 +285,8 @@ impl<S: Service> Node for Replica<S> {
             Message::PreVoteReply(vote) => self.on_pre_vote_reply(cx, from, vote),
             Message::RequestVote(ballot) => self.on_request_vote(cx, from, ballot),
             Message::VoteReply(vote) => self.on_vote_reply(cx, from, vote),
-            Message::AppendEntries(append) => self.on_append(cx, from, append),
-            Message::InstallSnapshot(install) => self.on_install(cx, from, install),
+            Message::AppendEntries(append) => self.on_append_entries(cx, from, append),
+            Message::InstallSnapshot(install) => self.on_install_snapshot(cx, from, install),
             Message::AppendReply(appended) => self.on_append_reply(cx, from, appended),
             Message::Reconfigure(change) => self.on_reconfigure(cx, from, change),
             Message::Reply(_) | Message::Reconfigured(_) => {
@@ -297,9 +297,9 @@ impl<S: Service> Node for Replica<S> {
     }
 
     fn on_disk(&mut self, cx: &mut Cx<'_, S>, ticket: Ticket, result: Result<(), DiskError>) {
-        self.storage.written(cx, ticket, result);
-        self.settle(cx);
-        self.on_own_written(cx);
+        self.storage.on_sync_done(cx, ticket, result);
+        self.send_pending_ack(cx);
+        self.on_leader_log_written(cx);
         self.apply_committed(cx);
         self.serve_reads(cx);
         self.storage.flush(cx);
@@ -307,7 +307,7 @@ impl<S: Service> Node for Replica<S> {
 
     fn on_timer(&mut self, cx: &mut Cx<'_, S>, timer: Timer) {
         match timer {
-            Timer::Election => self.campaign(cx),
+            Timer::Election => self.start_pre_vote(cx),
             Timer::Heartbeat => self.on_heartbeat(cx),
             Timer::Quorum => self.on_quorum_check(cx),
             Timer::Compact => self.take_snapshot(cx),
@@ -318,13 +318,13 @@ impl<S: Service> Node for Replica<S> {
     fn view(&self, view: &mut View) {
         view.role(self.role_name());
         view.field("term", self.term());
-        view.field("vote", Names(self.storage.vote().as_slice()));
+        view.field("vote", NodeList(self.storage.vote().as_slice()));
         view.field("commit", self.commit);
         view.field("applied", self.applied);
         view.field("snapshot", format_args!("{:?}", self.storage.snapshot().last));
         view.field("last", format_args!("{:?}", self.log().last()));
-        view.field("leader", Names(self.leader.as_slice()));
-        view.field("members", Names(self.storage.configuration().members()));
+        view.field("leader", NodeList(self.leader.as_slice()));
+        view.field("members", NodeList(self.storage.configuration().members()));
     }
 
     fn kind(message: &Message<S>) -> Cow<'static, str> {
@@ -333,9 +333,9 @@ impl<S: Service> Node for Replica<S> {
 }
 
 /// Displays a list of servers as `n1 n3`, or as `none` if it is empty.
-struct Names<'a>(&'a [NodeId]);
+struct NodeList<'a>(&'a [NodeId]);
 
-impl fmt::Display for Names<'_> {
+impl fmt::Display for NodeList<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some((first, others)) = self.0.split_first() else { return f.write_str("none") };
         first.fmt(f)?;

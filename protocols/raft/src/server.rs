@@ -33,26 +33,26 @@ pub struct Server<S: Service> {
 impl<S: Service> Server<S> {
     /// Creates a server for a cluster with the given initial members.
     #[must_use]
-    pub fn among(founders: &[NodeId], config: &Config, boot: &Boot) -> Server<S> {
-        let replica = Replica::among(founders.to_vec(), config, boot);
+    pub fn with_members(initial_members: &[NodeId], config: &Config, boot: &Boot) -> Server<S> {
+        let replica = Replica::with_members(initial_members.to_vec(), config, boot);
         Server { replica, waiting: Vec::new() }
     }
 
     /// Makes the server compact its log only when it can drop `keep_entries` entries at a time.
     /// This suits services that take snapshots much more often than that.
     #[must_use]
-    pub fn dropping_in_batches(mut self) -> Server<S> {
-        self.replica.storage.drops_in_batches = true;
+    pub fn with_batched_compaction(mut self) -> Server<S> {
+        self.replica.storage.batched_compaction = true;
         self
     }
 
-    fn part<H: Host<S>>(
+    fn with_replica<H: Host<S>>(
         &mut self,
         cx: &mut Context<'_, H>,
         handle: impl FnOnce(&mut Replica<S>, &mut Context<'_, Replica<S>>),
     ) {
         let replica = &mut self.replica;
-        cx.part(wrap::<S, H>, H::TIMER, |cx| handle(replica, cx));
+        cx.part(wrap_message::<S, H>, H::TIMER, |cx| handle(replica, cx));
     }
 
     /// Forwards a request to the leader, or queues it if no leader is known. Returns the request if
@@ -88,12 +88,14 @@ impl<S: Service> Server<S> {
         caller: NodeId,
         request: RequestOf<S::Operation>,
     ) {
-        self.part(cx, |replica, cx| replica.on_message(cx, caller, Message::Request(request)));
+        self.with_replica(cx, |replica, cx| {
+            replica.on_message(cx, caller, Message::Request(request))
+        });
     }
 
     /// Starts the replica when the node boots.
     pub fn on_start<H: Host<S>>(&mut self, cx: &mut Context<'_, H>) {
-        self.part(cx, |replica, cx| replica.on_start(cx));
+        self.with_replica(cx, |replica, cx| replica.on_start(cx));
     }
 
     /// Handles a message from another Raft server.
@@ -103,12 +105,12 @@ impl<S: Service> Server<S> {
         from: NodeId,
         message: Message<S>,
     ) {
-        self.part(cx, |replica, cx| replica.on_message(cx, from, message));
+        self.with_replica(cx, |replica, cx| replica.on_message(cx, from, message));
     }
 
     /// Handles a Raft timer.
     pub fn on_timer<H: Host<S>>(&mut self, cx: &mut Context<'_, H>, timer: Timer) {
-        self.part(cx, |replica, cx| replica.on_timer(cx, timer));
+        self.with_replica(cx, |replica, cx| replica.on_timer(cx, timer));
     }
 
     /// Handles the completion of a disk sync.
@@ -118,7 +120,7 @@ impl<S: Service> Server<S> {
         ticket: Ticket,
         result: Result<(), DiskError>,
     ) {
-        self.part(cx, |replica, cx| replica.on_disk(cx, ticket, result));
+        self.with_replica(cx, |replica, cx| replica.on_disk(cx, ticket, result));
     }
 }
 
@@ -132,7 +134,7 @@ impl<S: Service> Deref for Server<S> {
 
 /// Converts a Raft message to the host's message type. Client requests and replies map to the
 /// host's own variants.
-fn wrap<S: Service, H: Host<S>>(message: Message<S>) -> H::Message {
+fn wrap_message<S: Service, H: Host<S>>(message: Message<S>) -> H::Message {
     match message {
         Message::Request(request) => H::ASK(request),
         Message::Reply(reply) => H::TELL(reply),

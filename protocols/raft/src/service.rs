@@ -35,13 +35,13 @@ pub trait Service:
 /// # Panics
 /// Panics if the combined length is not `N`.
 #[must_use]
-pub const fn joined<T: Copy, const N: usize>(one: &[T], other: &[T]) -> [T; N] {
+pub const fn concat_slices<T: Copy, const N: usize>(one: &[T], other: &[T]) -> [T; N] {
     assert!(one.len() + other.len() == N);
     let mut all = [one[0]; N];
-    let mut place = 0;
-    while place < N {
-        all[place] = if place < one.len() { one[place] } else { other[place - one.len()] };
-        place += 1;
+    let mut i = 0;
+    while i < N {
+        all[i] = if i < one.len() { one[i] } else { other[i - one.len()] };
+        i += 1;
     }
     all
 }

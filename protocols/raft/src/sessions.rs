@@ -4,12 +4,12 @@
 //! Sequence numbers only increase, so they identify duplicate commands. Sessions are part of the
 //! replicated state, and never expire in this implementation.
 
-use super::table::Table;
+use super::table::SortedMap;
 use squall::prelude::*;
 
 /// Whether a session has already executed a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Seen<A> {
+pub(super) enum CommandStatus<A> {
     /// The command has not been executed.
     Now,
     /// The command is the session's latest. Contains the cached result.
@@ -21,24 +21,24 @@ pub(super) enum Seen<A> {
 /// The sessions of all clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Sessions<A> {
-    last: Table<Process, (u64, A)>,
+    last: SortedMap<Process, (u64, A)>,
 }
 
 impl<A: Clone> Sessions<A> {
-    pub(super) fn none() -> Sessions<A> {
-        Sessions { last: Table::default() }
+    pub(super) fn new() -> Sessions<A> {
+        Sessions { last: SortedMap::default() }
     }
 
-    pub(super) fn seen(&self, session: Process, number: u64) -> Seen<A> {
+    pub(super) fn command_status(&self, session: Process, number: u64) -> CommandStatus<A> {
         match self.last.get(&session) {
-            Some((last, answer)) if *last == number => Seen::Before(answer.clone()),
-            Some((last, _)) if *last > number => Seen::Passed,
-            Some(_) | None => Seen::Now,
+            Some((last, result)) if *last == number => CommandStatus::Before(result.clone()),
+            Some((last, _)) if *last > number => CommandStatus::Passed,
+            Some(_) | None => CommandStatus::Now,
         }
     }
 
     /// Records the latest command of a session and its result.
-    pub(super) fn remember(&mut self, session: Process, number: u64, answer: A) {
-        self.last.insert(session, (number, answer));
+    pub(super) fn record(&mut self, session: Process, number: u64, result: A) {
+        self.last.insert(session, (number, result));
     }
 }

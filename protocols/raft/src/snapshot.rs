@@ -3,7 +3,7 @@
 //! Invariant: a snapshot contains the complete effects of a committed prefix of the log.
 
 use super::log::Position;
-use super::machine::Machine;
+use super::machine::StateMachine;
 use super::replica::{Cx, Replica, Timer};
 use super::service::Service;
 use super::store::Store;
@@ -17,7 +17,7 @@ use std::rc::Rc;
 pub struct Snapshot<S: Service = Store> {
     /// The position of the last entry that the snapshot includes.
     pub last: Position,
-    pub(super) machine: Machine<S>,
+    pub(super) machine: StateMachine<S>,
     /// The cluster members as of `last` (§5.1).
     pub(super) members: Vec<NodeId>,
 }
@@ -25,9 +25,9 @@ pub struct Snapshot<S: Service = Store> {
 impl<S: Service> Replica<S> {
     /// Schedules a snapshot once enough entries have been applied since the last one (§5.1.2). The
     /// snapshot runs in a separate handler, as a real server would take it in the background.
-    pub(super) fn watch_log(&self, cx: &mut Cx<'_, S>) {
-        let held = self.storage.snapshot().last.index.count();
-        if self.applied().count() - held >= self.config.snapshot_every.get() {
+    pub(super) fn maybe_schedule_snapshot(&self, cx: &mut Cx<'_, S>) {
+        let snapshot_index = self.storage.snapshot().last.index.count();
+        if self.applied().count() - snapshot_index >= self.config.snapshot_every.get() {
             cx.set_timer(Timer::Compact, Span::ZERO);
         }
     }
@@ -38,7 +38,7 @@ impl<S: Service> Replica<S> {
             return;
         }
         let last = self.log().position(self.applied());
-        let members = self.storage.configuration().at(last.index).into_owned();
+        let members = self.storage.configuration().members_at(last.index).into_owned();
         let snapshot = Snapshot { last, machine: self.machine.clone(), members };
         cx.mark("snapshot-taken");
         cx.note(format_args!("takes a snapshot up to {last:?}"));
@@ -46,7 +46,7 @@ impl<S: Service> Replica<S> {
     }
 
     /// Replaces the state with a more recent snapshot.
-    pub(super) fn install(&mut self, snapshot: &Snapshot<S>) {
+    pub(super) fn install_snapshot(&mut self, snapshot: &Snapshot<S>) {
         self.machine = snapshot.machine.clone();
         let Position { index, .. } = snapshot.last;
         (self.commit, self.applied) = (index, index);
@@ -54,10 +54,10 @@ impl<S: Service> Replica<S> {
 
     /// Restores the state at boot from the snapshot, or from the persisted applied state if that is
     /// newer.
-    pub(super) fn restore(&mut self, cx: &mut Cx<'_, S>) {
+    pub(super) fn restore_state(&mut self, cx: &mut Cx<'_, S>) {
         let snapshot = self.storage.snapshot().clone();
-        self.install(&snapshot);
-        if let Some((applied, machine)) = self.storage.kept(cx)
+        self.install_snapshot(&snapshot);
+        if let Some((applied, machine)) = self.storage.load_applied_state(cx)
             && applied > self.applied
         {
             self.machine = machine;

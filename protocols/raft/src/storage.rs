@@ -6,7 +6,7 @@
 
 use super::config::{Applied, Bug, Config, LogWrites};
 use super::log::{Command, Entry, Index, Log, Position, Term};
-use super::machine::Machine;
+use super::machine::StateMachine;
 use super::membership::Configuration;
 use super::service::Service;
 use super::snapshot::Snapshot;
@@ -17,12 +17,12 @@ use std::borrow::Borrow;
 use std::fmt::Display;
 use std::rc::Rc;
 
-const LOG: &str = "log";
-const SNAPSHOT: &str = "snapshot";
+const LOG_FILE: &str = "log";
+const SNAPSHOT_FILE: &str = "snapshot";
 /// The file that stores the term and vote.
-const VOTE: &str = "vote";
+const VOTE_FILE: &str = "vote";
 /// The file that stores the applied state.
-const STATE: &str = "state";
+const STATE_FILE: &str = "state";
 
 /// The term and vote, which must survive a restart.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,12 +54,12 @@ pub(super) struct Storage<S: Service = Store> {
     /// The index up to which the log is durable.
     durable: Index,
     /// The log sync in progress, if any.
-    writing: Option<Writing>,
+    pending_sync: Option<PendingSync>,
     log_writes: LogWrites,
     /// The number of entries to retain before the snapshot.
     keep_entries: u64,
     /// Whether compaction is deferred until `keep_entries` entries can be dropped at a time.
-    pub(super) drops_in_batches: bool,
+    pub(super) batched_compaction: bool,
     applied: Applied,
     bug: Bug,
     /// Whether the server has lost its disk, including its vote and acknowledged entries.
@@ -68,7 +68,7 @@ pub(super) struct Storage<S: Service = Store> {
 
 /// A log sync in progress.
 #[derive(Clone, Copy, Debug)]
-struct Writing {
+struct PendingSync {
     ticket: Ticket,
     /// The last index that the sync makes durable.
     last: Index,
@@ -77,9 +77,9 @@ struct Writing {
 
 impl<S: Service> Storage<S> {
     /// Creates empty storage. Call `load` to read the disk.
-    pub(super) fn new(config: &Config, founders: Vec<NodeId>) -> Storage<S> {
-        let configuration = Configuration::new(founders.clone());
-        let snapshot = Snapshot { members: founders, ..Snapshot::default() };
+    pub(super) fn new(config: &Config, initial_members: Vec<NodeId>) -> Storage<S> {
+        let configuration = Configuration::new(initial_members.clone());
+        let snapshot = Snapshot { members: initial_members, ..Snapshot::default() };
         Storage {
             hard: HardState::default(),
             snapshot: Rc::new(snapshot),
@@ -88,10 +88,10 @@ impl<S: Service> Storage<S> {
             hard_dirty: false,
             log_dirty: false,
             durable: Index::ZERO,
-            writing: None,
+            pending_sync: None,
             log_writes: config.log_writes,
             keep_entries: config.keep_entries,
-            drops_in_batches: false,
+            batched_compaction: false,
             applied: config.applied,
             bug: config.bug,
             disk_lost: false,
@@ -99,7 +99,7 @@ impl<S: Service> Storage<S> {
     }
 
     /// Records whether the disk was lost before this boot.
-    pub(super) fn of(self, boot: &Boot) -> Storage<S> {
+    pub(super) fn with_boot(self, boot: &Boot) -> Storage<S> {
         Storage { disk_lost: boot.disk_lost, ..self }
     }
 
@@ -112,18 +112,18 @@ impl<S: Service> Storage<S> {
         if self.disk_lost && self.bug != Bug::RejoinsWithEmptyDisk {
             cx.halt("it has lost its disk: another server has to take its place");
         }
-        if let Some(snapshot) = cx.disk().log(SNAPSHOT).read().pop() {
+        if let Some(snapshot) = cx.disk().log(SNAPSHOT_FILE).read().pop() {
             self.snapshot = Rc::new(snapshot);
         }
-        self.log = log_of(cx.disk().log(LOG).read());
-        if self.drop_beginning() {
-            self.rewrite(cx);
+        self.log = log_from_records(cx.disk().log(LOG_FILE).read());
+        if self.drop_log_prefix() {
+            self.rewrite_log(cx);
             self.sync(cx);
         }
         self.durable = self.log.last().index;
         self.configuration = Configuration::new(self.snapshot.members.clone());
         let mut index = self.log.base().index;
-        for entry in self.log.from(Index::ZERO, u64::MAX) {
+        for entry in self.log.entries_from(Index::ZERO, u64::MAX) {
             index = index.next();
             if let Command::Change(change) = entry.command
                 && index > self.snapshot.last.index
@@ -134,7 +134,7 @@ impl<S: Service> Storage<S> {
         if self.bug == Bug::VoteNotPersisted {
             return;
         }
-        self.hard = cx.disk().slot(VOTE).read().unwrap_or_default();
+        self.hard = cx.disk().slot(VOTE_FILE).read().unwrap_or_default();
         let last = self.log.last().term;
         if last > self.hard.term {
             self.hard = HardState { term: last, vote: None };
@@ -163,49 +163,49 @@ impl<S: Service> Storage<S> {
     }
 
     /// Returns the index up to which the log is durable.
-    pub(super) fn durable(&self) -> Index {
+    pub(super) fn durable_index(&self) -> Index {
         self.durable
     }
 
     /// Returns true if a log sync is in progress.
     pub(super) fn is_writing(&self) -> bool {
-        self.writing.is_some()
+        self.pending_sync.is_some()
     }
 
     /// Returns the start time of the log sync in progress.
-    pub(super) fn writing_since(&self) -> Option<LocalTime> {
-        self.writing.map(|writing| writing.since)
+    pub(super) fn write_started_at(&self) -> Option<LocalTime> {
+        self.pending_sync.map(|pending_sync| pending_sync.since)
     }
 
     /// Advances to a higher term, optionally with a vote in that term.
-    pub(super) fn enter(
+    pub(super) fn enter_term(
         &mut self,
         cx: &mut Context<'_, impl Node>,
         term: Term,
         vote: Option<NodeId>,
     ) {
         assert!(term > self.hard.term, "a term is entered once");
-        self.set(cx, HardState { term, vote });
+        self.set_hard_state(cx, HardState { term, vote });
     }
 
     /// Records a vote in the current term.
-    pub(super) fn cast(&mut self, cx: &mut Context<'_, impl Node>, vote: NodeId) {
+    pub(super) fn cast_vote(&mut self, cx: &mut Context<'_, impl Node>, vote: NodeId) {
         if self.hard.vote != Some(vote) {
-            self.set(cx, HardState { vote: Some(vote), ..self.hard });
+            self.set_hard_state(cx, HardState { vote: Some(vote), ..self.hard });
         }
     }
 
-    fn set(&mut self, cx: &mut Context<'_, impl Node>, hard: HardState) {
+    fn set_hard_state(&mut self, cx: &mut Context<'_, impl Node>, hard: HardState) {
         self.hard = hard;
         if self.bug == Bug::VoteNotPersisted {
             return;
         }
-        cx.disk().slot(VOTE).write(&hard);
+        cx.disk().slot(VOTE_FILE).write(&hard);
         self.hard_dirty = true;
     }
 
     pub(super) fn append(&mut self, cx: &mut Context<'_, impl Node>, entry: Entry<S::Operation>) {
-        cx.disk().log(LOG).append(&Record::Entry(entry.clone()));
+        cx.disk().log(LOG_FILE).append(&Record::Entry(entry.clone()));
         if let Command::Change(change) = entry.command {
             self.configuration.push(self.log.last().index.next(), change);
         }
@@ -214,28 +214,28 @@ impl<S: Service> Storage<S> {
     }
 
     /// Removes the entry at `first` and all later entries.
-    pub(super) fn cut(&mut self, cx: &mut Context<'_, impl Node>, first: Index) {
+    pub(super) fn truncate(&mut self, cx: &mut Context<'_, impl Node>, first: Index) {
         let base = self.log.base().index;
         let entries = first.previous().count() - base.count();
         let records = entries + u64::from(base > Index::ZERO);
-        cx.disk().log::<Record<S::Operation>>(LOG).truncate(records);
-        self.log.cut(first);
-        self.configuration.cut(first);
+        cx.disk().log::<Record<S::Operation>>(LOG_FILE).truncate(records);
+        self.log.truncate(first);
+        self.configuration.truncate(first);
         self.log_dirty = true;
         self.durable = self.durable.min(first.previous());
-        if let Some(writing) = &mut self.writing {
-            writing.last = first.previous().min(writing.last);
+        if let Some(pending_sync) = &mut self.pending_sync {
+            pending_sync.last = first.previous().min(pending_sync.last);
         }
     }
 
     /// Persists a snapshot and compacts the log. Blocks until both are durable.
     pub(super) fn compact(&mut self, cx: &mut Context<'_, impl Node>, snapshot: Rc<Snapshot<S>>) {
-        self.save(cx, snapshot);
-        let dropped = self.drop_beginning();
+        self.save_snapshot(cx, snapshot);
+        let dropped = self.drop_log_prefix();
         self.configuration.compact(self.snapshot.last.index, &self.snapshot.members);
-        self.configuration.cut(self.log.last().index.next());
+        self.configuration.truncate(self.log.last().index.next());
         if dropped {
-            self.rewrite(cx);
+            self.rewrite_log(cx);
             self.sync(cx);
         }
     }
@@ -243,14 +243,14 @@ impl<S: Service> Storage<S> {
     /// Drops the in-memory entries that the snapshot covers, except for the last `keep_entries`.
     /// Drops all entries if the log lacks the snapshot's last entry. Returns true if the log
     /// changed.
-    fn drop_beginning(&mut self) -> bool {
+    fn drop_log_prefix(&mut self) -> bool {
         let (last, base) = (self.snapshot.last, self.log.base());
         let mut to = last;
         if self.log.term(last.index) == Some(last.term) {
             let first_kept = last.index.count().saturating_sub(self.keep_entries);
             // Compaction rewrites all retained entries, so frequent small compactions cost far more
             // than the appends.
-            if self.drops_in_batches && first_kept < base.index.count() + self.keep_entries {
+            if self.batched_compaction && first_kept < base.index.count() + self.keep_entries {
                 return false;
             }
             to = self.log.position(base.index.max(Index::ZERO + first_kept));
@@ -262,48 +262,55 @@ impl<S: Service> Storage<S> {
     }
 
     /// Persists a snapshot without compacting the log.
-    pub(super) fn save(&mut self, cx: &mut Context<'_, impl Node>, snapshot: Rc<Snapshot<S>>) {
-        replace::<Snapshot<S>>(cx, (SNAPSHOT, "snapshot.new"), [&*snapshot]);
+    pub(super) fn save_snapshot(
+        &mut self,
+        cx: &mut Context<'_, impl Node>,
+        snapshot: Rc<Snapshot<S>>,
+    ) {
+        replace_file::<Snapshot<S>>(cx, (SNAPSHOT_FILE, "snapshot.new"), [&*snapshot]);
         self.sync(cx);
         self.snapshot = snapshot;
     }
 
     /// Writes the applied state atomically with its index. No sync is needed, because the log can
     /// be replayed.
-    pub(super) fn keep(
+    pub(super) fn save_applied_state(
         &mut self,
         cx: &mut Context<'_, impl Node>,
         applied: Index,
-        machine: &Machine<S>,
+        machine: &StateMachine<S>,
     ) {
         match self.applied {
             Applied::Memory => (),
             Applied::Durable if self.bug == Bug::ConsistentIndexNotAtomic => {
                 cx.disk().slot("applied").write(&applied);
-                cx.disk().slot(STATE).write(machine);
+                cx.disk().slot(STATE_FILE).write(machine);
             }
-            Applied::Durable => cx.disk().slot(STATE).write(&(applied, machine)),
+            Applied::Durable => cx.disk().slot(STATE_FILE).write(&(applied, machine)),
         }
     }
 
     /// Reads the applied state and its index from disk.
-    pub(super) fn kept(&self, cx: &mut Context<'_, impl Node>) -> Option<(Index, Machine<S>)> {
+    pub(super) fn load_applied_state(
+        &self,
+        cx: &mut Context<'_, impl Node>,
+    ) -> Option<(Index, StateMachine<S>)> {
         match self.applied {
             Applied::Memory => None,
             Applied::Durable if self.bug == Bug::ConsistentIndexNotAtomic => {
-                Some((cx.disk().slot("applied").read()?, cx.disk().slot(STATE).read()?))
+                Some((cx.disk().slot("applied").read()?, cx.disk().slot(STATE_FILE).read()?))
             }
-            Applied::Durable => cx.disk().slot(STATE).read(),
+            Applied::Durable => cx.disk().slot(STATE_FILE).read(),
         }
     }
 
     /// Rewrites the whole log file.
-    fn rewrite(&mut self, cx: &mut Context<'_, impl Node>) {
+    fn rewrite_log(&mut self, cx: &mut Context<'_, impl Node>) {
         let base = self.log.base();
-        let entries = self.log.from(Index::ZERO, u64::MAX).iter();
+        let entries = self.log.entries_from(Index::ZERO, u64::MAX).iter();
         let records = entries.map(|entry| Record::Entry(entry.clone()));
         let records = std::iter::once(Record::Base(base)).chain(records);
-        replace::<Record<S::Operation>>(cx, (LOG, "log.new"), records);
+        replace_file::<Record<S::Operation>>(cx, (LOG_FILE, "log.new"), records);
         self.log_dirty = true;
     }
 
@@ -311,10 +318,10 @@ impl<S: Service> Storage<S> {
     /// asynchronous.
     #[inline]
     pub(super) fn flush(&mut self, cx: &mut Context<'_, impl Node>) {
-        let waits = self.log_dirty && self.log_writes == LogWrites::Blocking;
-        if self.hard_dirty || waits {
+        let must_block = self.log_dirty && self.log_writes == LogWrites::Blocking;
+        if self.hard_dirty || must_block {
             self.sync(cx);
-        } else if self.log_dirty && self.writing.is_none() {
+        } else if self.log_dirty && self.pending_sync.is_none() {
             self.begin_sync(cx);
         }
     }
@@ -322,7 +329,7 @@ impl<S: Service> Storage<S> {
     #[inline(never)]
     fn begin_sync(&mut self, cx: &mut Context<'_, impl Node>) {
         let (ticket, last) = (cx.disk().begin_sync(), self.log.last().index);
-        self.writing = Some(Writing { ticket, last, since: cx.now() });
+        self.pending_sync = Some(PendingSync { ticket, last, since: cx.now() });
         self.log_dirty = false;
     }
 
@@ -335,17 +342,19 @@ impl<S: Service> Storage<S> {
 
     /// Handles the completion of a log sync. A failed sync may have lost any data, so the process
     /// exits and recovers from the durable state, as etcd does (`Fatal` in its write-ahead log).
-    pub(super) fn written(
+    pub(super) fn on_sync_done(
         &mut self,
         cx: &mut Context<'_, impl Node>,
         ticket: Ticket,
         result: Result<(), DiskError>,
     ) {
-        let Some(writing) = self.writing.take_if(|writing| writing.ticket == ticket) else {
+        let Some(pending_sync) =
+            self.pending_sync.take_if(|pending_sync| pending_sync.ticket == ticket)
+        else {
             return;
         };
         match result {
-            Ok(()) => self.durable = self.durable.max(writing.last),
+            Ok(()) => self.durable = self.durable.max(pending_sync.last),
             Err(error) => cx.halt(error.words()),
         }
     }
@@ -353,7 +362,7 @@ impl<S: Service> Storage<S> {
 
 /// Replaces a file atomically by writing, syncing and renaming a temporary file. The rename is
 /// durable after the next sync.
-fn replace<T: Serialize + DeserializeOwned>(
+fn replace_file<T: Serialize + DeserializeOwned>(
     cx: &mut Context<'_, impl Node>,
     (file, new): (&'static str, &'static str),
     values: impl IntoIterator<Item: Borrow<T>>,
@@ -366,7 +375,7 @@ fn replace<T: Serialize + DeserializeOwned>(
     cx.disk().rename(new, file);
 }
 
-fn log_of<O: Display>(records: Vec<Record<O>>) -> Log<O> {
+fn log_from_records<O: Display>(records: Vec<Record<O>>) -> Log<O> {
     let (mut base, mut entries) = (Position::default(), Vec::new());
     for record in records {
         match record {
@@ -374,13 +383,13 @@ fn log_of<O: Display>(records: Vec<Record<O>>) -> Log<O> {
             Record::Entry(entry) => entries.push(entry),
         }
     }
-    Log::of(base, entries)
+    Log::new(base, entries)
 }
 
 /// Returns the durable log entries after the snapshot, which survive any crash.
 pub(super) fn durable_log(disk: &Disk) -> Log {
-    let mut log = log_of(disk.durable_log(LOG));
-    if let Some(snapshot) = disk.durable_log::<Snapshot>(SNAPSHOT).pop() {
+    let mut log = log_from_records(disk.durable_log(LOG_FILE));
+    if let Some(snapshot) = disk.durable_log::<Snapshot>(SNAPSHOT_FILE).pop() {
         log.compact(snapshot.last);
     }
     log

@@ -1,13 +1,13 @@
 //! The key-value store that Raft's own scenarios replicate.
 
 use super::service::Service;
-use super::table::Table;
+use super::table::SortedMap;
 use squall::prelude::*;
 
 /// A key-value store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Store {
-    values: Table<Key, u64>,
+    values: SortedMap<Key, u64>,
 }
 
 impl Service for Store {

@@ -13,23 +13,23 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 
 /// The number of peers sampled each second. The one that has been silent the longest is pinged.
-const DRAWN: usize = 5;
+const PING_SAMPLE_SIZE: usize = 5;
 /// How long a failure report stays valid, in multiples of `node_timeout`. The FAIL flag of a master
 /// that was not replaced can be cleared after the same time.
-const VALIDITY: u64 = 2;
+const FAIL_VALIDITY_FACTOR: u64 = 2;
 /// The bounds on the delay before a node serves again after losing the majority. The delay is
 /// `node_timeout`, clamped to this range.
-const REJOIN: (Span, Span) = (Span::millis(500), Span::secs(5));
+const REJOIN_DELAY_BOUNDS: (Span, Span) = (Span::millis(500), Span::secs(5));
 
 /// The state that a node tracks for each of its peers.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
-    pub(super) heard_at: LocalTime,
+    pub(super) last_received_at: LocalTime,
     /// The send time of the oldest unanswered ping. `sent_at` is the time of the latest ping.
     pinged_at: Option<LocalTime>,
     sent_at: LocalTime,
     /// Whether a ping to the peer has timed out (the PFAIL flag).
-    pub(super) is_silent: bool,
+    pub(super) is_suspected: bool,
     /// The time at which the peer was marked FAIL.
     pub(super) failed_at: Option<LocalTime>,
     /// The masters that reported the peer as unreachable, with the time of their latest report.
@@ -46,25 +46,25 @@ pub(super) struct Peer {
 
 impl Server {
     /// Sends pings and detects unresponsive peers. Runs ten times per second.
-    pub(super) fn look_after_peers(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn check_peers(&mut self, cx: &mut Cx<'_>) {
         let (now, timeout) = (cx.now(), self.config.node_timeout);
         let mut due: Vec<NodeId> = Vec::new();
-        if self.crons.is_multiple_of(10) {
+        if self.cron_count.is_multiple_of(10) {
             let idle = self.peers.iter().filter(|(_, peer)| peer.pinged_at.is_none());
-            let mut drawn: Vec<NodeId> = idle.map(|(id, _)| *id).collect();
-            cx.random().shuffle(&mut drawn);
-            drawn.truncate(DRAWN);
-            due.extend(drawn.into_iter().min_by_key(|id| self.peers[id].heard_at));
+            let mut sample: Vec<NodeId> = idle.map(|(id, _)| *id).collect();
+            cx.random().shuffle(&mut sample);
+            sample.truncate(PING_SAMPLE_SIZE);
+            due.extend(sample.into_iter().min_by_key(|id| self.peers[id].last_received_at));
         }
         for (id, peer) in &mut self.peers {
             // Redis re-establishes a silent connection, and the new connection starts with a ping.
-            let last = if peer.pinged_at.is_none() { peer.heard_at } else { peer.sent_at };
+            let last = if peer.pinged_at.is_none() { peer.last_received_at } else { peer.sent_at };
             if now.since(last) > timeout / 2 {
                 due.push(*id);
             }
-            peer.is_silent |= peer.pinged_at.is_some_and(|at| now.since(at) > timeout);
+            peer.is_suspected |= peer.pinged_at.is_some_and(|at| now.since(at) > timeout);
         }
-        let header = self.header();
+        let header = self.build_header();
         for id in due {
             if let Some(peer) = self.peers.get_mut(&id) {
                 peer.pinged_at.get_or_insert(now);
@@ -72,8 +72,8 @@ impl Server {
             }
             cx.send(id, Message::Ping(header.clone()));
         }
-        self.look_for_failures(cx);
-        self.look_for_majority(now);
+        self.detect_failures(cx);
+        self.check_majority_reachable(now);
     }
 
     /// Returns the number of slot-owning masters that form a majority.
@@ -82,14 +82,14 @@ impl Server {
     }
 
     /// Marks the nodes that a majority cannot reach as FAIL.
-    fn look_for_failures(&mut self, cx: &mut Cx<'_>) {
-        let (now, valid) = (cx.now(), self.config.node_timeout * VALIDITY);
+    fn detect_failures(&mut self, cx: &mut Cx<'_>) {
+        let (now, valid) = (cx.now(), self.config.node_timeout * FAIL_VALIDITY_FACTOR);
         let (majority, owners) = (self.majority(), self.conf.slots.owners());
         let is_owner = self.conf.master.is_none() && owners.contains(&self.id);
         let mut failed = Vec::new();
         for (id, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.failed_at.is_none()) {
             peer.reports.retain(|by, at| owners.contains(by) && now.since(*at) <= valid);
-            if peer.is_silent && peer.reports.len() + usize::from(is_owner) >= majority {
+            if peer.is_suspected && peer.reports.len() + usize::from(is_owner) >= majority {
                 failed.push(*id);
             }
         }
@@ -104,23 +104,25 @@ impl Server {
         let now = cx.now();
         if let Some(peer) = self.peers.get_mut(&node).filter(|peer| peer.failed_at.is_none()) {
             cx.mark("failed");
-            (peer.is_silent, peer.failed_at) = (true, Some(now));
-            self.note_failures(cx);
+            (peer.is_suspected, peer.failed_at) = (true, Some(now));
+            self.save_failed_nodes(cx);
         }
     }
 
-    fn note_failures(&mut self, cx: &mut Cx<'_>) {
+    fn save_failed_nodes(&mut self, cx: &mut Cx<'_>) {
         let failed = self.peers.iter().filter(|(_, peer)| peer.failed_at.is_some());
         self.conf.failed = failed.map(|(id, _)| *id).collect();
-        self.save(cx);
+        self.save_conf(cx);
     }
 
     /// Suspends service while a majority is unreachable, and for the rejoin delay afterwards.
-    fn look_for_majority(&mut self, now: LocalTime) {
+    fn check_majority_reachable(&mut self, now: LocalTime) {
         let owners = self.conf.slots.owners().into_iter();
-        let reached = owners.filter(|owner| self.peers.get(owner).is_none_or(|one| !one.is_silent));
+        let reached =
+            owners.filter(|owner| self.peers.get(owner).is_none_or(|peer| !peer.is_suspected));
         if reached.count() < self.majority() {
-            let wait = self.config.node_timeout.max(REJOIN.0).min(REJOIN.1);
+            let wait =
+                self.config.node_timeout.max(REJOIN_DELAY_BOUNDS.0).min(REJOIN_DELAY_BOUNDS.1);
             self.ready_at = self.ready_at.max(now + wait);
         }
     }
@@ -128,13 +130,13 @@ impl Server {
     pub(super) fn on_pong(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.pinged_at = None;
-            peer.is_silent = peer.failed_at.is_some();
+            peer.is_suspected = peer.failed_at.is_some();
         }
     }
 
     /// Processes the header of a bus message: the sender's state and its gossip about other nodes.
     pub(super) fn on_header(&mut self, cx: &mut Cx<'_>, from: NodeId, header: &Header) {
-        let (now, valid) = (cx.now(), self.config.node_timeout * VALIDITY);
+        let (now, valid) = (cx.now(), self.config.node_timeout * FAIL_VALIDITY_FACTOR);
         for (id, peer) in &mut self.peers {
             if header.master.is_none() && header.failing.contains(id) {
                 peer.reports.insert(from, now);
@@ -142,60 +144,60 @@ impl Server {
                 peer.reports.remove(&from);
             }
         }
-        let owns = !self.conf.slots.of(from).is_empty();
+        let owns = !self.conf.slots.owned_by(from).is_empty();
         let Some(peer) = self.peers.get_mut(&from) else { return };
-        (peer.heard_at, peer.master, peer.offset) = (now, header.master, header.offset);
+        (peer.last_received_at, peer.master, peer.offset) = (now, header.master, header.offset);
         (peer.shard, peer.config) = (Some(header.shard), header.config);
         let is_back = peer
             .failed_at
             .is_some_and(|at| header.master.is_some() || !owns || now.since(at) > valid);
         if is_back {
             cx.mark("failure-undone");
-            (peer.failed_at, peer.is_silent) = (None, false);
-            self.note_failures(cx);
+            (peer.failed_at, peer.is_suspected) = (None, false);
+            self.save_failed_nodes(cx);
         }
         if header.current > self.conf.current {
             self.conf.current = header.current;
-            self.save(cx);
+            self.save_conf(cx);
         }
         if header.master.is_none() {
-            if !self.has(Bug::SetslotSameEpoch) {
-                self.free_slots(from, header.slots);
+            if !self.has_bug(Bug::SetslotSameEpoch) {
+                self.release_unclaimed_slots(from, header.slots);
             }
-            self.part_epochs(cx, from, header.config);
+            self.resolve_epoch_collision(cx, from, header.config);
             self.on_claim(cx, from, header.config, header.slots);
         } else if self.conf.master == Some(from) {
             // This node's master has become a replica, so follow the new master.
-            header.master.into_iter().for_each(|master| self.follow(cx, master));
+            header.master.into_iter().for_each(|master| self.become_replica(cx, master));
         }
-        self.correct(cx, from, header);
+        self.send_slot_updates(cx, from, header);
     }
 
     /// Lets any master claim the slots that their owner no longer claims
     /// (`owner_not_claiming_slot`).
-    fn free_slots(&mut self, owner: NodeId, claimed: SlotSet) {
-        for slot in self.conf.slots.of(owner).iter().filter(|slot| !claimed.has(*slot)) {
+    fn release_unclaimed_slots(&mut self, owner: NodeId, claimed: SlotSet) {
+        for slot in self.conf.slots.owned_by(owner).iter().filter(|slot| !claimed.contains(*slot)) {
             self.conf.slots.set(slot, owner, Epoch::default());
         }
     }
 
     /// Resolves a config epoch collision: the master with the smaller id takes a new epoch.
-    fn part_epochs(&mut self, cx: &mut Cx<'_>, other: NodeId, epoch: Epoch) {
+    fn resolve_epoch_collision(&mut self, cx: &mut Cx<'_>, other: NodeId, epoch: Epoch) {
         if self.conf.master.is_none() && self.conf.config == epoch && self.id < other {
             cx.mark("epoch-collision");
             self.conf.current.0 += 1;
-            self.claim(cx, self.conf.current, self.conf.slots.of(self.id));
+            self.claim_slots(cx, self.conf.current, self.conf.slots.owned_by(self.id));
         }
     }
 
     /// Claims `slots`, and the slots that this node already owns, in `epoch`.
-    pub(super) fn claim(&mut self, cx: &mut Cx<'_>, epoch: Epoch, slots: SlotSet) {
+    pub(super) fn claim_slots(&mut self, cx: &mut Cx<'_>, epoch: Epoch, slots: SlotSet) {
         self.conf.config = epoch;
-        let own = self.conf.slots.of(self.id);
+        let own = self.conf.slots.owned_by(self.id);
         for slot in slots.iter().chain(own.iter()) {
             self.conf.slots.set(slot, self.id, epoch);
         }
-        self.save(cx);
+        self.save_conf(cx);
     }
 
     /// Processes a master's claim to slots. The claim with the higher epoch wins.
@@ -207,43 +209,46 @@ impl Server {
         slots: SlotSet,
     ) {
         let leader = self.conf.master.unwrap_or(self.id);
-        let (mut had, mut lost) = (false, Vec::new());
+        let (mut lost_own_slot, mut lost) = (false, Vec::new());
         let mut changed = false;
         for slot in slots.iter() {
-            let (known, since) = (self.conf.slots.owner(slot), self.conf.slots.epoch(slot));
-            let is_new = known != Some(owner);
-            if if is_new { epoch > since } else { epoch != since } {
+            let (current_owner, current_epoch) =
+                (self.conf.slots.owner(slot), self.conf.slots.epoch(slot));
+            let is_new = current_owner != Some(owner);
+            if if is_new { epoch > current_epoch } else { epoch != current_epoch } {
                 self.conf.slots.set(slot, owner, epoch);
                 changed = true;
-                had |= is_new && known == Some(leader);
+                lost_own_slot |= is_new && current_owner == Some(leader);
                 lost.extend(Some(slot).filter(|_| is_new));
             }
         }
         if let Some(shard) = self.shard_of(owner) {
-            self.forget_moves(cx, shard, &lost);
+            self.clear_migrations(cx, shard, &lost);
         }
         if changed {
-            self.save(cx);
+            self.save_conf(cx);
         }
-        if had && owner != self.id && self.conf.slots.of(leader).is_empty() {
-            self.follow(cx, owner);
+        if lost_own_slot && owner != self.id && self.conf.slots.owned_by(leader).is_empty() {
+            self.become_replica(cx, owner);
         } else if self.conf.master.is_none() {
-            self.delete_keys(cx, &lost);
+            self.delete_keys_in_slots(cx, &lost);
         }
     }
 
     /// Sends UPDATE messages to a node whose slot claims, or whose master's claims, are outdated.
-    fn correct(&self, cx: &mut Cx<'_>, from: NodeId, header: &Header) {
+    fn send_slot_updates(&self, cx: &mut Cx<'_>, from: NodeId, header: &Header) {
         let leader = header.master.unwrap_or(from);
-        let mut better = BTreeMap::<NodeId, (Epoch, Vec<Slot>)>::new();
+        let mut newer = BTreeMap::<NodeId, (Epoch, Vec<Slot>)>::new();
         for slot in header.slots.iter() {
-            let (owner, since) = (self.conf.slots.owner(slot), self.conf.slots.epoch(slot));
-            if let Some(owner) = owner.filter(|owner| *owner != leader && since > header.config) {
-                better.entry(owner).or_insert((since, Vec::new())).1.push(slot);
+            let (owner, current_epoch) = (self.conf.slots.owner(slot), self.conf.slots.epoch(slot));
+            if let Some(owner) =
+                owner.filter(|owner| *owner != leader && current_epoch > header.config)
+            {
+                newer.entry(owner).or_insert((current_epoch, Vec::new())).1.push(slot);
             }
         }
-        for (owner, (since, slots)) in better {
-            cx.send(from, Message::Update(owner, since, slots.into_iter().collect()));
+        for (owner, (current_epoch, slots)) in newer {
+            cx.send(from, Message::Update(owner, current_epoch, slots.into_iter().collect()));
         }
     }
 }

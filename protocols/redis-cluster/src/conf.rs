@@ -24,7 +24,7 @@ pub type Moves = BTreeMap<Slot, Move>;
 
 /// A node's persistent cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Conf {
+pub(super) struct NodesConf {
     /// The highest epoch that the node has seen (`currentEpoch`).
     pub(super) current: Epoch,
     /// The epoch of the node's own slot claims (`configEpoch`).
@@ -39,10 +39,10 @@ pub(super) struct Conf {
     pub(super) failed: Vec<NodeId>,
 }
 
-impl Conf {
+impl NodesConf {
     /// Returns the state of a new cluster. The first nodes are masters and share the slots; the
     /// other nodes are assigned to them as replicas, round-robin.
-    pub(super) fn created(config: &Config, boot: &Boot) -> Conf {
+    pub(super) fn initial(config: &Config, boot: &Boot) -> NodesConf {
         let masters = config.masters.get().min(boot.peers().count() as u32 + 1);
         let epoch = |master: u32| Epoch(u64::from(master) + 1);
         let mut slots = SlotTable::default();
@@ -53,7 +53,7 @@ impl Conf {
         let index = boot.id.index() as u32;
         let first = NodeId::node(index % masters);
         let is_master = index < masters;
-        Conf {
+        NodesConf {
             current: epoch(masters - 1),
             config: if is_master { epoch(index) } else { Epoch::default() },
             voted: Epoch::default(),

@@ -10,8 +10,8 @@ use std::num::NonZeroU32;
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
     /// The initial number of masters, at most the number of nodes. The other nodes are assigned to
-    /// them as replicas, round-robin. This corresponds to an argument of `redis-cli --cluster
-    /// create`, not to a Redis setting.
+    /// them as replicas, round-robin. This corresponds to an argument of
+    /// `redis-cli --cluster create`, not to a Redis setting.
     #[schemars(range(max = 1000))]
     pub masters: NonZeroU32,
     /// How long a node may be unreachable before it is considered failing (`cluster-node-timeout`).
@@ -23,8 +23,8 @@ pub struct Config {
     /// Whether all requests are refused while any slot has no owner
     /// (`cluster-require-full-coverage`).
     pub require_full_coverage: bool,
-    /// How often an operator moves a slot from each master to another, as with `redis-cli --cluster
-    /// reshard`. The default is never.
+    /// How often an operator moves a slot from each master to another, as with
+    /// `redis-cli --cluster reshard`. The default is never.
     pub reshard_every: Option<Span>,
     /// The planted bug to enable.
     pub bug: Bug,
@@ -32,7 +32,7 @@ pub struct Config {
 
 impl Config {
     /// Validates the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let every = self.reshard_every.unwrap_or(Span::secs(1));
         let spans = [("node_timeout", self.node_timeout), ("reshard_every", every)];
         match spans.iter().find(|(_, span)| *span == Span::ZERO) {

@@ -29,12 +29,12 @@ pub struct Data(BTreeMap<Key, u64>);
 
 /// The state recovered by replaying the append-only file.
 #[derive(Clone, Default, PartialEq)]
-pub(super) struct Loaded {
+pub(super) struct RecoveredState {
     pub(super) data: Data,
     pub(super) offset: Offset,
 }
 
-impl Replay for Loaded {
+impl Replay for RecoveredState {
     type Record = (Offset, Change);
 
     fn apply(&mut self, (offset, change): (Offset, Change)) {
@@ -65,8 +65,8 @@ impl Data {
 
     /// Returns the smallest key in `slot`, with its value.
     #[must_use]
-    pub fn first_of(&self, slot: Slot) -> Option<(Key, u64)> {
-        self.iter().find(|(key, _)| Slot::of(*key) == slot)
+    pub fn first_in_slot(&self, slot: Slot) -> Option<(Key, u64)> {
+        self.iter().find(|(key, _)| Slot::for_key(*key) == slot)
     }
 }
 

@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod bus;
+mod compat;
 mod conf;
 mod config;
 mod data;
@@ -20,11 +21,11 @@ pub use node::Server;
 pub use slots::{Epoch, Slot, SlotSet, SlotTable};
 
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 
 /// The name of the measure that counts lost writes.
-const LOST: &str = "lost-acknowledged-writes";
+const LOST_WRITES: &str = "lost-acknowledged-writes";
 
 /// The Redis Cluster protocol.
 #[derive(Debug)]
@@ -33,7 +34,7 @@ pub struct RedisCluster;
 /// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<RedisCluster>::new() }
+    const { &ProtocolSubject::<RedisCluster>::new() }
 }
 
 /// A node's timers.
@@ -47,7 +48,8 @@ pub enum Timer {
 
 impl Protocol for RedisCluster {
     const NAME: &'static str = "redis-cluster";
-    const ABOUT: &'static str = "Redis Cluster as in Valkey 8: slot migration, gossip, and failover by election";
+    const ABOUT: &'static str =
+        "Redis Cluster as in Valkey 8: slot migration, gossip, and failover by election";
     const PAGE: &'static str = include_str!("../page.md");
     const ROLES: &'static [&'static str] = &["master", "replica"];
     const MARKS: &'static [&'static str] = &[
@@ -65,7 +67,7 @@ impl Protocol for RedisCluster {
         "slot-moved",
     ];
     const MEASURES: &'static [Measure] = &[Measure {
-        name: LOST,
+        name: LOST_WRITES,
         about: "How many acknowledged writes a promoted replica did not have, and how many its old \
                 master acknowledged after the promotion.",
         unit: Unit::Number,
@@ -83,11 +85,11 @@ impl Protocol for RedisCluster {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
-        let nodes = cluster.founder_count() as usize;
+        let nodes = cluster.initial_member_count() as usize;
         ConfigError::at_most("masters", config.masters.get(), nodes, "the number of nodes")
     }
 

@@ -129,7 +129,7 @@ impl fmt::Debug for Message {
             Message::Migrate(slot, key, value) | Message::Migrated(slot, key, value) => {
                 write!(f, " {key}={value} of {slot}")
             }
-            Message::SetSlot(slot, Some(moving)) => write!(f, " {slot} {moving:?}"),
+            Message::SetSlot(slot, Some(migration)) => write!(f, " {slot} {migration:?}"),
             Message::SetSlot(slot, None) => write!(f, " {slot} NODE"),
             Message::SlotSet(slot) | Message::Import(slot) | Message::Importing(slot) => {
                 write!(f, " {slot}")

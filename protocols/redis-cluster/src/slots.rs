@@ -29,7 +29,7 @@ pub struct SlotTable([Option<(NodeId, Epoch)>; SLOTS]);
 impl Slot {
     /// Returns the slot of a key, like CLUSTER KEYSLOT.
     #[must_use]
-    pub fn of(key: Key) -> Slot {
+    pub fn for_key(key: Key) -> Slot {
         Slot((crc16(key.to_string().as_bytes()) as usize % SLOTS) as u8)
     }
 
@@ -51,7 +51,7 @@ fn crc16(bytes: &[u8]) -> u16 {
 impl SlotSet {
     /// Returns true if the set contains `slot`.
     #[must_use]
-    pub fn has(self, slot: Slot) -> bool {
+    pub fn contains(self, slot: Slot) -> bool {
         self.0 & 1 << slot.0 != 0
     }
 
@@ -63,7 +63,7 @@ impl SlotSet {
 
     /// Iterates over the slots in the set.
     pub fn iter(self) -> impl Iterator<Item = Slot> {
-        Slot::all().filter(move |slot| self.has(*slot))
+        Slot::all().filter(move |slot| self.contains(*slot))
     }
 }
 
@@ -88,7 +88,7 @@ impl SlotTable {
 
     /// Returns the slots that `node` owns.
     #[must_use]
-    pub fn of(&self, node: NodeId) -> SlotSet {
+    pub fn owned_by(&self, node: NodeId) -> SlotSet {
         Slot::all().filter(|slot| self.owner(*slot) == Some(node)).collect()
     }
 

@@ -63,7 +63,7 @@ pub struct Config {
 
 impl Config {
     /// Validates the constraints that the field types cannot express.
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let mut spans = vec![
             ("down_after", self.down_after),
             ("failover_timeout", self.failover_timeout),

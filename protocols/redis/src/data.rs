@@ -29,7 +29,7 @@ pub struct Position {
 
 /// A key in the data set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Name {
+pub enum KeyName {
     /// An ordinary key, which never expires.
     Key(Key),
     /// The key of a client's session.
@@ -38,7 +38,7 @@ pub enum Name {
 
 /// A value and its optional expiry time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Held {
+pub struct StoredValue {
     /// The stored number.
     pub value: u64,
     /// The wall-clock time at which the key expires.
@@ -49,15 +49,15 @@ pub struct Held {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// SET, or SET PXAT if the key expires. Expiry is replicated as an absolute time.
-    Set(Name, Held),
+    Set(KeyName, StoredValue),
     /// DEL of a key that expired on the primary.
-    Delete(Name),
+    Delete(KeyName),
     /// PING, which tells replicas that their primary is alive.
     Ping,
 }
 
 /// All keys and their values.
-pub type Data = BTreeMap<Name, Held>;
+pub type Data = BTreeMap<KeyName, StoredValue>;
 
 /// A server's data set and its position in the replication history.
 #[derive(Clone, Debug)]
@@ -71,14 +71,14 @@ pub(super) struct History {
     /// The position from which this history forked. Used only by monitors; Redis does not track it.
     pub(super) parent: Option<Position>,
     /// A hash of all applied commands. Used only by monitors; Redis has no equivalent.
-    pub(super) print: u64,
+    pub(super) checksum: u64,
 }
 
 impl History {
     /// Starts a new history, either empty or forked from `parent`.
-    pub(super) fn begin(id: ReplicationId, data: Data, parent: Option<Position>) -> History {
+    pub(super) fn new(id: ReplicationId, data: Data, parent: Option<Position>) -> History {
         let offset = parent.map_or(Offset::default(), |parent| parent.offset);
-        History { data, id, offset, previous: None, parent, print: id.0 }
+        History { data, id, offset, previous: None, parent, checksum: id.0 }
     }
 
     pub(super) fn position(&self) -> Position {
@@ -86,7 +86,7 @@ impl History {
     }
 
     /// Continues under a new replication id, after this server or its primary has been promoted.
-    pub(super) fn rename(&mut self, id: ReplicationId) {
+    pub(super) fn shift_id(&mut self, id: ReplicationId) {
         let before = self.position();
         self.previous = Some(before);
         self.parent = Some(before);
@@ -96,45 +96,45 @@ impl History {
     /// Applies a command and returns the new replication offset.
     pub(super) fn apply(&mut self, command: Command) -> Offset {
         match command {
-            Command::Set(name, held) => {
-                self.data.insert(name, held);
+            Command::Set(name, stored) => {
+                self.data.insert(name, stored);
             }
             Command::Delete(name) => {
                 self.data.remove(&name);
             }
             Command::Ping => {}
         }
-        self.offset.0 += command.bytes();
-        self.print = self.print.rotate_left(5) ^ command.print();
+        self.offset.0 += command.encoded_len();
+        self.checksum = self.checksum.rotate_left(5) ^ command.checksum();
         self.offset
     }
 
     /// Returns the value of a key, or `None` if the key is missing or has expired at `now`.
-    pub(super) fn find(&self, name: Name, now: WallTime) -> Option<u64> {
-        let held = self.data.get(&name)?;
-        held.until.is_none_or(|until| now < until).then_some(held.value)
+    pub(super) fn lookup(&self, name: KeyName, now: WallTime) -> Option<u64> {
+        let stored = self.data.get(&name)?;
+        stored.until.is_none_or(|until| now < until).then_some(stored.value)
     }
 }
 
 impl Command {
     /// Returns the approximate size of the command in the replication stream, in bytes.
-    pub(super) fn bytes(self) -> u64 {
+    pub(super) fn encoded_len(self) -> u64 {
         match self {
-            Command::Set(_, Held { until: None, .. }) => 35,
-            Command::Set(_, Held { until: Some(_), .. }) => 75,
+            Command::Set(_, StoredValue { until: None, .. }) => 35,
+            Command::Set(_, StoredValue { until: Some(_), .. }) => 75,
             Command::Delete(_) => 25,
             Command::Ping => 14,
         }
     }
 
     /// Returns a hash of the command.
-    fn print(self) -> u64 {
+    fn checksum(self) -> u64 {
         let name = |name| match name {
-            Name::Key(key) => u64::from(key.0),
-            Name::Session(client) => 1 << 32 | u64::from(client),
+            KeyName::Key(key) => u64::from(key.0),
+            KeyName::Session(client) => 1 << 32 | u64::from(client),
         };
         let mixed = match self {
-            Command::Set(key, held) => name(key) << 1 ^ held.value << 20 ^ 1,
+            Command::Set(key, stored) => name(key) << 1 ^ stored.value << 20 ^ 1,
             Command::Delete(key) => name(key) << 1,
             Command::Ping => u64::MAX,
         };
@@ -142,14 +142,14 @@ impl Command {
     }
 
     /// Converts a write operation to a command. Returns `None` for reads.
-    pub(super) fn of(operation: StoreOp, now: WallTime) -> Option<Command> {
+    pub(super) fn from_operation(operation: StoreOp, now: WallTime) -> Option<Command> {
         match operation {
             StoreOp::Set { key, value } => {
-                Some(Command::Set(Name::Key(key), Held { value, until: None }))
+                Some(Command::Set(KeyName::Key(key), StoredValue { value, until: None }))
             }
             StoreOp::SetSession { client, value, ttl } => {
                 let until = Some(now + ttl);
-                Some(Command::Set(Name::Session(client), Held { value, until }))
+                Some(Command::Set(KeyName::Session(client), StoredValue { value, until }))
             }
             StoreOp::Get { .. } | StoreOp::GetSession { .. } => None,
         }
@@ -172,7 +172,7 @@ impl Backlog {
     }
 
     /// Clears the backlog and restarts it at offset `start`.
-    pub(super) fn restart(&mut self, start: Offset) {
+    pub(super) fn reset(&mut self, start: Offset) {
         self.start = start;
         self.commands.clear();
     }
@@ -187,11 +187,11 @@ impl Backlog {
 
     /// Returns the commands after offset `from`, or `None` if the backlog does not cover that
     /// offset.
-    pub(super) fn since(&self, from: Offset) -> Option<Vec<Command>> {
+    pub(super) fn commands_since(&self, from: Offset) -> Option<Vec<Command>> {
         let end = self.commands.back().map_or(self.start, |(end, _)| *end);
-        let known = (self.start..=end).contains(&from);
+        let in_range = (self.start..=end).contains(&from);
         let after = self.commands.partition_point(|(end, _)| *end <= from);
-        known.then(|| self.commands.iter().skip(after).map(|(_, command)| *command).collect())
+        in_range.then(|| self.commands.iter().skip(after).map(|(_, command)| *command).collect())
     }
 }
 
@@ -219,11 +219,11 @@ impl fmt::Display for Position {
     }
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for KeyName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Name::Key(key) => write!(f, "{key}"),
-            Name::Session(client) => write!(f, "session:{client}"),
+            KeyName::Key(key) => write!(f, "{key}"),
+            KeyName::Session(client) => write!(f, "session:{client}"),
         }
     }
 }
@@ -231,8 +231,10 @@ impl fmt::Display for Name {
 impl fmt::Debug for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Command::Set(name, Held { value, until: None }) => write!(f, "SET {name} {value}"),
-            Command::Set(name, Held { value, until: Some(until) }) => {
+            Command::Set(name, StoredValue { value, until: None }) => {
+                write!(f, "SET {name} {value}")
+            }
+            Command::Set(name, StoredValue { value, until: Some(until) }) => {
                 write!(f, "SET {name} {value} PXAT {until}")
             }
             Command::Delete(name) => write!(f, "DEL {name}"),

@@ -4,19 +4,19 @@
 //! of commands depends on `append_fsync`.
 
 use super::config::{Config, Fsync, SavePoint};
-use super::data::{Command, Data, Held, History, Name, Position, ReplicationId};
+use super::data::{Command, Data, History, KeyName, Position, ReplicationId, StoredValue};
 use super::message::Epoch;
 use super::server::Cx;
 use squall::prelude::*;
 use std::collections::VecDeque;
 
-const COMMANDS: &str = "appendonly.aof";
-const SNAPSHOT: &str = "dump.rdb";
-const CONFIGURATION: &str = "redis.conf";
+const AOF_FILE: &str = "appendonly.aof";
+const SNAPSHOT_FILE: &str = "dump.rdb";
+const CONFIG_FILE: &str = "redis.conf";
 
 /// The replication settings that Sentinel writes to a server's configuration file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Following {
+pub(super) struct ReplicationConfig {
     pub(super) primary: Option<NodeId>,
     pub(super) epoch: Epoch,
 }
@@ -25,14 +25,14 @@ pub(super) struct Following {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Record {
     /// A complete data set, which replaces all earlier records.
-    Base(Vec<(Name, Held)>, Position),
+    Base(Vec<(KeyName, StoredValue)>, Position),
     /// A command to apply.
     Command(Command, Position),
 }
 
 #[derive(Debug)]
-pub(super) struct AppendOnly {
-    on: bool,
+pub(super) struct AppendOnlyFile {
+    enabled: bool,
     fsync: Fsync,
     /// Whether the file has unsynced changes.
     dirty: bool,
@@ -44,23 +44,23 @@ pub(super) struct AppendOnly {
     unwritten: VecDeque<Record>,
 }
 
-impl AppendOnly {
-    pub(super) fn new(config: &Config) -> AppendOnly {
-        let (on, fsync) = (config.append_only, config.append_fsync);
+impl AppendOnlyFile {
+    pub(super) fn new(config: &Config) -> AppendOnlyFile {
+        let (enabled, fsync) = (config.append_only, config.append_fsync);
         let (dirty, syncing, sync_failed) = (false, None, false);
-        AppendOnly { on, fsync, dirty, syncing, sync_failed, unwritten: VecDeque::new() }
+        AppendOnlyFile { enabled, fsync, dirty, syncing, sync_failed, unwritten: VecDeque::new() }
     }
 
     /// Replays the append-only file and returns its data as the start of a new history.
     pub(super) fn load(&self, cx: &mut Cx<'_>, id: ReplicationId) -> History {
-        let mut loaded = History::begin(id, Data::new(), None);
-        if !self.on {
+        let mut loaded = History::new(id, Data::new(), None);
+        if !self.enabled {
             return loaded;
         }
-        for record in cx.disk().log::<Record>(COMMANDS).read() {
+        for record in cx.disk().log::<Record>(AOF_FILE).read() {
             let position = match record {
                 Record::Base(data, position) => {
-                    loaded = History::begin(id, data.into_iter().collect(), None);
+                    loaded = History::new(id, data.into_iter().collect(), None);
                     position
                 }
                 Record::Command(command, position) => {
@@ -83,39 +83,39 @@ impl AppendOnly {
         at: Position,
         is_primary: bool,
     ) {
-        if !self.on || command == Command::Ping {
+        if !self.enabled || command == Command::Ping {
             return;
         }
         self.dirty = true;
         let record = Record::Command(command, at);
         if !is_primary || self.fsync == Fsync::Always {
-            cx.disk().log(COMMANDS).append(&record);
+            cx.disk().log(AOF_FILE).append(&record);
         } else {
             self.unwritten.push_back(record);
-            self.write(cx);
+            self.write_buffered(cx);
         }
     }
 
     /// Writes the buffered records, stopping at the first error.
-    fn write(&mut self, cx: &mut Cx<'_>) {
+    fn write_buffered(&mut self, cx: &mut Cx<'_>) {
         while let Some(record) = self.unwritten.front()
-            && cx.disk().log(COMMANDS).try_append(record).is_ok()
+            && cx.disk().log(AOF_FILE).try_append(record).is_ok()
         {
             self.unwritten.pop_front();
         }
     }
 
     /// Returns true if writes or syncs are currently failing.
-    pub(super) fn fails(&self) -> bool {
+    pub(super) fn has_error(&self) -> bool {
         self.sync_failed || !self.unwritten.is_empty()
     }
 
     /// Replaces the file's contents with the data from a full resynchronisation.
     pub(super) fn rewrite(&mut self, cx: &mut Cx<'_>, history: &History) {
-        if self.on {
-            let data = history.data.iter().map(|(name, held)| (*name, *held)).collect();
-            cx.disk().log::<Record>(COMMANDS).truncate(0);
-            cx.disk().log(COMMANDS).append(&Record::Base(data, history.position()));
+        if self.enabled {
+            let data = history.data.iter().map(|(name, stored)| (*name, *stored)).collect();
+            cx.disk().log::<Record>(AOF_FILE).truncate(0);
+            cx.disk().log(AOF_FILE).append(&Record::Base(data, history.position()));
             cx.disk().sync();
             (self.dirty, self.sync_failed) = (false, false);
             self.unwritten.clear();
@@ -123,7 +123,7 @@ impl AppendOnly {
     }
 
     /// Syncs the file before a reply if `append_fsync` is `always`.
-    pub(super) fn before_answer(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn sync_before_reply(&mut self, cx: &mut Cx<'_>) {
         if self.dirty && self.fsync == Fsync::Always {
             cx.disk().sync();
             self.dirty = false;
@@ -131,8 +131,8 @@ impl AppendOnly {
     }
 
     /// Retries failed writes and, with `everysec`, starts a background sync. Runs once per second.
-    pub(super) fn every_second(&mut self, cx: &mut Cx<'_>) {
-        self.write(cx);
+    pub(super) fn flush_periodically(&mut self, cx: &mut Cx<'_>) {
+        self.write_buffered(cx);
         if self.dirty && self.fsync == Fsync::Everysec && self.syncing.is_none() {
             self.syncing = Some(cx.disk().begin_sync());
             self.dirty = false;
@@ -151,8 +151,8 @@ impl AppendOnly {
 
 /// An RDB snapshot: the data set and its replication position.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Dump {
-    data: Vec<(Name, Held)>,
+struct RdbSnapshot {
+    data: Vec<(KeyName, StoredValue)>,
     at: Position,
     /// The hash of all commands up to `at`. Used only by monitors.
     print: u64,
@@ -160,8 +160,8 @@ struct Dump {
 
 /// Writes periodic snapshots for a server without an append-only file.
 #[derive(Debug)]
-pub(super) struct Snapshots {
-    on: bool,
+pub(super) struct SnapshotWriter {
+    enabled: bool,
     points: Vec<SavePoint>,
     /// The number of changes since the last snapshot.
     changes: u64,
@@ -171,16 +171,16 @@ pub(super) struct Snapshots {
 }
 
 /// How long a primary waits before it retries a failed snapshot (`CONFIG_BGSAVE_RETRY_DELAY`).
-const RETRY: Span = Span::secs(5);
+const RETRY_DELAY: Span = Span::secs(5);
 
-impl Snapshots {
-    pub(super) fn new(config: &Config) -> Snapshots {
-        let (on, points) = (!config.append_only, config.save.clone());
-        Snapshots { on, points, changes: 0, saved_at: LocalTime::ZERO, failed_at: None }
+impl SnapshotWriter {
+    pub(super) fn new(config: &Config) -> SnapshotWriter {
+        let (enabled, points) = (!config.append_only, config.save.clone());
+        SnapshotWriter { enabled, points, changes: 0, saved_at: LocalTime::ZERO, failed_at: None }
     }
 
     /// Returns true if the last snapshot failed.
-    pub(super) fn fail(&self) -> bool {
+    pub(super) fn has_error(&self) -> bool {
         self.failed_at.is_some()
     }
 
@@ -188,32 +188,35 @@ impl Snapshots {
     /// history and remembers the previous id.
     pub(super) fn load(&mut self, cx: &mut Cx<'_>, history: &mut History, is_primary: bool) {
         self.saved_at = cx.now();
-        if !self.on {
+        if !self.enabled {
             return;
         }
-        let Some(Dump { data, at, print }) = cx.disk().slot(SNAPSHOT).read() else { return };
+        let Some(RdbSnapshot { data, at, print: checksum }) = cx.disk().slot(SNAPSHOT_FILE).read()
+        else {
+            return;
+        };
         let id = if is_primary { history.id } else { at.id };
-        *history = History::begin(id, data.into_iter().collect(), Some(at));
+        *history = History::new(id, data.into_iter().collect(), Some(at));
         if is_primary {
             history.previous = Some(at);
         } else {
-            history.print = print;
+            history.checksum = checksum;
         }
     }
 
-    pub(super) fn changed(&mut self) {
+    pub(super) fn record_change(&mut self) {
         self.changes += 1;
     }
 
     /// Writes a snapshot if one is due. Runs once per second. After a failure, a primary keeps
     /// running but a replica exits.
-    pub(super) fn every_second(&mut self, cx: &mut Cx<'_>, history: &History, is_primary: bool) {
+    pub(super) fn save_if_due(&mut self, cx: &mut Cx<'_>, history: &History, is_primary: bool) {
         let (now, changes) = (cx.now(), self.changes);
         let age = now.since(self.saved_at);
         let due = |point: &SavePoint| age >= point.after && changes >= point.changes.max(1);
-        let waits = self.failed_at.is_some_and(|failed| now.since(failed) < RETRY);
-        if self.on && !waits && self.points.iter().any(due) {
-            match self.try_write(cx, history) {
+        let backing_off = self.failed_at.is_some_and(|failed| now.since(failed) < RETRY_DELAY);
+        if self.enabled && !backing_off && self.points.iter().any(due) {
+            match self.try_save(cx, history) {
                 Err(error) if !is_primary => cx.halt(error.describe()),
                 written => self.failed_at = written.is_err().then_some(now),
             }
@@ -221,18 +224,18 @@ impl Snapshots {
     }
 
     /// Writes a snapshot, and terminates the process on failure.
-    pub(super) fn write(&mut self, cx: &mut Cx<'_>, history: &History) {
-        if self.on
-            && let Err(error) = self.try_write(cx, history)
+    pub(super) fn save_or_exit(&mut self, cx: &mut Cx<'_>, history: &History) {
+        if self.enabled
+            && let Err(error) = self.try_save(cx, history)
         {
             cx.halt(error.describe());
         }
     }
 
-    fn try_write(&mut self, cx: &mut Cx<'_>, history: &History) -> Result<(), DiskError> {
-        let data = history.data.iter().map(|(name, held)| (*name, *held)).collect();
-        let dump = Dump { data, at: history.position(), print: history.print };
-        cx.disk().slot(SNAPSHOT).try_write(&dump)?;
+    fn try_save(&mut self, cx: &mut Cx<'_>, history: &History) -> Result<(), DiskError> {
+        let data = history.data.iter().map(|(name, stored)| (*name, *stored)).collect();
+        let dump = RdbSnapshot { data, at: history.position(), print: history.checksum };
+        cx.disk().slot(SNAPSHOT_FILE).try_write(&dump)?;
         cx.disk().try_sync()?;
         (self.changes, self.saved_at) = (0, cx.now());
         Ok(())
@@ -240,12 +243,12 @@ impl Snapshots {
 }
 
 /// Reads the replication settings. Returns `None` if they have never been written.
-pub(super) fn following(cx: &mut Cx<'_>) -> Option<Following> {
-    cx.disk().slot(CONFIGURATION).read()
+pub(super) fn read_config(cx: &mut Cx<'_>) -> Option<ReplicationConfig> {
+    cx.disk().slot(CONFIG_FILE).read()
 }
 
 /// Writes the replication settings and syncs them.
-pub(super) fn follow(cx: &mut Cx<'_>, following: Following) {
-    cx.disk().slot(CONFIGURATION).write(&following);
+pub(super) fn write_config(cx: &mut Cx<'_>, config: ReplicationConfig) {
+    cx.disk().slot(CONFIG_FILE).write(&config);
     cx.disk().sync();
 }

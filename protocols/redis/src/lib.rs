@@ -1,6 +1,7 @@
 //! Redis with Sentinel: asynchronous replication and failover.
 #![doc = include_str!("../page.md")]
 
+mod compat;
 mod config;
 mod data;
 mod disk;
@@ -12,14 +13,17 @@ mod server;
 mod store;
 
 pub use config::{Bug, Config, Fsync, SavePoint};
-pub use data::{Command, Data, Held, Name, Offset, Position, ReplicationId};
-pub use message::{Connection, Epoch, Hello, Info, Inquiry, Link, Message, Opinion, Vote};
+pub use data::{Command, Data, KeyName, Offset, Position, ReplicationId, StoredValue};
+pub use message::{Connection, DownQuery, DownReply, Epoch, Hello, Info, Link, Message, Vote};
 pub use sentinel::Sentinel;
 pub use server::Server;
 pub use store::{Store, StoreAnswer, StoreOp};
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::borrow::Cow;
 use std::convert::identity;
@@ -29,7 +33,7 @@ const REDIS: &str = "redis";
 /// The node kind of Sentinels.
 const SENTINEL: &str = "sentinel";
 /// The name of the measure that counts lost writes.
-const LOST: &str = "lost-acknowledged-writes";
+const LOST_WRITES: &str = "lost-acknowledged-writes";
 
 /// The Redis with Sentinel protocol.
 #[derive(Debug)]
@@ -38,7 +42,7 @@ pub struct Redis;
 /// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Redis>::new() }
+    const { &ProtocolSubject::<Redis>::new() }
 }
 
 /// A node, which is either a Redis server or a Sentinel.
@@ -147,8 +151,9 @@ impl Protocol for Redis {
         "tilt",
     ];
     const MEASURES: &'static [Measure] = &[Measure {
-        name: LOST,
-        about: "How many acknowledged writes the primary is missing, counted when the Sentinels agree on a new or restarted primary.",
+        name: LOST_WRITES,
+        about: "How many acknowledged writes the primary is missing, counted when the Sentinels \
+             agree on a new or restarted primary.",
         unit: Unit::Number,
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;
@@ -167,19 +172,19 @@ impl Protocol for Redis {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.validate()
     }
 
     fn check_cluster(config: &Config, cluster: &Roster) -> Result<(), ConfigError> {
         let count = |kind| cluster.members_of(kind).map_or(0, |members| members.len());
         let replicas = count(REDIS).saturating_sub(1);
-        let what = "the number of replicas";
-        ConfigError::at_most("wait_replicas", config.wait_replicas, replicas, what)?;
+        let limit_name = "the number of replicas";
+        ConfigError::at_most("wait_replicas", config.wait_replicas, replicas, limit_name)?;
         ConfigError::at_most(
             "min_replicas_to_write",
             config.min_replicas_to_write,
             replicas,
-            what,
+            limit_name,
         )?;
         if count(SENTINEL) == 0 {
             return Ok(());
@@ -197,7 +202,7 @@ impl Protocol for Redis {
             StoreOp::Get { .. } | StoreOp::GetSession { .. } => true,
             StoreOp::Set { .. } | StoreOp::SetSession { .. } => false,
         };
-        let node = match cluster.answered() {
+        let node = match cluster.last_responder() {
             _ if reads && request.number.is_multiple_of(8) => cluster.any_of(REDIS),
             Some(node) => node,
             None if cluster.members(SENTINEL).is_empty() => cluster.any_of(REDIS),

@@ -43,9 +43,9 @@ pub enum Message {
     /// Sentinels.
     Hello(Hello),
     /// SENTINEL IS-MASTER-DOWN-BY-ADDR: asks whether the primary is down, and may request a vote.
-    AskDown(Inquiry),
+    AskDown(DownQuery),
     /// The reply to `AskDown`.
-    Down(Opinion),
+    Down(DownReply),
     /// The `-MISCONF` reply to a ping, from a server that cannot write to disk. Sentinels do not
     /// count it as a valid reply.
     Misconf,
@@ -99,7 +99,7 @@ pub struct Hello {
 
 /// The arguments of SENTINEL IS-MASTER-DOWN-BY-ADDR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Inquiry {
+pub struct DownQuery {
     /// The primary that the sender considers down.
     pub primary: NodeId,
     /// The epoch of the sender or of its failover attempt.
@@ -119,7 +119,7 @@ pub struct Vote {
 
 /// The reply to SENTINEL IS-MASTER-DOWN-BY-ADDR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Opinion {
+pub struct DownReply {
     /// The primary named in the query.
     pub primary: NodeId,
     /// Whether the sender considers the primary down.
@@ -156,7 +156,8 @@ impl Message {
 
     /// Returns the approximate size of the message in bytes.
     pub(super) fn size(&self) -> u64 {
-        let bytes = |commands: &[Command]| commands.iter().map(|command| command.bytes()).sum();
+        let bytes =
+            |commands: &[Command]| commands.iter().map(|command| command.encoded_len()).sum();
         match self {
             Message::Link(_, Link::Full(_, data, _)) => 50 + 50 * data.len() as u64,
             Message::Link(_, Link::Continue(_, commands) | Link::Stream(_, commands)) => {
@@ -187,13 +188,13 @@ impl fmt::Debug for Message {
                 " of {}: {} is primary by epoch {}, now {}",
                 hello.sentinel, hello.primary, hello.config_epoch, hello.epoch
             ),
-            Message::AskDown(Inquiry { primary, epoch, candidate: None }) => {
+            Message::AskDown(DownQuery { primary, epoch, candidate: None }) => {
                 write!(f, " {primary}, epoch {epoch}")
             }
-            Message::AskDown(Inquiry { primary, epoch, candidate: Some(candidate) }) => {
+            Message::AskDown(DownQuery { primary, epoch, candidate: Some(candidate) }) => {
                 write!(f, " {primary}, vote for {candidate} in epoch {epoch}")
             }
-            Message::Down(Opinion { primary, down, vote }) => {
+            Message::Down(DownReply { primary, down, vote }) => {
                 write!(f, " {primary} {}", if *down { "is down" } else { "is not down" })?;
                 match vote {
                     Some(vote) => write!(f, ", vote for {} in epoch {}", vote.leader, vote.epoch),

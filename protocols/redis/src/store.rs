@@ -53,7 +53,7 @@ pub enum StoreAnswer {
     Done,
 }
 
-const SESSION: Span = Span::secs(5);
+const SESSION_TTL: Span = Span::secs(5);
 
 impl fmt::Display for StoreOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -79,7 +79,7 @@ impl fmt::Display for StoreAnswer {
 }
 
 /// The partition id of the first session. Lower ids belong to ordinary keys.
-const SESSIONS: u64 = 1 << 32;
+const FIRST_SESSION_PARTITION: u64 = 1 << 32;
 
 impl Model for Store {
     type Operation = StoreOp;
@@ -97,9 +97,9 @@ impl Model for Store {
         operation: &StoreOp,
         answer: Option<&StoreAnswer>,
     ) -> Option<Vec<(u64, u64)>> {
-        let part = Self::partition(operation);
-        let place = state.binary_search_by_key(&part, |entry| entry.0);
-        let found = place.ok().map(|place| state[place].1);
+        let partition = Self::partition(operation);
+        let position = state.binary_search_by_key(&partition, |entry| entry.0);
+        let found = position.ok().map(|index| state[index].1);
         match (*operation, answer) {
             (StoreOp::Get { .. }, Some(StoreAnswer::Value(value))) => {
                 (*value == found).then(|| state.clone())
@@ -113,9 +113,9 @@ impl Model for Store {
                 None | Some(StoreAnswer::Done),
             ) => {
                 let mut next = state.clone();
-                match place {
-                    Ok(place) => next[place].1 = value,
-                    Err(place) => next.insert(place, (part, value)),
+                match position {
+                    Ok(index) => next[index].1 = value,
+                    Err(index) => next.insert(index, (partition, value)),
                 }
                 Some(next)
             }
@@ -127,7 +127,7 @@ impl Model for Store {
         match *operation {
             StoreOp::Get { key } | StoreOp::Set { key, .. } => u64::from(key.0),
             StoreOp::GetSession { client } | StoreOp::SetSession { client, .. } => {
-                SESSIONS + u64::from(client)
+                FIRST_SESSION_PARTITION + u64::from(client)
             }
         }
     }
@@ -166,13 +166,13 @@ impl Generate for Store {
     ];
     const READS: &'static [&'static str] = &["get", "get-session"];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> StoreOp {
-        let client = draws.client;
+    fn generate(kind: usize, source: &mut OperationSource<'_>) -> StoreOp {
+        let client = source.client;
         match kind {
-            0 => StoreOp::Get { key: Key(draws.key()) },
-            1 => StoreOp::Set { key: Key(draws.key()), value: draws.unique_value() },
+            0 => StoreOp::Get { key: Key(source.key()) },
+            1 => StoreOp::Set { key: Key(source.key()), value: source.unique_value() },
             2 => StoreOp::GetSession { client },
-            3 => StoreOp::SetSession { client, value: draws.unique_value(), ttl: SESSION },
+            3 => StoreOp::SetSession { client, value: source.unique_value(), ttl: SESSION_TTL },
             _ => panic!("a store has kinds 0 to 3, not {kind}"),
         }
     }

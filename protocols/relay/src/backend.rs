@@ -27,8 +27,8 @@ pub enum Job {
 /// A node that processes the jobs sent by proxies.
 #[derive(Debug)]
 pub struct Backend {
-    work: Span,
-    done: u64,
+    service_time: Span,
+    completed_jobs: u64,
 }
 
 impl Backend {
@@ -38,7 +38,7 @@ impl Backend {
             boot.members("backend").get(index) == Some(&boot.id)
         });
         let factor = slow.map_or(1, |slow| u64::from(slow.factor.get()));
-        Backend { work: config.work * factor, done: 0 }
+        Backend { service_time: config.work * factor, completed_jobs: 0 }
     }
 }
 
@@ -47,13 +47,13 @@ impl Node for Backend {
     type Timer = Never;
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, job: Job) {
-        let Job::Do { ticket, say } = job else { return };
-        cx.work(self.work);
-        self.done += 1;
-        cx.send(from, Job::Done { ticket, heard: Heard(say.0) });
+        let Job::Do { ticket, say: operation } = job else { return };
+        cx.work(self.service_time);
+        self.completed_jobs += 1;
+        cx.send(from, Job::Done { ticket, heard: Heard(operation.0) });
     }
 
     fn view(&self, view: &mut View) {
-        view.field("done", self.done);
+        view.field("done", self.completed_jobs);
     }
 }

@@ -34,13 +34,13 @@ impl Model for Echo {
 
     fn initial() {}
 
-    fn step((): &(), say: &Say, heard: Option<&Heard>) -> Option<()> {
-        heard.is_none_or(|heard| heard.0 == say.0).then_some(())
+    fn step((): &(), request: &Say, response: Option<&Heard>) -> Option<()> {
+        response.is_none_or(|response| response.0 == request.0).then_some(())
     }
 
     /// Operations are independent of each other, so each is checked in its own partition.
-    fn partition(say: &Say) -> u64 {
-        say.0
+    fn partition(request: &Say) -> u64 {
+        request.0
     }
 
     fn read_only(_: &Say, _: &Heard) -> bool {
@@ -51,7 +51,7 @@ impl Model for Echo {
 impl Generate for Echo {
     const KINDS: &'static [Kind] = &[Kind { name: "say", weight: 1 }];
 
-    fn generate(_: usize, draws: &mut Draws<'_>) -> Say {
-        Say(draws.unique_value())
+    fn generate(_: usize, source: &mut OperationSource<'_>) -> Say {
+        Say(source.unique_value())
     }
 }

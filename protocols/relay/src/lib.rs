@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod backend;
+mod compat;
 mod echo;
 mod monitors;
 mod proxy;
@@ -10,8 +11,11 @@ pub use backend::{Backend, Job};
 pub use echo::{Echo, Heard, Say};
 pub use proxy::{Proxy, Ticket};
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::convert::identity;
 use std::num::NonZeroU32;
@@ -24,7 +28,7 @@ pub struct Relay;
 /// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Relay>::new() }
+    const { &ProtocolSubject::<Relay>::new() }
 }
 
 /// The `[config]` section of a relay scenario.
@@ -35,7 +39,7 @@ pub struct Config {
     pub work: Span,
     /// Makes one backend slower than the others.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub slow: Option<Slow>,
+    pub slow: Option<SlowBackend>,
     /// How long a proxy waits for a backend before it reports an unknown outcome to the client.
     pub patience: Span,
     /// The planted bug to enable, if any.
@@ -46,7 +50,7 @@ pub struct Config {
 /// A backend that is slower than the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Slow {
+pub struct SlowBackend {
     /// The number of the slow backend, from 1 to the number of backends.
     #[schemars(range(max = 1_000_000))]
     pub backend: NonZeroU32,

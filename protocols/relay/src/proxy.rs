@@ -14,7 +14,7 @@ pub struct Ticket {
 
 /// A request that is waiting for a response from the backend at index `backend`.
 #[derive(Debug)]
-struct Waiting {
+struct PendingRequest {
     client: NodeId,
     backend: u32,
     request: Request<Echo>,
@@ -23,12 +23,12 @@ struct Waiting {
 /// A node that forwards client requests to backends.
 #[derive(Debug)]
 pub struct Proxy {
-    patience: Span,
+    timeout: Span,
     bug: Option<Bug>,
     boot: u32,
-    pub(super) asked: u64,
-    pub(super) told: u64,
-    waiting: BTreeMap<Ticket, Waiting>,
+    pub(super) requests_received: u64,
+    pub(super) replies_sent: u64,
+    pending: BTreeMap<Ticket, PendingRequest>,
     /// Number of outstanding jobs at each backend.
     jobs: Vec<u64>,
 }
@@ -39,86 +39,95 @@ impl Node for Proxy {
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match message {
-            Message::Ask(request) => self.hand_out(cx, from, request),
-            Message::Job(Job::Done { ticket, heard }) => self.hand_back(cx, ticket, heard),
+            Message::Ask(request) => self.forward_request(cx, from, request),
+            Message::Job(Job::Done { ticket, heard: response }) => {
+                self.forward_response(cx, ticket, response)
+            }
             Message::Job(Job::Do { .. }) | Message::Tell(_) => {}
         }
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, ticket: Ticket) {
-        if let Some(waiting) = self.take(ticket) {
+        if let Some(pending) = self.remove_pending(ticket) {
             cx.mark("gave-up");
-            self.tell(cx, waiting.client, waiting.request.unknown());
+            self.send_reply(cx, pending.client, pending.request.unknown());
         }
     }
 
     fn view(&self, view: &mut View) {
-        view.field("asked", self.asked);
-        view.field("waiting", self.waiting());
+        view.field("asked", self.requests_received);
+        view.field("waiting", self.pending_count());
     }
 }
 
 impl Proxy {
     pub(super) fn new(config: &Config, boot: &Boot) -> Proxy {
         Proxy {
-            patience: config.patience,
+            timeout: config.patience,
             bug: config.bug,
             boot: boot.restarts,
-            asked: 0,
-            told: 0,
-            waiting: BTreeMap::new(),
+            requests_received: 0,
+            replies_sent: 0,
+            pending: BTreeMap::new(),
             jobs: vec![0; boot.members("backend").len()],
         }
     }
 
-    pub(super) fn waiting(&self) -> u64 {
-        self.waiting.len() as u64
+    pub(super) fn pending_count(&self) -> u64 {
+        self.pending.len() as u64
     }
 
     /// Returns the difference in outstanding jobs between the busiest and the least busy backend.
-    pub(super) fn spread(&self) -> u64 {
-        let most = self.jobs.iter().max().copied().unwrap_or(0);
-        most - self.jobs.iter().min().copied().unwrap_or(0)
+    pub(super) fn load_spread(&self) -> u64 {
+        let max = self.jobs.iter().max().copied().unwrap_or(0);
+        max - self.jobs.iter().min().copied().unwrap_or(0)
     }
 
-    fn hand_out(&mut self, cx: &mut Context<'_, Self>, client: NodeId, request: Request<Echo>) {
-        let ticket = Ticket { boot: self.boot, number: self.asked };
-        let backend = (self.asked % self.jobs.len() as u64) as u32;
+    fn forward_request(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        client: NodeId,
+        request: Request<Echo>,
+    ) {
+        let ticket = Ticket { boot: self.boot, number: self.requests_received };
+        let backend = (self.requests_received % self.jobs.len() as u64) as u32;
         let jobs = &mut self.jobs[backend as usize];
         cx.sample("outstanding", *jobs);
         *jobs += 1;
-        self.asked += 1;
-        cx.sample("spread", self.spread());
+        self.requests_received += 1;
+        cx.sample("spread", self.load_spread());
         let to = cx.members("backend")[backend as usize];
         cx.send(to, Message::Job(Job::Do { ticket, say: *request.operation() }));
-        cx.set_timer(ticket, self.patience);
-        self.waiting.insert(ticket, Waiting { client, backend, request });
+        cx.set_timer(ticket, self.timeout);
+        self.pending.insert(ticket, PendingRequest { client, backend, request });
     }
 
-    fn hand_back(&mut self, cx: &mut Context<'_, Self>, ticket: Ticket, heard: Heard) {
-        let ticket = match (self.bug, self.waiting.first_key_value()) {
+    fn forward_response(&mut self, cx: &mut Context<'_, Self>, ticket: Ticket, response: Heard) {
+        let ticket = match (self.bug, self.pending.first_key_value()) {
             (Some(Bug::AnswersInOrder), Some((first, _))) => *first,
             (Some(Bug::AnswersInOrder | Bug::AnswersTwice) | None, _) => ticket,
         };
         if self.bug == Some(Bug::AnswersTwice) {
-            let Some(Waiting { client, request, .. }) = self.waiting.get(&ticket) else { return };
-            let (client, reply) = (*client, request.reply(heard));
-            return self.tell(cx, client, reply);
+            let Some(PendingRequest { client, request, .. }) = self.pending.get(&ticket) else {
+                return;
+            };
+            let (client, reply) = (*client, request.reply(response));
+            return self.send_reply(cx, client, reply);
         }
-        if let Some(waiting) = self.take(ticket) {
+        if let Some(pending) = self.remove_pending(ticket) {
             cx.cancel_timer(ticket);
-            self.tell(cx, waiting.client, waiting.request.reply(heard));
+            self.send_reply(cx, pending.client, pending.request.reply(response));
         }
     }
 
-    fn take(&mut self, ticket: Ticket) -> Option<Waiting> {
-        let waiting = self.waiting.remove(&ticket)?;
-        self.jobs[waiting.backend as usize] -= 1;
-        Some(waiting)
+    fn remove_pending(&mut self, ticket: Ticket) -> Option<PendingRequest> {
+        let pending = self.pending.remove(&ticket)?;
+        self.jobs[pending.backend as usize] -= 1;
+        Some(pending)
     }
 
-    fn tell(&mut self, cx: &mut Context<'_, Self>, client: NodeId, reply: Reply<Echo>) {
-        self.told += 1;
+    fn send_reply(&mut self, cx: &mut Context<'_, Self>, client: NodeId, reply: Reply<Echo>) {
+        self.replies_sent += 1;
         cx.send(client, Message::Tell(reply));
     }
 }

@@ -13,10 +13,10 @@ pub use message::{Deed, Message, Step};
 pub use orchestrator::Orchestrator;
 pub use service::Service;
 
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use squall_shared::accounts::{Accounts, AuditId};
-use squall_shared::requests::{check_retry, home};
+use squall_shared::requests::{check_retry, home_node};
 
 /// The saga protocol (Garcia-Molina and Salem 1987).
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub struct Saga;
 /// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Saga>::new() }
+    const { &ProtocolSubject::<Saga>::new() }
 }
 
 /// A saga node: either an orchestrator or a service.
@@ -121,7 +121,7 @@ impl Protocol for Saga {
     }
 
     fn ask(request: Request<Accounts>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        (home(&request, cluster, "orchestrator"), Message::Ask(request))
+        (home_node(&request, cluster, "orchestrator"), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Accounts>> {

@@ -9,8 +9,8 @@ use super::{Member, Timer};
 use squall::engine::disk::Replay;
 use squall::models::{AuditedBankAnswer, Balance};
 use squall::prelude::*;
-use squall_shared::accounts::{Accounts, AuditId, Audits, Transfer, keeper};
-use squall_shared::requests::{Received, Requests};
+use squall_shared::accounts::{Accounts, AuditId, Audits, Transfer, account_owner};
+use squall_shared::requests::{RequestStatus, Requests};
 use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Member>;
@@ -31,13 +31,13 @@ enum Record {
 
 /// The orchestrator state that is recovered by replaying the log.
 #[derive(Clone, Default, PartialEq)]
-struct Journal {
+struct RecoveredState {
     /// Unfinished sagas, each with a flag that is true if the saga is rolling back.
     open: BTreeMap<u64, (Transfer, bool)>,
     ended: Vec<(u64, bool)>,
 }
 
-impl Replay for Journal {
+impl Replay for RecoveredState {
     type Record = Record;
 
     fn apply(&mut self, record: Record) {
@@ -46,8 +46,8 @@ impl Replay for Journal {
                 self.open.insert(transfer.number, (transfer, false));
             }
             Record::TurnedBack(saga) => {
-                if let Some((_, has_turned_back)) = self.open.get_mut(&saga) {
-                    *has_turned_back = true;
+                if let Some((_, is_rolling_back)) = self.open.get_mut(&saga) {
+                    *is_rolling_back = true;
                 }
             }
             Record::Ended(saga, complete) => {
@@ -72,17 +72,17 @@ enum Phase {
 }
 
 #[derive(Debug)]
-struct Open {
+struct ActiveSaga {
     /// The client and its request, or `None` if the saga was recovered after a restart.
     client: Option<(NodeId, Request<Accounts>)>,
     withdrawal: Deed,
     deposit: Deed,
     phase: Phase,
     /// Balance of the source account before the withdrawal.
-    paying: Balance,
-    began: LocalTime,
+    source_balance: Balance,
+    started_at: LocalTime,
     /// Time at which the current step was first requested.
-    since: LocalTime,
+    step_started_at: LocalTime,
 }
 
 /// A node that drives sagas to completion or rolls them back.
@@ -90,10 +90,10 @@ struct Open {
 pub struct Orchestrator {
     config: Config,
     requests: Requests<AuditedBankAnswer>,
-    open: BTreeMap<u64, Open>,
+    active: BTreeMap<u64, ActiveSaga>,
     audits: Audits,
     /// Finished sagas in order, each with `true` if it completed and `false` if it was rolled back.
-    ended: Vec<(u64, bool)>,
+    outcomes: Vec<(u64, bool)>,
 }
 
 impl Orchestrator {
@@ -101,53 +101,53 @@ impl Orchestrator {
         Orchestrator {
             config: config.clone(),
             requests: Requests::new(boot),
-            open: BTreeMap::new(),
+            active: BTreeMap::new(),
             audits: Audits::default(),
-            ended: Vec::new(),
+            outcomes: Vec::new(),
         }
     }
 
     /// Returns the finished sagas in order, each with `true` if it completed.
-    pub(super) fn ended(&self) -> &[(u64, bool)] {
-        &self.ended
+    pub(super) fn outcomes(&self) -> &[(u64, bool)] {
+        &self.outcomes
     }
 
     /// Returns true if no saga is in progress.
     pub(super) fn is_idle(&self) -> bool {
-        self.open.is_empty()
+        self.active.is_empty()
     }
 
     /// Replays the log and resumes the unfinished sagas.
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        let Journal { open, ended } = cx.disk().log(LOG).replay(Journal::default());
-        self.ended = ended;
-        for (saga, (transfer, has_turned_back)) in open {
-            let mut open = Open::new(transfer, None, cx.now());
-            if has_turned_back {
+        let RecoveredState { open, ended } = cx.disk().log(LOG).replay(RecoveredState::default());
+        self.outcomes = ended;
+        for (saga, (transfer, is_rolling_back)) in open {
+            let mut open = ActiveSaga::new(transfer, None, cx.now());
+            if is_rolling_back {
                 open.phase = Phase::BarringDeposit;
             }
-            self.open.insert(saga, open);
+            self.active.insert(saga, open);
         }
-        let open: Vec<u64> = self.open.keys().copied().collect();
+        let open: Vec<u64> = self.active.keys().copied().collect();
         for saga in open {
             cx.mark("saga-recovered");
-            self.ask(cx, saga);
+            self.send_step_request(cx, saga);
         }
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Ask(request) => match self.requests.receive(&request) {
-                Received::New => self.begin(cx, from, request),
-                Received::Known => {}
-                Received::Answered(reply) => cx.send(from, Message::Tell(reply)),
+                RequestStatus::New => self.start_request(cx, from, request),
+                RequestStatus::Known => {}
+                RequestStatus::Answered(reply) => cx.send(from, Message::Tell(reply)),
             },
-            Message::Done(deed, done, before) => self.done(cx, deed, done, before),
-            Message::Undone(deed) => self.undone(cx, deed),
+            Message::Done(deed, done, before) => self.on_step_result(cx, deed, done, before),
+            Message::Undone(deed) => self.on_step_compensated(cx, deed),
             Message::Seen(audit, balances) => {
                 if let Some((client, reply)) = self.audits.add(audit, balances) {
                     cx.cancel_timer(Timer::Audit(audit));
-                    self.reply(cx, client, reply);
+                    self.send_reply(cx, client, reply);
                 }
             }
             Message::Tell(_) | Message::Do(_) | Message::Undo(_) | Message::Look(_) => {}
@@ -156,54 +156,56 @@ impl Orchestrator {
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Audit(audit) => self.look(cx, audit),
+            Timer::Audit(audit) => self.request_balances(cx, audit),
             Timer::Answer(saga) => {
-                let Some(open) = self.open.get(&saga) else { return };
-                let late = cx.now().since(open.since) >= self.config.patience;
+                let Some(open) = self.active.get(&saga) else { return };
+                let timed_out = cx.now().since(open.step_started_at) >= self.config.patience;
                 match open.phase {
                     // A recovered saga may have made its deposit before the crash.
-                    Phase::Withdrawing | Phase::Depositing if late => {
-                        self.turn_back(cx, saga, Phase::BarringDeposit);
+                    Phase::Withdrawing | Phase::Depositing if timed_out => {
+                        self.start_rollback(cx, saga, Phase::BarringDeposit);
                     }
                     Phase::Withdrawing
                     | Phase::Depositing
                     | Phase::BarringDeposit
-                    | Phase::Refunding => self.ask(cx, saga),
+                    | Phase::Refunding => self.send_step_request(cx, saga),
                 }
             }
         }
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        let back = |open: &Open| matches!(open.phase, Phase::BarringDeposit | Phase::Refunding);
-        view.role(match (self.open.is_empty(), self.open.values().any(back)) {
+        let is_rolling_back =
+            |open: &ActiveSaga| matches!(open.phase, Phase::BarringDeposit | Phase::Refunding);
+        view.role(match (self.active.is_empty(), self.active.values().any(is_rolling_back)) {
             (true, _) => "idle",
             (false, false) => "forward",
             (false, true) => "backward",
         });
-        view.field("sagas", self.open.len());
-        view.field("ended", self.ended.len());
+        view.field("sagas", self.active.len());
+        view.field("ended", self.outcomes.len());
     }
 
-    fn begin(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Accounts>) {
-        let Some(transfer) = Transfer::of(request.operation()) else {
+    fn start_request(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Accounts>) {
+        let Some(transfer) = Transfer::from_operation(request.operation()) else {
             let audit = self.audits.begin(client, request);
-            return self.look(cx, audit);
+            return self.request_balances(cx, audit);
         };
         let saga = transfer.number;
         // Ignore a duplicate of a request whose saga was started before a restart.
-        if self.open.contains_key(&saga) || self.ended.iter().any(|(ended, _)| *ended == saga) {
+        if self.active.contains_key(&saga) || self.outcomes.iter().any(|(ended, _)| *ended == saga)
+        {
             return;
         }
         if self.config.bug != Bug::SagaNotLogged {
             cx.disk().log(LOG).append(&Record::Begun(transfer));
             cx.disk().sync();
         }
-        self.open.insert(saga, Open::new(transfer, Some((client, request)), cx.now()));
-        self.ask(cx, saga);
+        self.active.insert(saga, ActiveSaga::new(transfer, Some((client, request)), cx.now()));
+        self.send_step_request(cx, saga);
     }
 
-    fn look(&mut self, cx: &mut Cx<'_>, audit: AuditId) {
+    fn request_balances(&mut self, cx: &mut Cx<'_>, audit: AuditId) {
         if !self.audits.is_open(audit) {
             return;
         }
@@ -214,41 +216,46 @@ impl Orchestrator {
     }
 
     /// Sends the request for the saga's current phase and sets the retry timer.
-    fn ask(&self, cx: &mut Cx<'_>, saga: u64) {
-        let open = &self.open[&saga];
-        let (deed, message) = match open.phase {
+    fn send_step_request(&self, cx: &mut Cx<'_>, saga: u64) {
+        let open = &self.active[&saga];
+        let (request, message) = match open.phase {
             Phase::Withdrawing => (open.withdrawal, Message::Do(open.withdrawal)),
             Phase::Depositing => (open.deposit, Message::Do(open.deposit)),
             Phase::BarringDeposit => (open.deposit, Message::Undo(open.deposit)),
             Phase::Refunding => (open.withdrawal, Message::Undo(open.withdrawal)),
         };
-        cx.send(keeper(cx.members("service"), deed.account), message);
+        cx.send(account_owner(cx.members("service"), request.account), message);
         cx.set_timer(Timer::Answer(saga), self.config.retry);
     }
 
-    fn done(&mut self, cx: &mut Cx<'_>, deed: Deed, done: bool, before: Balance) {
-        let Some(open) = self.open.get_mut(&deed.saga) else { return };
-        let saga = deed.saga;
-        match (open.phase, deed.step, done) {
+    fn on_step_result(&mut self, cx: &mut Cx<'_>, request: Deed, succeeded: bool, before: Balance) {
+        let Some(open) = self.active.get_mut(&request.saga) else { return };
+        let saga = request.saga;
+        match (open.phase, request.step, succeeded) {
             (Phase::Withdrawing, Step::Withdraw, true) => {
-                open.paying = before;
-                self.step(cx, saga, Phase::Depositing);
+                open.source_balance = before;
+                self.enter_phase(cx, saga, Phase::Depositing);
             }
             (Phase::Withdrawing, Step::Withdraw, false) => {
                 cx.mark("refused");
-                self.end(cx, saga, false, Some(AuditedBankAnswer::Refused { from: before }));
+                self.finish_saga(
+                    cx,
+                    saga,
+                    false,
+                    Some(AuditedBankAnswer::Refused { from: before }),
+                );
             }
             (Phase::Depositing | Phase::BarringDeposit, Step::Deposit, true) => {
-                let answer = AuditedBankAnswer::Moved { from: open.paying, to: before };
+                let result = AuditedBankAnswer::Moved { from: open.source_balance, to: before };
                 cx.mark("completed");
-                self.end(cx, saga, true, Some(answer));
+                self.finish_saga(cx, saga, true, Some(result));
             }
             (Phase::Depositing, Step::Deposit, false) => {
                 cx.mark("refused");
-                self.turn_back(cx, saga, Phase::Refunding);
+                self.start_rollback(cx, saga, Phase::Refunding);
             }
             (Phase::BarringDeposit, Step::Deposit, false) => {
-                self.step(cx, saga, Phase::Refunding);
+                self.enter_phase(cx, saga, Phase::Refunding);
             }
             (Phase::Withdrawing | Phase::Refunding, Step::Deposit, _)
             | (Phase::Depositing | Phase::BarringDeposit | Phase::Refunding, Step::Withdraw, _) => {
@@ -256,13 +263,15 @@ impl Orchestrator {
         }
     }
 
-    fn undone(&mut self, cx: &mut Cx<'_>, deed: Deed) {
-        let Some(open) = self.open.get(&deed.saga) else { return };
-        match (open.phase, deed.step) {
-            (Phase::BarringDeposit, Step::Deposit) => self.step(cx, deed.saga, Phase::Refunding),
+    fn on_step_compensated(&mut self, cx: &mut Cx<'_>, request: Deed) {
+        let Some(open) = self.active.get(&request.saga) else { return };
+        match (open.phase, request.step) {
+            (Phase::BarringDeposit, Step::Deposit) => {
+                self.enter_phase(cx, request.saga, Phase::Refunding)
+            }
             (Phase::Refunding, Step::Withdraw) => {
                 cx.mark("compensated");
-                self.end(cx, deed.saga, false, None);
+                self.finish_saga(cx, request.saga, false, None);
             }
             (Phase::Withdrawing | Phase::Depositing, _)
             | (Phase::BarringDeposit, Step::Withdraw)
@@ -270,63 +279,63 @@ impl Orchestrator {
         }
     }
 
-    fn step(&mut self, cx: &mut Cx<'_>, saga: u64, phase: Phase) {
-        let open = self.open.get_mut(&saga).expect("it is under way");
-        (open.phase, open.since) = (phase, cx.now());
-        self.ask(cx, saga);
+    fn enter_phase(&mut self, cx: &mut Cx<'_>, saga: u64, phase: Phase) {
+        let open = self.active.get_mut(&saga).expect("it is under way");
+        (open.phase, open.step_started_at) = (phase, cx.now());
+        self.send_step_request(cx, saga);
     }
 
-    fn turn_back(&mut self, cx: &mut Cx<'_>, saga: u64, phase: Phase) {
+    fn start_rollback(&mut self, cx: &mut Cx<'_>, saga: u64, phase: Phase) {
         cx.mark("timed-out");
         cx.disk().log(LOG).append(&Record::TurnedBack(saga));
         cx.disk().sync();
-        self.step(cx, saga, phase);
+        self.enter_phase(cx, saga, phase);
     }
 
     /// Records the saga's outcome and replies to the client. The record needs no sync, because
     /// services return the same results if the steps are retried after a crash.
-    fn end(
+    fn finish_saga(
         &mut self,
         cx: &mut Cx<'_>,
         saga: u64,
         complete: bool,
-        answer: Option<AuditedBankAnswer>,
+        result: Option<AuditedBankAnswer>,
     ) {
-        let Some(open) = self.open.remove(&saga) else { return };
+        let Some(open) = self.active.remove(&saga) else { return };
         cx.disk().log(LOG).append(&Record::Ended(saga, complete));
-        self.ended.push((saga, complete));
+        self.outcomes.push((saga, complete));
         cx.cancel_timer(Timer::Answer(saga));
-        cx.sample("saga-time", cx.now().since(open.began).as_nanos());
+        cx.sample("saga-time", cx.now().since(open.started_at).as_nanos());
         if let Some((client, request)) = open.client {
-            let reply = match answer {
-                Some(answer) => request.reply(answer),
-                None => self.requests.failed(&request),
+            let reply = match result {
+                Some(result) => request.reply(result),
+                None => self.requests.failure_reply(&request),
             };
-            self.reply(cx, client, reply);
+            self.send_reply(cx, client, reply);
         }
     }
 
-    fn reply(&mut self, cx: &mut Cx<'_>, client: NodeId, reply: Reply<Accounts>) {
-        self.requests.remember(&reply);
+    fn send_reply(&mut self, cx: &mut Cx<'_>, client: NodeId, reply: Reply<Accounts>) {
+        self.requests.cache_reply(&reply);
         cx.send(client, Message::Tell(reply));
     }
 }
 
-impl Open {
+impl ActiveSaga {
     fn new(
         transfer: Transfer,
         client: Option<(NodeId, Request<Accounts>)>,
         now: LocalTime,
-    ) -> Open {
+    ) -> ActiveSaga {
         let Transfer { number: saga, from, to, amount } = transfer;
-        Open {
+        ActiveSaga {
             client,
             withdrawal: Deed { saga, step: Step::Withdraw, account: from, amount },
             deposit: Deed { saga, step: Step::Deposit, account: to, amount },
             phase: Phase::Withdrawing,
-            paying: Balance { amount: 0, by: None },
-            began: now,
-            since: now,
+            source_balance: Balance { amount: 0, by: None },
+            started_at: now,
+            step_started_at: now,
         }
     }
 }

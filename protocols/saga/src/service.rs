@@ -19,7 +19,7 @@ const LOG: &str = "log";
 
 /// The action that a service took on a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Act {
+pub(super) enum StepAction {
     /// The step was executed.
     Done,
     /// The step was refused.
@@ -31,50 +31,53 @@ pub(super) enum Act {
 }
 
 /// A log record: the step, the action taken, and the account's previous balance.
-type Record = (Deed, Act, Balance);
+type Record = (Deed, StepAction, Balance);
 
 /// A node that stores accounts and executes saga steps on them.
 #[derive(Debug)]
 pub struct Service {
     config: Config,
-    books: Books,
+    state: ServiceState,
 }
 
 /// The service state that is rebuilt by replaying the log.
 #[derive(Clone, Debug, PartialEq)]
-struct Books {
+struct ServiceState {
     ledger: Ledger,
     /// The latest action on each step, and the account's balance before that action.
-    steps: BTreeMap<(u64, Step), (Act, Balance)>,
+    steps: BTreeMap<(u64, Step), (StepAction, Balance)>,
     /// All actions that the service has taken, in order.
-    acts: Vec<(Deed, Act)>,
+    actions: Vec<(Deed, StepAction)>,
 }
 
 impl Service {
     pub(super) fn new(config: &Config, boot: &Boot) -> Service {
-        let books = Books { ledger: Ledger::new(boot), steps: BTreeMap::new(), acts: Vec::new() };
-        Service { config: config.clone(), books }
+        let state =
+            ServiceState { ledger: Ledger::new(boot), steps: BTreeMap::new(), actions: Vec::new() };
+        Service { config: config.clone(), state }
     }
 
     /// Returns all actions that the service has taken, in order.
-    pub(super) fn acts(&self) -> &[(Deed, Act)] {
-        &self.books.acts
+    pub(super) fn actions(&self) -> &[(Deed, StepAction)] {
+        &self.state.actions
     }
 
     /// Returns the sum of the service's account balances.
-    pub(super) fn total(&self) -> u64 {
-        self.books.ledger.total()
+    pub(super) fn total_balance(&self) -> u64 {
+        self.state.ledger.total()
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.books = cx.disk().log(LOG).replay(self.books.clone());
+        self.state = cx.disk().log(LOG).replay(self.state.clone());
     }
 
     pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::Do(deed) => self.act(cx, from, deed),
-            Message::Undo(deed) => self.undo(cx, from, deed),
-            Message::Look(audit) => cx.send(from, Message::Seen(audit, self.books.ledger.all())),
+            Message::Do(request) => self.execute_step(cx, from, request),
+            Message::Undo(request) => self.compensate_step(cx, from, request),
+            Message::Look(audit) => {
+                cx.send(from, Message::Seen(audit, self.state.ledger.balances()))
+            }
             Message::Ask(_)
             | Message::Tell(_)
             | Message::Done(..)
@@ -84,75 +87,88 @@ impl Service {
     }
 
     pub(super) fn view(&self, view: &mut View) {
-        view.field("accounts", self.books.ledger.shown());
-        view.field("acts", self.books.acts.len());
+        view.field("accounts", self.state.ledger.format_balances());
+        view.field("acts", self.state.actions.len());
     }
 
-    fn act(&mut self, cx: &mut Cx<'_>, from: NodeId, deed: Deed) {
-        let again = self.config.bug == Bug::NoIdempotencyKey;
-        match self.books.steps.get(&(deed.saga, deed.step)) {
-            Some((Act::Undone | Act::Barred, _)) => return cx.mark("step-barred"),
-            Some((act, before)) if !again => {
+    fn execute_step(&mut self, cx: &mut Cx<'_>, from: NodeId, request: Deed) {
+        let skip_deduplication = self.config.bug == Bug::NoIdempotencyKey;
+        match self.state.steps.get(&(request.saga, request.step)) {
+            Some((StepAction::Undone | StepAction::Barred, _)) => return cx.mark("step-barred"),
+            Some((action, before)) if !skip_deduplication => {
                 cx.mark("repeated");
-                return cx.send(from, Message::Done(deed, *act == Act::Done, *before));
+                return cx.send(from, Message::Done(request, *action == StepAction::Done, *before));
             }
             Some(_) | None => {}
         }
-        let before = self.books.ledger.get(deed.account);
-        let possible = match deed.step {
-            Step::Withdraw => before.amount >= deed.amount,
-            Step::Deposit => before.amount + deed.amount <= self.config.balance_max,
+        let before = self.state.ledger.get(request.account);
+        let possible = match request.step {
+            Step::Withdraw => before.amount >= request.amount,
+            Step::Deposit => before.amount + request.amount <= self.config.balance_max,
         };
-        self.write(cx, deed, if possible { Act::Done } else { Act::Refused }, before);
-        cx.send(from, Message::Done(deed, possible, before));
+        self.log_and_apply(
+            cx,
+            request,
+            if possible { StepAction::Done } else { StepAction::Refused },
+            before,
+        );
+        cx.send(from, Message::Done(request, possible, before));
     }
 
     /// Compensates a step that was executed, or blocks a step that was not, since its request may
     /// still arrive. An executed deposit is never reversed, because the money may have been spent;
     /// the saga completes instead.
-    fn undo(&mut self, cx: &mut Cx<'_>, from: NodeId, deed: Deed) {
-        let act = match self.books.steps.get(&(deed.saga, deed.step)) {
-            Some((Act::Done, before)) if deed.step == Step::Deposit => {
-                return cx.send(from, Message::Done(deed, true, *before));
+    fn compensate_step(&mut self, cx: &mut Cx<'_>, from: NodeId, request: Deed) {
+        let action = match self.state.steps.get(&(request.saga, request.step)) {
+            Some((StepAction::Done, before)) if request.step == Step::Deposit => {
+                return cx.send(from, Message::Done(request, true, *before));
             }
-            Some((Act::Done, _)) => Some(Act::Undone),
-            Some((Act::Refused | Act::Undone | Act::Barred, _)) => None,
+            Some((StepAction::Done, _)) => Some(StepAction::Undone),
+            Some((StepAction::Refused | StepAction::Undone | StepAction::Barred, _)) => None,
             None => {
                 cx.mark("compensation-first");
-                (self.config.bug != Bug::CompensationBeforeAction).then_some(Act::Barred)
+                (self.config.bug != Bug::CompensationBeforeAction).then_some(StepAction::Barred)
             }
         };
-        if let Some(act) = act {
-            self.write(cx, deed, act, self.books.ledger.get(deed.account));
+        if let Some(action) = action {
+            self.log_and_apply(cx, request, action, self.state.ledger.get(request.account));
         }
-        cx.send(from, Message::Undone(deed));
+        cx.send(from, Message::Undone(request));
     }
 
     /// Appends the action to the log, syncs the log and applies the action.
-    fn write(&mut self, cx: &mut Cx<'_>, deed: Deed, act: Act, before: Balance) {
-        let record = (deed, act, before);
+    fn log_and_apply(
+        &mut self,
+        cx: &mut Cx<'_>,
+        request: Deed,
+        action: StepAction,
+        before: Balance,
+    ) {
+        let record = (request, action, before);
         cx.disk().log(LOG).append(&record);
         cx.disk().sync();
-        self.books.apply(record);
+        self.state.apply(record);
     }
 }
 
-impl Replay for Books {
+impl Replay for ServiceState {
     type Record = Record;
 
-    fn apply(&mut self, (deed, act, before): Record) {
-        let held = self.ledger.get(deed.account).amount;
-        let amount = match (act, deed.step) {
-            (Act::Done, Step::Deposit) | (Act::Undone, Step::Withdraw) => held + deed.amount,
-            (Act::Done, Step::Withdraw) | (Act::Undone, Step::Deposit) => {
-                held.checked_sub(deed.amount).expect("what is taken was there")
+    fn apply(&mut self, (request, action, before): Record) {
+        let current = self.ledger.get(request.account).amount;
+        let amount = match (action, request.step) {
+            (StepAction::Done, Step::Deposit) | (StepAction::Undone, Step::Withdraw) => {
+                current + request.amount
             }
-            (Act::Refused | Act::Barred, _) => held,
+            (StepAction::Done, Step::Withdraw) | (StepAction::Undone, Step::Deposit) => {
+                current.checked_sub(request.amount).expect("what is taken was there")
+            }
+            (StepAction::Refused | StepAction::Barred, _) => current,
         };
-        if amount != held {
-            self.ledger.set(deed.account, Balance { amount, by: Some(deed.saga) });
+        if amount != current {
+            self.ledger.set(request.account, Balance { amount, by: Some(request.saga) });
         }
-        self.steps.insert((deed.saga, deed.step), (act, before));
-        self.acts.push((deed, act));
+        self.steps.insert((request.saga, request.step), (action, before));
+        self.actions.push((request, action));
     }
 }

@@ -4,30 +4,33 @@ use squall::models::{AuditedBank, AuditedBankAnswer, AuditedBankOp, Balance};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::accounts::*;
+
 /// The number of accounts.
 pub const ACCOUNTS: u32 = 8;
 
 /// The initial balance of each account.
-pub const EACH: u64 = 100;
+pub const INITIAL_BALANCE: u64 = 100;
 
 /// The sum of all initial balances.
-pub const TOTAL: u64 = ACCOUNTS as u64 * EACH;
+pub const TOTAL: u64 = ACCOUNTS as u64 * INITIAL_BALANCE;
 
 /// The client model: transfers between accounts, and audits that read all accounts.
-pub type Accounts = AuditedBank<ACCOUNTS, EACH>;
+pub type Accounts = AuditedBank<ACCOUNTS, INITIAL_BALANCE>;
 
 /// A list of accounts with their current or new balances.
 pub type Balances = Vec<(u32, Balance)>;
 
 /// Returns the node that stores `account`.
 #[must_use]
-pub fn keeper(nodes: &[NodeId], account: u32) -> NodeId {
+pub fn account_owner(nodes: &[NodeId], account: u32) -> NodeId {
     nodes[account as usize % nodes.len()]
 }
 
 /// Explains why the balances never added up to [`TOTAL`] while no transfer was in progress.
 /// `totals` yields each node's total at the end of the run.
-pub fn imbalance(totals: impl Iterator<Item = u64>) -> String {
+pub fn describe_imbalance(totals: impl Iterator<Item = u64>) -> String {
     match totals.sum::<u64>() {
         TOTAL => "some transfer was always in progress".to_string(),
         total => format!("the running nodes hold {total} of {TOTAL} in the end"),
@@ -43,9 +46,9 @@ impl Ledger {
     #[must_use]
     pub fn new(boot: &Boot) -> Ledger {
         let nodes = boot.members(boot.kind());
-        let own = |account: &u32| keeper(nodes, *account) == boot.id;
-        let full = Balance { amount: EACH, by: None };
-        Ledger((0..ACCOUNTS).filter(own).map(|account| (account, full)).collect())
+        let is_local = |account: &u32| account_owner(nodes, *account) == boot.id;
+        let initial = Balance { amount: INITIAL_BALANCE, by: None };
+        Ledger((0..ACCOUNTS).filter(is_local).map(|account| (account, initial)).collect())
     }
 
     /// Returns the balance of `account`.
@@ -61,7 +64,7 @@ impl Ledger {
 
     /// Returns every account in the ledger with its balance.
     #[must_use]
-    pub fn all(&self) -> Balances {
+    pub fn balances(&self) -> Balances {
         self.0.iter().map(|(account, balance)| (*account, *balance)).collect()
     }
 
@@ -73,13 +76,13 @@ impl Ledger {
 
     /// Formats the balances on one line, such as `a1=100 a5=80`.
     #[must_use]
-    pub fn shown(&self) -> String {
-        let shown: Vec<String> = self
+    pub fn format_balances(&self) -> String {
+        let entries: Vec<String> = self
             .0
             .iter()
             .map(|(account, balance)| format!("a{account}={}", balance.amount))
             .collect();
-        shown.join(" ")
+        entries.join(" ")
     }
 }
 
@@ -92,7 +95,7 @@ pub struct Audits(BTreeMap<AuditId, Audit>);
 struct Audit {
     client: NodeId,
     request: Request<Accounts>,
-    found: BTreeMap<u32, Balance>,
+    balances: BTreeMap<u32, Balance>,
 }
 
 /// Identifies an audit by its client process and request number.
@@ -102,7 +105,7 @@ impl Audits {
     /// Starts an audit and returns its id.
     pub fn begin(&mut self, client: NodeId, request: Request<Accounts>) -> AuditId {
         let id = (request.process, request.number);
-        self.0.insert(id, Audit { client, request, found: BTreeMap::new() });
+        self.0.insert(id, Audit { client, request, balances: BTreeMap::new() });
         id
     }
 
@@ -116,13 +119,13 @@ impl Audits {
     /// returns the client and the reply to send.
     pub fn add(&mut self, id: AuditId, balances: Balances) -> Option<(NodeId, Reply<Accounts>)> {
         let audit = self.0.get_mut(&id)?;
-        audit.found.extend(balances);
-        if audit.found.len() < ACCOUNTS as usize {
+        audit.balances.extend(balances);
+        if audit.balances.len() < ACCOUNTS as usize {
             return None;
         }
-        let Audit { client, request, found } = self.0.remove(&id)?;
-        let answer = AuditedBankAnswer::Balances(found.into_values().collect());
-        Some((client, request.reply(answer)))
+        let Audit { client, request, balances: found } = self.0.remove(&id)?;
+        let result = AuditedBankAnswer::Balances(found.into_values().collect());
+        Some((client, request.reply(result)))
     }
 }
 
@@ -142,7 +145,7 @@ pub struct Transfer {
 impl Transfer {
     /// Returns the transfer that `operation` requests, or `None` for an audit.
     #[must_use]
-    pub fn of(operation: &AuditedBankOp) -> Option<Transfer> {
+    pub fn from_operation(operation: &AuditedBankOp) -> Option<Transfer> {
         match *operation {
             AuditedBankOp::Transfer { number, from, to, amount } => {
                 Some(Transfer { number, from, to, amount })

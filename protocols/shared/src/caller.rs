@@ -9,26 +9,26 @@ pub struct Caller<O> {
     process: Process,
     /// Sequence number of the latest request. Keeps increasing across restarts.
     number: u64,
-    open: Option<RequestOf<O>>,
+    pending: Option<RequestOf<O>>,
 }
 
 impl<O: Clone> Caller<O> {
     /// Creates a caller with no pending request.
     #[must_use]
     pub fn new(boot: &Boot) -> Caller<O> {
-        Caller::of(boot, 0)
+        Caller::with_client_offset(boot, 0)
     }
 
     /// Creates a second, independent caller on the same node. A service ignores a caller's earlier
     /// request once it has received a later one, so concurrent requests need separate callers.
     #[must_use]
-    pub fn beside(boot: &Boot) -> Caller<O> {
-        Caller::of(boot, 1 << 16)
+    pub fn new_secondary(boot: &Boot) -> Caller<O> {
+        Caller::with_client_offset(boot, 1 << 16)
     }
 
-    fn of(boot: &Boot, first: u32) -> Caller<O> {
-        let process = Process { client: first + boot.id.index() as u32 + 1, lane: 0 };
-        Caller { process, number: u64::from(boot.restarts) << 32, open: None }
+    fn with_client_offset(boot: &Boot, offset: u32) -> Caller<O> {
+        let process = Process { client: offset + boot.id.index() as u32 + 1, lane: 0 };
+        Caller { process, number: u64::from(boot.restarts) << 32, pending: None }
     }
 
     /// Creates a request without tracking its reply.
@@ -38,31 +38,32 @@ impl<O: Clone> Caller<O> {
     }
 
     /// Creates a request and makes it the pending request, replacing any previous one.
-    pub fn ask(&mut self, operation: O) -> RequestOf<O> {
+    pub fn start_request(&mut self, operation: O) -> RequestOf<O> {
         let request = self.request(operation);
-        self.open = Some(request.clone());
+        self.pending = Some(request.clone());
         request
     }
 
     /// Returns true if `reply` responds to one of this caller's requests.
     #[must_use]
-    pub fn has_made<A>(&self, reply: &ReplyOf<A>) -> bool {
+    pub fn is_recipient<A>(&self, reply: &ReplyOf<A>) -> bool {
         reply.process == self.process
     }
 
     /// Returns the pending request, if any.
     #[must_use]
-    pub fn open(&self) -> Option<&RequestOf<O>> {
-        self.open.as_ref()
+    pub fn pending(&self) -> Option<&RequestOf<O>> {
+        self.pending.as_ref()
     }
 
     /// Completes the pending request and returns its result, if `reply` carries that result. A
     /// request that did not take effect stays pending and must be retried.
-    pub fn close<A: Clone>(&mut self, reply: &ReplyOf<A>) -> Option<A> {
-        let asked =
-            |open: &RequestOf<O>| (open.process, open.number) == (reply.process, reply.number);
-        let answer = reply.answer().filter(|_| self.open.as_ref().is_some_and(asked))?;
-        self.open = None;
-        Some(answer.clone())
+    pub fn complete_request<A: Clone>(&mut self, reply: &ReplyOf<A>) -> Option<A> {
+        let matches_reply = |pending: &RequestOf<O>| {
+            (pending.process, pending.number) == (reply.process, reply.number)
+        };
+        let result = reply.answer().filter(|_| self.pending.as_ref().is_some_and(matches_reply))?;
+        self.pending = None;
+        Some(result.clone())
     }
 }

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 /// The expiry time of each key, measured on the leader's clock.
 #[derive(Debug)]
 pub struct Deadlines<K> {
-    leads: bool,
-    ends: BTreeMap<K, LocalTime>,
+    is_leader: bool,
+    expiries: BTreeMap<K, LocalTime>,
 }
 
 impl<K> Default for Deadlines<K> {
     fn default() -> Deadlines<K> {
-        Deadlines { leads: false, ends: BTreeMap::new() }
+        Deadlines { is_leader: false, expiries: BTreeMap::new() }
     }
 }
 
@@ -27,26 +27,27 @@ impl<K: Copy + Ord> Deadlines<K> {
     pub fn update(
         &mut self,
         now: LocalTime,
-        leads: bool,
+        is_leader: bool,
         grace: Span,
-        all: impl Iterator<Item = (K, Span)>,
+        durations: impl Iterator<Item = (K, Span)>,
     ) -> bool {
-        let promoted = leads && !self.leads;
-        self.leads = leads;
-        if !leads {
-            self.ends.clear();
+        let promoted = is_leader && !self.is_leader;
+        self.is_leader = is_leader;
+        if !is_leader {
+            self.expiries.clear();
             return false;
         }
         let grace = if promoted { grace } else { Span::ZERO };
-        let before = std::mem::take(&mut self.ends);
-        let end = |key: K, lasts: Span| before.get(&key).copied().unwrap_or(now + lasts + grace);
-        self.ends = all.map(|(key, lasts)| (key, end(key, lasts))).collect();
+        let before = std::mem::take(&mut self.expiries);
+        let end =
+            |key: K, duration: Span| before.get(&key).copied().unwrap_or(now + duration + grace);
+        self.expiries = durations.map(|(key, duration)| (key, end(key, duration))).collect();
         promoted
     }
 
     /// Extends the deadline of `key` to `until`. Never shortens a deadline.
     pub fn renew(&mut self, key: K, until: LocalTime) {
-        if let Some(end) = self.ends.get_mut(&key) {
+        if let Some(end) = self.expiries.get_mut(&key) {
             *end = until.max(*end);
         }
     }
@@ -54,14 +55,14 @@ impl<K: Copy + Ord> Deadlines<K> {
     /// Returns true if the deadline of `key` has passed, even if the expiry has not been processed
     /// yet.
     #[must_use]
-    pub fn is_due(&self, key: K, now: LocalTime) -> bool {
-        self.ends.get(&key).is_some_and(|end| *end <= now)
+    pub fn is_expired(&self, key: K, now: LocalTime) -> bool {
+        self.expiries.get(&key).is_some_and(|end| *end <= now)
     }
 
     /// Returns the keys whose deadlines have passed.
     #[must_use]
-    pub fn due(&self, now: LocalTime) -> Vec<K> {
-        self.ends.iter().filter(|(_, end)| **end <= now).map(|(key, _)| *key).collect()
+    pub fn expired_keys(&self, now: LocalTime) -> Vec<K> {
+        self.expiries.iter().filter(|(_, end)| **end <= now).map(|(key, _)| *key).collect()
     }
 }
 
@@ -69,37 +70,45 @@ impl<K: Copy + Ord> Deadlines<K> {
 mod tests {
     use super::*;
 
-    fn at(seconds: u64) -> LocalTime {
+    fn time_at_secs(seconds: u64) -> LocalTime {
         LocalTime::ZERO + Span::secs(seconds)
     }
 
-    fn leads(deadlines: &mut Deadlines<char>, now: u64, leads: bool, keys: &str) -> bool {
+    fn update_deadlines(
+        deadlines: &mut Deadlines<char>,
+        now: u64,
+        is_leader: bool,
+        keys: &str,
+    ) -> bool {
         let all = keys.chars().map(|key| (key, Span::secs(10)));
-        deadlines.update(at(now), leads, Span::secs(1), all)
+        deadlines.update(time_at_secs(now), is_leader, Span::secs(1), all)
     }
 
     #[test]
-    fn a_new_leader_gives_everything_its_whole_time_and_a_grace() {
+    fn new_leader_restarts_deadlines_with_grace_period() {
         let mut deadlines = Deadlines::default();
-        assert!(leads(&mut deadlines, 0, true, "a"));
-        assert!(!leads(&mut deadlines, 5, true, "ab"));
-        assert_eq!(deadlines.due(at(11)), ['a']);
-        assert_eq!(deadlines.due(at(15)), ['a', 'b']);
-        assert!(!leads(&mut deadlines, 15, false, "ab"));
-        assert_eq!(deadlines.due(at(99)), []);
-        assert!(leads(&mut deadlines, 20, true, "ab"));
-        assert_eq!(deadlines.due(at(30)), []);
-        assert_eq!(deadlines.due(at(31)), ['a', 'b']);
+        assert!(update_deadlines(&mut deadlines, 0, true, "a"));
+        assert!(!update_deadlines(&mut deadlines, 5, true, "ab"));
+        assert_eq!(deadlines.expired_keys(time_at_secs(11)), ['a']);
+        assert_eq!(deadlines.expired_keys(time_at_secs(15)), ['a', 'b']);
+        assert!(!update_deadlines(&mut deadlines, 15, false, "ab"));
+        assert_eq!(deadlines.expired_keys(time_at_secs(99)), []);
+        assert!(update_deadlines(&mut deadlines, 20, true, "ab"));
+        assert_eq!(deadlines.expired_keys(time_at_secs(30)), []);
+        assert_eq!(deadlines.expired_keys(time_at_secs(31)), ['a', 'b']);
     }
 
     #[test]
-    fn a_renewal_moves_a_deadline_forward_and_of_what_is_gone_none_is_left() {
+    fn renew_only_extends_and_update_drops_removed_keys() {
         let mut deadlines = Deadlines::default();
-        leads(&mut deadlines, 0, true, "ab");
-        deadlines.renew('a', at(20));
-        deadlines.renew('b', at(5));
-        assert!(deadlines.is_due('b', at(11)) && !deadlines.is_due('a', at(11)));
-        leads(&mut deadlines, 12, true, "b");
-        assert_eq!(deadlines.due(at(99)), ['b']);
+        update_deadlines(&mut deadlines, 0, true, "ab");
+        deadlines.renew('a', time_at_secs(20));
+        deadlines.renew('b', time_at_secs(5));
+        assert!(
+            deadlines.is_expired('b', time_at_secs(11))
+                && !deadlines.is_expired('a', time_at_secs(11))
+        );
+        update_deadlines(&mut deadlines, 12, true, "b");
+        assert_eq!(deadlines.expired_keys(time_at_secs(99)), ['b']);
     }
 }

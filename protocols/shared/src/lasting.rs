@@ -4,9 +4,12 @@ use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+#[doc(hidden)]
+pub use crate::compat::lasting::*;
+
 /// A lease or session that a node holds for as long as the node keeps renewing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held<K> {
+pub struct HeldLease<K> {
     /// The id of the lease or session.
     pub key: K,
     /// Local time at which the node requested the latest successful grant or renewal.
@@ -15,42 +18,42 @@ pub struct Held<K> {
     pub took: Span,
 }
 
-impl<K> Held<K> {
+impl<K> HeldLease<K> {
     /// Creates a lease that was requested at `since` and granted at `now`.
     #[must_use]
-    pub fn new(key: K, since: LocalTime, now: LocalTime) -> Held<K> {
-        Held { key, since, took: now.since(since) }
+    pub fn new(key: K, since: LocalTime, now: LocalTime) -> HeldLease<K> {
+        HeldLease { key, since, took: now.since(since) }
     }
 }
 
 /// Tracks each node's lease and the global simulated time of its last renewal request.
 #[derive(Debug)]
-pub struct Lasting<K> {
+pub struct LeaseMonitor<K> {
     /// The noun used in violation messages, such as "lease" or "session".
-    what: &'static str,
-    held: BTreeMap<NodeId, (Held<K>, Time, EventId)>,
+    noun: &'static str,
+    leases: BTreeMap<NodeId, (HeldLease<K>, Time, EventId)>,
     /// The highest number of log entries that any server has applied.
-    furthest: u64,
+    max_applied: u64,
 }
 
-impl<K: Copy + Display> Lasting<K> {
+impl<K: Copy + Display> LeaseMonitor<K> {
     /// Creates an empty monitor. Violation messages refer to a lease as `noun`.
     #[must_use]
-    pub const fn of(what: &'static str) -> Lasting<K> {
-        Lasting { what, held: BTreeMap::new(), furthest: 0 }
+    pub const fn new(noun: &'static str) -> LeaseMonitor<K> {
+        LeaseMonitor { noun, leases: BTreeMap::new(), max_applied: 0 }
     }
 
     /// Records the lease held by `owner`. Call this whenever the owner becomes idle, so that a
     /// renewal is recorded in the same event that delivered the response.
-    pub fn look_at_owner<P: Protocol>(
+    pub fn observe_owner<P: Protocol>(
         &mut self,
         world: &dyn World<P>,
         owner: NodeId,
-        held: Held<K>,
+        lease: HeldLease<K>,
     ) {
-        if self.held.get(&owner).is_none_or(|(before, ..)| before.since != held.since) {
-            let asked = world.time().as_nanos().saturating_sub(held.took.as_nanos());
-            self.held.insert(owner, (held, Time::from_nanos(asked), world.event()));
+        if self.leases.get(&owner).is_none_or(|(before, ..)| before.since != lease.since) {
+            let requested_at = world.time().as_nanos().saturating_sub(lease.took.as_nanos());
+            self.leases.insert(owner, (lease, Time::from_nanos(requested_at), world.event()));
         }
     }
 
@@ -59,30 +62,30 @@ impl<K: Copy + Display> Lasting<K> {
     ///
     /// # Errors
     /// Returns an error if a lease ended less than `ttl` after its owner last requested a renewal.
-    pub fn look_at_server<P: Protocol>(
+    pub fn check_server<P: Protocol>(
         &mut self,
         world: &dyn World<P>,
         (applied, ttl): (u64, Span),
-        is_there: impl Fn(K) -> bool,
-    ) -> Result<(), Breach> {
-        if applied < self.furthest {
+        exists: impl Fn(K) -> bool,
+    ) -> Result<(), PropertyFailure> {
+        if applied < self.max_applied {
             return Ok(());
         }
-        self.furthest = applied;
+        self.max_applied = applied;
         let now = world.time();
-        let early = |(_, (held, since, _)): &(&NodeId, &(Held<K>, Time, EventId))| {
-            now < *since + ttl && !is_there(held.key)
+        let ended_early = |(_, (lease, since, _)): &(&NodeId, &(HeldLease<K>, Time, EventId))| {
+            now < *since + ttl && !exists(lease.key)
         };
-        let Some((owner, (held, since, event))) = self.held.iter().find(early) else {
+        let Some((owner, (lease, since, event))) = self.leases.iter().find(ended_early) else {
             return Ok(());
         };
-        let sentence = format!(
+        let message = format!(
             "{} {} of {} ended {} after it was renewed, but should last {ttl}.",
-            self.what,
-            held.key,
+            self.noun,
+            lease.key,
             world.name(*owner),
             now.since(*since),
         );
-        Err(Breach::new("ended-early", sentence).witnessed([*event]))
+        Err(PropertyFailure::new("ended-early", message).with_witnesses([*event]))
     }
 }

@@ -4,6 +4,7 @@
 
 pub mod accounts;
 pub mod caller;
+mod compat;
 pub mod deadlines;
 pub mod lasting;
 pub mod outcomes;

@@ -1,6 +1,6 @@
 //! Checks atomicity across nodes: if one node has committed a transaction, no other has aborted it.
 
-use crate::unseen::Recovered;
+use crate::unseen::RecoverableLists;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,7 +9,7 @@ use std::fmt::Display;
 #[derive(Debug)]
 pub struct Outcomes<T> {
     first: BTreeMap<T, Outcome>,
-    lists: Recovered<(T, bool)>,
+    lists: RecoverableLists<(T, bool)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -20,14 +20,14 @@ struct Outcome {
 }
 
 impl Outcome {
-    fn word(committed: bool) -> &'static str {
+    fn outcome_verb(committed: bool) -> &'static str {
         if committed { "committed" } else { "aborted" }
     }
 }
 
 impl<T> Default for Outcomes<T> {
     fn default() -> Self {
-        Outcomes { first: BTreeMap::new(), lists: Recovered::default() }
+        Outcomes { first: BTreeMap::new(), lists: RecoverableLists::default() }
     }
 }
 
@@ -40,13 +40,13 @@ impl<T: Copy + Ord + Display> Outcomes<T> {
         &mut self,
         world: &dyn World<P>,
         moment: Moment,
-        look: impl FnOnce(&mut Self, NodeId, &P::Node) -> Result<(), Breach>,
-    ) -> Result<(), Breach> {
+        check: impl FnOnce(&mut Self, NodeId, &P::Node) -> Result<(), PropertyFailure>,
+    ) -> Result<(), PropertyFailure> {
         if let Moment::Down(id) = moment {
             self.lists.note_crash(id);
         }
-        match moment.rested(world) {
-            Some((id, node)) => look(self, id, node),
+        match moment.node_at_rest(world) {
+            Some((id, node)) => check(self, id, node),
             None => Ok(()),
         }
     }
@@ -61,25 +61,27 @@ impl<T: Copy + Ord + Display> Outcomes<T> {
     ///
     /// # Errors
     /// Returns an error if a transaction was committed on one node and aborted on another.
-    pub fn look<P: Protocol>(
+    pub fn check_node<P: Protocol>(
         &mut self,
         world: &dyn World<P>,
         id: NodeId,
-        known: impl ExactSizeIterator<Item = (T, bool)>,
-    ) -> Result<(), Breach> {
-        for &(txn, committed) in self.lists.compare(id, known).added {
+        outcomes: impl ExactSizeIterator<Item = (T, bool)>,
+    ) -> Result<(), PropertyFailure> {
+        for &(txn, committed) in self.lists.compare(id, outcomes).added {
             let outcome = Outcome { committed, by: id, event: world.event() };
             let first = *self.first.entry(txn).or_insert(outcome);
             if first.committed != committed {
-                let sentence = format!(
+                let message = format!(
                     "{} {} {txn} at {}, but {} {} it.",
                     world.name(first.by),
-                    Outcome::word(first.committed),
+                    Outcome::outcome_verb(first.committed),
                     first.event,
                     world.name(id),
-                    Outcome::word(committed)
+                    Outcome::outcome_verb(committed)
                 );
-                return Err(Breach::new("split-decision", sentence).witnessed([first.event]));
+                return Err(
+                    PropertyFailure::new("split-decision", message).with_witnesses([first.event])
+                );
             }
         }
         Ok(())

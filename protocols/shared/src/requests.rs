@@ -3,6 +3,9 @@
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::requests::*;
+
 /// The latest request of each client process, with its reply once available. The table lives in one
 /// node's memory, so a client must always contact the same node.
 #[derive(Debug)]
@@ -13,7 +16,7 @@ pub struct Requests<A> {
 
 /// The deduplication status of an incoming request.
 #[derive(Debug)]
-pub enum Received<A> {
+pub enum RequestStatus<A> {
     /// The request is new and should be executed.
     New,
     /// The request is still in progress, or its client has abandoned it.
@@ -30,38 +33,38 @@ impl<A: Clone> Requests<A> {
     }
 
     /// Returns the status of an incoming request. A new request is recorded as in progress.
-    pub fn receive<O>(&mut self, request: &RequestOf<O>) -> Received<A> {
-        if let Some((last, answer)) = self.last.get(&request.process) {
+    pub fn receive<O>(&mut self, request: &RequestOf<O>) -> RequestStatus<A> {
+        if let Some((last, reply)) = self.last.get(&request.process) {
             if request.number < *last {
-                return Received::Known;
+                return RequestStatus::Known;
             }
             if request.number == *last {
-                return answer.clone().map_or(Received::Known, Received::Answered);
+                return reply.clone().map_or(RequestStatus::Known, RequestStatus::Answered);
             }
         }
         self.last.insert(request.process, (request.number, None));
-        Received::New
+        RequestStatus::New
     }
 
     /// Caches a reply in case the request arrives again.
-    pub fn remember(&mut self, reply: &ReplyOf<A>) {
-        if let Some((last, answer)) = self.last.get_mut(&reply.process)
+    pub fn cache_reply(&mut self, reply: &ReplyOf<A>) {
+        if let Some((last, cached)) = self.last.get_mut(&reply.process)
             && *last == reply.number
         {
-            *answer = Some(reply.clone());
+            *cached = Some(reply.clone());
         }
     }
 
     /// Builds the reply for a request that had no effect. If the node has restarted, a duplicate
     /// may have been executed before the restart, so the reply reports an unknown outcome.
-    pub fn failed<O>(&self, request: &RequestOf<O>) -> ReplyOf<A> {
+    pub fn failure_reply<O>(&self, request: &RequestOf<O>) -> ReplyOf<A> {
         if self.boot == 0 { request.failed() } else { request.unknown() }
     }
 }
 
 /// Returns the node of the given `kind` to which the client always sends its requests.
 #[must_use]
-pub fn home<O>(request: &RequestOf<O>, cluster: &Cluster<'_>, kind: &str) -> NodeId {
+pub fn home_node<O>(request: &RequestOf<O>, cluster: &Cluster<'_>, kind: &str) -> NodeId {
     let members = cluster.members(kind);
     members[request.process.client as usize % members.len()]
 }

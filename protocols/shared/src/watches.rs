@@ -7,6 +7,9 @@ use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::watches::*;
+
 /// A version number of the store. Each change increments the revision.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -56,8 +59,8 @@ impl<C> Changes<C> {
     /// Discards all changes before revision `first`.
     pub fn compact(&mut self, first: Revision) {
         self.first = first.max(self.first);
-        let gone = self.changes.partition_point(|(revision, _)| *revision < self.first);
-        self.changes.drain(..gone);
+        let discarded = self.changes.partition_point(|(revision, _)| *revision < self.first);
+        self.changes.drain(..discarded);
     }
 
     /// Returns the changes at or after `revision`.
@@ -82,14 +85,14 @@ pub struct Watches<W>(BTreeMap<(NodeId, u64), Watch<W>>);
 
 #[derive(Debug)]
 struct Watch<W> {
-    what: W,
+    filter: W,
     /// The first revision that has not yet been sent to the watcher.
     next: Revision,
 }
 
 /// A notification sent to a watcher.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Seen<C> {
+pub enum WatchEvent<C> {
     /// All matching changes since the previous notification.
     Changes(Vec<(Revision, C)>),
     /// Changes before this revision have been compacted, including some that the watcher needs. The
@@ -105,47 +108,49 @@ impl<W> Default for Watches<W> {
 
 impl<W> Watches<W> {
     /// Starts a watch at revision `from`, replacing any existing watch with the same id.
-    pub fn open(&mut self, node: NodeId, number: u64, what: W, from: Revision) {
-        self.0.insert((node, number), Watch { what, next: from });
+    pub fn open(&mut self, node: NodeId, watch_id: u64, filter: W, from: Revision) {
+        self.0.insert((node, watch_id), Watch { filter, next: from });
     }
 
     /// Cancels a watch.
-    pub fn close(&mut self, node: NodeId, number: u64) {
-        self.0.remove(&(node, number));
+    pub fn close(&mut self, node: NodeId, watch_id: u64) {
+        self.0.remove(&(node, watch_id));
     }
 
     /// Cancels all watches of a node that has become unreachable.
-    pub fn forget(&mut self, node: NodeId) {
+    pub fn close_all(&mut self, node: NodeId) {
         self.0.retain(|(watcher, _), _| *watcher != node);
     }
 
     /// Returns the pending notifications of every watch that has caught up to `since`. Watches that
     /// are further behind are left for a later call. `revision` is the store's current revision.
-    pub fn bring<C: Clone>(
+    pub fn take_events<C: Clone>(
         &mut self,
         changes: &Changes<C>,
         (since, revision): (Revision, Revision),
-        wants: impl Fn(&W, Revision, &C) -> bool,
-    ) -> Vec<(NodeId, u64, Seen<C>)> {
-        let mut brought = Vec::new();
+        is_match: impl Fn(&W, Revision, &C) -> bool,
+    ) -> Vec<(NodeId, u64, WatchEvent<C>)> {
+        let mut events = Vec::new();
         let behind = |watch: &Watch<W>| watch.next < since || watch.next > revision;
-        for ((node, number), watch) in self.0.iter_mut().filter(|(_, watch)| !behind(watch)) {
-            let seen = match changes.since(watch.next) {
-                Err(first) => Seen::Compacted(first),
+        for ((node, watch_id), watch) in self.0.iter_mut().filter(|(_, watch)| !behind(watch)) {
+            let event = match changes.since(watch.next) {
+                Err(first) => WatchEvent::Compacted(first),
                 Ok(new) => {
-                    let wanted = new.filter(|(at, change)| wants(&watch.what, *at, change));
-                    Seen::Changes(wanted.cloned().collect())
+                    let matching = new.filter(|(at, change)| is_match(&watch.filter, *at, change));
+                    WatchEvent::Changes(matching.cloned().collect())
                 }
             };
             watch.next = revision.next();
-            if !matches!(&seen, Seen::Changes(none) if none.is_empty()) {
-                brought.push((*node, *number, seen));
+            if !matches!(&event, WatchEvent::Changes(none) if none.is_empty()) {
+                events.push((*node, *watch_id, event));
             }
         }
-        for (node, number, _) in brought.iter().filter(|it| matches!(it.2, Seen::Compacted(_))) {
-            self.0.remove(&(*node, *number));
+        for (node, watch_id, _) in
+            events.iter().filter(|it| matches!(it.2, WatchEvent::Compacted(_)))
+        {
+            self.0.remove(&(*node, *watch_id));
         }
-        brought
+        events
     }
 }
 
@@ -155,37 +160,44 @@ mod tests {
 
     const NODE: NodeId = NodeId::node(0);
 
-    fn changes(letters: &str) -> Changes<char> {
+    fn change_log(chars: &str) -> Changes<char> {
         let mut changes = Changes::default();
-        (1..).map(Revision).zip(letters.chars()).for_each(|(at, letter)| changes.add(at, letter));
+        (1..).map(Revision).zip(chars.chars()).for_each(|(at, change)| changes.add(at, change));
         changes
     }
 
     /// Returns the next notification for a watch that matches every change except `b`.
-    fn bring(watches: &mut Watches<()>, changes: &Changes<char>, since: u64) -> Option<Seen<char>> {
+    fn next_event(
+        watches: &mut Watches<()>,
+        changes: &Changes<char>,
+        since: u64,
+    ) -> Option<WatchEvent<char>> {
         let span = (Revision(since), Revision(5));
-        let mut brought = watches.bring(changes, span, |(), _, letter| *letter != 'b');
-        brought.pop().map(|(_, _, seen)| seen)
+        let mut events = watches.take_events(changes, span, |(), _, change| *change != 'b');
+        events.pop().map(|(_, _, event)| event)
     }
 
     #[test]
-    fn a_watch_brings_each_change_that_it_wants_once() {
-        let (changes, mut watches) = (changes("abcde"), Watches::default());
+    fn watch_delivers_each_matching_change_once() {
+        let (changes, mut watches) = (change_log("abcde"), Watches::default());
         watches.open(NODE, 1, (), Revision(2));
-        assert_eq!(bring(&mut watches, &changes, 3), None, "the watch has not caught up");
-        let wanted = [(3, 'c'), (4, 'd'), (5, 'e')].map(|(at, letter)| (Revision(at), letter));
-        assert_eq!(bring(&mut watches, &changes, 0), Some(Seen::Changes(wanted.to_vec())));
-        assert_eq!(bring(&mut watches, &changes, 0), None);
+        assert_eq!(next_event(&mut watches, &changes, 3), None, "the watch has not caught up");
+        let expected = [(3, 'c'), (4, 'd'), (5, 'e')].map(|(at, change)| (Revision(at), change));
+        assert_eq!(
+            next_event(&mut watches, &changes, 0),
+            Some(WatchEvent::Changes(expected.to_vec()))
+        );
+        assert_eq!(next_event(&mut watches, &changes, 0), None);
     }
 
     #[test]
-    fn a_watch_of_what_is_gone_is_over() {
-        let (mut changes, mut watches) = (changes("abcde"), Watches::default());
+    fn watch_on_compacted_revision_is_cancelled() {
+        let (mut changes, mut watches) = (change_log("abcde"), Watches::default());
         changes.compact(Revision(4));
         watches.open(NODE, 1, (), Revision(4));
-        assert!(matches!(bring(&mut watches, &changes, 0), Some(Seen::Changes(_))));
+        assert!(matches!(next_event(&mut watches, &changes, 0), Some(WatchEvent::Changes(_))));
         watches.open(NODE, 1, (), Revision(3));
-        assert_eq!(bring(&mut watches, &changes, 0), Some(Seen::Compacted(Revision(4))));
-        assert_eq!(bring(&mut watches, &changes, 0), None);
+        assert_eq!(next_event(&mut watches, &changes, 0), Some(WatchEvent::Compacted(Revision(4))));
+        assert_eq!(next_event(&mut watches, &changes, 0), None);
     }
 }

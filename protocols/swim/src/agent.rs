@@ -5,9 +5,9 @@
 
 use super::config::Config;
 use super::members::{Member, Members};
-use super::message::{Claim, Incarnation, Message, Say, Sequence, Status, Update};
-use super::probing::{Probe, Relay};
-use super::rumours::Rumours;
+use super::message::{Claim, Incarnation, Message, PacketKind, Sequence, Status, Update};
+use super::probing::{Probe, RelayedPing};
+use super::rumours::BroadcastQueue;
 use super::scale;
 use super::suspicion::Suspicion;
 use squall::prelude::*;
@@ -24,28 +24,28 @@ pub struct Agent {
     pub(super) config: Config,
     /// The seed nodes through which the agent joins the cluster.
     pub(super) seeds: Vec<NodeId>,
-    pub(super) presence: Presence,
+    pub(super) join_state: JoinState,
     pub(super) members: Members,
-    pub(super) rumours: Rumours,
+    pub(super) broadcasts: BroadcastQueue,
     pub(super) suspicions: BTreeMap<NodeId, Suspicion>,
     /// Local health score (memberlist's "awareness"). Zero is healthy, and higher is worse.
-    pub(super) health: u32,
+    pub(super) health_score: u32,
     /// Number of members that this node declared dead although they were alive.
     pub(super) false_deaths: u64,
     pub(super) sequence: Sequence,
     pub(super) probe: Option<Probe>,
     /// Pings sent on behalf of other nodes, keyed by local sequence number.
-    pub(super) relays: BTreeMap<Sequence, Relay>,
+    pub(super) relays: BTreeMap<Sequence, RelayedPing>,
     /// Members that are considered dead and that the agent tries to reconnect to, including members
     /// already removed from the member list.
     pub(super) failed: BTreeMap<NodeId, Member>,
     /// Members whose records were changed by the last handler.
-    touched: Vec<NodeId>,
+    changed_members: Vec<NodeId>,
 }
 
 /// A node's progress in joining or leaving the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Presence {
+pub(super) enum JoinState {
     /// No seed node has responded yet.
     Joining,
     Joined,
@@ -78,7 +78,7 @@ pub enum Timer {
 }
 
 /// CPU time needed to handle one message.
-const WORK: Span = Span::micros(100);
+const MESSAGE_CPU_TIME: Span = Span::micros(100);
 
 impl Agent {
     /// Creates the agent for a booting node.
@@ -86,79 +86,81 @@ impl Agent {
     pub fn new(config: &Config, boot: &Boot) -> Agent {
         let seeds = (0..config.seeds.get()).map(NodeId::node);
         let seeds = seeds.filter(|seed| boot.peers().any(|peer| peer == *seed)).collect();
-        Agent::of(config, boot.id, boot.restarts, seeds)
+        Agent::with_seeds(config, boot.id, boot.restarts, seeds)
     }
 
-    pub(super) fn of(config: &Config, id: NodeId, boot: u32, seeds: Vec<NodeId>) -> Agent {
+    pub(super) fn with_seeds(config: &Config, id: NodeId, boot: u32, seeds: Vec<NodeId>) -> Agent {
         Agent {
             id,
             boot,
             config: config.clone(),
             seeds,
-            presence: Presence::Joining,
+            join_state: JoinState::Joining,
             members: Members::default(),
-            rumours: Rumours::default(),
+            broadcasts: BroadcastQueue::default(),
             suspicions: BTreeMap::new(),
-            health: 0,
+            health_score: 0,
             false_deaths: 0,
             sequence: Sequence::default(),
             probe: None,
             relays: BTreeMap::new(),
             failed: BTreeMap::new(),
-            touched: Vec::new(),
+            changed_members: Vec::new(),
         }
     }
 
     /// Returns true if the agent considers itself a cluster member.
-    pub(super) fn is_present(&self) -> bool {
-        match self.presence {
-            Presence::Joining | Presence::Joined => true,
-            Presence::Leaving | Presence::Left => false,
+    pub(super) fn is_member(&self) -> bool {
+        match self.join_state {
+            JoinState::Joining | JoinState::Joined => true,
+            JoinState::Leaving | JoinState::Left => false,
         }
     }
 
     /// Returns the incarnation and status of `node` in this agent's member list.
     #[must_use]
-    pub fn belief(&self, node: NodeId) -> Option<(Incarnation, Status)> {
+    pub fn member_state(&self, node: NodeId) -> Option<(Incarnation, Status)> {
         self.members.get(node).map(|member| (member.incarnation, member.status))
     }
 
     /// Returns the incarnation in which this agent itself declared `node` dead, if the agent still
     /// considers the node dead.
-    pub(super) fn condemned(&self, node: NodeId) -> Option<Incarnation> {
+    pub(super) fn declared_dead_incarnation(&self, node: NodeId) -> Option<Incarnation> {
         let member = self.members.get(node)?;
-        let condemned = member.condemned && member.status == Status::Dead;
-        condemned.then_some(member.incarnation)
+        let declared_dead = member.declared_dead_locally && member.status == Status::Dead;
+        declared_dead.then_some(member.incarnation)
     }
 
     /// Returns the members whose records were changed by the last handler.
-    pub(super) fn touched(&self) -> &[NodeId] {
-        &self.touched
+    pub(super) fn changed_members(&self) -> &[NodeId] {
+        &self.changed_members
     }
 
-    pub(super) fn touch(&mut self, node: NodeId) {
-        self.touched.push(node);
+    pub(super) fn mark_changed(&mut self, node: NodeId) {
+        self.changed_members.push(node);
     }
 
     /// Builds a packet and piggybacks as many updates as fit, starting with `first`.
-    pub(super) fn packet(&mut self, say: Say, first: Option<Update>) -> Message {
-        let mut news: Vec<Update> = first.into_iter().collect();
-        let limit = scale::transmits(&self.config, self.members.len());
-        self.rumours.fill(&mut news, self.config.packet_updates.get() as usize, limit);
-        Message::Packet(say, news)
+    pub(super) fn build_packet(&mut self, kind: PacketKind, first: Option<Update>) -> Message {
+        let mut updates: Vec<Update> = first.into_iter().collect();
+        let limit = scale::retransmit_limit(&self.config, self.members.len());
+        self.broadcasts.fill_packet(&mut updates, self.config.packet_updates.get() as usize, limit);
+        Message::Packet(kind, updates)
     }
 
-    fn on_packet(&mut self, cx: &mut Cx<'_>, from: NodeId, say: Say, news: Vec<Update>) {
-        news.into_iter().for_each(|update| self.hear(cx, update));
-        match say {
-            Say::Ping(sequence) => {
-                let ack = self.packet(Say::Ack(sequence), None);
+    fn on_packet(&mut self, cx: &mut Cx<'_>, from: NodeId, kind: PacketKind, updates: Vec<Update>) {
+        updates.into_iter().for_each(|update| self.apply_update(cx, update));
+        match kind {
+            PacketKind::Ping(sequence) => {
+                let ack = self.build_packet(PacketKind::Ack(sequence), None);
                 cx.send(from, ack);
             }
-            Say::Ack(sequence) => self.on_ack(cx, sequence),
-            Say::IndirectPing(sequence, target) => self.relay(cx, (from, sequence), target),
-            Say::Nack(sequence) => self.on_nack(sequence),
-            Say::Gossip => {}
+            PacketKind::Ack(sequence) => self.on_ack(cx, sequence),
+            PacketKind::IndirectPing(sequence, target) => {
+                self.relay_ping(cx, (from, sequence), target)
+            }
+            PacketKind::Nack(sequence) => self.on_nack(sequence),
+            PacketKind::Gossip => {}
         }
     }
 }
@@ -170,10 +172,10 @@ impl Node for Agent {
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         let (incarnation, boot) = (Incarnation(1), self.boot);
         let (status, since) = (Status::Alive, cx.now());
-        let own = Member { incarnation, boot, status, condemned: false, since };
+        let own = Member { incarnation, boot, status, declared_dead_locally: false, since };
         self.members.insert(self.id, own, cx.random());
-        self.touch(self.id);
-        self.rumours.push(Update { node: self.id, incarnation, claim: Claim::Alive { boot } });
+        self.mark_changed(self.id);
+        self.broadcasts.push(Update { node: self.id, incarnation, claim: Claim::Alive { boot } });
         self.join(cx);
         let first = [
             (Timer::Period, self.config.probe_interval),
@@ -181,24 +183,24 @@ impl Node for Agent {
             (Timer::PushPull, self.config.push_pull_interval),
             (Timer::Reconnect, self.config.reconnect_interval),
         ];
-        for (timer, every) in first {
-            let after = cx.random_span(SpanRange::new(Span::ZERO, every));
+        for (timer, interval) in first {
+            let after = cx.random_span(SpanRange::new(Span::ZERO, interval));
             cx.set_timer(timer, after);
         }
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        self.touched.clear();
+        self.changed_members.clear();
         // The CPU time is negligible, so only simulate it when the processor is slowed down.
-        if cx.work_time(WORK) > WORK {
-            cx.work(WORK);
+        if cx.work_time(MESSAGE_CPU_TIME) > MESSAGE_CPU_TIME {
+            cx.work(MESSAGE_CPU_TIME);
         }
         match message {
-            Message::Packet(say, news) => self.on_packet(cx, from, say, news),
+            Message::Packet(kind, updates) => self.on_packet(cx, from, kind, updates),
             Message::Push(state) => {
-                let own = self.state();
-                cx.send(from, Message::Pull(own));
-                self.merge(cx, &state);
+                let local_state = self.local_state();
+                cx.send(from, Message::Pull(local_state));
+                self.merge_state(cx, &state);
             }
             Message::Pull(state) => self.on_pull(cx, &state),
             Message::Reconfigure(change) => self.reconfigure(cx, from, change),
@@ -207,33 +209,33 @@ impl Node for Agent {
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
-        self.touched.clear();
+        self.changed_members.clear();
         match timer {
             Timer::Period => self.end_period(cx),
             Timer::Indirect => self.probe_indirectly(cx),
-            Timer::Relay(sequence) => self.relay_unanswered(cx, sequence),
-            Timer::Suspicion(node) => self.condemn(cx, node),
+            Timer::Relay(sequence) => self.on_relay_timeout(cx, sequence),
+            Timer::Suspicion(node) => self.declare_dead(cx, node),
             Timer::Gossip => self.gossip(cx),
             Timer::PushPull => self.push_pull(cx),
             Timer::Join => self.join(cx),
             Timer::Reconnect => self.reconnect(cx),
-            Timer::Leave => self.presence = Presence::Left,
+            Timer::Leave => self.join_state = JoinState::Left,
         }
     }
 
     fn view(&self, view: &mut View) {
-        view.role(match self.presence {
-            Presence::Joining => "joining",
-            Presence::Joined => "member",
-            Presence::Leaving | Presence::Left => "left",
+        view.role(match self.join_state {
+            JoinState::Joining => "joining",
+            JoinState::Joined => "member",
+            JoinState::Leaving | JoinState::Left => "left",
         });
-        if let Some((incarnation, _)) = self.belief(self.id) {
+        if let Some((incarnation, _)) = self.member_state(self.id) {
             view.field("incarnation", incarnation.0);
         }
         view.field("alive", self.members.count(Status::Alive));
         view.field("suspect", self.members.count(Status::Suspect));
         view.field("dead", self.members.count(Status::Dead));
-        view.field("health", self.health);
+        view.field("health", self.health_score);
     }
 
     fn kind(message: &Message) -> Cow<'static, str> {

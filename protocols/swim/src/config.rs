@@ -74,7 +74,7 @@ impl Config {
             ("retry_join", self.retry_join),
             ("reconnect_interval", self.reconnect_interval),
         ];
-        if let Some((key, _)) = intervals.iter().find(|(_, every)| *every == Span::ZERO) {
+        if let Some((key, _)) = intervals.iter().find(|(_, interval)| *interval == Span::ZERO) {
             return Err(ConfigError::new(key, "must be longer than 0s"));
         }
         if self.probe_timeout >= self.probe_interval {
@@ -85,7 +85,7 @@ impl Config {
     }
 
     /// Returns true if Lifeguard's local health awareness is enabled.
-    pub(super) fn lifeguard(&self) -> bool {
+    pub(super) fn uses_lifeguard(&self) -> bool {
         self.bug != Bug::NoLifeguard
     }
 }

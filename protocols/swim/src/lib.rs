@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod agent;
+mod compat;
 mod config;
 mod exchange;
 mod members;
@@ -15,9 +16,12 @@ mod updates;
 
 pub use agent::{Agent, Timer};
 pub use config::{Bug, Config};
-pub use message::{Claim, Incarnation, Message, Record, Say, Sequence, Status, Update};
+pub use message::{Claim, Incarnation, Message, PacketKind, Record, Sequence, Status, Update};
 
-use squall::engine::subject::{Of, Subject};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 
 /// The SWIM membership protocol with the Lifeguard extensions.
@@ -28,7 +32,7 @@ pub struct Swim;
 /// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<Swim>::new() }
+    const { &ProtocolSubject::<Swim>::new() }
 }
 
 impl Protocol for Swim {
@@ -98,7 +102,7 @@ impl Protocol for Swim {
 
     fn reconfigured(message: &Message) -> Option<Reconfigured> {
         match message {
-            Message::Reconfigured(told) => Some(*told),
+            Message::Reconfigured(response) => Some(*response),
             Message::Packet(..) | Message::Push(_) | Message::Pull(_) | Message::Reconfigure(_) => {
                 None
             }

@@ -13,14 +13,14 @@ pub(super) struct Member {
     pub(super) boot: u32,
     pub(super) status: Status,
     /// Whether this node itself declared the member dead after a suspicion timed out.
-    pub(super) condemned: bool,
+    pub(super) declared_dead_locally: bool,
     /// Time of the last status change.
     pub(super) since: LocalTime,
 }
 
 impl Member {
     /// Returns true if the member is alive or suspect, and so still counts as part of the cluster.
-    pub(super) fn is_present(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         match self.status {
             Status::Alive | Status::Suspect => true,
             Status::Dead | Status::Left => false,
@@ -32,7 +32,7 @@ impl Member {
 #[derive(Debug, Default)]
 pub(super) struct Members {
     table: Vec<Option<Member>>,
-    order: Vec<NodeId>,
+    probe_order: Vec<NodeId>,
     /// Number of members with each status.
     counts: [u32; 4],
     /// Index in `probe_order` of the next member to probe.
@@ -59,7 +59,7 @@ impl Members {
     }
 
     pub(super) fn len(&self) -> u32 {
-        self.order.len() as u32
+        self.probe_order.len() as u32
     }
 
     /// Adds a new member at a random position in the probe order, so that on average a new member
@@ -70,27 +70,27 @@ impl Members {
         }
         self.table[node.index()] = Some(member);
         self.counts[member.status as usize] += 1;
-        self.order.push(node);
-        let last = self.order.len() - 1;
-        self.order.swap(stream.below(last as u64 + 1) as usize, last);
+        self.probe_order.push(node);
+        let last = self.probe_order.len() - 1;
+        self.probe_order.swap(stream.below(last as u64 + 1) as usize, last);
     }
 
     /// Returns the next member to probe, in round-robin order that is reshuffled for every round.
     /// Skips members that `eligible` rejects. At the start of a round, removes members that `keep`
     /// rejects.
-    pub(super) fn next_target(
+    pub(super) fn next_probe_target(
         &mut self,
         stream: &mut Stream,
-        fit: impl Fn(NodeId, &Member) -> bool,
+        eligible: impl Fn(NodeId, &Member) -> bool,
         mut keep: impl FnMut(NodeId, &Member) -> bool,
     ) -> Option<NodeId> {
-        for _ in 0..=self.order.len() {
-            if self.next >= self.order.len() {
+        for _ in 0..=self.probe_order.len() {
+            if self.next >= self.probe_order.len() {
                 self.begin_round(stream, &mut keep);
             }
-            let node = *self.order.get(self.next)?;
+            let node = *self.probe_order.get(self.next)?;
             self.next += 1;
-            if self.get(node).is_some_and(|member| fit(node, member)) {
+            if self.get(node).is_some_and(|member| eligible(node, member)) {
                 return Some(node);
             }
         }
@@ -98,7 +98,7 @@ impl Members {
     }
 
     fn begin_round(&mut self, stream: &mut Stream, keep: &mut impl FnMut(NodeId, &Member) -> bool) {
-        let Members { table, order, counts, next } = self;
+        let Members { table, probe_order: order, counts, next } = self;
         order.retain(|node| {
             let record = &mut table[node.index()];
             let kept = record.as_ref().is_some_and(|member| keep(*node, member));
@@ -113,20 +113,20 @@ impl Members {
 
     /// Returns up to `count` random members that satisfy `eligible`. May return fewer if eligible
     /// members are rare.
-    pub(super) fn random(
+    pub(super) fn choose_random(
         &self,
         count: u32,
         stream: &mut Stream,
-        fit: impl Fn(NodeId, &Member) -> bool,
+        eligible: impl Fn(NodeId, &Member) -> bool,
     ) -> Vec<NodeId> {
         let mut chosen = Vec::with_capacity(count as usize);
-        for _ in 0..3 * self.order.len() {
+        for _ in 0..3 * self.probe_order.len() {
             if chosen.len() == count as usize {
                 break;
             }
-            let node = self.order[stream.below(self.order.len() as u64) as usize];
-            let fits = self.get(node).is_some_and(|member| fit(node, member));
-            if fits && !chosen.contains(&node) {
+            let node = self.probe_order[stream.below(self.probe_order.len() as u64) as usize];
+            let is_eligible = self.get(node).is_some_and(|member| eligible(node, member));
+            if is_eligible && !chosen.contains(&node) {
                 chosen.push(node);
             }
         }
@@ -135,7 +135,7 @@ impl Members {
 
     /// Returns the records of all members, for a push/pull exchange.
     pub(super) fn records(&self) -> impl Iterator<Item = Record> {
-        self.order.iter().filter_map(|node| {
+        self.probe_order.iter().filter_map(|node| {
             let Member { incarnation, boot, status, .. } = *self.get(*node)?;
             Some(Record { node: *node, incarnation, boot, status })
         })
@@ -148,31 +148,36 @@ mod tests {
     use squall::engine::stream::StreamKind;
 
     #[test]
-    fn each_is_probed_once_in_a_round_and_the_forgotten_no_more() {
+    fn each_round_probes_members_once_and_prunes_removed_ones() {
         let mut stream = Stream::new(1, StreamKind::Node, 1);
         let mut members = Members::default();
         let nodes: Vec<NodeId> = (0..9).map(NodeId::node).collect();
         for node in &nodes {
             let (incarnation, status) = (Incarnation(1), Status::Alive);
             let since = LocalTime::ZERO;
-            let member = Member { incarnation, boot: 0, status, condemned: false, since };
+            let member =
+                Member { incarnation, boot: 0, status, declared_dead_locally: false, since };
             members.insert(*node, member, &mut stream);
         }
-        let gone = nodes[3];
+        let removed = nodes[3];
         let mut orders = Vec::new();
         for _ in 0..3 {
-            let fit = |node, _: &Member| node != gone;
+            let eligible = |node, _: &Member| node != removed;
             let keep = |_, _: &Member| true;
-            let next = |_| members.next_target(&mut stream, fit, keep).expect("a member should be eligible");
+            let next = |_| {
+                members
+                    .next_probe_target(&mut stream, eligible, keep)
+                    .expect("a member should be eligible")
+            };
             orders.push((0..8).map(next).collect::<Vec<_>>());
         }
         assert_ne!(orders[1], orders[2]);
         for mut order in orders {
             order.sort_unstable();
-            assert!(order.iter().eq(nodes.iter().filter(|node| **node != gone)));
+            assert!(order.iter().eq(nodes.iter().filter(|node| **node != removed)));
         }
-        let next = members.next_target(&mut stream, |_, _| true, |node, _| node != gone);
+        let next = members.next_probe_target(&mut stream, |_, _| true, |node, _| node != removed);
         assert!(next.is_some());
-        assert!(members.get(gone).is_none() && members.len() == 8);
+        assert!(members.get(removed).is_none() && members.len() == 8);
     }
 }

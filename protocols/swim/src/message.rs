@@ -81,7 +81,7 @@ pub struct Record {
 
 /// The type of a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Say {
+pub enum PacketKind {
     /// A probe that asks the receiver for an ack.
     Ping(Sequence),
     /// The response to a ping.
@@ -98,7 +98,7 @@ pub enum Say {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
     /// A datagram with piggybacked updates.
-    Packet(Say, Vec<Update>),
+    Packet(PacketKind, Vec<Update>),
     /// The sender's full state, which also requests the receiver's full state.
     Push(Rc<[Record]>),
     /// The sender's full state, in response to a `Push`.
@@ -110,16 +110,16 @@ pub enum Message {
 }
 
 /// Approximate sizes in bytes of an empty packet and of one update, in memberlist's encoding.
-const BYTES: (u64, u64) = (30, 60);
+const ENCODED_SIZES: (u64, u64) = (30, 60);
 
 impl Message {
     pub(super) fn kind(&self) -> &'static str {
         match self {
-            Message::Packet(Say::Ping(_), _) => "Ping",
-            Message::Packet(Say::Ack(_), _) => "Ack",
-            Message::Packet(Say::IndirectPing(..), _) => "IndirectPing",
-            Message::Packet(Say::Nack(_), _) => "Nack",
-            Message::Packet(Say::Gossip, _) => "Gossip",
+            Message::Packet(PacketKind::Ping(_), _) => "Ping",
+            Message::Packet(PacketKind::Ack(_), _) => "Ack",
+            Message::Packet(PacketKind::IndirectPing(..), _) => "IndirectPing",
+            Message::Packet(PacketKind::Nack(_), _) => "Nack",
+            Message::Packet(PacketKind::Gossip, _) => "Gossip",
             Message::Push(_) => "Push",
             Message::Pull(_) => "Pull",
             Message::Reconfigure(_) => "Reconfigure",
@@ -129,11 +129,11 @@ impl Message {
 
     pub(super) fn size(&self) -> u64 {
         let claims = match self {
-            Message::Packet(_, news) => news.len(),
+            Message::Packet(_, updates) => updates.len(),
             Message::Push(state) | Message::Pull(state) => state.len(),
             Message::Reconfigure(_) | Message::Reconfigured(_) => 0,
         };
-        BYTES.0 + BYTES.1 * claims as u64
+        ENCODED_SIZES.0 + ENCODED_SIZES.1 * claims as u64
     }
 }
 
@@ -154,15 +154,17 @@ impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {
-            Message::Packet(say, news) => {
-                match say {
-                    Say::Ping(number) | Say::Ack(number) | Say::Nack(number) => {
+            Message::Packet(kind, updates) => {
+                match kind {
+                    PacketKind::Ping(number)
+                    | PacketKind::Ack(number)
+                    | PacketKind::Nack(number) => {
                         write!(f, " {}", number.0)?;
                     }
-                    Say::IndirectPing(number, node) => write!(f, " {} to {node}", number.0)?,
-                    Say::Gossip => {}
+                    PacketKind::IndirectPing(number, node) => write!(f, " {} to {node}", number.0)?,
+                    PacketKind::Gossip => {}
                 }
-                match news.as_slice() {
+                match updates.as_slice() {
                     [] => Ok(()),
                     few @ ([_] | [_, _] | [_, _, _]) => write!(f, " {few:?}"),
                     many => write!(f, " {} updates", many.len()),
@@ -173,7 +175,7 @@ impl fmt::Debug for Message {
                 count => write!(f, " {count} members"),
             },
             Message::Reconfigure(change) => write!(f, " {change:?}"),
-            Message::Reconfigured(told) => write!(f, " {told:?}"),
+            Message::Reconfigured(response) => write!(f, " {response:?}"),
         }
     }
 }

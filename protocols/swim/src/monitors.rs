@@ -14,36 +14,39 @@ use std::collections::BTreeMap;
 type Cluster<'a> = &'a dyn World<Swim>;
 
 pub(super) fn properties() -> Properties<Swim> {
-    let (mut beliefs, mut crashes) = (Beliefs::default(), Crashes::default());
-    let (mut view, mut verdicts) = (Common::default(), Verdicts::default());
+    let (mut incarnation_order, mut crashes) =
+        (IncarnationOrderMonitor::default(), CrashDetectionMonitor::default());
+    let (mut convergence, mut false_positives) =
+        (ConvergenceMonitor::default(), FalsePositiveCounter::default());
     Properties::none()
-        .measured(move |world, moment, gauge| verdicts.watch(world, moment, gauge))
+        .measure(move |world, moment, gauge| false_positives.observe(world, moment, gauge))
         .always(
             "incarnation-order",
             "No node goes back to an older incarnation of a member, nor, within one incarnation, \
              from suspect or dead to alive (SWIM §4.2).",
-            move |world, moment| beliefs.watch(world, moment),
+            move |world, moment| incarnation_order.observe(world, moment),
         )
         .always(
             "crash-known",
-            "All running nodes detect a crash within a bound derived from the configuration. Does not apply to scenarios that partition the network.",
-            move |world, moment| crashes.watch(world, moment),
+            "All running nodes detect a crash within a bound derived from the configuration. \
+             Does not apply to scenarios that partition the network.",
+            move |world, moment| crashes.observe(world, moment),
         )
         .eventually(
             "membership-converges",
             "All members agree that the membership is exactly the set of running nodes.",
-            move |world, moment| view.watch(world, moment),
+            move |world, moment| convergence.observe(world, moment),
         )
-        .hindered_by(mistaken)
+        .explain_failure(describe_disagreement)
 }
 
 /// Counts false positives. Stores, for each pair of nodes, the incarnation in which the first last
 /// declared the second dead.
 #[derive(Default)]
-struct Verdicts(Vec<Vec<Option<Incarnation>>>);
+struct FalsePositiveCounter(Vec<Vec<Option<Incarnation>>>);
 
-impl Verdicts {
-    fn watch(&mut self, world: Cluster<'_>, moment: Moment, gauge: &mut Gauge) {
+impl FalsePositiveCounter {
+    fn observe(&mut self, world: Cluster<'_>, moment: Moment, gauge: &mut Gauge) {
         self.0.resize_with(world.size() as usize, Vec::new);
         let id = match moment {
             Moment::Rest(id) => id,
@@ -52,8 +55,8 @@ impl Verdicts {
         };
         let Some(agent) = world.node(id) else { return };
         let row = &mut self.0[id.index()];
-        for node in agent.touched() {
-            let Some(incarnation) = agent.condemned(*node) else { continue };
+        for node in agent.changed_members() {
+            let Some(incarnation) = agent.declared_dead_incarnation(*node) else { continue };
             row.resize(row.len().max(node.index() + 1), None);
             let before = row[node.index()].replace(incarnation);
             if before != Some(incarnation) && world.is_up(*node) {
@@ -71,175 +74,187 @@ impl Verdicts {
 /// probability that none does is below 1 / e (§3.1). A period with a failed probe is lengthened by
 /// the prober's health multiplier, once for each node that is down. The bound then adds the maximum
 /// suspicion timeout and the time to gossip the death.
-fn bound(config: &Config, size: u32, down: u32) -> Span {
+fn detection_bound(config: &Config, size: u32, down: u32) -> Span {
     let periods = u64::from((2 * size).saturating_sub(1).min(21));
-    let held_up = u64::from(config.awareness_max_multiplier.get()) * u64::from(down);
-    let probed = config.probe_interval * (periods + held_up);
-    let told = config.gossip_interval * u64::from(scale::transmits(config, size));
-    probed + scale::suspicion_most(config, size) + told
+    let extra_periods = u64::from(config.awareness_max_multiplier.get()) * u64::from(down);
+    let probe_time = config.probe_interval * (periods + extra_periods);
+    let gossip_time = config.gossip_interval * u64::from(scale::retransmit_limit(config, size));
+    probe_time + scale::max_suspicion_timeout(config, size) + gossip_time
 }
 
 /// Checks `incarnation-order`. Stores each node's latest state for every member, and the event that
 /// set the state.
 #[derive(Default)]
-struct Beliefs(Vec<Vec<Option<(Belief, EventId)>>>);
+struct IncarnationOrderMonitor(Vec<Vec<Option<(MemberState, EventId)>>>);
 
-type Belief = (Incarnation, Status);
+type MemberState = (Incarnation, Status);
 
-impl Beliefs {
-    fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), Breach> {
+impl IncarnationOrderMonitor {
+    fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
         self.0.resize_with(world.size() as usize, Vec::new);
         if let Moment::Down(id) = moment {
             self.0[id.index()].clear();
         }
-        let Some((id, agent)) = moment.rested(world) else { return Ok(()) };
+        let Some((id, agent)) = moment.node_at_rest(world) else { return Ok(()) };
         let row = &mut self.0[id.index()];
-        for node in agent.touched() {
-            let now = agent.belief(*node).map(|belief| (belief, world.event()));
+        for node in agent.changed_members() {
+            let now = agent.member_state(*node).map(|state| (state, world.event()));
             row.resize(row.len().max(node.index() + 1), None);
             let before = std::mem::replace(&mut row[node.index()], now);
             if let (Some((before, event)), Some((now, _))) = (before, now)
                 && now < before
             {
-                return Err(went_back(world, (id, *node), before, now).witnessed([event]));
+                return Err(
+                    regression_failure(world, (id, *node), before, now).with_witnesses([event])
+                );
             }
         }
         Ok(())
     }
 }
 
-fn went_back(
+fn regression_failure(
     world: Cluster<'_>,
     (id, node): (NodeId, NodeId),
-    before: Belief,
-    now: Belief,
-) -> Breach {
-    let words = |(incarnation, status): Belief| {
-        let word = match status {
+    before: MemberState,
+    now: MemberState,
+) -> PropertyFailure {
+    let describe = |(incarnation, status): MemberState| {
+        let status_name = match status {
             Status::Alive => "alive",
             Status::Suspect => "suspect",
             Status::Dead => "dead",
             Status::Left => "left",
         };
-        format!("{word} in incarnation {}", incarnation.0)
+        format!("{status_name} in incarnation {}", incarnation.0)
     };
     let (name, node) = (world.name(id), world.name(node));
     let reason = if now.0 < before.0 { "older-incarnation" } else { "milder-claim" };
-    let sentence = format!("{name} had {node} as {}, but now as {}.", words(before), words(now));
-    Breach::new(reason, sentence)
+    let message =
+        format!("{name} had {node} as {}, but now as {}.", describe(before), describe(now));
+    PropertyFailure::new(reason, message)
 }
 
 /// Checks `crash-known` by tracking each node's uptime and the deadline for detecting each crash.
 #[derive(Default)]
-struct Crashes {
-    lives: Vec<Life>,
+struct CrashDetectionMonitor {
+    nodes: Vec<NodeUptime>,
     down: u32,
     /// Maps each detection deadline and crashed node to the time of the crash.
-    due: BTreeMap<(Time, NodeId), Time>,
+    deadlines: BTreeMap<(Time, NodeId), Time>,
 }
 
 /// The observed up or down state of one node.
 #[derive(Clone, Copy, Default)]
-struct Life {
+struct NodeUptime {
     up: bool,
     /// Time since which the node has been down, or has been running without a pause.
     since: Time,
     /// Time at which the node last became idle.
-    rested: Time,
+    last_idle: Time,
     /// The event of the node's last crash.
     crash: EventId,
 }
 
-impl Crashes {
-    fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), Breach> {
-        self.lives.resize(world.size() as usize, Life::default());
+impl CrashDetectionMonitor {
+    fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
+        self.nodes.resize(world.size() as usize, NodeUptime::default());
         let now = world.time();
         match moment {
-            Moment::Rest(id) => self.rested(world.config(), id, now),
-            Moment::Down(id) => self.crashed(world, id, now),
+            Moment::Rest(id) => self.on_node_idle(world.config(), id, now),
+            Moment::Down(id) => self.on_node_crash(world, id, now),
             Moment::Mark(..) => {}
         }
-        while let Some(first) = self.due.first_entry().filter(|first| first.key().0 <= now) {
+        while let Some(first) = self.deadlines.first_entry().filter(|first| first.key().0 <= now) {
             let ((_, node), at) = first.remove_entry();
-            self.judge(world, node, at)?;
+            self.check_crash_detected(world, node, at)?;
         }
         Ok(())
     }
 
-    fn rested(&mut self, config: &Config, id: NodeId, now: Time) {
-        let life = &mut self.lives[id.index()];
+    fn on_node_idle(&mut self, config: &Config, id: NodeId, now: Time) {
+        let uptime = &mut self.nodes[id.index()];
         // A running node gossips regularly. A longer gap means that the node was paused and may
         // have missed updates.
-        let paused = now.since(life.rested) > config.gossip_interval * 2;
-        if !life.up {
+        let paused = now.since(uptime.last_idle) > config.gossip_interval * 2;
+        if !uptime.up {
             self.down = self.down.saturating_sub(1);
         }
-        if !life.up || paused {
-            life.since = now;
+        if !uptime.up || paused {
+            uptime.since = now;
         }
-        (life.up, life.rested) = (true, now);
+        (uptime.up, uptime.last_idle) = (true, now);
     }
 
-    fn crashed(&mut self, world: Cluster<'_>, id: NodeId, now: Time) {
-        let life = &mut self.lives[id.index()];
-        if life.up {
-            *life = Life { up: false, since: now, rested: now, crash: world.event() };
+    fn on_node_crash(&mut self, world: Cluster<'_>, id: NodeId, now: Time) {
+        let uptime = &mut self.nodes[id.index()];
+        if uptime.up {
+            *uptime = NodeUptime { up: false, since: now, last_idle: now, crash: world.event() };
             self.down += 1;
-            let due = now + bound(world.config(), world.size(), self.down);
-            self.due.insert((due, id), now);
+            let due = now + detection_bound(world.config(), world.size(), self.down);
+            self.deadlines.insert((due, id), now);
         }
     }
 
     /// Checks that every node that has been running long enough has detected the crash of `node`.
     /// Schedules another check for the remaining nodes.
-    fn judge(&mut self, world: Cluster<'_>, node: NodeId, at: Time) -> Result<(), Breach> {
-        let crash = self.lives[node.index()];
+    fn check_crash_detected(
+        &mut self,
+        world: Cluster<'_>,
+        node: NodeId,
+        at: Time,
+    ) -> Result<(), PropertyFailure> {
+        let crash = self.nodes[node.index()];
         if crash.up || crash.since != at {
             return Ok(());
         }
         let now = world.time();
-        let bound = bound(world.config(), world.size(), self.down);
-        let mut later = None;
-        for (index, life) in self.lives.iter().enumerate().filter(|(_, life)| life.up) {
+        let bound = detection_bound(world.config(), world.size(), self.down);
+        let mut recheck_at = None;
+        for (index, uptime) in self.nodes.iter().enumerate().filter(|(_, uptime)| uptime.up) {
             let id = NodeId::node(index as u32);
-            let due = life.since.max(at) + bound;
+            let due = uptime.since.max(at) + bound;
             match world.node(id) {
-                _ if due > now => later = later.max(Some(due)),
-                None => later = later.max(Some(now + world.config().gossip_interval)),
-                Some(agent) if agent.is_present() && holds(agent, node) => {
+                _ if due > now => recheck_at = recheck_at.max(Some(due)),
+                None => recheck_at = recheck_at.max(Some(now + world.config().gossip_interval)),
+                Some(agent) if agent.is_member() && lists_member(agent, node) => {
                     let (name, crashed) = (world.name(id), world.name(node));
-                    let late = now.since(at);
-                    let sentence =
-                        format!("{crashed} crashed {late} ago, and {name} still lists it.");
-                    return Err(Breach::new("unknown", sentence).witnessed([crash.crash]));
+                    let elapsed = now.since(at);
+                    let message =
+                        format!("{crashed} crashed {elapsed} ago, and {name} still lists it.");
+                    return Err(
+                        PropertyFailure::new("unknown", message).with_witnesses([crash.crash])
+                    );
                 }
                 Some(_) => {}
             }
         }
-        if let Some(later) = later {
-            self.due.insert((later, node), at);
+        if let Some(later) = recheck_at {
+            self.deadlines.insert((later, node), at);
         }
         Ok(())
     }
 }
 
 /// Returns true if `agent` lists `node` as alive or suspect.
-fn holds(agent: &Agent, node: NodeId) -> bool {
-    let status = agent.belief(node).map(|(_, status)| status);
+fn lists_member(agent: &Agent, node: NodeId) -> bool {
+    let status = agent.member_state(node).map(|(_, status)| status);
     matches!(status, Some(Status::Alive | Status::Suspect))
 }
 
 /// Describes the first incorrect entry found in any node's member list.
-fn mistaken(world: Cluster<'_>) -> String {
-    let present = |id| world.node(id).is_some_and(Agent::is_present);
-    let members = || at_rest(world).filter(|(_, agent)| agent.is_present());
+fn describe_disagreement(world: Cluster<'_>) -> String {
+    let present = |id| world.node(id).is_some_and(Agent::is_member);
+    let members = || at_rest(world).filter(|(_, agent)| agent.is_member());
     let nodes = || (0..world.size()).map(NodeId::node);
-    let wrong = |(id, agent): (NodeId, &Agent)| {
+    let find_mismatch = |(id, agent): (NodeId, &Agent)| {
         nodes()
-            .find(|node| *node != id && holds(agent, *node) != present(*node))
+            .find(|node| *node != id && lists_member(agent, *node) != present(*node))
             .map(|node| (id, node))
     };
-    let Some((id, node)) = members().find_map(wrong) else { return "there are no members".into() };
+    let Some((id, node)) = members().find_map(find_mismatch) else {
+        return "there are no members".into();
+    };
     let (name, other) = (world.name(id), world.name(node));
     if present(node) {
         format!("{name} does not list {other}, which is a member")
@@ -251,67 +266,67 @@ fn mistaken(world: Cluster<'_>) -> String {
 /// Checks `membership-converges` by tracking which nodes consider themselves members and which
 /// nodes each member lists.
 #[derive(Default)]
-struct Common {
-    present: Vec<bool>,
-    held: Vec<Vec<bool>>,
+struct ConvergenceMonitor {
+    is_member: Vec<bool>,
+    listed: Vec<Vec<bool>>,
     /// Number of incorrect or missing entries across all members' lists.
-    wrong: u64,
+    mismatches: u64,
 }
 
-impl Common {
-    fn watch(&mut self, world: Cluster<'_>, moment: Moment) -> bool {
+impl ConvergenceMonitor {
+    fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> bool {
         let size = world.size() as usize;
-        self.present.resize(size, false);
-        self.held.resize_with(size, || vec![false; size]);
+        self.is_member.resize(size, false);
+        self.listed.resize_with(size, || vec![false; size]);
         match moment {
             Moment::Rest(id) => {
                 let Some(agent) = world.node(id) else { return false };
-                self.appear(id.index(), agent.is_present());
-                for node in agent.touched() {
-                    self.hold(id.index(), node.index(), holds(agent, *node));
+                self.set_membership(id.index(), agent.is_member());
+                for node in agent.changed_members() {
+                    self.set_listed(id.index(), node.index(), lists_member(agent, *node));
                 }
             }
             Moment::Down(id) => {
-                self.appear(id.index(), false);
-                self.held[id.index()].fill(false);
+                self.set_membership(id.index(), false);
+                self.listed[id.index()].fill(false);
             }
             Moment::Mark(..) => return false,
         }
-        self.wrong == 0 && self.present.contains(&true)
+        self.mismatches == 0 && self.is_member.contains(&true)
     }
 
     /// Records whether `member` lists `node`, and updates the mismatch count.
-    fn hold(&mut self, member: usize, node: usize, held: bool) {
-        let before = std::mem::replace(&mut self.held[member][node], held);
-        if self.present[member] && before != held {
-            self.wrong += u64::from(held != self.present[node]);
-            self.wrong -= u64::from(before != self.present[node]);
+    fn set_listed(&mut self, member: usize, node: usize, listed: bool) {
+        let before = std::mem::replace(&mut self.listed[member][node], listed);
+        if self.is_member[member] && before != listed {
+            self.mismatches += u64::from(listed != self.is_member[node]);
+            self.mismatches -= u64::from(before != self.is_member[node]);
         }
     }
 
     /// Records whether `node` considers itself a member, and updates the mismatch count.
-    fn appear(&mut self, node: usize, present: bool) {
-        if self.present[node] == present {
+    fn set_membership(&mut self, node: usize, present: bool) {
+        if self.is_member[node] == present {
             return;
         }
         if !present {
-            self.wrong -= self.wrongly_held_by(node);
+            self.mismatches -= self.count_mismatches(node);
         }
-        for member in (0..self.present.len()).filter(|member| *member != node) {
-            if self.present[member] {
-                let held = self.held[member][node];
-                self.wrong += u64::from(held != present);
-                self.wrong -= u64::from(held == present);
+        for member in (0..self.is_member.len()).filter(|member| *member != node) {
+            if self.is_member[member] {
+                let listed = self.listed[member][node];
+                self.mismatches += u64::from(listed != present);
+                self.mismatches -= u64::from(listed == present);
             }
         }
-        self.present[node] = present;
+        self.is_member[node] = present;
         if present {
-            self.wrong += self.wrongly_held_by(node);
+            self.mismatches += self.count_mismatches(node);
         }
     }
 
-    fn wrongly_held_by(&self, member: usize) -> u64 {
-        let pairs = self.held[member].iter().zip(&self.present);
-        pairs.filter(|(held, present)| held != present).count() as u64
+    fn count_mismatches(&self, member: usize) -> u64 {
+        let pairs = self.listed[member].iter().zip(&self.is_member);
+        pairs.filter(|(listed, present)| listed != present).count() as u64
     }
 }

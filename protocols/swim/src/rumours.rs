@@ -8,33 +8,33 @@ use super::message::Update;
 
 /// The updates that are waiting to be gossiped.
 #[derive(Debug, Default)]
-pub(super) struct Rumours {
+pub(super) struct BroadcastQueue {
     /// Queued updates, bucketed by transmit count. The newest update in each bucket is last.
-    sent: Vec<Vec<Rumour>>,
+    buckets: Vec<Vec<QueuedUpdate>>,
     /// Number of queued updates, including superseded ones.
     count: u32,
     /// Version of the latest update about each member, indexed by node.
     latest: Vec<u32>,
     /// Scratch buffer for the updates that are being added to the current packet.
-    going: Vec<(u32, Rumour)>,
+    sending: Vec<(u32, QueuedUpdate)>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Rumour {
+struct QueuedUpdate {
     update: Update,
-    number: u32,
+    version: u32,
 }
 
-impl Rumours {
+impl BroadcastQueue {
     /// Queues an update, superseding any earlier update about the same member.
     pub(super) fn push(&mut self, update: Update) {
-        let place = update.node.index();
-        if self.latest.len() <= place {
-            self.latest.resize(place + 1, 0);
+        let index = update.node.index();
+        if self.latest.len() <= index {
+            self.latest.resize(index + 1, 0);
         }
-        self.latest[place] += 1;
-        let rumour = Rumour { update, number: self.latest[place] };
-        self.keep(0, rumour);
+        self.latest[index] += 1;
+        let queued = QueuedUpdate { update, version: self.latest[index] };
+        self.enqueue(0, queued);
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -43,34 +43,34 @@ impl Rumours {
 
     /// Appends queued updates to `updates` until it holds `capacity` entries. An update is removed
     /// from the queue once it has been sent `limit` times.
-    pub(super) fn fill(&mut self, news: &mut Vec<Update>, room: usize, limit: u32) {
+    pub(super) fn fill_packet(&mut self, updates: &mut Vec<Update>, capacity: usize, limit: u32) {
         if self.count == 0 {
             return;
         }
-        news.reserve(room.saturating_sub(news.len()).min(self.count as usize));
-        for times in 0..self.sent.len() {
-            while news.len() < room
-                && let Some(rumour) = self.sent[times].pop()
+        updates.reserve(capacity.saturating_sub(updates.len()).min(self.count as usize));
+        for transmits in 0..self.buckets.len() {
+            while updates.len() < capacity
+                && let Some(queued) = self.buckets[transmits].pop()
             {
                 self.count -= 1;
-                if self.latest[rumour.update.node.index()] == rumour.number {
-                    news.push(rumour.update);
-                    self.going.push((times as u32 + 1, rumour));
+                if self.latest[queued.update.node.index()] == queued.version {
+                    updates.push(queued.update);
+                    self.sending.push((transmits as u32 + 1, queued));
                 }
             }
         }
-        while let Some((times, rumour)) = self.going.pop() {
-            if times < limit {
-                self.keep(times as usize, rumour);
+        while let Some((transmits, queued)) = self.sending.pop() {
+            if transmits < limit {
+                self.enqueue(transmits as usize, queued);
             }
         }
     }
 
-    fn keep(&mut self, times: usize, rumour: Rumour) {
-        if self.sent.len() <= times {
-            self.sent.resize_with(times + 1, Vec::new);
+    fn enqueue(&mut self, transmits: usize, queued: QueuedUpdate) {
+        if self.buckets.len() <= transmits {
+            self.buckets.resize_with(transmits + 1, Vec::new);
         }
-        self.sent[times].push(rumour);
+        self.buckets[transmits].push(queued);
         self.count += 1;
     }
 }
@@ -81,37 +81,37 @@ mod tests {
     use crate::message::{Claim, Incarnation};
     use squall::prelude::*;
 
-    fn alive(node: u32, incarnation: u32) -> Update {
+    fn alive_update(node: u32, incarnation: u32) -> Update {
         let (node, incarnation) = (NodeId::node(node), Incarnation(incarnation));
         Update { node, incarnation, claim: Claim::Alive { boot: 0 } }
     }
 
     #[track_caller]
-    fn check(rumours: &mut Rumours, room: usize, want: &[Update]) {
-        let mut news = Vec::new();
-        rumours.fill(&mut news, room, 2);
-        assert_eq!(news, want);
+    fn assert_next_packet(queue: &mut BroadcastQueue, capacity: usize, expected: &[Update]) {
+        let mut updates = Vec::new();
+        queue.fill_packet(&mut updates, capacity, 2);
+        assert_eq!(updates, expected);
     }
 
     #[test]
-    fn the_newest_of_the_least_sent_goes_first_and_stops_at_the_limit() {
-        let mut rumours = Rumours::default();
-        rumours.push(alive(0, 1));
-        rumours.push(alive(1, 1));
-        check(&mut rumours, 1, &[alive(1, 1)]);
-        check(&mut rumours, 2, &[alive(0, 1), alive(1, 1)]);
-        check(&mut rumours, 2, &[alive(0, 1)]);
-        assert!(rumours.is_empty());
-        check(&mut rumours, 2, &[]);
+    fn sends_least_transmitted_updates_first_until_limit() {
+        let mut queue = BroadcastQueue::default();
+        queue.push(alive_update(0, 1));
+        queue.push(alive_update(1, 1));
+        assert_next_packet(&mut queue, 1, &[alive_update(1, 1)]);
+        assert_next_packet(&mut queue, 2, &[alive_update(0, 1), alive_update(1, 1)]);
+        assert_next_packet(&mut queue, 2, &[alive_update(0, 1)]);
+        assert!(queue.is_empty());
+        assert_next_packet(&mut queue, 2, &[]);
     }
 
     #[test]
-    fn an_update_puts_those_before_it_out_of_date() {
-        let mut rumours = Rumours::default();
-        rumours.push(alive(0, 1));
-        rumours.push(alive(0, 2));
-        check(&mut rumours, 9, &[alive(0, 2)]);
-        check(&mut rumours, 9, &[alive(0, 2)]);
-        check(&mut rumours, 9, &[]);
+    fn newer_update_supersedes_queued_update() {
+        let mut queue = BroadcastQueue::default();
+        queue.push(alive_update(0, 1));
+        queue.push(alive_update(0, 2));
+        assert_next_packet(&mut queue, 9, &[alive_update(0, 2)]);
+        assert_next_packet(&mut queue, 9, &[alive_update(0, 2)]);
+        assert_next_packet(&mut queue, 9, &[]);
     }
 }

@@ -10,46 +10,52 @@ use squall::prelude::*;
 /// The confirmations and timeout bounds of the suspicion against one member.
 #[derive(Debug)]
 pub(super) struct Suspicion {
-    pub(super) began: LocalTime,
+    pub(super) started_at: LocalTime,
     /// The nodes that suspect the member, in the order in which their claims arrived.
     accusers: Vec<NodeId>,
     /// Number of confirmations needed to reduce the timeout to its minimum.
-    wanted: u32,
-    least: Span,
-    most: Span,
+    expected_confirmations: u32,
+    min_timeout: Span,
+    max_timeout: Span,
 }
 
 impl Suspicion {
     /// Starts a suspicion raised by node `by` in a cluster of `size` nodes.
-    pub(super) fn new(config: &Config, size: u32, by: NodeId, began: LocalTime) -> Suspicion {
-        let wanted = config.suspicion_mult.get().saturating_sub(2);
-        let enough = config.lifeguard() && size.saturating_sub(2) >= wanted;
+    pub(super) fn new(config: &Config, size: u32, by: NodeId, started_at: LocalTime) -> Suspicion {
+        let expected = config.suspicion_mult.get().saturating_sub(2);
+        let enough = config.uses_lifeguard() && size.saturating_sub(2) >= expected;
         Suspicion {
-            began,
+            started_at,
             accusers: vec![by],
-            wanted: if enough { wanted } else { 0 },
-            least: scale::suspicion_least(config, size),
-            most: scale::suspicion_most(config, size),
+            expected_confirmations: if enough { expected } else { 0 },
+            min_timeout: scale::min_suspicion_timeout(config, size),
+            max_timeout: scale::max_suspicion_timeout(config, size),
         }
     }
 
     /// Records a confirmation from node `by`. Returns true if the confirmation shortens the
     /// timeout.
     pub(super) fn confirm(&mut self, by: NodeId) -> bool {
-        let news = self.confirmed() < self.wanted && !self.accusers.contains(&by);
-        if news {
+        let is_new =
+            self.confirmation_count() < self.expected_confirmations && !self.accusers.contains(&by);
+        if is_new {
             self.accusers.push(by);
         }
-        news
+        is_new
     }
 
     /// Returns the time until the suspicion expires.
-    pub(super) fn left(&self, now: LocalTime) -> Span {
-        let lasts = scale::suspicion(self.least, self.most, self.confirmed(), self.wanted);
-        (self.began + lasts).since(now)
+    pub(super) fn remaining_time(&self, now: LocalTime) -> Span {
+        let timeout = scale::suspicion_timeout(
+            self.min_timeout,
+            self.max_timeout,
+            self.confirmation_count(),
+            self.expected_confirmations,
+        );
+        (self.started_at + timeout).since(now)
     }
 
-    fn confirmed(&self) -> u32 {
+    fn confirmation_count(&self) -> u32 {
         self.accusers.len() as u32 - 1
     }
 }

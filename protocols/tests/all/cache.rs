@@ -1,19 +1,19 @@
 //! Runs the cache scenarios and checks that every planted bug is found.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::cache::Cache;
 
 #[test]
-fn a_popular_key_expires_and_is_filled_once() {
+fn expired_hot_key_is_refilled_once() {
     scenario::<Cache>("hot-key").seeds(0..20).holds();
 }
 
 #[test]
-fn finds_stale_sets() {
-    check_bug::<Cache>("stale-set", 0, "cache-agrees/never");
+fn finds_stale_cache_writes() {
+    assert_finds_bug::<Cache>("stale-set", 0, "cache-agrees/never");
 }
 
 #[test]
-fn finds_a_herd_of_fills() {
-    check_bug::<Cache>("stampede", 0, "one-fill/herd");
+fn finds_cache_stampede() {
+    assert_finds_bug::<Cache>("stampede", 0, "one-fill/herd");
 }

@@ -1,32 +1,32 @@
 //! Runs the Cassandra scenarios: the correct implementation passes, every planted bug is found, and
 //! lost writes and stale reads occur only with unsafe settings.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::cassandra::Cassandra;
 
 #[test]
-fn reads_and_writes_at_quorum_see_each_other() {
+fn quorum_reads_observe_quorum_writes() {
     scenario::<Cassandra>("steady").seeds(0..10).holds();
     scenario::<Cassandra>("everything").seeds(0..30).holds();
 }
 
 #[test]
-fn a_clock_that_is_behind_loses_writes_but_for_conditional_ones() {
+fn clock_skew_loses_only_unconditional_writes() {
     scenario::<Cassandra>("clock-skew").seeds(0..5).finds("writes-take-effect");
     scenario::<Cassandra>("conditional").seeds(0..20).holds();
 }
 
 #[test]
-fn the_clock_that_matters_is_the_one_that_stamps() {
-    let of_nodes = scenario::<Cassandra>("clock-skew").set("config.timestamps=client");
-    of_nodes.seeds(0..20).holds();
-    let of_clients = scenario::<Cassandra>("client-clock");
-    of_clients.clone().seeds(0..5).finds("writes-take-effect");
-    of_clients.set("config.timestamps=coordinator").seeds(0..20).holds();
+fn only_skew_of_timestamp_source_loses_writes() {
+    let node_skew = scenario::<Cassandra>("clock-skew").set("config.timestamps=client");
+    node_skew.seeds(0..20).holds();
+    let client_skew = scenario::<Cassandra>("client-clock");
+    client_skew.clone().seeds(0..5).finds("writes-take-effect");
+    client_skew.set("config.timestamps=coordinator").seeds(0..20).holds();
 }
 
 #[test]
-fn a_read_at_one_may_miss_what_a_quorum_sees() {
+fn consistency_level_one_allows_stale_reads() {
     let scenario = scenario::<Cassandra>("stale-read");
     scenario.clone().seeds(0..10).finds("linearizable");
     let quorum = scenario.set("config.read_consistency=quorum");
@@ -34,29 +34,29 @@ fn a_read_at_one_may_miss_what_a_quorum_sees() {
 }
 
 #[test]
-fn a_client_that_reads_at_one_misses_what_others_see() {
+fn per_client_consistency_override_allows_stale_reads() {
     let scenario = scenario::<Cassandra>("one-reader");
     scenario.clone().seeds(0..10).finds("linearizable");
     scenario.set("config.clients={}").seeds(0..20).holds();
 }
 
 #[test]
-fn deleted_data_return_unless_the_deletion_is_remembered() {
+fn short_gc_grace_resurrects_deleted_data() {
     let scenario = scenario::<Cassandra>("deleted-data-returns");
     scenario.clone().seeds(0..20).finds("linearizable");
     scenario.set("config.gc_grace=1h").set("checks.sometimes=[]").seeds(0..20).holds();
 }
 
 #[test]
-fn a_node_that_joins_loses_no_write_if_all_know_it_in_time() {
+fn node_join_loses_writes_without_ring_delay() {
     let scenario = scenario::<Cassandra>("joining");
     scenario.clone().seeds(0..20).holds();
-    let at_once = scenario.set("config.ring_delay=0s");
-    at_once.seeds(0..20).finds("joining-loses-nothing");
+    let no_delay = scenario.set("config.ring_delay=0s");
+    no_delay.seeds(0..20).finds("joining-loses-nothing");
 }
 
 #[test]
-fn nodes_that_know_different_rings_agree_on_light_transactions_alone() {
+fn only_lightweight_transactions_tolerate_divergent_rings() {
     let scenario = scenario::<Cassandra>("two-rings");
     scenario.clone().seeds(0..10).finds("linearizable");
     let serial = scenario.set("config.read_consistency=serial");
@@ -64,17 +64,17 @@ fn nodes_that_know_different_rings_agree_on_light_transactions_alone() {
 }
 
 #[test]
-fn finds_pending_replicas_do_not_count() {
-    check_bug::<Cassandra>("pending-replicas-do-not-count", 0, "joining-loses-nothing");
+fn finds_quorum_ignoring_pending_replicas() {
+    assert_finds_bug::<Cassandra>("pending-replicas-do-not-count", 0, "joining-loses-nothing");
 }
 
 #[test]
-fn finds_serial_read_does_not_propose() {
-    check_bug::<Cassandra>("serial-read-does-not-propose", 3, "serial-reads-are-final");
+fn finds_serial_read_skipping_paxos_proposal() {
+    assert_finds_bug::<Cassandra>("serial-read-does-not-propose", 3, "serial-reads-are-final");
 }
 
 #[test]
-fn reads_go_back_unless_they_repair() {
+fn reads_are_not_monotonic_without_read_repair() {
     let scenario = scenario::<Cassandra>("no-read-repair");
     scenario.clone().seeds(0..20).finds("linearizable");
     scenario.set("config.read_repair=blocking").seeds(0..20).holds();

@@ -1,21 +1,21 @@
 //! Runs the Consul scenarios: the properties hold, a lock without a sequencer allows lost updates,
 //! and every planted bug is found.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::consul::Consul;
 
 #[test]
-fn everybody_gets_what_they_want_when_nothing_goes_wrong() {
+fn properties_hold_without_faults() {
     scenario::<Consul>("steady").seeds(0..5).holds();
 }
 
 #[test]
-fn it_survives_everything() {
+fn properties_hold_under_all_faults() {
     scenario::<Consul>("everything").seeds(0..10).holds();
 }
 
 #[test]
-fn a_lock_protects_only_what_is_written_with_its_sequencer() {
+fn lock_without_sequencer_allows_lost_updates() {
     let pause = scenario::<Consul>("lock-after-pause");
     pause.clone().seeds(0..5).finds("no-lost-update");
     pause.set("config.sequencer=true").seeds(0..10).holds();
@@ -32,7 +32,7 @@ fn stale_reads_are_not_linearizable() {
 /// While the servers are unreachable, no client acquires the lock and no consumer discovers a
 /// service instance.
 #[test]
-fn who_is_cut_off_gets_no_lock_and_no_news() {
+fn isolating_servers_blocks_locking_and_discovery() {
     let cut = r#"faults=[{at="0s",for="30s",through_calm=true,partition={isolate="server"}}]"#;
     let cut = scenario::<Consul>("steady").set(cut).set("checks.sometimes=[]").seed(0);
     cut.clone().set("checks.eventually=[\"lock-is-acquired\"]").finds("lock-is-acquired");
@@ -41,17 +41,21 @@ fn who_is_cut_off_gets_no_lock_and_no_news() {
 
 #[test]
 fn finds_session_timer_not_reset_on_new_leader() {
-    check_bug::<Consul>("session-timer-not-reset-on-new-leader", 0, "session-lasts/ended-early");
+    assert_finds_bug::<Consul>(
+        "session-timer-not-reset-on-new-leader",
+        0,
+        "session-lasts/ended-early",
+    );
 }
 
 #[test]
-fn finds_anti_entropy_replaces_warm_node() {
-    check_bug::<Consul>("anti-entropy-replaces-warm-node", 0, "instance-stays/deregistered");
+fn finds_anti_entropy_deregistering_live_instance() {
+    assert_finds_bug::<Consul>("anti-entropy-replaces-warm-node", 0, "instance-stays/deregistered");
 }
 
 /// The lock delay is measured on the current leader's clock.
 #[test]
-fn a_fast_clock_shortens_the_lock_delay() {
+fn fast_clock_shortens_lock_delay() {
     let pause = scenario::<Consul>("lock-after-pause").set("config.sequencer=true");
     let pause = pause.set("checks.always=[\"lock-delay\"]").set("config.lock_retry_time=100ms");
     pause.clone().seeds(0..10).holds();

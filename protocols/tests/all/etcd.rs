@@ -1,72 +1,72 @@
 //! Runs the etcd scenarios: the properties hold, a lock without guarded writes allows lost updates,
 //! and every planted bug is found.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::etcd::Etcd;
 
 #[test]
-fn everybody_gets_what_they_want_when_nothing_goes_wrong() {
+fn properties_hold_without_faults() {
     scenario::<Etcd>("steady").seeds(0..5).holds();
 }
 
 #[test]
-fn it_survives_everything() {
+fn properties_hold_under_all_faults() {
     scenario::<Etcd>("everything").seeds(0..20).holds();
 }
 
 /// Reuses the scenario for the real etcd binary. The simulated etcd has a different `[config]`
 /// table and different marks, so the test overrides both.
 #[test]
-fn it_survives_what_real_etcd_does() {
+fn simulated_etcd_passes_real_etcd_scenario() {
     let real = squall::check::<Etcd>().scenario("../scenarios/programs/etcd.toml");
     let model = real.set("scenario.protocol=etcd").set("config={}");
     model.set("checks.sometimes=['leader-stepped-down']").seeds(0..10).holds();
 }
 
 #[test]
-fn who_has_missed_what_is_compacted_reads_anew() {
+fn lagging_watcher_resyncs_after_compaction() {
     scenario::<Etcd>("compaction").seeds(0..10).holds();
 }
 
 #[test]
-fn a_lock_protects_only_what_is_written_under_its_condition() {
+fn lock_without_guarded_writes_allows_lost_updates() {
     scenario::<Etcd>("lock-after-pause").seeds(0..5).finds("no-lost-update");
     scenario::<Etcd>("guarded-lock").seeds(0..20).holds();
 }
 
 #[test]
-fn serializable_reads_may_be_old() {
+fn serializable_reads_may_be_stale() {
     let reads = scenario::<Etcd>("serializable-reads");
     reads.clone().seed(0).finds("isolation");
     reads.set("config.serializable=false").seeds(0..10).holds();
 }
 
 #[test]
-fn a_watcher_that_is_cut_off_does_not_catch_up() {
+fn partitioned_watcher_does_not_catch_up() {
     let cut = r#"faults=[{at="2s",for="13s",through_calm=true,partition={isolate="watcher"}}]"#;
-    let alone = scenario::<Etcd>("steady").set(cut);
-    alone.set("checks.always=[]").seed(0).finds("watchers-catch-up");
+    let isolated = scenario::<Etcd>("steady").set(cut);
+    isolated.set("checks.always=[]").seed(0).finds("watchers-catch-up");
 }
 
 #[test]
-fn without_a_majority_nobody_gets_the_lock() {
+fn lock_cannot_be_acquired_without_quorum() {
     let groups = r#"partition={groups=[["etcd1"],["etcd2"],["others"]]}"#;
     let cut = format!(r#"faults=[{{at="2s",for="13s",through_calm=true,{groups}}}]"#);
-    let alone = scenario::<Etcd>("steady").set(&cut).set("checks.always=[]");
-    alone.seed(0).finds("lock-is-acquired");
+    let isolated = scenario::<Etcd>("steady").set(&cut).set("checks.always=[]");
+    isolated.seed(0).finds("lock-is-acquired");
 }
 
 #[test]
-fn finds_lock_skips_lease_check() {
-    check_bug::<Etcd>("lock-skips-lease-check", 0, "lock-in-turn/without-lease");
+fn finds_lock_granted_without_lease_check() {
+    assert_finds_bug::<Etcd>("lock-skips-lease-check", 0, "lock-in-turn/without-lease");
 }
 
 #[test]
-fn finds_stale_leader_revokes() {
-    check_bug::<Etcd>("stale-leader-revokes", 0, "lease-lasts/ended-early");
+fn finds_stale_leader_revoking_leases() {
+    assert_finds_bug::<Etcd>("stale-leader-revokes", 0, "lease-lasts/ended-early");
 }
 
 #[test]
-fn finds_watch_loses_delete_at_compaction() {
-    check_bug::<Etcd>("watch-loses-delete-at-compaction", 11, "watch-complete/missed");
+fn finds_watch_missing_delete_after_compaction() {
+    assert_finds_bug::<Etcd>("watch-loses-delete-at-compaction", 11, "watch-complete/missed");
 }

@@ -8,23 +8,23 @@ fn scenario(name: &str) -> Check {
 }
 
 #[test]
-fn everybody_joins_and_crashes_are_known() {
+fn members_join_and_detect_crashes() {
     scenario("crash").seeds(0..8).holds();
 }
 
 #[test]
-fn it_comes_together_again_after_storms() {
+fn membership_converges_after_faults_end() {
     scenario("everything").seeds(0..10).holds();
 }
 
 #[test]
-fn a_run_of_it_is_a_function_of_its_plan() {
+fn runs_are_deterministic() {
     scenario("everything").seeds(0..4).twice_every(1).holds();
 }
 
 /// A node restarts under its old identity, which foca forbids, so membership never converges.
 #[test]
-fn a_name_that_is_used_again_is_found() {
+fn finds_reused_member_identity() {
     let check = scenario("bugs/same-name");
     check.clone().seeds(0..10).finds("membership-converges");
     check.set("config.bug=none").seeds(0..10).holds();

@@ -1,59 +1,59 @@
 //! Runs the Kafka scenarios: the correct implementation passes, every planted bug is found, and
 //! records are lost or duplicated only with unsafe settings.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::kafka::Kafka;
 
 #[test]
-fn records_arrive_once_and_in_order_when_nothing_goes_wrong() {
+fn records_arrive_once_in_order_without_faults() {
     scenario::<Kafka>("steady").seeds(0..10).holds();
 }
 
 #[test]
-fn it_survives_everything() {
+fn properties_hold_under_all_faults() {
     scenario::<Kafka>("everything").seeds(0..30).holds();
 }
 
 #[test]
-fn a_leader_alone_loses_what_it_confirmed_unless_two_replicas_are_required() {
+fn min_insync_replicas_prevents_loss_of_acknowledged_records() {
     scenario::<Kafka>("unclean-election").seeds(0..5).finds("records-kept/lost");
     scenario::<Kafka>("min-insync").seeds(0..20).holds();
 }
 
 #[test]
-fn the_last_replica_loses_its_end_with_its_power_unless_it_is_durable() {
+fn last_replica_loses_unflushed_records_on_power_loss() {
     let scenario = scenario::<Kafka>("last-replica");
     scenario.clone().seeds(0..5).finds("records-kept/lost");
     scenario.set("config.flush_messages=1").seeds(0..20).holds();
 }
 
 #[test]
-fn retries_double_records_unless_they_are_numbered() {
+fn retries_duplicate_records_without_idempotence() {
     let scenario = scenario::<Kafka>("retries");
     scenario.clone().seeds(0..5).finds("records-once");
     scenario.set("config.idempotence=true").seeds(0..20).holds();
 }
 
 #[test]
-fn a_new_group_skips_what_is_there_unless_it_begins_at_the_beginning() {
+fn new_group_skips_records_unless_reset_to_earliest() {
     let scenario = scenario::<Kafka>("offset-reset");
     scenario.clone().seeds(0..5).finds("records-worked-on/older-than-the-group");
     scenario.set("config.auto_offset_reset=earliest").seeds(0..20).holds();
 }
 
 #[test]
-fn a_slow_consumer_never_catches_up_unless_it_polls_less() {
+fn slow_consumer_catches_up_only_with_smaller_batches() {
     let scenario = scenario::<Kafka>("slow-consumer");
     scenario.clone().seeds(0..5).finds("caught-up");
     scenario.set("config.max_poll_records=20").set("checks.sometimes=[]").seeds(0..20).holds();
 }
 
 #[test]
-fn finds_truncate_to_high_watermark() {
-    check_bug::<Kafka>("truncate-to-high-watermark", 3, "committed-stays");
+fn finds_truncation_to_high_watermark() {
+    assert_finds_bug::<Kafka>("truncate-to-high-watermark", 3, "committed-stays");
 }
 
 #[test]
-fn finds_commits_before_work() {
-    check_bug::<Kafka>("commits-before-work", 1, "records-worked-on/passed-over");
+fn finds_offset_committed_before_processing() {
+    assert_finds_bug::<Kafka>("commits-before-work", 1, "records-worked-on/passed-over");
 }

@@ -34,11 +34,11 @@ mod two_phase_commit;
 /// Each protocol's documentation must state what is not modelled and what it assumes about network
 /// links.
 #[test]
-fn every_page_says_what_is_left_out_and_what_links_are() {
+fn protocol_docs_state_omissions_and_link_assumptions() {
     for subject in squall_protocols::subjects() {
         let page = subject.page().split_whitespace().collect::<Vec<_>>().join(" ");
-        for words in ["Left out: ", "Links are "] {
-            assert!(page.contains(words), "{}: the page lacks `{words}`", subject.about());
+        for phrase in ["Left out: ", "Links are "] {
+            assert!(page.contains(phrase), "{}: the page lacks `{phrase}`", subject.about());
         }
     }
 }

@@ -4,24 +4,24 @@ use squall::Check;
 use squall::prelude::*;
 use squall_protocols::openraft::OpenRaft;
 
-fn partition() -> Check {
+fn partition_scenario() -> Check {
     squall::check::<OpenRaft>().scenario("../scenarios/openraft/partition.toml")
 }
 
 #[test]
-fn it_keeps_its_promises_under_cuts_crashes_and_loss() {
-    partition().seeds(0..2).twice_every(2).holds();
+fn properties_hold_under_partitions_crashes_and_loss() {
+    partition_scenario().seeds(0..2).twice_every(2).holds();
 }
 
 #[test]
-fn a_lagging_server_gets_a_snapshot() {
-    let reaches = "checks.sometimes=[\"snapshot-taken\", \"snapshot-installed\"]";
-    let scenario = partition().set("config.snapshot_every=20").set(reaches);
+fn lagging_server_receives_snapshot() {
+    let required_marks = "checks.sometimes=[\"snapshot-taken\", \"snapshot-installed\"]";
+    let scenario = partition_scenario().set("config.snapshot_every=20").set(required_marks);
     scenario.set("config.max_in_snapshot_log_to_keep=10").seeds(0..2).holds();
 }
 
 /// A scenario in which every server loses synced data, including votes and log entries.
-const LIES: &str = scenario! {
+const LYING_DISKS: &str = scenario! {
     [scenario] duration = "20s" calm = "5s"
     [cluster] nodes = 3 clients = 3
     [budget] wiped = 3
@@ -30,8 +30,8 @@ const LIES: &str = scenario! {
 };
 
 #[test]
-fn servers_that_forget_are_found_out() {
-    let lies = squall::check::<OpenRaft>().scenario(LIES);
-    lies.clone().seed(0).finds("election-safety");
-    lies.seed(6).finds("linearizable");
+fn lost_synced_writes_violate_safety() {
+    let lying_disks = squall::check::<OpenRaft>().scenario(LYING_DISKS);
+    lying_disks.clone().seed(0).finds("election-safety");
+    lying_disks.seed(6).finds("linearizable");
 }

@@ -1,25 +1,25 @@
 //! Runs the transactional outbox scenarios: the correct implementation passes, and every planted
 //! bug is found.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::outbox::Outbox;
 
 #[test]
-fn nothing_goes_wrong_when_nothing_goes_wrong() {
+fn properties_hold_without_faults() {
     scenario::<Outbox>("steady").seeds(0..10).holds();
 }
 
 #[test]
-fn it_survives_everything() {
+fn properties_hold_under_all_faults() {
     scenario::<Outbox>("everything").seeds(0..40).holds();
 }
 
 #[test]
-fn finds_key_after_effect() {
-    check_bug::<Outbox>("key-after-effect", 1, "effects-once/given-twice");
+fn finds_idempotency_key_stored_after_side_effect() {
+    assert_finds_bug::<Outbox>("key-after-effect", 1, "effects-once/given-twice");
 }
 
 #[test]
 fn finds_dual_write() {
-    check_bug::<Outbox>("dual-write", 0, "money-conserved");
+    assert_finds_bug::<Outbox>("dual-write", 0, "money-conserved");
 }

@@ -1,6 +1,6 @@
 //! Runs the Redis scenarios: the correct implementation passes, and every planted bug is found.
 
-use crate::trial::{check_bug, count_reached, scenario};
+use crate::trial::{assert_finds_bug, count_runs_reaching, scenario};
 use squall::Harness;
 use squall::engine::scenario::fault::Unsynced;
 use squall::engine::scenario::tables::Nodes;
@@ -10,31 +10,31 @@ use squall_protocols::redis::{Config, Message, Redis, StoreOp, Timer};
 use std::collections::BTreeMap;
 
 #[test]
-fn replicas_have_what_the_primary_has_when_nothing_goes_wrong() {
+fn replicas_match_primary_without_faults() {
     scenario::<Redis>("steady").seeds(0..5).holds();
 }
 
 #[test]
-fn a_new_primary_that_fails_is_replaced_as_fast_as_the_first() {
+fn second_failover_is_as_fast_as_first() {
     scenario::<Redis>("second-failover").seeds(0..10).holds();
 }
 
 #[test]
-fn a_primary_with_a_full_disk_refuses_writes_and_is_replaced() {
+fn primary_with_full_disk_rejects_writes_and_fails_over() {
     let storm = scenario::<Redis>("full-disk").seeds(0..5);
     storm.clone().holds();
     let snapshots = storm
         .set("config.append_only=false")
         .set("config.save=[{ after = \"2s\", changes = 1 }]")
         .set("checks.sometimes=[]");
-    assert_eq!(count_reached(&snapshots, "disk-refused"), 5);
-    let regardless = snapshots.set("config.stop_writes_on_bgsave_error=false");
-    assert_eq!(count_reached(&regardless, "disk-refused"), 0);
+    assert_eq!(count_runs_reaching(&snapshots, "disk-refused"), 5);
+    let ignoring_errors = snapshots.set("config.stop_writes_on_bgsave_error=false");
+    assert_eq!(count_runs_reaching(&ignoring_errors, "disk-refused"), 0);
 }
 
 /// Writes a key to a standalone server, crashes the server after `time`, and returns the result of
 /// reading the key back.
-fn left_after(config: Config, time: Span) -> String {
+fn read_after_crash(config: Config, time: Span) -> String {
     let kinds = [("redis", 1), ("sentinel", 1)];
     let kinds: BTreeMap<String, u32> =
         kinds.into_iter().map(|(kind, count)| (kind.to_string(), count)).collect();
@@ -46,38 +46,38 @@ fn left_after(config: Config, time: Span) -> String {
     // Once-per-second tasks run on every tenth cron tick.
     (0..10).for_each(|_| server.fire(Timer::Cron));
     server.crash(Unsynced::Drop);
-    let _ = server.sent();
+    let _ = server.take_sent();
     let get = server.request(StoreOp::Get { key: Key(1) });
     server.deliver(client, Message::Ask(get));
-    match server.sent().as_slice() {
+    match server.take_sent().as_slice() {
         [(_, Message::Tell(reply))] => reply.to_string(),
         sent => panic!("{sent:?}"),
     }
 }
 
 #[test]
-fn by_default_a_crash_leaves_what_the_last_snapshot_has() {
-    let minutes = |minutes: u64| left_after(Config::default(), Span::secs(60 * minutes));
+fn crash_restores_last_snapshot_by_default() {
+    let minutes = |minutes: u64| read_after_crash(Config::default(), Span::secs(60 * minutes));
     assert_eq!(minutes(59), "nil", "`save 3600 1`");
     assert_eq!(minutes(61), "7");
 }
 
 #[test]
-fn finds_stale_replica_promoted() {
-    check_bug::<Redis>("stale-replica-promoted", 0, "fresh-replica-promoted");
+fn finds_promotion_of_stale_replica() {
+    assert_finds_bug::<Redis>("stale-replica-promoted", 0, "fresh-replica-promoted");
 }
 
 #[test]
-fn finds_votes_twice() {
-    check_bug::<Redis>("votes-twice", 2, "one-leader-per-epoch");
+fn finds_double_vote_in_one_epoch() {
+    assert_finds_bug::<Redis>("votes-twice", 2, "one-leader-per-epoch");
 }
 
 #[test]
-fn finds_resync_past_divergence() {
-    check_bug::<Redis>("resync-past-divergence", 0, "same-history-same-data");
+fn finds_partial_resync_of_diverged_replica() {
+    assert_finds_bug::<Redis>("resync-past-divergence", 0, "same-history-same-data");
 }
 
 #[test]
-fn finds_old_primary_left_alone() {
-    check_bug::<Redis>("old-primary-left-alone", 0, "convergent");
+fn finds_old_primary_never_demoted() {
+    assert_finds_bug::<Redis>("old-primary-left-alone", 0, "convergent");
 }

@@ -1,21 +1,21 @@
 //! Runs the Redis Cluster scenarios: the correct implementation passes, and every planted bug is
 //! found.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::redis_cluster::RedisCluster;
 
 #[test]
-fn slots_move_and_nothing_is_lost_when_nothing_goes_wrong() {
+fn slot_migration_loses_no_data_without_faults() {
     scenario::<RedisCluster>("steady").seeds(0..10).holds();
 }
 
 #[test]
-fn all_agree_after_everything() {
+fn cluster_converges_after_all_faults() {
     scenario::<RedisCluster>("everything").seeds(0..20).holds();
 }
 
 #[test]
-fn a_master_that_is_cut_off_loses_what_it_acknowledges() {
+fn partitioned_master_loses_acknowledged_writes() {
     let scenario = scenario::<RedisCluster>("lost-writes");
     scenario.clone().seeds(0..10).holds();
     let bound = scenario.set("measures.lost-acknowledged-writes={ max = 0 }");
@@ -23,16 +23,16 @@ fn a_master_that_is_cut_off_loses_what_it_acknowledges() {
 }
 
 #[test]
-fn finds_migration_not_replicated() {
-    check_bug::<RedisCluster>("migration-not-replicated", 50, "slots-whole");
+fn finds_unreplicated_slot_migration() {
+    assert_finds_bug::<RedisCluster>("migration-not-replicated", 50, "slots-whole");
 }
 
 #[test]
-fn finds_setslot_same_epoch() {
-    check_bug::<RedisCluster>("setslot-same-epoch", 50, "owners-agree");
+fn finds_setslot_without_epoch_bump() {
+    assert_finds_bug::<RedisCluster>("setslot-same-epoch", 50, "owners-agree");
 }
 
 #[test]
-fn finds_votes_twice() {
-    check_bug::<RedisCluster>("votes-twice", 44, "one-vote-per-epoch");
+fn finds_double_vote_in_one_epoch() {
+    assert_finds_bug::<RedisCluster>("votes-twice", 44, "one-vote-per-epoch");
 }

@@ -24,37 +24,40 @@ const STORM: &str = r#"
     sometimes = ["gave-up"]
 "#;
 
-fn check(scenario: &str) -> Check {
+fn check_scenario(scenario: &str) -> Check {
     squall::check::<Relay>().scenario(scenario)
 }
 
 #[test]
-fn a_slow_backend_delays_but_breaks_nothing() {
-    check(SLOW_BACKEND).seeds(0..20).holds();
+fn properties_hold_with_slow_backend() {
+    check_scenario(SLOW_BACKEND).seeds(0..20).holds();
 }
 
 #[test]
-fn answers_find_their_requests_through_a_storm() {
-    check(STORM).seeds(0..100).holds();
+fn responses_match_requests_under_faults() {
+    check_scenario(STORM).seeds(0..100).holds();
 }
 
 #[test]
-fn answers_in_order_reach_the_wrong_client() {
-    check(STORM).set("config.bug=answers_in_order").seeds(0..5).finds("linearizable");
+fn finds_responses_routed_to_wrong_client() {
+    check_scenario(STORM).set("config.bug=answers_in_order").seeds(0..5).finds("linearizable");
 }
 
 #[test]
-fn answers_given_twice_are_found() {
-    check(STORM).set("config.bug=answers_twice").seeds(0..5).finds("answered-once/out-of-balance");
+fn finds_duplicate_responses() {
+    check_scenario(STORM)
+        .set("config.bug=answers_twice")
+        .seeds(0..5)
+        .finds("answered-once/out-of-balance");
 }
 
 #[test]
-fn a_slow_backend_holds_up_the_requests_it_gets() {
-    let worst = |backend: &str| {
-        let outcomes = check(SLOW_BACKEND).set(backend).seeds(0..5).outcomes();
+fn slow_backend_increases_p99_latency() {
+    let worst_p99 = |backend: &str| {
+        let outcomes = check_scenario(SLOW_BACKEND).set(backend).seeds(0..5).outcomes();
         outcomes.map(|(_, outcome)| outcome.stats.latency.quantile(990)).max().flatten()
     };
-    let slow = worst("config.slow.factor=20").expect("operations should complete");
-    let even = worst("config.slow.factor=1").expect("operations should complete");
-    assert!(slow > 2 * even, "p99 is {slow} ns, against a baseline of {even} ns");
+    let slow = worst_p99("config.slow.factor=20").expect("operations should complete");
+    let baseline = worst_p99("config.slow.factor=1").expect("operations should complete");
+    assert!(slow > 2 * baseline, "p99 is {slow} ns, against a baseline of {baseline} ns");
 }

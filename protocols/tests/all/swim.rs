@@ -1,37 +1,37 @@
 //! Runs the SWIM scenarios: the correct implementation passes, and every planted bug is found.
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::swim::Swim;
 
 #[test]
-fn nobody_is_suspected_when_nothing_goes_wrong() {
+fn no_member_is_suspected_without_faults() {
     scenario::<Swim>("steady").seeds(0..10).holds();
 }
 
 #[test]
-fn crashes_are_known_in_time() {
+fn crashes_are_detected_in_time() {
     scenario::<Swim>("crash").seeds(0..10).holds();
 }
 
 #[test]
-fn parts_that_were_cut_off_meet_again() {
+fn membership_converges_after_partition_heals() {
     scenario::<Swim>("partition").seeds(0..20).holds();
 }
 
 #[test]
-fn a_bad_network_kills_hardly_anybody() {
+fn lossy_network_causes_few_false_positives() {
     scenario::<Swim>("lossy").seeds(0..10).holds();
 }
 
 #[test]
-fn a_slow_node_takes_nobody_for_dead() {
+fn slow_node_does_not_declare_peers_dead() {
     scenario::<Swim>("slow-node").seeds(0..10).holds();
 }
 
 /// A CPU-starved member still responds in time. With a slowdown 100 times greater, the member is
 /// declared dead although it is running.
 #[test]
-fn nobody_alive_is_declared_dead_because_its_processor_is_slow() {
+fn only_extreme_cpu_starvation_causes_false_positives() {
     scenario::<Swim>("slow-member").seed(0).holds();
     let small =
         scenario::<Swim>("slow-member").set("cluster.nodes=20").set("scenario.duration=90s");
@@ -40,35 +40,35 @@ fn nobody_alive_is_declared_dead_because_its_processor_is_slow() {
 }
 
 #[test]
-fn it_survives_everything() {
+fn properties_hold_under_all_faults() {
     scenario::<Swim>("everything").seeds(0..40).holds();
 }
 
 /// Uses 100 nodes; the golden digest tests run this scenario with all 1,000.
 #[test]
-fn many_join_from_cold() {
+fn hundred_nodes_join_from_cold_start() {
     scenario::<Swim>("thousand").set("cluster.nodes=100").seeds(0..2).holds();
 }
 
 #[test]
-fn finds_no_lifeguard() {
-    check_bug::<Swim>("no-lifeguard", 0, "false-deaths");
+fn finds_false_positives_without_lifeguard() {
+    assert_finds_bug::<Swim>("no-lifeguard", 0, "false-deaths");
 }
 
 #[test]
-fn finds_no_incarnation_bump() {
-    check_bug::<Swim>("no-incarnation-bump", 0, "membership-converges/never");
+fn finds_missing_incarnation_bump() {
+    assert_finds_bug::<Swim>("no-incarnation-bump", 0, "membership-converges/never");
 }
 
 #[test]
-fn finds_stale_alive_wins() {
-    check_bug::<Swim>("stale-alive-wins", 0, "incarnation-order");
+fn finds_stale_alive_message_overriding_newer_state() {
+    assert_finds_bug::<Swim>("stale-alive-wins", 0, "incarnation-order");
 }
 
 /// Nodes restarted with a one-hour probe interval do not detect a later crash in time.
 #[test]
-fn a_crash_that_nobody_looks_for_is_not_known_in_time() {
-    let blind = r#"
+fn long_probe_interval_leaves_crash_undetected() {
+    let rare_probes = r#"
         [scenario]
         duration = "120s"
         calm = "10s"
@@ -84,6 +84,6 @@ fn a_crash_that_nobody_looks_for_is_not_known_in_time() {
         nodes = "n5"
         crash = {}
     "#;
-    let check = squall::check::<Swim>().scenario(blind);
+    let check = squall::check::<Swim>().scenario(rare_probes);
     check.seeds(0..3).finds("crash-known/unknown");
 }

@@ -6,52 +6,52 @@ use squall_protocols::raft::TikvRaft;
 /// Returns the named Raft scenario with TiKV's Raft as the protocol. The scenario's required marks
 /// are specific to squall's Raft, so `required_marks` replaces them with marks that the TiKV
 /// adapter reports.
-fn scenario(name: &str, reaches: &str) -> Check {
+fn scenario(name: &str, required_marks: &str) -> Check {
     let check = squall::check::<TikvRaft>()
         .scenario(&format!("../scenarios/raft/{name}.toml"))
         .set("scenario.protocol=tikv-raft");
-    check.set(&format!("checks.sometimes={reaches}"))
+    check.set(&format!("checks.sometimes={required_marks}"))
 }
 
 #[test]
-fn it_keeps_its_promises_when_nothing_goes_wrong() {
+fn properties_hold_without_faults() {
     scenario("steady", "[\"leader-elected\"]").seeds(0..2).holds();
 }
 
 #[test]
-fn it_keeps_them_under_cuts_crashes_and_loss() {
+fn properties_hold_under_partitions_crashes_and_loss() {
     scenario("partition", "[\"leader-change\", \"log-truncated\"]").seeds(0..8).holds();
 }
 
 #[test]
-fn it_keeps_them_over_restarts() {
-    let reaches = "[\"leader-change\", \"snapshot-taken\", \"snapshot-installed\"]";
-    scenario("crash-restart", reaches).seeds(0..8).holds();
+fn properties_hold_across_restarts() {
+    let required_marks = "[\"leader-change\", \"snapshot-taken\", \"snapshot-installed\"]";
+    scenario("crash-restart", required_marks).seeds(0..8).holds();
 }
 
 #[test]
-fn it_keeps_them_on_a_bad_network() {
+fn properties_hold_on_lossy_network() {
     scenario("lossy-network", "[\"leader-elected\"]").seeds(0..10).holds();
 }
 
 #[test]
-fn it_keeps_them_while_clocks_run_apart() {
+fn properties_hold_under_clock_drift() {
     scenario("clock-drift", "[\"leader-change\"]").seeds(0..4).holds();
 }
 
 /// The library uses the thread-local RNG, so the adapter must prevent those random values from
 /// affecting the run.
 #[test]
-fn a_run_of_it_is_a_function_of_its_plan() {
+fn runs_are_deterministic() {
     scenario("partition", "[\"leader-change\"]").seeds(0..2).twice_every(1).holds();
 }
 
 #[test]
-fn what_it_does_not_have_is_refused() {
-    let refused = std::panic::catch_unwind(|| {
+fn planted_bug_setting_is_rejected() {
+    let result = std::panic::catch_unwind(|| {
         scenario("steady", "[]").set("config.bug=commit_prior_term").seeds(0..1).holds();
     });
-    let words = refused.expect_err("tikv-raft should reject planted bugs");
-    let words = words.downcast_ref::<String>().map_or("", String::as_str);
-    assert!(words.contains("the planted bugs are in `raft` alone"), "{words}");
+    let message = result.expect_err("tikv-raft should reject planted bugs");
+    let message = message.downcast_ref::<String>().map_or("", String::as_str);
+    assert!(message.contains("the planted bugs are in `raft` alone"), "{message}");
 }

@@ -11,11 +11,11 @@ pub(crate) fn scenario<P: Protocol>(name: &str) -> Check {
 }
 
 /// Returns the number of runs that reach `mark`.
-pub(crate) fn count_reached(scenario: &Check, mark: &str) -> usize {
+pub(crate) fn count_runs_reaching(scenario: &Check, mark: &str) -> usize {
     let reached = |outcome: &Outcome| {
-        let standing = outcome.standings.iter().find(|standing| standing.name == mark);
-        let standing = standing.unwrap_or_else(|| panic!("there is no mark {mark}"));
-        matches!(standing.progress, Progress::Reached(_))
+        let status = outcome.standings.iter().find(|status| status.name == mark);
+        let status = status.unwrap_or_else(|| panic!("there is no mark {mark}"));
+        matches!(status.progress, Progress::Reached(_))
     };
     scenario.clone().outcomes().filter(|(_, outcome)| reached(outcome)).count()
 }
@@ -23,7 +23,7 @@ pub(crate) fn count_reached(scenario: &Check, mark: &str) -> usize {
 /// Asserts that the scenario for a planted bug violates the given property at `seed`, and that 30
 /// seeds pass with the bug disabled.
 #[track_caller]
-pub(crate) fn check_bug<P: Protocol>(name: &str, seed: u64, violated: &str) {
+pub(crate) fn assert_finds_bug<P: Protocol>(name: &str, seed: u64, violated: &str) {
     let scenario = scenario::<P>(&format!("bugs/{name}"));
     scenario.clone().seed(seed).finds(violated);
     scenario.set("config.bug=none").seeds(0..30).holds();

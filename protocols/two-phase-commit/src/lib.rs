@@ -1,6 +1,7 @@
 //! Two-phase commit: transactions over accounts that are spread across several resource managers.
 #![doc = include_str!("../page.md")]
 
+mod compat;
 mod config;
 mod coordinator;
 mod locks;
@@ -15,12 +16,15 @@ pub use coordinator::Coordinator;
 pub use locks::{Age, Mode};
 pub use manager::Manager;
 pub use message::{Message, Stamp, TxnId, Vote};
-pub use termination::{Accepted, Ballot};
+pub use termination::{AcceptedProposal, Ballot};
 
-use squall::engine::subject::{Of, Subject};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use squall_shared::accounts::Accounts;
-use squall_shared::requests::home;
+use squall_shared::requests::home_node;
 
 /// The two-phase commit protocol.
 #[derive(Debug)]
@@ -30,7 +34,7 @@ pub struct TwoPhaseCommit;
 /// rather than in the caller's.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<TwoPhaseCommit>::new() }
+    const { &ProtocolSubject::<TwoPhaseCommit>::new() }
 }
 
 /// A two-phase commit node: either a coordinator or a resource manager.
@@ -150,7 +154,7 @@ impl Protocol for TwoPhaseCommit {
     }
 
     fn ask(request: Request<Accounts>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        (home(&request, cluster, "coordinator"), Message::Ask(request))
+        (home_node(&request, cluster, "coordinator"), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Accounts>> {

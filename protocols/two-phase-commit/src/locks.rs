@@ -30,7 +30,7 @@ pub enum Mode {
 
 /// The immediate or deferred result of a lock request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Event {
+pub(super) enum LockEvent {
     /// The transaction holds all the locks that it requested.
     Granted(TxnId),
     /// The transaction conflicted with an older one and has lost all its locks.
@@ -38,7 +38,7 @@ pub(super) enum Event {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Claim {
+struct LockRequest {
     txn: TxnId,
     age: Age,
     mode: Mode,
@@ -46,34 +46,34 @@ struct Claim {
 
 #[derive(Debug, Default)]
 struct Lock {
-    holders: Vec<Claim>,
+    holders: Vec<LockRequest>,
     /// Waiting requests. Each is older than all requests ahead of it in the queue.
-    queue: VecDeque<Claim>,
+    queue: VecDeque<LockRequest>,
 }
 
 impl Lock {
     /// Returns true if `request` is compatible with all current holders.
-    fn admits(&self, claim: Claim) -> bool {
-        let shared = claim.mode == Mode::Shared;
+    fn is_compatible(&self, request: LockRequest) -> bool {
+        let shared = request.mode == Mode::Shared;
         self.holders.iter().all(|held| shared && held.mode == Mode::Shared)
     }
 }
 
 /// The accounts that a transaction has yet to lock, in reverse order.
 #[derive(Debug)]
-struct Want {
-    claim: Claim,
-    left: Vec<u32>,
+struct PendingLocks {
+    request: LockRequest,
+    remaining: Vec<u32>,
 }
 
 /// The lock table of one manager.
 #[derive(Debug, Default)]
-pub(super) struct Locks {
+pub(super) struct LockTable {
     accounts: BTreeMap<u32, Lock>,
-    wants: BTreeMap<TxnId, Want>,
+    pending: BTreeMap<TxnId, PendingLocks>,
 }
 
-impl Locks {
+impl LockTable {
     /// Requests locks on `accounts`, in order, and returns the resulting events.
     pub(super) fn request(
         &mut self,
@@ -81,85 +81,93 @@ impl Locks {
         age: Age,
         mode: Mode,
         accounts: &[u32],
-    ) -> Vec<Event> {
-        let left = accounts.iter().rev().copied().collect();
-        self.wants.insert(txn, Want { claim: Claim { txn, age, mode }, left });
+    ) -> Vec<LockEvent> {
+        let remaining = accounts.iter().rev().copied().collect();
+        self.pending
+            .insert(txn, PendingLocks { request: LockRequest { txn, age, mode }, remaining });
         let mut events = Vec::new();
-        self.go_on(txn, &mut events);
+        self.acquire_remaining(txn, &mut events);
         events
     }
 
     /// Restores the exclusive locks that a transaction held before a restart.
-    pub(super) fn hold(&mut self, txn: TxnId, age: Age, accounts: impl Iterator<Item = u32>) {
+    pub(super) fn restore_exclusive(
+        &mut self,
+        txn: TxnId,
+        age: Age,
+        accounts: impl Iterator<Item = u32>,
+    ) {
         for account in accounts {
-            let claim = Claim { txn, age, mode: Mode::Exclusive };
-            self.accounts.entry(account).or_default().holders.push(claim);
+            let request = LockRequest { txn, age, mode: Mode::Exclusive };
+            self.accounts.entry(account).or_default().holders.push(request);
         }
     }
 
     /// Releases all of a transaction's locks and cancels its waiting requests.
-    pub(super) fn release(&mut self, txn: TxnId) -> Vec<Event> {
+    pub(super) fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
         let mut events = Vec::new();
-        self.drop(txn, &mut events);
+        self.remove_txn(txn, &mut events);
         events
     }
 
     /// Returns the transactions that hold locks, once for each lock held.
     pub(super) fn holders(&self) -> impl Iterator<Item = TxnId> {
-        self.accounts.values().flat_map(|lock| &lock.holders).map(|claim| claim.txn)
+        self.accounts.values().flat_map(|lock| &lock.holders).map(|request| request.txn)
     }
 
-    fn go_on(&mut self, txn: TxnId, events: &mut Vec<Event>) {
-        while let Some(want) = self.wants.get_mut(&txn) {
-            let Some(account) = want.left.last() else {
-                self.wants.remove(&txn);
-                return events.push(Event::Granted(txn));
+    fn acquire_remaining(&mut self, txn: TxnId, events: &mut Vec<LockEvent>) {
+        while let Some(pending) = self.pending.get_mut(&txn) {
+            let Some(account) = pending.remaining.last() else {
+                self.pending.remove(&txn);
+                return events.push(LockEvent::Granted(txn));
             };
-            let claim = want.claim;
+            let request = pending.request;
             let lock = self.accounts.entry(*account).or_default();
-            if lock.queue.is_empty() && lock.admits(claim) {
-                lock.holders.push(claim);
-                want.left.pop();
+            if lock.queue.is_empty() && lock.is_compatible(request) {
+                lock.holders.push(request);
+                pending.remaining.pop();
                 continue;
             }
-            if lock.holders.iter().chain(&lock.queue).all(|other| claim.age < other.age) {
-                return lock.queue.push_back(claim);
+            if lock.holders.iter().chain(&lock.queue).all(|other| request.age < other.age) {
+                return lock.queue.push_back(request);
             }
-            events.push(Event::Died(txn));
-            return self.drop(txn, events);
+            events.push(LockEvent::Died(txn));
+            return self.remove_txn(txn, events);
         }
     }
 
-    fn drop(&mut self, txn: TxnId, events: &mut Vec<Event>) {
-        self.wants.remove(&txn);
+    fn remove_txn(&mut self, txn: TxnId, events: &mut Vec<LockEvent>) {
+        self.pending.remove(&txn);
         let mut freed = Vec::new();
         for (account, lock) in &mut self.accounts {
             let before = lock.holders.len() + lock.queue.len();
-            lock.holders.retain(|claim| claim.txn != txn);
-            lock.queue.retain(|claim| claim.txn != txn);
+            lock.holders.retain(|request| request.txn != txn);
+            lock.queue.retain(|request| request.txn != txn);
             if lock.holders.len() + lock.queue.len() < before {
                 freed.push(*account);
             }
         }
         for account in freed {
-            self.serve(account, events);
+            self.grant_waiters(account, events);
         }
     }
 
     /// Grants the lock to the waiters at the front of the queue that are now compatible.
-    fn serve(&mut self, account: u32, events: &mut Vec<Event>) {
+    fn grant_waiters(&mut self, account: u32, events: &mut Vec<LockEvent>) {
         let Some(lock) = self.accounts.get_mut(&account) else { return };
         let mut granted = Vec::new();
-        while let Some(claim) = lock.queue.front().copied().filter(|claim| lock.admits(*claim)) {
+        while let Some(request) =
+            lock.queue.front().copied().filter(|request| lock.is_compatible(*request))
+        {
             lock.queue.pop_front();
-            lock.holders.push(claim);
-            granted.push(claim.txn);
+            lock.holders.push(request);
+            granted.push(request.txn);
         }
         for txn in granted {
-            if let Some(want) = self.wants.get_mut(&txn) {
-                want.left.pop();
+            if let Some(pending) = self.pending.get_mut(&txn) {
+                pending.remaining.pop();
             }
-            self.go_on(txn, events);
+            self.acquire_remaining(txn, events);
         }
     }
 }
@@ -168,7 +176,7 @@ impl Locks {
 mod tests {
     use super::*;
 
-    fn txn(number: u32) -> (TxnId, Age) {
+    fn txn_with_age(number: u32) -> (TxnId, Age) {
         let coordinator = NodeId::node(0);
         let age = Age { began: WallTime::ZERO, coordinator, number };
         (TxnId { coordinator, boot: 0, number }, age)
@@ -176,31 +184,31 @@ mod tests {
 
     /// Runs a script of lock requests and releases (`None`), and checks the events of each step.
     /// Transactions with lower numbers are older.
-    fn check(script: &[(u32, Option<Mode>, &[u32])], want: &[&str]) {
-        let mut locks = Locks::default();
-        let said = script.iter().map(|(number, mode, accounts)| {
-            let (txn, age) = txn(*number);
+    fn assert_lock_events(script: &[(u32, Option<Mode>, &[u32])], expected: &[&str]) {
+        let mut locks = LockTable::default();
+        let actual = script.iter().map(|(number, mode, accounts)| {
+            let (txn, age) = txn_with_age(*number);
             let events = match mode {
                 Some(mode) => locks.request(txn, age, *mode, accounts),
                 None => locks.release(txn),
             };
-            let said = events.iter().map(|event| match event {
-                Event::Granted(txn) => format!("{} granted", txn.number),
-                Event::Died(txn) => format!("{} died", txn.number),
+            let descriptions = events.iter().map(|event| match event {
+                LockEvent::Granted(txn) => format!("{} granted", txn.number),
+                LockEvent::Died(txn) => format!("{} died", txn.number),
             });
-            said.collect::<Vec<String>>().join(", ")
+            descriptions.collect::<Vec<String>>().join(", ")
         });
-        assert_eq!(said.collect::<Vec<String>>(), want);
+        assert_eq!(actual.collect::<Vec<String>>(), expected);
     }
 
     #[test]
-    fn readers_get_on_and_writers_do_not() {
-        let (shared, alone) = (Some(Mode::Shared), Some(Mode::Exclusive));
-        check(
+    fn readers_share_lock_and_writer_waits() {
+        let (shared, exclusive) = (Some(Mode::Shared), Some(Mode::Exclusive));
+        assert_lock_events(
             &[
                 (5, shared, &[0]),
                 (6, shared, &[0]),
-                (4, alone, &[0]),
+                (4, exclusive, &[0]),
                 (5, None, &[]),
                 (6, None, &[]),
             ],
@@ -209,37 +217,42 @@ mod tests {
     }
 
     #[test]
-    fn the_younger_dies_and_the_older_waits() {
-        let alone = Some(Mode::Exclusive);
-        check(
-            &[(5, alone, &[0]), (6, alone, &[0]), (3, alone, &[1, 0]), (4, alone, &[0])],
+    fn younger_txn_dies_and_older_txn_waits() {
+        let exclusive = Some(Mode::Exclusive);
+        assert_lock_events(
+            &[
+                (5, exclusive, &[0]),
+                (6, exclusive, &[0]),
+                (3, exclusive, &[1, 0]),
+                (4, exclusive, &[0]),
+            ],
             &["5 granted", "6 died", "", "4 died"],
         );
     }
 
     #[test]
-    fn who_dies_gives_back_what_it_had() {
-        let alone = Some(Mode::Exclusive);
-        check(
+    fn aborted_txn_releases_its_locks() {
+        let exclusive = Some(Mode::Exclusive);
+        assert_lock_events(
             &[
-                (5, alone, &[1]),
-                (6, alone, &[0]),
-                (4, alone, &[0]),
-                (7, alone, &[2, 1]),
-                (3, alone, &[2]),
+                (5, exclusive, &[1]),
+                (6, exclusive, &[0]),
+                (4, exclusive, &[0]),
+                (7, exclusive, &[2, 1]),
+                (3, exclusive, &[2]),
             ],
             &["5 granted", "6 granted", "", "7 died", "3 granted"],
         );
     }
 
     #[test]
-    fn who_waited_goes_on_to_its_next_account() {
-        let alone = Some(Mode::Exclusive);
-        check(
+    fn granted_waiter_requests_its_next_lock() {
+        let exclusive = Some(Mode::Exclusive);
+        assert_lock_events(
             &[
-                (5, alone, &[0]),
-                (6, alone, &[1]),
-                (4, alone, &[0, 1]),
+                (5, exclusive, &[0]),
+                (6, exclusive, &[1]),
+                (4, exclusive, &[0, 1]),
                 (5, None, &[]),
                 (6, None, &[]),
             ],

@@ -1,7 +1,7 @@
 //! Messages between clients, coordinators and managers. Transactions are identified by unique ids.
 
 use super::locks::{Age, Mode};
-use super::termination::{Accepted, Ballot};
+use super::termination::{AcceptedProposal, Ballot};
 use squall::prelude::*;
 use squall_shared::accounts::{Accounts, Balances};
 use std::fmt;
@@ -114,7 +114,7 @@ pub enum Message {
     /// commit only).
     Gather(TxnId, Ballot),
     /// The promise in response to `Gather`, with the outcome that the sender has accepted.
-    Gathered(TxnId, Ballot, Accepted),
+    Gathered(TxnId, Ballot, AcceptedProposal),
     /// Asks a node to accept a commit (`true`) or an abort (three-phase commit only).
     Propose(TxnId, Ballot, bool),
     /// Confirms that the sender has accepted the proposal of this ballot.

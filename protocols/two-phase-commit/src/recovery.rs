@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Record {
     /// The manager voted yes on the transaction.
-    Prepared(Prepared),
+    Prepared(PreparedTxn),
     /// The manager's promised and accepted ballots for the transaction.
     Ballot(TxnId, Acceptor),
     /// The transaction's outcome: `true` if it committed.
@@ -21,7 +21,7 @@ pub(super) enum Record {
 
 /// A transaction that the manager has voted yes on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Prepared {
+pub(super) struct PreparedTxn {
     pub(super) txn: TxnId,
     pub(super) age: Age,
     pub(super) writes: Balances,
@@ -31,22 +31,22 @@ pub(super) struct Prepared {
 
 /// The state recovered by replaying the log. The fields match those of `Manager`.
 #[derive(Clone, PartialEq)]
-pub(super) struct Recovery {
+pub(super) struct RecoveredState {
     pub(super) ledger: Ledger,
     pub(super) ballots: BTreeMap<TxnId, Acceptor>,
-    pub(super) ended: Vec<(TxnId, bool)>,
+    pub(super) outcome_history: Vec<(TxnId, bool)>,
     pub(super) outcomes: BTreeMap<TxnId, bool>,
     pub(super) transfers: BTreeSet<u64>,
     /// Transactions with a yes vote and no outcome.
-    pub(super) in_doubt: BTreeMap<TxnId, Prepared>,
+    pub(super) in_doubt: BTreeMap<TxnId, PreparedTxn>,
 }
 
-impl Recovery {
-    pub(super) fn new(ledger: Ledger) -> Recovery {
-        Recovery {
+impl RecoveredState {
+    pub(super) fn new(ledger: Ledger) -> RecoveredState {
+        RecoveredState {
             ledger,
             ballots: BTreeMap::new(),
-            ended: Vec::new(),
+            outcome_history: Vec::new(),
             outcomes: BTreeMap::new(),
             transfers: BTreeSet::new(),
             in_doubt: BTreeMap::new(),
@@ -54,7 +54,7 @@ impl Recovery {
     }
 }
 
-impl Replay for Recovery {
+impl Replay for RecoveredState {
     type Record = Record;
 
     fn apply(&mut self, record: Record) {
@@ -69,14 +69,14 @@ impl Replay for Recovery {
                 if let (true, Some(prepared)) = (committed, self.in_doubt.remove(&txn)) {
                     prepared.apply(&mut self.ledger, &mut self.transfers);
                 }
-                self.ended.push((txn, committed));
+                self.outcome_history.push((txn, committed));
                 self.outcomes.insert(txn, committed);
             }
         }
     }
 }
 
-impl Prepared {
+impl PreparedTxn {
     /// Applies the writes of a committed transaction and records its transfer as applied.
     pub(super) fn apply(&self, ledger: &mut Ledger, transfers: &mut BTreeSet<u64>) {
         for (account, balance) in &self.writes {

@@ -22,11 +22,11 @@ pub struct Ballot {
 
 /// The proposal that a node has accepted, if any: the ballot, and `true` for commit or `false` for
 /// abort.
-pub type Accepted = Option<(Ballot, bool)>;
+pub type AcceptedProposal = Option<(Ballot, bool)>;
 
 /// Returns the nodes that take part in a transaction's ballots: the writing managers and the
 /// coordinator. If only one manager writes, that manager decides alone.
-pub(super) fn members(txn: TxnId, writers: &[NodeId]) -> Vec<NodeId> {
+pub(super) fn acceptors(txn: TxnId, writers: &[NodeId]) -> Vec<NodeId> {
     let coordinator = (writers.len() > 1).then_some(txn.coordinator);
     writers.iter().copied().chain(coordinator).collect()
 }
@@ -35,85 +35,85 @@ pub(super) fn members(txn: TxnId, writers: &[NodeId]) -> Vec<NodeId> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Acceptor {
     promised: Option<Ballot>,
-    pub(super) accepted: Accepted,
+    pub(super) accepted: AcceptedProposal,
 }
 
 impl Acceptor {
     /// Promises to reject ballots lower than `ballot`. Returns false if a higher ballot has already
     /// been promised.
     pub(super) fn promise(&mut self, ballot: Ballot) -> bool {
-        let fits = self.promised.is_none_or(|promised| promised <= ballot);
-        if fits {
+        let allowed = self.promised.is_none_or(|promised| promised <= ballot);
+        if allowed {
             self.promised = Some(ballot);
         }
-        fits
+        allowed
     }
 
     /// Accepts an outcome and returns true, unless a higher ballot has been promised.
     pub(super) fn accept(&mut self, ballot: Ballot, commit: bool) -> bool {
-        let fits = self.promise(ballot);
-        if fits {
+        let allowed = self.promise(ballot);
+        if allowed {
             self.accepted = Some((ballot, commit));
         }
-        fits
+        allowed
     }
 
     /// Returns a ballot that is higher than any this acceptor has promised.
-    pub(super) fn next(&self, leader: NodeId) -> Ballot {
+    pub(super) fn next_ballot(&self, leader: NodeId) -> Ballot {
         Ballot { round: self.promised.map_or(1, |promised| promised.round + 1), leader }
     }
 }
 
 /// The leader's state for one ballot.
 #[derive(Debug)]
-pub(super) struct Attempt {
+pub(super) struct BallotState {
     pub(super) ballot: Ballot,
-    members: usize,
-    gathered: BTreeMap<NodeId, Accepted>,
+    acceptor_count: usize,
+    promises: BTreeMap<NodeId, AcceptedProposal>,
     accepted: BTreeSet<NodeId>,
     outcome: Option<bool>,
 }
 
-impl Attempt {
+impl BallotState {
     /// Starts a ballot that must first collect promises to learn of previously accepted outcomes.
-    pub(super) fn new(ballot: Ballot, members: usize) -> Attempt {
-        let (gathered, accepted) = (BTreeMap::new(), BTreeSet::new());
-        Attempt { ballot, members, gathered, accepted, outcome: None }
+    pub(super) fn new(ballot: Ballot, acceptor_count: usize) -> BallotState {
+        let (promises, accepted) = (BTreeMap::new(), BTreeSet::new());
+        BallotState { ballot, acceptor_count, promises, accepted, outcome: None }
     }
 
     /// Starts the coordinator's initial ballot, which needs no promises because no earlier ballot
     /// exists.
-    pub(super) fn first(coordinator: NodeId, members: usize) -> Attempt {
+    pub(super) fn initial(coordinator: NodeId, acceptor_count: usize) -> BallotState {
         let ballot = Ballot { round: 0, leader: coordinator };
-        Attempt { outcome: Some(true), ..Attempt::new(ballot, members) }
+        BallotState { outcome: Some(true), ..BallotState::new(ballot, acceptor_count) }
     }
 
     /// Records a promise. Once a majority has promised, returns the outcome to propose: the one
     /// accepted in the highest ballot, or abort if there is none.
-    pub(super) fn gathered(
+    pub(super) fn record_promise(
         &mut self,
         from: NodeId,
         ballot: Ballot,
-        accepted: Accepted,
+        accepted: AcceptedProposal,
     ) -> Option<bool> {
         if ballot != self.ballot || self.outcome.is_some() {
             return None;
         }
-        self.gathered.insert(from, accepted);
-        if 2 * self.gathered.len() <= self.members {
+        self.promises.insert(from, accepted);
+        if 2 * self.promises.len() <= self.acceptor_count {
             return None;
         }
-        let highest = self.gathered.values().flatten().max();
+        let highest = self.promises.values().flatten().max();
         self.outcome = Some(highest.is_some_and(|(_, commit)| *commit));
         self.outcome
     }
 
     /// Records an acceptance. Returns the outcome once a majority has accepted it.
-    pub(super) fn accepted(&mut self, from: NodeId, ballot: Ballot) -> Option<bool> {
+    pub(super) fn record_acceptance(&mut self, from: NodeId, ballot: Ballot) -> Option<bool> {
         if ballot != self.ballot {
             return None;
         }
         self.accepted.insert(from);
-        self.outcome.filter(|_| 2 * self.accepted.len() > self.members)
+        self.outcome.filter(|_| 2 * self.accepted.len() > self.acceptor_count)
     }
 }

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-fn squall(arguments: &[&str]) -> Command {
+fn squall_command(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
     command.args(arguments).env_remove("CARGO").stdout(Stdio::null()).stderr(Stdio::null());
     command
@@ -15,8 +15,8 @@ fn squall(arguments: &[&str]) -> Command {
 
 /// Returns the file names of the failure groups' repros in `dir`, and asserts that every JSON file
 /// there is valid.
-fn plans(folder: &Path) -> BTreeSet<String> {
-    let entries = fs::read_dir(folder).into_iter().flatten().filter_map(Result::ok);
+fn list_repro_files(dir: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(dir).into_iter().flatten().filter_map(Result::ok);
     let mut plans = BTreeSet::new();
     for path in entries.map(|entry| entry.path()) {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned());
@@ -34,9 +34,9 @@ fn plans(folder: &Path) -> BTreeSet<String> {
     plans
 }
 
-struct Folder(PathBuf);
+struct TempDir(PathBuf);
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         // Cleanup is best effort.
         let _ = fs::remove_dir_all(&self.0);
@@ -44,26 +44,26 @@ impl Drop for Folder {
 }
 
 #[test]
-fn whoever_is_killed_loses_nothing() {
+fn killed_sweep_keeps_earlier_findings() {
     let name = format!("squall-killed-{}", std::process::id());
-    let folder = Folder(std::env::temp_dir().join(name));
-    let out = folder.0.display().to_string();
+    let dir = TempDir(std::env::temp_dir().join(name));
+    let out = dir.0.display().to_string();
     let mut kept = BTreeSet::new();
     for round in 0..6_u64 {
         let seeds = format!("{}..1000000", round * 1000);
         let sweep = ["sweep", "raft/bugs/*", "--jobs", "2", "--seeds", &seeds, "--out", &out];
-        let mut child = squall(&sweep).spawn().expect("cannot start squall");
+        let mut child = squall_command(&sweep).spawn().expect("cannot start squall");
         sleep(Duration::from_millis(400 + round * 370));
         child.kill().expect("cannot kill squall");
         child.wait().expect("cannot wait for squall");
-        let plans = plans(&folder.0);
+        let plans = list_repro_files(&dir.0);
         assert!(kept.is_subset(&plans), "lost: {:?}", kept.difference(&plans));
         kept = plans;
     }
     assert!(!kept.is_empty(), "nothing was found before the last kill");
     let last = ["sweep", "raft/steady", "--seeds", "1", "--no-shrink", "--out", &out];
-    squall(&last).status().expect("cannot run squall");
-    let summary = fs::read_to_string(folder.0.join("summary.json")).expect("no summary");
+    squall_command(&last).status().expect("cannot run squall");
+    let summary = fs::read_to_string(dir.0.join("summary.json")).expect("no summary");
     let summary: serde_json::Value = serde_json::from_str(&summary).expect("invalid JSON");
     assert_eq!(summary["groups"].as_array().map(Vec::len), Some(kept.len()));
 }

@@ -6,21 +6,21 @@ use squall_scenarios::with_programs;
 
 /// Returns true if an idle run would fail the scenario. Upper bounds do not count, because an idle
 /// run satisfies them.
-fn has_requirement(scenario: &Scenario) -> bool {
+fn rejects_idle_run(scenario: &Scenario) -> bool {
     scenario.scenario.expect.is_some()
         || !scenario.checks.sometimes.is_empty()
         || scenario.measures.values().any(|bounds| !bounds.report && bounds.min.is_some())
 }
 
 #[test]
-fn every_scenario_has_expect_or_sometimes_or_a_lower_bound() {
+fn no_scenario_can_pass_vacuously() {
     let catalogue = with_programs();
-    let mut without = Vec::new();
+    let mut vacuous = Vec::new();
     for (name, text) in catalogue.scenarios() {
         let scenario = Document::parse(name, text).and_then(|document| document.scenario());
-        if !has_requirement(&scenario.unwrap_or_else(|error| panic!("{error}"))) {
-            without.push(name);
+        if !rejects_idle_run(&scenario.unwrap_or_else(|error| panic!("{error}"))) {
+            vacuous.push(name);
         }
     }
-    assert_eq!(without, [""; 0]);
+    assert_eq!(vacuous, [""; 0]);
 }

@@ -26,40 +26,42 @@ fn main() {
         let recording = pair(entries).unwrap_or_else(|error| panic!("{path}: {error}"));
         let history =
             decode::<TextKv>(&recording, fail).unwrap_or_else(|error| panic!("{path}: {error}"));
-        let (said, took) = match whole {
-            true => measure::<Whole<TextKv>>(&history, runs),
-            false => measure::<TextKv>(&history, runs),
+        let (verdict, elapsed) = match whole {
+            true => time_checker::<Whole<TextKv>>(&history, runs),
+            false => time_checker::<TextKv>(&history, runs),
         };
-        total = [total[0] + took[0], total[1] + took[1]];
-        println!("{path},{said},{}", seconds(took));
+        total = [total[0] + elapsed[0], total[1] + elapsed[1]];
+        println!("{path},{verdict},{}", format_seconds(elapsed));
     }
-    println!("total,,{}", seconds(total));
+    println!("total,,{}", format_seconds(total));
 }
 
-fn measure<M: Model>(
+fn time_checker<M: Model>(
     history: &History<M::Operation, M::Answer>,
     runs: u32,
 ) -> (&'static str, [Duration; 2]) {
-    let (alone, verdict) = least(runs, || is_linearizable::<M>(history, Budget::default()));
-    let (shown, _) = least(runs, || linearizable::<M>(history, Budget::default()));
-    let said = match verdict {
+    let (verdict_only, verdict) =
+        time_fastest_run(runs, || is_linearizable::<M>(history, Budget::default()));
+    let (with_evidence, _) =
+        time_fastest_run(runs, || linearizable::<M>(history, Budget::default()));
+    let label = match verdict {
         Some(true) => "ok",
         Some(false) => "illegal",
         None => "undecided",
     };
-    (said, [alone, shown])
+    (label, [verdict_only, with_evidence])
 }
 
 /// Returns the duration and result of the fastest of `runs` calls to `check`.
-fn least<V>(runs: u32, judge: impl Fn() -> V) -> (Duration, V) {
+fn time_fastest_run<V>(runs: u32, check: impl Fn() -> V) -> (Duration, V) {
     let run = |_| {
         let start = ThreadTime::now();
-        let verdict = judge();
+        let verdict = check();
         (start.elapsed(), verdict)
     };
     (0..runs.max(1)).map(run).min_by_key(|run| run.0).expect("there is at least one run")
 }
 
-fn seconds([alone, shown]: [Duration; 2]) -> String {
-    format!("{:.7},{:.7}", alone.as_secs_f64(), shown.as_secs_f64())
+fn format_seconds([verdict_only, with_evidence]: [Duration; 2]) -> String {
+    format!("{:.7},{:.7}", verdict_only.as_secs_f64(), with_evidence.as_secs_f64())
 }

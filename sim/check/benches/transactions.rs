@@ -1,9 +1,9 @@
-//! Measures how transaction analysis scales with history length: `cargo bench --bench
-//! transactions`.
+//! Measures how transaction analysis scales with history length:
+//! `cargo bench --bench transactions`.
 
 use cpu_time::ThreadTime;
 use squall_check::Budget;
-use squall_check::txn::{Assume, Isolation, TxnRecipe, analyze};
+use squall_check::txn::{Assumptions, Isolation, TxnGenerator, analyze};
 use std::time::Duration;
 
 fn main() {
@@ -12,24 +12,29 @@ fn main() {
         for isolation in [Isolation::StrictSerializable, Isolation::Snapshot] {
             for transactions in [1_000, 10_000, 100_000] {
                 if lists || transactions <= 10_000 {
-                    measure(TxnRecipe { transactions, isolation, lists, ..TxnRecipe::default() });
+                    run_benchmark(TxnGenerator {
+                        transactions,
+                        isolation,
+                        lists,
+                        ..TxnGenerator::default()
+                    });
                 }
             }
         }
     }
 }
 
-fn measure(recipe: TxnRecipe) {
-    let history = recipe.make();
-    let mut least = Duration::MAX;
-    let mut said = String::new();
+fn run_benchmark(generator: TxnGenerator) {
+    let history = generator.generate();
+    let mut fastest = Duration::MAX;
+    let mut summary = String::new();
     for _ in 0..3 {
         let start = ThreadTime::now();
-        let report = analyze(&history, Assume::default(), Budget(1_000_000));
-        least = least.min(start.elapsed());
-        let kinds: Vec<String> = report.kinds().keys().map(ToString::to_string).collect();
-        said = format!("{:?}, {}", report.strongest(), kinds.join(" "));
+        let report = analyze(&history, Assumptions::default(), Budget(1_000_000));
+        fastest = fastest.min(start.elapsed());
+        let kinds: Vec<String> = report.counts_by_kind().keys().map(ToString::to_string).collect();
+        summary = format!("{:?}, {}", report.strongest_levels(), kinds.join(" "));
     }
-    let TxnRecipe { isolation, lists, transactions, .. } = recipe;
-    println!("{isolation:?}, {lists}, {transactions}, {said}, {:.4}", least.as_secs_f64());
+    let TxnGenerator { isolation, lists, transactions, .. } = generator;
+    println!("{isolation:?}, {lists}, {transactions}, {summary}, {:.4}", fastest.as_secs_f64());
 }

@@ -16,35 +16,35 @@ use std::process::ExitCode;
 fn main() -> ExitCode {
     let mut options = CheckOptions::default();
     let (mut file, mut table, mut root, mut html) = (None, None, None, None);
-    let mut words = std::env::args().skip(1);
-    while let Some(word) = words.next() {
-        match &*word {
-            "--model" => options.model = words.next(),
-            "--level" => options.level = words.next(),
-            "--format" => options.format = words.next().and_then(|name| Format::named(&name)),
+    let mut args = std::env::args().skip(1);
+    while let Some(arg) = args.next() {
+        match &*arg {
+            "--model" => options.model = args.next(),
+            "--level" => options.level = args.next(),
+            "--format" => options.format = args.next().and_then(|name| Format::from_name(&name)),
             "--fail" => {
                 options.fail =
-                    (words.next().as_deref() == Some("mismatch")).then_some(FailMeans::Mismatch);
+                    (args.next().as_deref() == Some("mismatch")).then_some(FailMeans::Mismatch);
             }
             "--nil" => {
                 options.nil =
-                    (words.next().as_deref() == Some("absent")).then_some(NilMeans::Absent);
+                    (args.next().as_deref() == Some("absent")).then_some(NilMeans::Absent);
             }
             "--initial" => {
-                let initial = words.next().unwrap_or_default();
+                let initial = args.next().unwrap_or_default();
                 options.initial = Datum::parse(&initial).ok();
             }
             "--verify" => options.verify = true,
             "--json" => options.json = true,
-            "--html" => html = words.next(),
-            "--verdicts" => table = words.next(),
-            "--root" => root = words.next(),
-            _ => file = Some(word),
+            "--html" => html = args.next(),
+            "--verdicts" => table = args.next(),
+            "--root" => root = args.next(),
+            _ => file = Some(arg),
         }
     }
-    let (named, judged) = match (&table, &file) {
-        (Some(table), _) => (table, compare(table, root.as_deref(), &options)),
-        (None, Some(file)) => (file, judge(file, &options, html.as_deref())),
+    let (input_path, result) = match (&table, &file) {
+        (Some(table), _) => (table, check_expected_verdicts(table, root.as_deref(), &options)),
+        (None, Some(file)) => (file, check_history_file(file, &options, html.as_deref())),
         (None, None) => {
             eprintln!(
                 "check FILE|- [--model MODEL] [--level LEVEL] [--initial VALUE] [--format FORMAT]\n\
@@ -54,33 +54,41 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    judged.map_or_else(
+    result.map_or_else(
         |error| {
-            eprintln!("{}", error.in_file(named));
+            eprintln!("{}", error.in_file(input_path));
             ExitCode::from(2)
         },
         ExitCode::from,
     )
 }
 
-fn judge(file: &str, options: &CheckOptions, html: Option<&str>) -> Result<u8, CheckError> {
+fn check_history_file(
+    file: &str,
+    options: &CheckOptions,
+    html: Option<&str>,
+) -> Result<u8, CheckError> {
     let source: Box<dyn Read> = match file {
         "-" => Box::new(io::stdin()),
         path => Box::new(File::open(path).map_err(FormatError::Unreadable)?),
     };
     let mut page = Vec::new();
-    let shown = html.is_some().then_some(&mut page as &mut dyn io::Write);
-    let said = check(source, options, &mut io::stdout(), &mut io::stderr(), shown)?;
+    let page_writer = html.is_some().then_some(&mut page as &mut dyn io::Write);
+    let verdict = check(source, options, &mut io::stdout(), &mut io::stderr(), page_writer)?;
     if let Some(path) = html {
         std::fs::write(path, page)?;
     }
-    Ok(said.exit_code())
+    Ok(verdict.exit_code())
 }
 
-fn compare(table: &str, root: Option<&str>, options: &CheckOptions) -> Result<u8, CheckError> {
+fn check_expected_verdicts(
+    table: &str,
+    root: Option<&str>,
+    options: &CheckOptions,
+) -> Result<u8, CheckError> {
     let text = read_table(File::open(table).map_err(FormatError::Unreadable)?)?;
-    let beside = Path::new(table).parent().unwrap_or(Path::new(""));
-    let root = root.map_or(beside, Path::new);
+    let table_dir = Path::new(table).parent().unwrap_or(Path::new(""));
+    let root = root.map_or(table_dir, Path::new);
     let mut open = |path: &str| Ok(Box::new(File::open(root.join(path))?) as Box<dyn Read>);
     // Use thread CPU time, because this crate may not read the wall clock.
     let start = cpu_time::ThreadTime::now();

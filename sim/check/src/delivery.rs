@@ -3,9 +3,9 @@
 use crate::fixed::FixedMap;
 use crate::history::{Completion, History};
 use crate::models::{ContainerAnswer, ContainerOp, Queue};
-use crate::said::spoken;
-use crate::sentence::Sentence;
-use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
+use crate::said::describe_operation;
+use crate::sentence::MessageTemplate;
+use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -35,9 +35,9 @@ pub struct Delivery {
     /// Enqueues whose element may still be in the queue, or that were never acknowledged.
     pub open: Vec<OperationIndex>,
     /// The last dequeue that found the queue empty.
-    emptied_by: Option<OperationIndex>,
+    last_empty_dequeue: Option<OperationIndex>,
     /// The number of dequeues with an unknown outcome. Each may have removed an element.
-    unknown: usize,
+    unknown_dequeues: usize,
 }
 
 impl Delivery {
@@ -48,24 +48,24 @@ impl Delivery {
         let mut puts: BTreeMap<u64, Vec<OperationIndex>> = BTreeMap::new();
         let mut takes: Vec<(u64, OperationIndex, u64)> = Vec::new();
         let mut emptied = None;
-        for (index, one) in (0..).map(OperationIndex).zip(&history.operations) {
-            match (one.operation, &one.completion) {
+        for (index, operation) in (0..).map(OperationIndex).zip(&history.operations) {
+            match (operation.operation, &operation.completion) {
                 (_, Completion::Failed { .. }) => {}
                 (ContainerOp::Put(value), _) => puts.entry(value).or_default().push(index),
                 (ContainerOp::Take, Completion::Ok { at, answer }) => match answer {
                     ContainerAnswer::Taken(Some(value)) => takes.push((*at, index, *value)),
-                    _ => emptied = emptied.max(Some((one.invoked, index))),
+                    _ => emptied = emptied.max(Some((operation.invoked, index))),
                 },
-                (ContainerOp::Take, Completion::Unknown) => delivery.unknown += 1,
+                (ContainerOp::Take, Completion::Unknown) => delivery.unknown_dequeues += 1,
             }
         }
         takes.sort_unstable();
         let mut taken: FixedMap<u64, usize> = FixedMap::default();
         for (at, index, value) in takes {
-            let known = puts.get(&value).map_or(&[][..], Vec::as_slice);
-            let is_in = |put: &&OperationIndex| history.operations[put.get()].invoked <= at;
+            let candidates = puts.get(&value).map_or(&[][..], Vec::as_slice);
+            let was_invoked = |put: &&OperationIndex| history.operations[put.get()].invoked <= at;
             let count = taken.entry(value).or_default();
-            match known.iter().filter(is_in).nth(*count) {
+            match candidates.iter().filter(was_invoked).nth(*count) {
                 Some(&put) => delivery.delivered.push(put),
                 None if *count > 0 => delivery.repeated.push(index),
                 None => {
@@ -85,7 +85,7 @@ impl Delivery {
         }
         delivery.lost.sort_unstable();
         delivery.open.sort_unstable();
-        delivery.emptied_by = emptied.map(|emptied| emptied.1);
+        delivery.last_empty_dequeue = emptied.map(|emptied| emptied.1);
         delivery
     }
 
@@ -94,29 +94,32 @@ impl Delivery {
     /// undecided if nothing was delivered.
     #[must_use]
     pub fn verdict(&self, history: &History<ContainerOp, ContainerAnswer>) -> Verdict {
-        let name = |index| spoken::<Queue>(history, index);
-        let (reason, window, sentence) = match (self.unexpected.first(), self.lost.first()) {
+        let describe = |index| describe_operation::<Queue>(history, index);
+        let (reason, window, message) = match (self.unexpected.first(), self.lost.first()) {
             (Some(&take), _) => {
-                let sentence = format!("{} returned a value that was never enqueued.", name(take));
-                ("unexpected-value", vec![take], sentence)
+                let message =
+                    format!("{} returned a value that was never enqueued.", describe(take));
+                ("unexpected-value", vec![take], message)
             }
-            (None, Some(&put)) if self.lost.len() > self.unknown => {
+            (None, Some(&put)) if self.lost.len() > self.unknown_dequeues => {
                 let others = match self.lost.len() {
                     1 => String::new(),
                     count => format!(" {} more are lost.", count - 1),
                 };
-                let emptied_by = self.emptied_by.unwrap_or(put);
-                let sentence = format!(
+                let last_empty_dequeue = self.last_empty_dequeue.unwrap_or(put);
+                let message = format!(
                     "{} is lost: it was never dequeued, and the queue was empty at {}.{others}",
-                    name(put),
-                    name(emptied_by)
+                    describe(put),
+                    describe(last_empty_dequeue)
                 );
-                ("value-lost", vec![put, emptied_by], sentence)
+                ("value-lost", vec![put, last_empty_dequeue], message)
             }
             _ if self.delivered.is_empty() => return Verdict::Undecided,
             _ => {
                 let operations = self.delivered.clone();
-                return Verdict::Ok(Order { parts: vec![PartOrder { part: None, operations }] });
+                return Verdict::Ok(Order {
+                    parts: vec![PartitionOrder { part: None, operations }],
+                });
             }
         };
         Verdict::Violated(Evidence {
@@ -128,7 +131,7 @@ impl Delivery {
             links: Vec::new(),
             refusals: Vec::new(),
             cut_short: false,
-            sentence: Sentence::new(sentence),
+            sentence: MessageTemplate::new(message),
         })
     }
 }

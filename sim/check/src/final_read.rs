@@ -3,9 +3,9 @@
 
 use crate::history::History;
 use crate::models::{GrowingSet, GrowingSetAnswer, GrowingSetOp};
-use crate::said::spoken;
-use crate::sentence::Sentence;
-use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
+use crate::said::describe_operation;
+use crate::sentence::MessageTemplate;
+use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use std::collections::BTreeSet;
 
 /// Checks the read that completed last.
@@ -23,43 +23,43 @@ pub(crate) fn check_final_read(history: &History<GrowingSetOp, GrowingSetAnswer>
     else {
         return Verdict::Undecided;
     };
-    let (mut attempted, mut lost, mut is_early) = (BTreeSet::new(), Vec::new(), false);
+    let (mut attempted, mut lost, mut is_read_too_early) = (BTreeSet::new(), Vec::new(), false);
     for (index, add) in operations() {
         let GrowingSetOp::Add(element) = add.operation else { continue };
         attempted.insert(element);
         match add.completed() {
             _ if members.contains(&element) => {}
             Some(at) if at < read.invoked => lost.push((index, element)),
-            Some(_) => is_early = true,
+            Some(_) => is_read_too_early = true,
             None => {}
         }
     }
-    let describe = |index| spoken::<GrowingSet>(history, index);
+    let describe = |index| describe_operation::<GrowingSet>(history, index);
     if let Some(&(add, element)) = lost.first() {
-        let mut sentence = format!(
+        let mut message = format!(
             "{element} was added by {} and is lost: the final read, {}, missed it.",
             describe(add),
             describe(read_index)
         );
         if lost.len() > 1 {
-            sentence += &format!(" {} elements are lost in all.", lost.len());
+            message += &format!(" {} elements are lost in all.", lost.len());
         }
-        return violation("element-lost", sentence, read_index, Some(add));
+        return build_violation("element-lost", message, read_index, Some(add));
     }
     if let Some(element) = members.difference(&attempted).next() {
         let read = describe(read_index);
-        let sentence = format!("the final read, {read}, contains {element}, which was never added.");
-        return violation("unexpected-element", sentence, read_index, None);
+        let message = format!("the final read, {read}, contains {element}, which was never added.");
+        return build_violation("unexpected-element", message, read_index, None);
     }
-    if is_early {
+    if is_read_too_early {
         return Verdict::Undecided;
     }
-    Verdict::Ok(Order { parts: vec![PartOrder { part: None, operations: vec![read_index] }] })
+    Verdict::Ok(Order { parts: vec![PartitionOrder { part: None, operations: vec![read_index] }] })
 }
 
-fn violation(
+fn build_violation(
     reason: &'static str,
-    sentence: String,
+    message: String,
     read: OperationIndex,
     add: Option<OperationIndex>,
 ) -> Verdict {
@@ -72,6 +72,6 @@ fn violation(
         links: Vec::new(),
         refusals: Vec::new(),
         cut_short: false,
-        sentence: Sentence::new(sentence),
+        sentence: MessageTemplate::new(message),
     })
 }

@@ -71,7 +71,7 @@ impl Hasher for FixedHasher {
     }
 }
 
-pub(crate) fn hash_of<T: Hash + ?Sized>(value: &T) -> u64 {
+pub(crate) fn hash_value<T: Hash + ?Sized>(value: &T) -> u64 {
     let mut hasher = FixedHasher::default();
     value.hash(&mut hasher);
     hasher.finish()
@@ -81,17 +81,20 @@ pub(crate) fn hash_of<T: Hash + ?Sized>(value: &T) -> u64 {
 ///
 /// All sorts by an integer key share this non-generic function, because each instantiation of a
 /// sort takes as long to compile as a whole module.
-pub(crate) fn places_by(count: usize, key: &dyn Fn(usize) -> u64) -> Vec<u32> {
-    let mut places: Vec<(u64, u32)> = (0..count as u32).map(|at| (key(at as usize), at)).collect();
-    places.sort_unstable();
-    places.into_iter().map(|place| place.1).collect()
+pub(crate) fn sorted_indices(count: usize, key: &dyn Fn(usize) -> u64) -> Vec<u32> {
+    let mut keyed: Vec<(u64, u32)> =
+        (0..count as u32).map(|index| (key(index as usize), index)).collect();
+    keyed.sort_unstable();
+    keyed.into_iter().map(|entry| entry.1).collect()
 }
 
 /// Stably sorts `items` by an integer key.
-pub(crate) fn sort_by_number<T: Copy>(items: &mut [T], key: &dyn Fn(&T) -> u64) {
+pub(crate) fn sort_by_u64_key<T: Copy>(items: &mut [T], key: &dyn Fn(&T) -> u64) {
     let before = items.to_vec();
-    for (item, at) in items.iter_mut().zip(places_by(before.len(), &|at| key(&before[at]))) {
-        *item = before[at as usize];
+    for (item, index) in
+        items.iter_mut().zip(sorted_indices(before.len(), &|index| key(&before[index])))
+    {
+        *item = before[index as usize];
     }
 }
 
@@ -109,15 +112,15 @@ impl<T> Default for Interner<T> {
 }
 
 impl<T: Hash + Eq> Interner<T> {
-    pub(crate) fn with_room(room: usize) -> Self {
+    pub(crate) fn with_capacity(capacity: usize) -> Self {
         let mut table = HashTable::new();
-        table.reserve(room, |_| 0);
-        Interner { values: Vec::with_capacity(room), table }
+        table.reserve(capacity, |_| 0);
+        Interner { values: Vec::with_capacity(capacity), table }
     }
 
     /// Returns the id of `value`, assigning a new id if the value has not been seen before.
     pub(crate) fn intern(&mut self, value: T) -> u32 {
-        let hash = hash_of(&value);
+        let hash = hash_value(&value);
         let values = &self.values;
         let same = |&id: &u32| values[id as usize].1 == hash && values[id as usize].0 == value;
         if let Some(&id) = self.table.find(hash, same) {
@@ -146,21 +149,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hashes_are_the_same_in_every_process() {
-        assert_eq!(hash_of(&1u64), hash_of(&1u64));
-        assert_ne!(hash_of(&1u64), hash_of(&2u64));
-        assert_ne!(hash_of("ab"), hash_of("ab\0"));
+    fn hash_is_deterministic_and_distinguishes_values() {
+        assert_eq!(hash_value(&1u64), hash_value(&1u64));
+        assert_ne!(hash_value(&1u64), hash_value(&2u64));
+        assert_ne!(hash_value("ab"), hash_value("ab\0"));
     }
 
     #[test]
-    fn items_are_sorted_by_a_number_and_then_as_they_were() {
+    fn sort_by_u64_key_is_stable() {
         let mut words = ["ccc", "a", "bb", "b", "ddd"];
-        sort_by_number(&mut words, &|word| word.len() as u64);
+        sort_by_u64_key(&mut words, &|word| word.len() as u64);
         assert_eq!(words, ["a", "b", "bb", "ccc", "ddd"]);
     }
 
     #[test]
-    fn interning_numbers_by_first_appearance() {
+    fn interner_assigns_ids_in_order_of_first_appearance() {
         let mut interner = Interner::default();
         let ids = ["a", "b", "a", "c", "b"].map(|value| interner.intern(value));
         assert_eq!(ids, [0, 1, 0, 2, 1]);

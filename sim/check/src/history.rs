@@ -69,7 +69,7 @@ pub struct History<O, A> {
 impl Process {
     /// Returns the process for the first lane of `client`.
     #[must_use]
-    pub fn of_client(client: u32) -> Process {
+    pub fn for_client(client: u32) -> Process {
         Process { client, lane: 1 }
     }
 }
@@ -77,25 +77,31 @@ impl Process {
 impl<O, A> History<O, A> {
     /// Appends a successful operation that `client` invoked at position `invoked` and that
     /// completed at position `at`.
-    pub fn complete(&mut self, client: u32, operation: O, answer: A, invoked: u64, at: u64) {
-        let completion = Completion::Ok { at, answer };
-        self.add(client, operation, invoked, completion);
+    pub fn complete(&mut self, client: u32, operation: O, result: A, invoked: u64, at: u64) {
+        let completion = Completion::Ok { at, answer: result };
+        self.push_operation(client, operation, invoked, completion);
     }
 
     /// Appends an operation that `client` invoked at position `invoked` and that never completed.
-    pub fn pend(&mut self, client: u32, operation: O, invoked: u64) {
-        self.add(client, operation, invoked, Completion::Unknown);
+    pub fn add_pending(&mut self, client: u32, operation: O, invoked: u64) {
+        self.push_operation(client, operation, invoked, Completion::Unknown);
     }
 
     /// Returns the number of operations that completed successfully. If the count is zero, a
     /// passing verdict is vacuous.
     #[must_use]
-    pub fn answered(&self) -> usize {
+    pub fn completed_count(&self) -> usize {
         self.operations.iter().filter(|operation| operation.answer().is_some()).count()
     }
 
-    fn add(&mut self, client: u32, operation: O, invoked: u64, completion: Completion<A>) {
-        let process = Process::of_client(client);
+    fn push_operation(
+        &mut self,
+        client: u32,
+        operation: O,
+        invoked: u64,
+        completion: Completion<A>,
+    ) {
+        let process = Process::for_client(client);
         self.operations.push(Operation { process, invoked, operation, completion });
     }
 }
@@ -104,7 +110,7 @@ impl<O, A> Operation<O, A> {
     /// Returns the result, if the operation completed successfully.
     pub fn answer(&self) -> Option<&A> {
         match &self.completion {
-            Completion::Ok { answer, .. } => Some(answer),
+            Completion::Ok { answer: result, .. } => Some(result),
             Completion::Failed { .. } | Completion::Unknown => None,
         }
     }

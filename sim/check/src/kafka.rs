@@ -8,10 +8,10 @@
 use crate::fixed::FixedMap;
 use crate::format::Datum;
 use crate::history::{Completion, History, Process};
-use crate::model::{Draws, Generate, Kind, Model, Serve};
-use crate::said::spoken;
-use crate::sentence::{Sentence, foreign};
-use crate::verdict::{Evidence, OperationIndex, Order, PartOrder, Verdict};
+use crate::model::{Generate, Kind, Model, OperationSource, Serve};
+use crate::said::describe_operation;
+use crate::sentence::{MessageTemplate, escape_untrusted};
+use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -51,12 +51,12 @@ pub enum KafkaStep {
 /// The result of a [`KafkaOp`], with one element per step.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct KafkaAnswer(pub Vec<KafkaTold>);
+pub struct KafkaAnswer(pub Vec<KafkaStepResult>);
 
 /// The result of a single [`KafkaStep`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum KafkaTold {
+pub enum KafkaStepResult {
     /// The offset of the sent message, if the service reported one.
     Sent(Option<u64>),
     /// The polled messages and their offsets, grouped by key.
@@ -67,8 +67,8 @@ pub enum KafkaTold {
 
 impl fmt::Display for KafkaOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, step) in self.0.iter().enumerate() {
-            f.write_str(if place > 0 { "; " } else { "" })?;
+        for (index, step) in self.0.iter().enumerate() {
+            f.write_str(if index > 0 { "; " } else { "" })?;
             match step {
                 KafkaStep::Send { key, value } => write!(f, "Send {value} to {key}")?,
                 KafkaStep::Poll => f.write_str("Poll")?,
@@ -82,13 +82,13 @@ impl fmt::Display for KafkaOp {
 
 impl fmt::Display for KafkaAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, told) in self.0.iter().enumerate() {
-            f.write_str(if place > 0 { "; " } else { "" })?;
-            match told {
-                KafkaTold::Sent(Some(offset)) => write!(f, "at {offset}")?,
-                KafkaTold::Sent(None) | KafkaTold::Assigned => f.write_str("ok")?,
-                KafkaTold::Polled(logs) if logs.is_empty() => f.write_str("nothing")?,
-                KafkaTold::Polled(logs) => {
+        for (index, result) in self.0.iter().enumerate() {
+            f.write_str(if index > 0 { "; " } else { "" })?;
+            match result {
+                KafkaStepResult::Sent(Some(offset)) => write!(f, "at {offset}")?,
+                KafkaStepResult::Sent(None) | KafkaStepResult::Assigned => f.write_str("ok")?,
+                KafkaStepResult::Polled(logs) if logs.is_empty() => f.write_str("nothing")?,
+                KafkaStepResult::Polled(logs) => {
                     for (key, entries) in logs {
                         write!(f, "{key}:")?;
                         entries.iter().try_for_each(|(at, value)| write!(f, " {value} at {at}"))?;
@@ -114,25 +114,25 @@ impl Model for Kafka {
 
     fn step(state: &Logs, operation: &KafkaOp, answer: Option<&KafkaAnswer>) -> Option<Logs> {
         let mut next = state.clone();
-        for (place, step) in operation.0.iter().enumerate() {
-            let told = answer.and_then(|answer| answer.0.get(place));
-            match (step, told) {
-                (KafkaStep::Send { key, value }, told) => {
+        for (index, step) in operation.0.iter().enumerate() {
+            let result = answer.and_then(|answer| answer.0.get(index));
+            match (step, result) {
+                (KafkaStep::Send { key, value }, result) => {
                     let log = next.entry(key.clone()).or_default();
                     let end = log.last_key_value().map_or(0, |last| last.0 + 1);
-                    let offset = match told {
-                        Some(KafkaTold::Sent(Some(offset))) => *offset,
+                    let offset = match result {
+                        Some(KafkaStepResult::Sent(Some(offset))) => *offset,
                         _ => end,
                     };
                     if log.insert(offset, value.clone()).is_some() {
                         return None;
                     }
                 }
-                (KafkaStep::Poll, Some(KafkaTold::Polled(logs))) => {
-                    let known = |key, at: &u64| next.get(key).and_then(|log| log.get(at));
+                (KafkaStep::Poll, Some(KafkaStepResult::Polled(logs))) => {
+                    let message_at = |key, at: &u64| next.get(key).and_then(|log| log.get(at));
                     let mut entries =
                         logs.iter().flat_map(|(key, log)| log.iter().map(move |it| (key, it)));
-                    if !entries.all(|(key, (at, value))| known(key, at) == Some(value)) {
+                    if !entries.all(|(key, (at, value))| message_at(key, at) == Some(value)) {
                         return None;
                     }
                 }
@@ -152,7 +152,7 @@ impl Generate for Kafka {
         &[Kind { name: "send", weight: 50 }, Kind { name: "poll", weight: 50 }];
     const READS: &'static [&'static str] = &["poll"];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> KafkaOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> KafkaOp {
         KafkaOp(vec![match kind {
             0 => KafkaStep::Send {
                 key: Datum::from(u64::from(draws.key())),
@@ -167,14 +167,14 @@ impl Generate for Kafka {
 impl Serve for Kafka {
     /// Executes the operation. A poll returns the full contents of every log.
     fn serve(state: &mut Logs, operation: &KafkaOp) -> KafkaAnswer {
-        let told = operation.0.iter().map(|step| match step {
+        let results = operation.0.iter().map(|step| match step {
             KafkaStep::Send { key, value } => {
                 let log = state.entry(key.clone()).or_default();
                 let offset = log.last_key_value().map_or(0, |last| last.0 + 1);
                 log.insert(offset, value.clone());
-                KafkaTold::Sent(Some(offset))
+                KafkaStepResult::Sent(Some(offset))
             }
-            KafkaStep::Poll => KafkaTold::Polled(
+            KafkaStep::Poll => KafkaStepResult::Polled(
                 state
                     .iter()
                     .map(|(key, log)| {
@@ -182,9 +182,9 @@ impl Serve for Kafka {
                     })
                     .collect(),
             ),
-            KafkaStep::Assign(_) | KafkaStep::Subscribe(_) => KafkaTold::Assigned,
+            KafkaStep::Assign(_) | KafkaStep::Subscribe(_) => KafkaStepResult::Assigned,
         });
-        KafkaAnswer(told.collect())
+        KafkaAnswer(results.collect())
     }
 }
 
@@ -276,7 +276,7 @@ impl KafkaReport {
     pub fn verdict(&self) -> Verdict {
         let Some(first) = self.findings.first() else {
             return Verdict::Ok(Order {
-                parts: vec![PartOrder { part: None, operations: vec![] }],
+                parts: vec![PartitionOrder { part: None, operations: vec![] }],
             });
         };
         let unexplained = first.operations.last().copied().unwrap_or(OperationIndex(0));
@@ -289,7 +289,7 @@ impl KafkaReport {
             links: Vec::new(),
             refusals: Vec::new(),
             cut_short: false,
-            sentence: Sentence::new(first.marked.clone()),
+            sentence: MessageTemplate::new(first.marked.clone()),
         })
     }
 }
@@ -299,21 +299,21 @@ type Message<'h> = (&'h Datum, &'h Datum);
 
 /// Lookup tables for all messages in a history.
 #[derive(Default)]
-struct Known<'h> {
+struct MessageIndex<'h> {
     /// The operation that sent each message, and the outcome of the send.
-    sent: BTreeMap<Message<'h>, (OperationIndex, Sending)>,
+    sent: BTreeMap<Message<'h>, (OperationIndex, SendOutcome)>,
     /// The first operation that polled each message.
     polled: BTreeMap<Message<'h>, OperationIndex>,
     /// The messages observed at each key and offset, each with the first operation that observed
     /// it.
     logs: BTreeMap<&'h Datum, BTreeMap<u64, BTreeMap<&'h Datum, OperationIndex>>>,
     /// The index of each message in its log, ignoring gaps between offsets.
-    places: FixedMap<Message<'h>, usize>,
+    positions: FixedMap<Message<'h>, usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Sending {
-    Done,
+enum SendOutcome {
+    Acknowledged,
     Failed,
     Unknown,
 }
@@ -321,115 +321,125 @@ enum Sending {
 /// Checks a partitioned log history for the same anomalies as the `kafka` workloads of Jepsen and
 /// Maelstrom.
 #[must_use]
-pub fn kafka(history: &History<KafkaOp, KafkaAnswer>) -> KafkaReport {
-    let mut check =
-        Check { history, known: Known::default(), findings: Vec::new(), spoken: BTreeMap::new() };
-    check.collect();
-    check.compare_offsets();
-    check.look_for_strangers();
-    let unseen = check.look_for_lost();
-    check.follow_clients();
-    let Check { mut findings, .. } = check;
+pub fn check_kafka_history(history: &History<KafkaOp, KafkaAnswer>) -> KafkaReport {
+    let mut checker = KafkaChecker {
+        history,
+        messages: MessageIndex::default(),
+        findings: Vec::new(),
+        formatted: BTreeMap::new(),
+    };
+    checker.index_messages();
+    checker.check_offset_conflicts();
+    checker.check_invalid_polls();
+    let unseen = checker.check_lost_writes();
+    checker.check_client_order();
+    let KafkaChecker { mut findings, .. } = checker;
     findings.sort_by_key(|finding| finding.kind);
     KafkaReport { findings, unseen }
 }
 
-struct Check<'h> {
+struct KafkaChecker<'h> {
     history: &'h History<KafkaOp, KafkaAnswer>,
-    known: Known<'h>,
+    messages: MessageIndex<'h>,
     findings: Vec<KafkaFinding>,
     /// A cache of formatted operations, because one long poll may appear in hundreds of findings.
-    spoken: BTreeMap<OperationIndex, String>,
+    formatted: BTreeMap<OperationIndex, String>,
 }
 
-impl<'h> Check<'h> {
-    fn report(&mut self, kind: KafkaAnomaly, operations: &[OperationIndex], problem: &str) {
+impl<'h> KafkaChecker<'h> {
+    fn add_finding(&mut self, kind: KafkaAnomaly, operations: &[OperationIndex], problem: &str) {
         let mut shown: Vec<OperationIndex> = operations.to_vec();
         shown.dedup();
         for &index in &shown {
-            self.spoken.entry(index).or_insert_with(|| spoken::<Kafka>(self.history, index));
+            self.formatted
+                .entry(index)
+                .or_insert_with(|| describe_operation::<Kafka>(self.history, index));
         }
-        let who: Vec<&str> = shown.iter().map(|index| self.spoken[index].as_str()).collect();
-        let marked = format!("{problem}: {}.", who.join(", "));
-        let sentence = Sentence::new(marked.clone()).spoken().to_owned();
-        self.findings.push(KafkaFinding { kind, operations: shown, sentence, marked });
+        let descriptions: Vec<&str> =
+            shown.iter().map(|index| self.formatted[index].as_str()).collect();
+        let marked = format!("{problem}: {}.", descriptions.join(", "));
+        let description = MessageTemplate::new(marked.clone()).as_str().to_owned();
+        self.findings.push(KafkaFinding { kind, operations: shown, sentence: description, marked });
     }
 
     /// Returns the messages that an operation sent, each with its offset if known.
-    fn sends(&self, at: usize) -> Vec<(Message<'h>, Option<u64>)> {
+    fn sent_messages(&self, at: usize) -> Vec<(Message<'h>, Option<u64>)> {
         let operation = &self.history.operations[at];
-        let told = |place: usize| match operation.answer().and_then(|answer| answer.0.get(place)) {
-            Some(KafkaTold::Sent(offset)) => *offset,
+        let offset_of = |step_index: usize| match operation
+            .answer()
+            .and_then(|result| result.0.get(step_index))
+        {
+            Some(KafkaStepResult::Sent(offset)) => *offset,
             _ => None,
         };
         let steps = operation.operation.0.iter().enumerate();
-        let sent = steps.filter_map(|(place, step)| match step {
-            KafkaStep::Send { key, value } => Some(((key, value), told(place))),
+        let sent = steps.filter_map(|(step_index, step)| match step {
+            KafkaStep::Send { key, value } => Some(((key, value), offset_of(step_index))),
             _ => None,
         });
         sent.collect()
     }
 
-    fn polls(&self, at: usize) -> impl Iterator<Item = (Message<'h>, u64)> + use<'h> {
-        let told = self.history.operations[at].answer().into_iter().flat_map(|answer| &answer.0);
-        let logs = told.flat_map(|told| match told {
-            KafkaTold::Polled(logs) => &logs[..],
+    fn polled_messages(&self, at: usize) -> impl Iterator<Item = (Message<'h>, u64)> + use<'h> {
+        let results = self.history.operations[at].answer().into_iter().flat_map(|result| &result.0);
+        let logs = results.flat_map(|result| match result {
+            KafkaStepResult::Polled(logs) => &logs[..],
             _ => &[],
         });
         logs.flat_map(|(key, log)| log.iter().map(move |(at, value)| ((key, value), *at)))
     }
 
-    fn collect(&mut self) {
+    fn index_messages(&mut self) {
         for at in 0..self.history.operations.len() {
             let index = OperationIndex(at as u32);
-            let sending = match self.history.operations[at].completion {
-                Completion::Ok { .. } => Sending::Done,
-                Completion::Failed { .. } => Sending::Failed,
-                Completion::Unknown => Sending::Unknown,
+            let outcome = match self.history.operations[at].completion {
+                Completion::Ok { .. } => SendOutcome::Acknowledged,
+                Completion::Failed { .. } => SendOutcome::Failed,
+                Completion::Unknown => SendOutcome::Unknown,
             };
-            for (message, offset) in self.sends(at) {
-                self.known.sent.insert(message, (index, sending));
+            for (message, offset) in self.sent_messages(at) {
+                self.messages.sent.insert(message, (index, outcome));
                 if let Some(offset) = offset {
-                    self.place(message, offset, index);
+                    self.position(message, offset, index);
                 }
             }
-            for (message, offset) in self.polls(at) {
-                self.known.polled.entry(message).or_insert(index);
-                self.place(message, offset, index);
+            for (message, offset) in self.polled_messages(at) {
+                self.messages.polled.entry(message).or_insert(index);
+                self.position(message, offset, index);
             }
         }
-        for (&key, log) in &self.known.logs {
-            for (place, values) in log.values().enumerate() {
+        for (&key, log) in &self.messages.logs {
+            for (position, values) in log.values().enumerate() {
                 for &value in values.keys() {
-                    self.known.places.entry((key, value)).or_insert(place);
+                    self.messages.positions.entry((key, value)).or_insert(position);
                 }
             }
         }
     }
 
-    fn place(&mut self, (key, value): Message<'h>, offset: u64, index: OperationIndex) {
-        let log = self.known.logs.entry(key).or_default();
+    fn position(&mut self, (key, value): Message<'h>, offset: u64, index: OperationIndex) {
+        let log = self.messages.logs.entry(key).or_default();
         log.entry(offset).or_default().entry(value).or_insert(index);
     }
 
-    fn compare_offsets(&mut self) {
+    fn check_offset_conflicts(&mut self) {
         let mut found = Vec::new();
-        for (key, log) in &self.known.logs {
+        for (key, log) in &self.messages.logs {
             let mut first: BTreeMap<&Datum, (u64, OperationIndex)> = BTreeMap::new();
             for (&offset, values) in log {
                 if values.len() > 1 {
                     let problem = format!(
                         "{} messages share offset {offset} of {}",
                         values.len(),
-                        foreign(key)
+                        escape_untrusted(key)
                     );
-                    let told = values.values().copied().collect();
-                    found.push((KafkaAnomaly::InconsistentOffsets, told, problem));
+                    let observers = values.values().copied().collect();
+                    found.push((KafkaAnomaly::InconsistentOffsets, observers, problem));
                 }
                 for (&value, &index) in values {
                     let (before, other) = *first.entry(value).or_insert((offset, index));
                     if before != offset {
-                        let (value, key) = (foreign(value), foreign(key));
+                        let (value, key) = (escape_untrusted(value), escape_untrusted(key));
                         let problem =
                             format!("{value} appears at offsets {before} and {offset} of {key}");
                         found.push((KafkaAnomaly::Duplicate, vec![other, index], problem));
@@ -438,74 +448,76 @@ impl<'h> Check<'h> {
             }
         }
         for (kind, operations, problem) in found {
-            self.report(kind, &operations, &problem);
+            self.add_finding(kind, &operations, &problem);
         }
     }
 
     /// Reports polled messages that were never sent, whose send failed, or that were sent by the
     /// polling operation itself.
-    fn look_for_strangers(&mut self) {
-        let polled: Vec<_> = self.known.polled.iter().map(|(it, by)| (*it, *by)).collect();
+    fn check_invalid_polls(&mut self) {
+        let polled: Vec<_> = self.messages.polled.iter().map(|(it, by)| (*it, *by)).collect();
         for ((key, value), reader) in polled {
-            let what = || format!("{} of {} was polled", foreign(value), foreign(key));
-            match self.known.sent.get(&(key, value)).copied() {
+            let describe_poll =
+                || format!("{} of {} was polled", escape_untrusted(value), escape_untrusted(key));
+            match self.messages.sent.get(&(key, value)).copied() {
                 None => {
-                    let problem = format!("{}, but it was never sent", what());
-                    self.report(KafkaAnomaly::UnwrittenRead, &[reader], &problem);
+                    let problem = format!("{}, but it was never sent", describe_poll());
+                    self.add_finding(KafkaAnomaly::UnwrittenRead, &[reader], &problem);
                 }
-                Some((sender, Sending::Failed)) => {
-                    let problem = format!("{}, but its send had failed", what());
-                    self.report(KafkaAnomaly::G1a, &[sender, reader], &problem);
+                Some((sender, SendOutcome::Failed)) => {
+                    let problem = format!("{}, but its send had failed", describe_poll());
+                    self.add_finding(KafkaAnomaly::G1a, &[sender, reader], &problem);
                 }
                 Some(_) => {}
             }
         }
         for at in 0..self.history.operations.len() {
-            let own: BTreeSet<Message<'_>> = self.sends(at).into_iter().map(|it| it.0).collect();
-            if let Some(((_, value), _)) = self.polls(at).find(|it| own.contains(&it.0)) {
-                let problem = format!("{} was polled by its own sender", foreign(value));
+            let own: BTreeSet<Message<'_>> =
+                self.sent_messages(at).into_iter().map(|it| it.0).collect();
+            if let Some(((_, value), _)) = self.polled_messages(at).find(|it| own.contains(&it.0)) {
+                let problem = format!("{} was polled by its own sender", escape_untrusted(value));
                 let index = OperationIndex(at as u32);
-                self.report(KafkaAnomaly::PrecommittedRead, &[index], &problem);
+                self.add_finding(KafkaAnomaly::PrecommittedRead, &[index], &problem);
             }
         }
     }
 
     /// Reports acknowledged messages that were never polled although a later message was. Returns
     /// the number of acknowledged messages that no consumer has reached yet.
-    fn look_for_lost(&mut self) -> usize {
+    fn check_lost_writes(&mut self) -> usize {
         let mut furthest: BTreeMap<&Datum, (usize, OperationIndex)> = BTreeMap::new();
-        for (message, &reader) in &self.known.polled {
-            let Some(&place) = self.known.places.get(message) else { continue };
-            let best = furthest.entry(message.0).or_insert((place, reader));
-            if place > best.0 {
-                *best = (place, reader);
+        for (message, &reader) in &self.messages.polled {
+            let Some(&position) = self.messages.positions.get(message) else { continue };
+            let best = furthest.entry(message.0).or_insert((position, reader));
+            if position > best.0 {
+                *best = (position, reader);
             }
         }
         let (mut lost, mut unseen) = (Vec::new(), 0);
-        for (message, &(sender, sending)) in &self.known.sent {
-            if sending != Sending::Done || self.known.polled.contains_key(message) {
+        for (message, &(sender, outcome)) in &self.messages.sent {
+            if outcome != SendOutcome::Acknowledged || self.messages.polled.contains_key(message) {
                 continue;
             }
-            let place = self.known.places.get(message);
-            match furthest.get(message.0).filter(|best| place.is_some_and(|&it| it < best.0)) {
+            let position = self.messages.positions.get(message);
+            match furthest.get(message.0).filter(|best| position.is_some_and(|&it| it < best.0)) {
                 Some(&(_, reader)) => lost.push((*message, sender, reader)),
                 None => unseen += 1,
             }
         }
         for ((key, value), sender, reader) in lost {
-            let (value, key) = (foreign(value), foreign(key));
+            let (value, key) = (escape_untrusted(value), escape_untrusted(key));
             let problem =
                 format!("{value} was sent to {key} and never polled, though later ones were");
-            self.report(KafkaAnomaly::LostWrite, &[sender, reader], &problem);
+            self.add_finding(KafkaAnomaly::LostWrite, &[sender, reader], &problem);
         }
         unseen
     }
 
     /// Checks that each client's sends and polls follow log order, and that its polls skip no
     /// messages.
-    fn follow_clients(&mut self) {
+    fn check_client_order(&mut self) {
         let mut steps = self.history.operations.iter().flat_map(|operation| &operation.operation.0);
-        let shared = steps.any(|step| matches!(step, KafkaStep::Subscribe(_)));
+        let has_subscriptions = steps.any(|step| matches!(step, KafkaStep::Subscribe(_)));
         let mut polled: BTreeMap<(Process, &Datum), (usize, OperationIndex)> = BTreeMap::new();
         let mut sent: BTreeMap<(Process, &Datum), (usize, OperationIndex)> = BTreeMap::new();
         for at in 0..self.history.operations.len() {
@@ -515,51 +527,55 @@ impl<'h> Check<'h> {
             }
             for step in &operation.operation.0 {
                 if let KafkaStep::Assign(keys) | KafkaStep::Subscribe(keys) = step {
-                    let gone =
-                        |of: &(Process, &Datum)| of.0 == operation.process && !keys.contains(of.1);
-                    polled.retain(|of, _| !gone(of));
+                    let is_unassigned = |consumer_key: &(Process, &Datum)| {
+                        consumer_key.0 == operation.process && !keys.contains(consumer_key.1)
+                    };
+                    polled.retain(|consumer_key, _| !is_unassigned(consumer_key));
                 }
             }
-            let messages: Vec<Message<'h>> = self.polls(at).map(|it| it.0).collect();
+            let messages: Vec<Message<'h>> = self.polled_messages(at).map(|it| it.0).collect();
             for message in messages {
-                let Some(&place) = self.known.places.get(&message) else { continue };
-                let last = polled.insert((operation.process, message.0), (place, index));
+                let Some(&position) = self.messages.positions.get(&message) else { continue };
+                let last = polled.insert((operation.process, message.0), (position, index));
                 let Some((before, other)) = last else { continue };
-                let inside = other == index;
+                let same_operation = other == index;
                 // With subscriptions, logs may be reassigned to other consumers between polls.
-                if shared && !inside {
+                if has_subscriptions && !same_operation {
                     continue;
                 }
-                if place == before + 1 {
+                if position == before + 1 {
                     continue;
                 }
-                let value = foreign(message.1);
-                if place <= before {
-                    let kind = match inside {
+                let value = escape_untrusted(message.1);
+                if position <= before {
+                    let kind = match same_operation {
                         true => KafkaAnomaly::IntNonmonotonicPoll,
                         false => KafkaAnomaly::NonmonotonicPoll,
                     };
                     let problem = format!("{value} was polled out of order or twice");
-                    self.report(kind, &[other, index], &problem);
+                    self.add_finding(kind, &[other, index], &problem);
                 } else {
-                    let kind =
-                        if inside { KafkaAnomaly::IntPollSkip } else { KafkaAnomaly::PollSkip };
-                    let skipped = place - before - 1;
+                    let kind = if same_operation {
+                        KafkaAnomaly::IntPollSkip
+                    } else {
+                        KafkaAnomaly::PollSkip
+                    };
+                    let skipped = position - before - 1;
                     let problem = format!("{skipped} messages before {value} were skipped");
-                    self.report(kind, &[other, index], &problem);
+                    self.add_finding(kind, &[other, index], &problem);
                 }
             }
-            for (message, _) in self.sends(at) {
-                let Some(&place) = self.known.places.get(&message) else { continue };
-                let last = sent.insert((operation.process, message.0), (place, index));
-                let Some((_, other)) = last.filter(|last| place <= last.0) else { continue };
+            for (message, _) in self.sent_messages(at) {
+                let Some(&position) = self.messages.positions.get(&message) else { continue };
+                let last = sent.insert((operation.process, message.0), (position, index));
+                let Some((_, other)) = last.filter(|last| position <= last.0) else { continue };
                 let kind = match other == index {
                     true => KafkaAnomaly::IntNonmonotonicSend,
                     false => KafkaAnomaly::NonmonotonicSend,
                 };
-                let value = foreign(message.1);
+                let value = escape_untrusted(message.1);
                 let problem = format!("{value} precedes a message that was sent earlier");
-                self.report(kind, &[other, index], &problem);
+                self.add_finding(kind, &[other, index], &problem);
             }
         }
     }

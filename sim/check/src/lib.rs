@@ -6,6 +6,7 @@
 
 mod codec;
 pub mod command;
+mod compat;
 mod delivery;
 mod final_read;
 mod fixed;
@@ -33,33 +34,43 @@ mod watched;
 mod weaker;
 
 pub use codec::{
-    Codec, CodecError, Decoded, Encoded, FailMeans, Written, decode, encode, encode_json,
+    Codec, CodecError, Decoded, Encoded, EncodedOperation, FailMeans, decode, encode, encode_json,
 };
 pub use delivery::Delivery;
 pub use history::{Completion, History, Operation, Process};
 pub use kafka::{
-    Kafka, KafkaAnomaly, KafkaAnswer, KafkaFinding, KafkaOp, KafkaReport, KafkaStep, KafkaTold,
-    kafka,
+    Kafka, KafkaAnomaly, KafkaAnswer, KafkaFinding, KafkaOp, KafkaReport, KafkaStep,
+    KafkaStepResult, check_kafka_history,
 };
 pub use linear::{
-    Explanation, Linearizability, explain, is_linearizable, linearizable, linearizable_in_turns,
+    Explanation, Linearizability, explain, is_linearizable, linearizable, linearizable_with_quantum,
 };
-pub use model::{Access, Content, Draws, Generate, Growth, Kind, Model, Serve, Shelf, Transfer};
+pub use model::{
+    Access, Content, Generate, Growth, Kind, Model, OperationSource, RemovalOrder, Serve, Transfer,
+};
 pub use models::*;
 pub use nondeterministic::{AnyOf, NondeterministicModel, Plain};
-pub use page::page;
-pub use recipe::{Flaw, Recipe, Values, Words};
-pub use sentence::Moment;
+pub use page::render_page;
+pub use recipe::{HistoryGenerator, InjectedBug, SplitMix64, ValueDistribution};
+pub use sentence::HistoryPoint;
 pub use sequential::sequential;
-pub use survival::{Fate, Outcome, Survival, survival};
-pub use totals::same_total;
-pub use verdict::{Budget, Evidence, Link, OperationIndex, Order, PartOrder, Verdict, Why};
-pub use verify::{
-    Flaw as ProofFlaw, Weaker, verify_converged, verify_links, verify_order, verify_sequential,
-    verify_sequential_window, verify_weaker, verify_window,
+pub use survival::{ElementOutcome, ElementStatus, SurvivalReport, check_survival};
+pub use totals::check_total_balance;
+pub use verdict::{
+    Budget, Evidence, Link, OperationIndex, Order, OrderReason, PartitionOrder, Verdict,
 };
-pub use watched::{WatchFlaw, Watched};
-pub use weaker::{Guarantee, causal, converged, converged_since, keeps, pram};
+pub use verify::{
+    Flaw as ProofFlaw, WeakConsistency, verify_convergence, verify_links, verify_order,
+    verify_sequential, verify_sequential_window, verify_weak_consistency, verify_window,
+};
+pub use watched::{WatchChecker, WatchFlaw};
+pub use weaker::{
+    Guarantee, check_causal, check_convergence, check_convergence_since, check_pram,
+    check_session_guarantee,
+};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// Runs the README's Rust examples as doctests.
 #[cfg(doctest)]

@@ -94,7 +94,7 @@ pub trait Model: 'static {
     /// The order in which values are removed, if the model is a container. Values must be
     /// independent of each other: a valid history must remain valid when all operations on one
     /// value are deleted.
-    const SHELF: Option<Shelf> = None;
+    const SHELF: Option<RemovalOrder> = None;
 
     /// Returns the value that `operation` inserts or removes, for models that set [`Model::SHELF`].
     /// `answer` is `None` if the result is unknown.
@@ -107,7 +107,7 @@ pub trait Model: 'static {
     /// additions (a set, a log or a counter). `answer` is `None` if the result is unknown.
     ///
     /// With this hook, set and log histories are checked in roughly linear time, and
-    /// [`crate::converged`] can be used. The default returns `None`.
+    /// [`crate::check_convergence`] can be used. The default returns `None`.
     fn growth<'o>(
         operation: &'o Self::Operation,
         answer: Option<&'o Self::Answer>,
@@ -190,7 +190,7 @@ pub enum Access<'o> {
 
 /// The order in which values are removed from a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shelf {
+pub enum RemovalOrder {
     /// First in, first out.
     Queue,
     /// Last in, first out.
@@ -275,14 +275,14 @@ pub trait Generate: Model {
     ///
     /// # Panics
     /// Panics if `kind` is out of range.
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> Self::Operation;
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Self::Operation;
 
     /// Like [`Generate::generate`], but also receives the client's earlier results, newest first,
     /// so that an operation can use a token or lease that the client was granted. The simulator
     /// calls this method. The default implementation ignores the results.
     fn generate_after<'a>(
         kind: usize,
-        draws: &mut Draws<'_>,
+        draws: &mut OperationSource<'_>,
         answers: impl Iterator<Item = &'a Self::Answer>,
     ) -> Self::Operation
     where
@@ -319,12 +319,12 @@ pub(crate) fn step_by_serving<M: Serve>(
     answer: Option<&M::Answer>,
 ) -> Option<M::State> {
     let mut next = state.clone();
-    let truth = M::serve(&mut next, operation);
-    answer.is_none_or(|answer| *answer == truth).then_some(next)
+    let expected = M::serve(&mut next, operation);
+    answer.is_none_or(|answer| *answer == expected).then_some(next)
 }
 
 /// Implements [`Model::refusal`] by reporting the result that [`Serve::serve`] returns.
-pub(crate) fn refuse_by_serving<M: Serve>(
+pub(crate) fn describe_expected_result<M: Serve>(
     state: &M::State,
     operation: &M::Operation,
 ) -> Option<String> {
@@ -339,7 +339,7 @@ pub trait Serve: Generate {
 }
 
 /// The random stream and client information used to generate an operation.
-pub struct Draws<'a> {
+pub struct OperationSource<'a> {
     /// Returns the next 32 random bits from the client's stream.
     pub word: &'a mut dyn FnMut() -> u32,
     /// The client id, starting at 1.
@@ -350,7 +350,7 @@ pub struct Draws<'a> {
     pub keys: u32,
 }
 
-impl Draws<'_> {
+impl OperationSource<'_> {
     /// Returns a random number in `0..bound`, treating a bound of 0 as 1. Uses multiply-shift range
     /// reduction, so results are the same on all platforms and in all releases.
     pub fn below(&mut self, bound: u32) -> u32 {

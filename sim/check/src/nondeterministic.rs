@@ -104,8 +104,8 @@ pub struct AnyOf<N>(PhantomData<N>);
 
 /// Sorts states by hash and removes duplicates, so that the result does not depend on discovery
 /// order.
-fn distinct<S: Eq + Hash>(mut states: Vec<S>) -> Vec<S> {
-    states.sort_by_key(|state| crate::fixed::hash_of(state));
+fn sort_and_dedup<S: Eq + Hash>(mut states: Vec<S>) -> Vec<S> {
+    states.sort_by_key(|state| crate::fixed::hash_value(state));
     states.dedup();
     states
 }
@@ -116,7 +116,7 @@ impl<N: NondeterministicModel> Model for AnyOf<N> {
     type State = Vec<N::State>;
 
     fn initial() -> Vec<N::State> {
-        distinct(N::initial())
+        sort_and_dedup(N::initial())
     }
 
     fn step(
@@ -126,7 +126,7 @@ impl<N: NondeterministicModel> Model for AnyOf<N> {
     ) -> Option<Vec<N::State>> {
         let answer = answer.map(|answer| &answer.0);
         let next = states.iter().flat_map(|state| N::step(state, &operation.0, answer));
-        Some(distinct(next.collect())).filter(|next| !next.is_empty())
+        Some(sort_and_dedup(next.collect())).filter(|next| !next.is_empty())
     }
 
     fn refusal(
@@ -134,10 +134,10 @@ impl<N: NondeterministicModel> Model for AnyOf<N> {
         operation: &Plain<N::Operation>,
         answer: &Plain<N::Answer>,
     ) -> Option<String> {
-        let why = states.iter().filter_map(|state| N::refusal(state, &operation.0, &answer.0));
-        let mut why: Vec<String> = why.collect();
-        why.dedup();
-        (!why.is_empty()).then(|| why.join(", or "))
+        let reasons = states.iter().filter_map(|state| N::refusal(state, &operation.0, &answer.0));
+        let mut reasons: Vec<String> = reasons.collect();
+        reasons.dedup();
+        (!reasons.is_empty()).then(|| reasons.join(", or "))
     }
 
     fn weight(states: &Vec<N::State>) -> u64 {

@@ -5,27 +5,27 @@
 //! fields.
 
 use crate::history::{Completion, History, Operation, Process};
-use crate::model::{Draws, Serve};
+use crate::model::{OperationSource, Serve};
 use std::collections::VecDeque;
 
 /// A SplitMix64 pseudo-random number generator. Its output is the same on every platform.
 #[derive(Clone, Debug)]
-pub struct Words(u64);
+pub struct SplitMix64(u64);
 
-impl Words {
+impl SplitMix64 {
     /// Creates a generator from `seed`.
     #[must_use]
-    pub fn new(seed: u64) -> Words {
-        Words(seed)
+    pub fn new(seed: u64) -> SplitMix64 {
+        SplitMix64(seed)
     }
 
     /// Returns the next 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut word = self.0;
-        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        word ^ (word >> 31)
+        let mut bits = self.0;
+        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        bits ^ (bits >> 31)
     }
 
     /// Returns a random number in `0..bound`, treating a bound of 0 as 1.
@@ -36,7 +36,7 @@ impl Words {
 
 /// How the values in generated operations are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Values {
+pub enum ValueDistribution {
     /// Every operation uses a unique value.
     Distinct,
     /// Operations share at most this many distinct values, so values repeat.
@@ -45,7 +45,7 @@ pub enum Values {
 
 /// A bug to inject into the simulated service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flaw {
+pub enum InjectedBug {
     /// The service is correct.
     None,
     /// One operation runs against a copy of the state from `lag` operations earlier, and does not
@@ -60,7 +60,7 @@ pub enum Flaw {
 
 /// Parameters for generating a synthetic history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Recipe {
+pub struct HistoryGenerator {
     /// The seed for all random choices.
     pub seed: u64,
     /// The maximum number of concurrent operations, excluding those that never complete.
@@ -72,162 +72,166 @@ pub struct Recipe {
     /// The number of operations that never complete.
     pub pending: u32,
     /// Whether the values in operations are unique or repeat.
-    pub values: Values,
+    pub values: ValueDistribution,
     /// The bug to inject, if any.
-    pub flaw: Flaw,
+    pub flaw: InjectedBug,
 }
 
-impl Default for Recipe {
+impl Default for HistoryGenerator {
     fn default() -> Self {
-        Recipe {
+        HistoryGenerator {
             seed: 0,
             clients: 3,
             operations: 100,
             keys: 3,
             pending: 0,
-            values: Values::Distinct,
-            flaw: Flaw::None,
+            values: ValueDistribution::Distinct,
+            flaw: InjectedBug::None,
         }
     }
 }
 
-enum Lane<A> {
+enum ClientState<A> {
     Idle,
-    Asked { place: usize },
-    Served { place: usize, answer: A },
+    Invoked { index: usize },
+    Served { index: usize, answer: A },
 }
 
-struct Kitchen<M: Serve> {
-    recipe: Recipe,
-    words: Words,
+struct HistorySimulation<M: Serve> {
+    config: HistoryGenerator,
+    rng: SplitMix64,
     history: History<M::Operation, M::Answer>,
     state: M::State,
-    past: VecDeque<M::State>,
+    old_states: VecDeque<M::State>,
     served: u32,
     /// The index, in execution order, of the operation that triggers the injected bug.
-    flawed: u32,
-    lanes: Vec<(Lane<M::Answer>, u64)>,
+    buggy_index: u32,
+    clients: Vec<(ClientState<M::Answer>, u64)>,
     /// The process id of each client. A client gets a new id after one of its operations is lost.
-    names: Vec<u32>,
+    process_ids: Vec<u32>,
     /// Operations that will never complete but may still take effect.
-    limbo: Vec<usize>,
+    delayed: Vec<usize>,
     clock: u64,
     lost: u32,
 }
 
-impl Recipe {
+impl HistoryGenerator {
     /// Generates a history for the model `M`.
     #[must_use]
-    pub fn make<M: Serve>(self) -> History<M::Operation, M::Answer> {
-        let mut words = Words::new(self.seed);
+    pub fn generate<M: Serve>(self) -> History<M::Operation, M::Answer> {
+        let mut rng = SplitMix64::new(self.seed);
         let clients = self.clients.max(1);
         let latest = self.operations.max(1);
-        let flawed = latest / 2 + words.below(latest - latest / 2);
-        let mut kitchen = Kitchen::<M> {
-            recipe: self,
-            words,
+        let buggy_index = latest / 2 + rng.below(latest - latest / 2);
+        let mut simulation = HistorySimulation::<M> {
+            config: self,
+            rng,
             history: History::default(),
             state: M::initial(),
-            past: VecDeque::new(),
+            old_states: VecDeque::new(),
             served: 0,
-            flawed,
-            lanes: (0..clients).map(|_| (Lane::Idle, 0)).collect(),
-            names: (1..=clients).collect(),
-            limbo: Vec::new(),
+            buggy_index,
+            clients: (0..clients).map(|_| (ClientState::Idle, 0)).collect(),
+            process_ids: (1..=clients).collect(),
+            delayed: Vec::new(),
             clock: 0,
             lost: 0,
         };
-        kitchen.cook();
-        kitchen.history
+        simulation.run();
+        simulation.history
     }
 }
 
-impl<M: Serve> Kitchen<M> {
-    fn cook(&mut self) {
-        let all = self.recipe.operations as usize;
+impl<M: Serve> HistorySimulation<M> {
+    fn run(&mut self) {
+        let total = self.config.operations as usize;
         loop {
-            let lane = self.words.below(self.lanes.len() as u32) as usize;
-            let (doing, asked) = std::mem::replace(&mut self.lanes[lane], (Lane::Idle, 0));
-            self.lanes[lane] = match doing {
-                Lane::Idle if self.history.operations.len() < all => {
-                    (self.ask(lane, asked), asked + 1)
+            let slot = self.rng.below(self.clients.len() as u32) as usize;
+            let (client_state, invoked_count) =
+                std::mem::replace(&mut self.clients[slot], (ClientState::Idle, 0));
+            self.clients[slot] = match client_state {
+                ClientState::Idle if self.history.operations.len() < total => {
+                    (self.invoke_operation(slot, invoked_count), invoked_count + 1)
                 }
-                Lane::Idle => (Lane::Idle, asked),
-                Lane::Asked { place } => (self.receive(lane, place), asked),
-                Lane::Served { place, answer } => {
+                ClientState::Idle => (ClientState::Idle, invoked_count),
+                ClientState::Invoked { index } => {
+                    (self.execute_or_delay(slot, index), invoked_count)
+                }
+                ClientState::Served { index, answer } => {
                     self.clock += 1;
                     let completion = Completion::Ok { at: self.clock, answer };
-                    self.history.operations[place].completion = completion;
-                    (Lane::Idle, asked)
+                    self.history.operations[index].completion = completion;
+                    (ClientState::Idle, invoked_count)
                 }
             };
-            if !self.limbo.is_empty() && self.words.below(8) == 0 {
-                let late = self.words.below(self.limbo.len() as u32) as usize;
-                let place = self.limbo.swap_remove(late);
-                self.serve(place);
+            if !self.delayed.is_empty() && self.rng.below(8) == 0 {
+                let late = self.rng.below(self.delayed.len() as u32) as usize;
+                let index = self.delayed.swap_remove(late);
+                self.execute_operation(index);
             }
-            let busy = self.lanes.iter().any(|lane| !matches!(lane.0, Lane::Idle));
-            if !busy && self.history.operations.len() == all {
+            let busy = self.clients.iter().any(|slot| !matches!(slot.0, ClientState::Idle));
+            if !busy && self.history.operations.len() == total {
                 return;
             }
         }
     }
 
-    fn ask(&mut self, lane: usize, asked: u64) -> Lane<M::Answer> {
+    fn invoke_operation(&mut self, slot: usize, invoked_count: u64) -> ClientState<M::Answer> {
         let weights: u32 = M::KINDS.iter().map(|kind| kind.weight).sum();
-        let mut pick = self.words.below(weights);
+        let mut pick = self.rng.below(weights);
         let mut kind = 0;
         while pick >= M::KINDS[kind].weight {
             pick -= M::KINDS[kind].weight;
             kind += 1;
         }
-        let name = self.names[lane];
-        let (client, index) = match self.recipe.values {
-            Values::Distinct => (name, asked),
-            Values::Few(few) => (1, u64::from(self.words.below(few))),
+        let process_id = self.process_ids[slot];
+        let (client, index) = match self.config.values {
+            ValueDistribution::Distinct => (process_id, invoked_count),
+            ValueDistribution::Few(few) => (1, u64::from(self.rng.below(few))),
         };
-        let words = &mut self.words;
-        let mut word = || (words.next_u64() >> 32) as u32;
-        let mut draws = Draws { word: &mut word, client, index, keys: self.recipe.keys };
+        let rng = &mut self.rng;
+        let mut next_u32 = || (rng.next_u64() >> 32) as u32;
+        let mut draws =
+            OperationSource { word: &mut next_u32, client, index, keys: self.config.keys };
         let operation = M::generate(kind, &mut draws);
         self.clock += 1;
         self.history.operations.push(Operation {
-            process: Process::of_client(name),
+            process: Process::for_client(process_id),
             invoked: self.clock,
             operation,
             completion: Completion::Unknown,
         });
-        Lane::Asked { place: self.history.operations.len() - 1 }
+        ClientState::Invoked { index: self.history.operations.len() - 1 }
     }
 
     /// Executes an operation, or delays it and leaves the client without a response.
-    fn receive(&mut self, lane: usize, place: usize) -> Lane<M::Answer> {
-        let left = (self.recipe.operations as usize - place) as u32;
-        let missing = self.recipe.pending.saturating_sub(self.lost);
-        if self.words.below(left.max(1)) < missing {
+    fn execute_or_delay(&mut self, slot: usize, index: usize) -> ClientState<M::Answer> {
+        let remaining = (self.config.operations as usize - index) as u32;
+        let missing = self.config.pending.saturating_sub(self.lost);
+        if self.rng.below(remaining.max(1)) < missing {
             self.lost += 1;
-            self.names[lane] = self.lanes.len() as u32 + self.lost;
-            self.limbo.push(place);
-            return Lane::Idle;
+            self.process_ids[slot] = self.clients.len() as u32 + self.lost;
+            self.delayed.push(index);
+            return ClientState::Idle;
         }
-        Lane::Served { place, answer: self.serve(place) }
+        ClientState::Served { index, answer: self.execute_operation(index) }
     }
 
-    fn serve(&mut self, place: usize) -> M::Answer {
-        let operation = &self.history.operations[place].operation;
-        let flawed = self.served == self.flawed;
+    fn execute_operation(&mut self, index: usize) -> M::Answer {
+        let operation = &self.history.operations[index].operation;
+        let is_buggy = self.served == self.buggy_index;
         self.served += 1;
-        let lag = match self.recipe.flaw {
-            Flaw::Stale { lag } => lag as usize,
-            Flaw::Lost if flawed => return M::serve(&mut self.state.clone(), operation),
-            Flaw::None | Flaw::Lost => return M::serve(&mut self.state, operation),
+        let lag = match self.config.flaw {
+            InjectedBug::Stale { lag } => lag as usize,
+            InjectedBug::Lost if is_buggy => return M::serve(&mut self.state.clone(), operation),
+            InjectedBug::None | InjectedBug::Lost => return M::serve(&mut self.state, operation),
         };
-        if flawed {
-            let mut old = self.past.front().unwrap_or(&self.state).clone();
+        if is_buggy {
+            let mut old = self.old_states.front().unwrap_or(&self.state).clone();
             return M::serve(&mut old, operation);
         }
-        if self.served + lag as u32 > self.flawed && self.served <= self.flawed {
-            self.past.push_back(self.state.clone());
+        if self.served + lag as u32 > self.buggy_index && self.served <= self.buggy_index {
+            self.old_states.push_back(self.state.clone());
         }
         M::serve(&mut self.state, operation)
     }

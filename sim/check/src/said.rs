@@ -4,12 +4,12 @@
 use crate::fixed::Interner;
 use crate::history::{Completion, History, Process};
 use crate::model::{Access, Growth, Model};
-use crate::sentence::{Moment, foreign};
+use crate::sentence::{HistoryPoint, escape_untrusted};
 use crate::verdict::OperationIndex;
 
 /// The process, timing and outcome of one operation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Call {
+pub(crate) struct CallInfo {
     pub(crate) process: Process,
     pub(crate) invoked: u64,
     /// The history position of the response, if the operation succeeded.
@@ -18,9 +18,9 @@ pub(crate) struct Call {
 }
 
 /// Type-erased access to the operations of a history, by index.
-pub(crate) trait Said<'h> {
+pub(crate) trait ErasedHistory<'h> {
     fn len(&self) -> usize;
-    fn call(&self, index: usize) -> Call;
+    fn call_info(&self, index: usize) -> CallInfo;
     /// Returns the partition of the state that the operation accesses.
     fn partition(&self, index: usize) -> u64;
     fn partition_name(&self, index: usize) -> Option<String>;
@@ -29,34 +29,34 @@ pub(crate) trait Said<'h> {
     /// Returns what the operation adds to or reads from a grow-only state.
     fn growth(&self, index: usize) -> Option<Growth<'h>>;
     /// Returns true if the model accepts the operation and its result in the initial state.
-    fn fits_first(&self, index: usize) -> bool;
+    fn is_valid_in_initial_state(&self, index: usize) -> bool;
     /// Formats the operation for a violation message, including its result and invocation time.
-    fn spoken(&self, index: OperationIndex) -> String;
+    fn describe_operation(&self, index: OperationIndex) -> String;
     /// Creates an empty state table for a search.
-    fn states(&self) -> Box<dyn States + 'h>;
+    fn new_state_table(&self) -> Box<dyn ErasedStates + 'h>;
 }
 
 /// Type-erased model states, identified by integer ids.
-pub(crate) trait States {
-    fn first(&mut self) -> u32;
+pub(crate) trait ErasedStates {
+    fn initial_state(&mut self) -> u32;
     /// Returns the state after the operation at `index`, or `None` if the model rejects it. The
     /// operation's result is ignored unless `check_result` is true.
-    fn after(&mut self, state: u32, index: usize, told: bool) -> Option<u32>;
+    fn next_state(&mut self, state: u32, index: usize, check_result: bool) -> Option<u32>;
     /// Returns true if the operation completed and is read-only given its result.
-    fn looks(&self, index: usize) -> bool;
+    fn is_read_only(&self, index: usize) -> bool;
 }
 
 /// Adapts a history of the model `M` to [`ErasedHistory`].
-pub(crate) struct Of<'h, M: Model>(pub(crate) &'h History<M::Operation, M::Answer>);
+pub(crate) struct ModelHistory<'h, M: Model>(pub(crate) &'h History<M::Operation, M::Answer>);
 
-impl<'h, M: Model> Said<'h> for Of<'h, M> {
+impl<'h, M: Model> ErasedHistory<'h> for ModelHistory<'h, M> {
     fn len(&self) -> usize {
         self.0.operations.len()
     }
 
-    fn call(&self, index: usize) -> Call {
+    fn call_info(&self, index: usize) -> CallInfo {
         let operation = &self.0.operations[index];
-        Call {
+        CallInfo {
             process: operation.process,
             invoked: operation.invoked,
             completed: operation.completed(),
@@ -82,52 +82,58 @@ impl<'h, M: Model> Said<'h> for Of<'h, M> {
         M::growth(&operation.operation, operation.answer())
     }
 
-    fn fits_first(&self, index: usize) -> bool {
+    fn is_valid_in_initial_state(&self, index: usize) -> bool {
         let operation = &self.0.operations[index];
         M::step(&M::initial(), &operation.operation, operation.answer()).is_some()
     }
 
-    fn spoken(&self, index: OperationIndex) -> String {
-        spoken::<M>(self.0, index)
+    fn describe_operation(&self, index: OperationIndex) -> String {
+        describe_operation::<M>(self.0, index)
     }
 
-    fn states(&self) -> Box<dyn States + 'h> {
-        Box::new(Met::<M> { history: self.0, states: Interner::default() })
+    fn new_state_table(&self) -> Box<dyn ErasedStates + 'h> {
+        Box::new(InternedStates::<M> { history: self.0, states: Interner::default() })
     }
 }
 
 /// Interns the model states that a search visits.
-struct Met<'h, M: Model> {
+struct InternedStates<'h, M: Model> {
     history: &'h History<M::Operation, M::Answer>,
     states: Interner<M::State>,
 }
 
-impl<M: Model> States for Met<'_, M> {
-    fn first(&mut self) -> u32 {
+impl<M: Model> ErasedStates for InternedStates<'_, M> {
+    fn initial_state(&mut self) -> u32 {
         self.states.intern(M::initial())
     }
 
-    fn after(&mut self, state: u32, index: usize, told: bool) -> Option<u32> {
+    fn next_state(&mut self, state: u32, index: usize, check_result: bool) -> Option<u32> {
         let operation = &self.history.operations[index];
-        let answer = if told { operation.answer() } else { None };
+        let answer = if check_result { operation.answer() } else { None };
         let next = M::step(self.states.get(state), &operation.operation, answer)?;
         Some(self.states.intern(next))
     }
 
-    fn looks(&self, index: usize) -> bool {
+    fn is_read_only(&self, index: usize) -> bool {
         let operation = &self.history.operations[index];
         operation.answer().is_some_and(|answer| M::read_only(&operation.operation, answer))
     }
 }
 
 /// Formats an operation for a violation message, including its result and invocation time.
-pub(crate) fn spoken<M: Model>(
+pub(crate) fn describe_operation<M: Model>(
     history: &History<M::Operation, M::Answer>,
     index: OperationIndex,
 ) -> String {
     let operation = &history.operations[index.get()];
-    let answer =
-        operation.answer().map_or_else(String::new, |answer| format!(" = {}", foreign(answer)));
-    let began = Moment { operation: index, is_end: false, position: operation.invoked }.marked();
-    format!("{}'s `{}`{answer} ({began})", operation.process, foreign(&operation.operation))
+    let answer = operation
+        .answer()
+        .map_or_else(String::new, |answer| format!(" = {}", escape_untrusted(answer)));
+    let invoked = HistoryPoint { operation: index, is_end: false, position: operation.invoked }
+        .to_placeholder();
+    format!(
+        "{}'s `{}`{answer} ({invoked})",
+        operation.process,
+        escape_untrusted(&operation.operation)
+    )
 }

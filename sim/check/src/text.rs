@@ -5,14 +5,14 @@ use std::fmt::Write;
 
 /// Escapes characters that would move the cursor, change colours or reverse the text direction in a
 /// terminal. For example, ESC becomes `\u001b`.
-pub(crate) fn printable(text: &str) -> Cow<'_, str> {
-    if !text.contains(is_unsafe) {
+pub(crate) fn escape_for_terminal(text: &str) -> Cow<'_, str> {
+    if !text.contains(needs_escaping) {
         return Cow::Borrowed(text);
     }
     let mut safe = String::with_capacity(text.len() + 16);
-    for letter in text.chars() {
-        match letter {
-            other if is_unsafe(other) => write_code(&mut safe, other),
+    for ch in text.chars() {
+        match ch {
+            other if needs_escaping(other) => write_escape_sequence(&mut safe, other),
             other => safe.push(other),
         }
     }
@@ -20,14 +20,14 @@ pub(crate) fn printable(text: &str) -> Cow<'_, str> {
 }
 
 /// Formats `text` as a quoted EDN or JSON string.
-pub(crate) fn quoted(text: &str) -> String {
+pub(crate) fn quote_string(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
-    for letter in text.chars() {
-        match letter {
+    for ch in text.chars() {
+        match ch {
             '"' => quoted += "\\\"",
             '\\' => quoted += "\\\\",
-            other if is_unsafe(other) => write_code(&mut quoted, other),
+            other if needs_escaping(other) => write_escape_sequence(&mut quoted, other),
             other => quoted.push(other),
         }
     }
@@ -36,14 +36,14 @@ pub(crate) fn quoted(text: &str) -> String {
 }
 
 /// Returns true for control characters and bidirectional formatting characters.
-fn is_unsafe(letter: char) -> bool {
-    letter.is_control()
-        || matches!(letter, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}'
+fn needs_escaping(ch: char) -> bool {
+    ch.is_control()
+        || matches!(ch, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}'
             | '\u{2066}'..='\u{2069}')
 }
 
-fn write_code(text: &mut String, letter: char) {
-    let _ = match letter {
+fn write_escape_sequence(text: &mut String, ch: char) {
+    let _ = match ch {
         '\n' => write!(text, "\\n"),
         '\r' => write!(text, "\\r"),
         '\t' => write!(text, "\\t"),
@@ -56,10 +56,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_text_changes_what_is_around_it() {
+    fn escapes_control_and_bidi_characters() {
         let text = "\u{202e}a \"b\"\n\u{7}";
-        assert_eq!(printable(text), "\\u202ea \"b\"\\n\\u0007");
-        assert_eq!(quoted(text), "\"\\u202ea \\\"b\\\"\\n\\u0007\"");
-        assert!(matches!(printable("größer"), Cow::Borrowed(_)));
+        assert_eq!(escape_for_terminal(text), "\\u202ea \"b\"\\n\\u0007");
+        assert_eq!(quote_string(text), "\"\\u202ea \\\"b\\\"\\n\\u0007\"");
+        assert!(matches!(escape_for_terminal("größer"), Cow::Borrowed(_)));
     }
 }

@@ -3,7 +3,7 @@
 //! Invariant: `Ok` carries a witness order and `Violated` carries the offending operations, so both
 //! can be verified independently. A check that exhausts its budget returns `Undecided`.
 
-use crate::sentence::{Moment, Sentence};
+use crate::sentence::{HistoryPoint, MessageTemplate};
 use serde::Serialize;
 use std::fmt;
 
@@ -71,13 +71,13 @@ impl Verdict {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Order {
     /// The order of each partition, sorted by partition number.
-    pub parts: Vec<PartOrder>,
+    pub parts: Vec<PartitionOrder>,
 }
 
 /// The order of the operations on one partition of the state. Operations that are not listed never
 /// took effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct PartOrder {
+pub struct PartitionOrder {
     /// The display name of the partition, such as the key `x`.
     pub part: Option<String>,
     /// The operations, in the order in which they took effect.
@@ -109,7 +109,7 @@ pub struct Evidence {
     /// operation may already violate the model.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cut_short: bool,
-    pub(crate) sentence: Sentence,
+    pub(crate) sentence: MessageTemplate,
 }
 
 /// An ordering constraint between two operations, and the reason for it.
@@ -120,13 +120,13 @@ pub struct Link {
     /// The operation that must come second.
     pub to: OperationIndex,
     /// The reason why `from` must precede `to`.
-    pub why: Why,
+    pub why: OrderReason,
 }
 
 /// The reason why the first operation of a [`Link`] must precede the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Why {
+pub enum OrderReason {
     /// The same process issued both operations, in this order.
     Session,
     /// The second operation read the value that the first wrote.
@@ -149,20 +149,20 @@ pub enum Why {
 impl Evidence {
     /// Returns a human-readable description of the violation.
     #[must_use]
-    pub fn sentence(&self) -> &str {
-        self.sentence.spoken()
+    pub fn message(&self) -> &str {
+        self.sentence.as_str()
     }
 
     /// Returns the description of the violation, using `name` to format each invocation or
     /// completion, for example as a line number or a time instead of a history position.
     #[must_use]
-    pub fn sentence_with(&self, name: &dyn Fn(Moment) -> String) -> String {
-        self.sentence.speak(name)
+    pub fn message_with(&self, name: &dyn Fn(HistoryPoint) -> String) -> String {
+        self.sentence.render_with(name)
     }
 }
 
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.reason, self.sentence())
+        write!(f, "{}: {}", self.reason, self.message())
     }
 }

@@ -22,9 +22,9 @@ use std::fmt;
 /// A watch that is cancelled because its revision was compacted does not violate the guarantee. The
 /// caller must check for changes that are missing after the last delivered event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Watched {
+pub struct WatchChecker {
     /// The lowest revision that the watch has not yet delivered.
-    next: u64,
+    next_revision: u64,
 }
 
 /// A violation of the watch guarantees.
@@ -52,11 +52,11 @@ impl fmt::Display for WatchFlaw {
     }
 }
 
-impl Watched {
+impl WatchChecker {
     /// Creates a checker for a watch that starts at `revision`.
     #[must_use]
-    pub const fn from(revision: u64) -> Watched {
-        Watched { next: revision }
+    pub const fn starting_at(revision: u64) -> WatchChecker {
+        WatchChecker { next_revision: revision }
     }
 
     /// Checks and records an event that delivers all changes at `revision`.
@@ -64,21 +64,21 @@ impl Watched {
     /// # Errors
     /// Returns an error if the event skips a revision, repeats a revision or does not match
     /// `changes`.
-    pub fn brings<C: PartialEq>(
+    pub fn check_event<C: PartialEq>(
         &mut self,
         changes: &BTreeMap<u64, C>,
         revision: u64,
         change: &C,
     ) -> Result<(), WatchFlaw> {
-        if revision < self.next {
+        if revision < self.next_revision {
             return Err(WatchFlaw::Repeated(revision));
         }
-        match changes.range(self.next..=revision).next() {
+        match changes.range(self.next_revision..=revision).next() {
             Some((first, _)) if *first < revision => return Err(WatchFlaw::Missed(*first)),
             Some((_, changed)) if changed == change => (),
             Some(_) | None => return Err(WatchFlaw::Differs(revision)),
         }
-        self.next = revision + 1;
+        self.next_revision = revision + 1;
         Ok(())
     }
 }
@@ -88,15 +88,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_change_has_to_come_once_and_as_it_was() {
+    fn rejects_missed_repeated_and_mismatched_events() {
         let changes = BTreeMap::from([(4, 'a'), (7, 'b'), (9, 'c')]);
-        let mut watch = Watched::from(5);
-        assert_eq!(watch.brings(&changes, 4, &'a'), Err(WatchFlaw::Repeated(4)));
-        assert_eq!(watch.brings(&changes, 7, &'x'), Err(WatchFlaw::Differs(7)));
-        assert_eq!(watch.brings(&changes, 9, &'c'), Err(WatchFlaw::Missed(7)));
-        assert_eq!(watch.brings(&changes, 7, &'b'), Ok(()));
-        assert_eq!(watch.brings(&changes, 7, &'b'), Err(WatchFlaw::Repeated(7)));
-        assert_eq!(watch.brings(&changes, 8, &'b'), Err(WatchFlaw::Differs(8)));
-        assert_eq!(watch.brings(&changes, 9, &'c'), Ok(()));
+        let mut watch = WatchChecker::starting_at(5);
+        assert_eq!(watch.check_event(&changes, 4, &'a'), Err(WatchFlaw::Repeated(4)));
+        assert_eq!(watch.check_event(&changes, 7, &'x'), Err(WatchFlaw::Differs(7)));
+        assert_eq!(watch.check_event(&changes, 9, &'c'), Err(WatchFlaw::Missed(7)));
+        assert_eq!(watch.check_event(&changes, 7, &'b'), Ok(()));
+        assert_eq!(watch.check_event(&changes, 7, &'b'), Err(WatchFlaw::Repeated(7)));
+        assert_eq!(watch.check_event(&changes, 8, &'b'), Err(WatchFlaw::Differs(8)));
+        assert_eq!(watch.check_event(&changes, 9, &'c'), Ok(()));
     }
 }

@@ -1,11 +1,11 @@
 //! The clap definition of the command line, used for parsing, help, completions and the man page.
 
 use crate::bench::BenchArgs;
-use crate::exit::Stop;
+use crate::exit::CliError;
 use crate::inputs;
 use crate::new::NewArgs;
 use crate::sweep::{MergeArgs, SweepArgs};
-use crate::words::quoted;
+use crate::words::shell_quote;
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
@@ -130,21 +130,21 @@ pub(crate) enum Command {
 
 impl Command {
     /// Returns the handler timeout if `--isolate` was given, or `None` if runs share this process.
-    pub(crate) fn isolates(&self) -> Result<Option<Duration>, Stop> {
-        let usual = || Ok(squall_explore::watch::PATIENCE);
-        let (isolation, patience) = match self {
+    pub(crate) fn isolation_timeout(&self) -> Result<Option<Duration>, CliError> {
+        let default_timeout = || Ok(squall_explore::watch::DEFAULT_TIMEOUT);
+        let (isolation, timeout) = match self {
             Command::Run(RunArgs { limit, .. })
             | Command::Sweep(SweepArgs { limit, .. })
             | Command::Shrink(crate::shrink::ShrinkArgs { limit, .. })
             | Command::Explain(crate::explain::ExplainArgs { limit, .. }) => {
-                (&limit.isolation, limit.patience())
+                (&limit.isolation, limit.parse_handler_timeout())
             }
             Command::Replay(ReplayArgs { source, .. })
             | Command::Report(ReportArgs { source, .. })
-            | Command::Export(ExportArgs { source, .. }) => (&source.isolation, usual()),
+            | Command::Export(ExportArgs { source, .. }) => (&source.isolation, default_timeout()),
             _ => return Ok(None),
         };
-        isolation.isolate.then_some(patience).transpose()
+        isolation.isolate.then_some(timeout).transpose()
     }
 }
 
@@ -187,8 +187,8 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
-    pub(crate) fn patience(&self) -> Result<Duration, Stop> {
-        self.limit.patience()
+    pub(crate) fn handler_timeout(&self) -> Result<Duration, CliError> {
+        self.limit.parse_handler_timeout()
     }
 }
 
@@ -198,25 +198,25 @@ pub(crate) struct LimitArgs {
     #[command(flatten)]
     pub(crate) isolation: IsolationArgs,
     /// Abort if one handler runs longer than this.
-    #[arg(long, alias = "patience", value_name = "TIME", default_value = LimitArgs::USUAL)]
+    #[arg(long, alias = "patience", value_name = "TIME", default_value = LimitArgs::DEFAULT_TIMEOUT)]
     pub(crate) handler_timeout: String,
 }
 
 impl LimitArgs {
     /// The default value of `--handler-timeout`.
-    pub(crate) const USUAL: &str = "60s";
+    pub(crate) const DEFAULT_TIMEOUT: &str = "60s";
 
-    pub(crate) fn patience(&self) -> Result<Duration, Stop> {
-        inputs::duration("--handler-timeout", &self.handler_timeout)
+    pub(crate) fn parse_handler_timeout(&self) -> Result<Duration, CliError> {
+        inputs::parse_duration("--handler-timeout", &self.handler_timeout)
     }
 
     /// Formats the non-default options for a printed command line, each with a leading space.
-    pub(crate) fn flags(&self) -> String {
-        let isolate = self.isolation.flag();
-        if self.handler_timeout == LimitArgs::USUAL {
+    pub(crate) fn format_flags(&self) -> String {
+        let isolate = self.isolation.format_flag();
+        if self.handler_timeout == LimitArgs::DEFAULT_TIMEOUT {
             return isolate.to_string();
         }
-        format!("{isolate} --handler-timeout {}", quoted(&self.handler_timeout))
+        format!("{isolate} --handler-timeout {}", shell_quote(&self.handler_timeout))
     }
 }
 
@@ -241,7 +241,7 @@ pub(crate) struct IsolationArgs {
 
 impl IsolationArgs {
     /// Returns `--isolate` with a leading space if the option is set, or an empty string.
-    pub(crate) fn flag(&self) -> &'static str {
+    pub(crate) fn format_flag(&self) -> &'static str {
         if self.isolate { " --isolate" } else { "" }
     }
 }
@@ -337,7 +337,7 @@ pub(crate) struct ExportArgs {
     pub(crate) source: SourceArgs,
     /// The format to write.
     #[arg(long, value_name = "FORMAT")]
-    pub(crate) format: FormatWord,
+    pub(crate) format: ExportFormat,
     /// Export the causal history of this event (mermaid, dot, and shiviz for long runs); by
     /// default, the violation or the last event is used.
     #[arg(long, value_name = "N")]
@@ -350,7 +350,7 @@ pub(crate) struct ExportArgs {
 
 /// The output formats of `squall export`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum FormatWord {
+pub(crate) enum ExportFormat {
     /// JSON Lines: one object per event.
     Jsonl,
     /// ShiViz: a log with vector clocks.
@@ -367,7 +367,7 @@ pub(crate) enum FormatWord {
 
 /// Arguments of `squall check`.
 #[derive(Clone, Debug, clap::Args)]
-#[command(after_help = after_check())]
+#[command(after_help = check_help_footer())]
 pub(crate) struct CheckArgs {
     /// A history file, a directory of histories, or - for standard input; may be gzipped.
     #[arg(value_name = "FILE|DIR|-", required_unless_present = "verdicts")]
@@ -384,21 +384,21 @@ pub(crate) struct CheckArgs {
     pub(crate) format: Option<String>,
     /// How to interpret a failed compare-and-set; by default, it did not happen.
     #[arg(long, value_name = "MEANING")]
-    pub(crate) fail: Option<FailWord>,
+    pub(crate) fail: Option<FailMeaningArg>,
     /// The initial state: a value, a list such as '[1 2]', or a map of keys to values such as '{x
     /// 1}'.
     #[arg(long, value_name = "VALUE")]
     pub(crate) initial: Option<String>,
     /// How to interpret a read of nil after a write; `unknown` by default for Jepsen files.
     #[arg(long, value_name = "MEANING")]
-    pub(crate) nil: Option<NilWord>,
+    pub(crate) nil: Option<NilMeaningArg>,
     /// The maximum clock error of the `at` or `time` fields, in the file's time unit (seconds for
     /// timestamps).
     #[arg(long, value_name = "NUMBER", default_value_t = 0.0)]
     pub(crate) clock_error: f64,
     /// An assumption about the registers that transactions access.
     #[arg(long, value_name = "WHAT")]
-    pub(crate) assume: Vec<AssumeWord>,
+    pub(crate) assume: Vec<AssumptionArg>,
     /// A file with the version order of each register that transactions access, such as {x [1 2], y
     /// [3]}.
     #[arg(long, value_name = "FILE")]
@@ -425,7 +425,7 @@ pub(crate) struct CheckArgs {
 
 /// How to interpret a failed compare-and-set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum FailWord {
+pub(crate) enum FailMeaningArg {
     /// The operation did not happen and implies nothing about the state.
     DidNotHappen,
     /// The operation found a value other than the expected value.
@@ -434,7 +434,7 @@ pub(crate) enum FailWord {
 
 /// How to interpret a read that returns nil after a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum NilWord {
+pub(crate) enum NilMeaningArg {
     /// The read returned an unknown value.
     Unknown,
     /// The read found no value.
@@ -443,7 +443,7 @@ pub(crate) enum NilWord {
 
 /// An assumption about the registers that transactions access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum AssumeWord {
+pub(crate) enum AssumptionArg {
     /// Each individual register is sequentially consistent.
     SequentialKeys,
     /// Each individual register is linearizable.
@@ -452,7 +452,7 @@ pub(crate) enum AssumeWord {
     UnseenWrites,
 }
 
-fn after_check() -> String {
+fn check_help_footer() -> String {
     use squall_check::command::{LEVELS, MODELS, ORDERS};
     let list = |names: Vec<&str>| names.join(", ");
     let models = MODELS.iter().map(|(name, about)| format!("  {name}: {about}\n"));
@@ -476,64 +476,68 @@ fn after_check() -> String {
 }
 
 /// The result of parsing the command line.
-pub(crate) enum Parsed {
+pub(crate) enum ParsedArgs {
     /// A subcommand to run, with the colour setting.
     Command(Color, Box<Command>),
     /// Help or version text to print.
-    Words(String),
+    HelpOrVersion(String),
     /// A request for one page of the guide, or for its index if `None`.
     Guide(Option<String>),
     /// No subcommand was given. Holds the help text.
-    Nothing(String),
+    MissingCommand(String),
     /// The arguments are invalid. Holds the error message.
-    Wrong(String),
+    Invalid(String),
 }
 
 /// Parses the command line. The first argument is the program name.
-pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Parsed {
+pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
     let args: Vec<OsString> = args.into_iter().collect();
-    let words = args.get(1..).unwrap_or_default();
-    let words = words.strip_prefix(&[OsString::from("help")]).unwrap_or(words);
-    if let [guide, page @ ..] = words
+    let rest = args.get(1..).unwrap_or_default();
+    let rest = rest.strip_prefix(&[OsString::from("help")]).unwrap_or(rest);
+    if let [guide, page @ ..] = rest
         && (guide == "guide" && page.len() < 2)
     {
         let page = page.first().map(|page| page.to_string_lossy().into_owned());
-        return Parsed::Guide(page.filter(|page| !page.starts_with('-')));
+        return ParsedArgs::Guide(page.filter(|page| !page.starts_with('-')));
     }
     let error = match Cli::try_parse_from(args) {
-        Ok(cli) => return Parsed::Command(cli.color, Box::new(cli.command)),
+        Ok(cli) => return ParsedArgs::Command(cli.color, Box::new(cli.command)),
         Err(error) => error,
     };
     match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => Parsed::Words(error.to_string()),
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => Parsed::Nothing(error.to_string()),
-        _ => Parsed::Wrong(in_one_line(&error.to_string())),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
+            ParsedArgs::HelpOrVersion(error.to_string())
+        }
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            ParsedArgs::MissingCommand(error.to_string())
+        }
+        _ => ParsedArgs::Invalid(condense_error(&error.to_string())),
     }
 }
 
-pub(crate) fn definition() -> clap::Command {
+pub(crate) fn clap_command() -> clap::Command {
     Cli::command()
 }
 
 /// A subcommand name, an argument id, and the values to offer as completions for that argument.
-pub(crate) type Named<'a> = (&'static str, &'static str, &'a [&'static str]);
+pub(crate) type ArgValues<'a> = (&'static str, &'static str, &'a [&'static str]);
 
 /// Returns the clap definition with the given possible values added, for shell completions.
-pub(crate) fn definition_with(names: &[Named<'_>]) -> clap::Command {
-    names.iter().fold(definition(), |whole, (command, argument, names)| {
+pub(crate) fn clap_command_with_values(names: &[ArgValues<'_>]) -> clap::Command {
+    names.iter().fold(clap_command(), |root, (command, argument, names)| {
         let names = PossibleValuesParser::new(names.iter().copied());
-        whole.mut_subcommand(command, |command| {
+        root.mut_subcommand(command, |command| {
             command.mut_arg(argument, |argument| argument.value_parser(names))
         })
     })
 }
 
 /// Condenses a clap error into one line, keeping the message and tips and dropping the usage.
-fn in_one_line(error: &str) -> String {
+fn condense_error(error: &str) -> String {
     let error = error.strip_prefix("error: ").unwrap_or(error);
-    let told = error.split("\n\nUsage:").next().unwrap_or(error);
-    let told = told.split("\n\nFor more information").next().unwrap_or(told);
-    let parts = told.lines().map(str::trim).filter(|line| !line.is_empty());
+    let message = error.split("\n\nUsage:").next().unwrap_or(error);
+    let message = message.split("\n\nFor more information").next().unwrap_or(message);
+    let parts = message.lines().map(str::trim).filter(|line| !line.is_empty());
     let parts: Vec<&str> = parts.map(|line| line.strip_prefix("tip: ").unwrap_or(line)).collect();
     parts.join("; ").replace(":; ", ": ")
 }

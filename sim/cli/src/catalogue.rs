@@ -2,11 +2,11 @@
 //!
 //! Names are unique and are stored in alphabetical order.
 
-use crate::console::give_up;
+use crate::console::exit_on_stuck_handler;
 use crate::worker;
 use squall_engine::protocol::Protocol;
-use squall_engine::subject::{Of, Subject};
-use squall_explore::watch::{PATIENCE, Watchdog};
+use squall_engine::subject::{ProtocolSubject, Subject};
+use squall_explore::watch::{DEFAULT_TIMEOUT, Watchdog};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// A benchmark function. Takes the number of rounds and a clock, and returns the deliveries per
 /// second of the simulator and of a minimal event loop.
-pub type Measure = dyn Fn(usize, &dyn Fn() -> Duration) -> [f64; 2] + Send + Sync;
+pub type BenchmarkFn = dyn Fn(usize, &dyn Fn() -> Duration) -> [f64; 2] + Send + Sync;
 
 /// A registry of protocols and scenarios, indexed by name.
 #[derive(Default)]
@@ -23,9 +23,9 @@ pub struct Catalogue {
     protocols: BTreeMap<&'static str, &'static dyn Subject>,
     scenarios: BTreeMap<&'static str, &'static str>,
     /// Benchmark workloads, in insertion order.
-    workloads: Vec<(&'static str, Box<Measure>)>,
+    workloads: Vec<(&'static str, Box<BenchmarkFn>)>,
     /// The first error that occurred while loading a scenario directory.
-    problem: Option<String>,
+    load_error: Option<String>,
 }
 
 impl std::fmt::Debug for Catalogue {
@@ -52,11 +52,11 @@ impl Catalogue {
     /// Panics if a protocol with the same name is already registered.
     #[must_use]
     pub fn protocol<P: Protocol>(self) -> Catalogue {
-        self.add([(P::NAME, const { &Of::<P>::new() } as &dyn Subject)])
+        self.register_protocols([(P::NAME, const { &ProtocolSubject::<P>::new() } as &dyn Subject)])
     }
 
     /// Adds type-erased protocols from other crates. The simulation code for a protocol is compiled
-    /// in the crate that constructs its [`Of`], so the calling crate compiles quickly.
+    /// in the crate that constructs its [`ProtocolSubject`], so the calling crate compiles quickly.
     ///
     /// # Panics
     /// Panics if a protocol with the same name is already registered.
@@ -65,21 +65,21 @@ impl Catalogue {
         self,
         protocols: impl IntoIterator<Item = &'static dyn Subject>,
     ) -> Catalogue {
-        self.add(protocols.into_iter().map(|subject| (subject.about(), subject)))
+        self.register_protocols(protocols.into_iter().map(|subject| (subject.about(), subject)))
     }
 
     /// Registers protocols. Each comes with a label that identifies the protocol to the watchdog
     /// until its real name is known.
-    fn add(
+    fn register_protocols(
         mut self,
         protocols: impl IntoIterator<Item = (&'static str, &'static dyn Subject)>,
     ) -> Catalogue {
-        let mut watchdog = Watchdog::of_worker(PATIENCE, give_up);
-        for (called, subject) in protocols {
+        let mut watchdog = Watchdog::for_worker(DEFAULT_TIMEOUT, exit_on_stuck_handler);
+        for (label, subject) in protocols {
             // Listing a protocol's properties runs user code, which may hang.
-            watchdog.begin(called, Vec::new());
+            watchdog.begin_run(label, Vec::new());
             let name = subject.facts().protocol;
-            watchdog.end();
+            watchdog.end_run();
             let old = self.protocols.insert(name, subject);
             assert!(old.is_none(), "duplicate protocol name `{name}`");
         }
@@ -104,14 +104,14 @@ impl Catalogue {
     /// # Panics
     /// Panics if a scenario with the same name is already registered.
     #[must_use]
-    pub fn folder(mut self, path: impl AsRef<Path>) -> Catalogue {
-        match read(path.as_ref(), "") {
+    pub fn scenario_dir(mut self, path: impl AsRef<Path>) -> Catalogue {
+        match read_scenario_dir(path.as_ref(), "") {
             Ok(found) => found.into_iter().fold(self, |all, (name, text)| {
                 // Leaking is fine because a catalogue lives until the program exits.
                 all.scenario(String::leak(name), String::leak(text))
             }),
-            Err(words) => {
-                self.problem.get_or_insert(words);
+            Err(message) => {
+                self.load_error.get_or_insert(message);
                 self
             }
         }
@@ -119,17 +119,17 @@ impl Catalogue {
 
     /// Adds a workload for `squall bench kernel`.
     #[must_use]
-    pub fn workload(mut self, name: &'static str, measure: Box<Measure>) -> Catalogue {
+    pub fn workload(mut self, name: &'static str, measure: Box<BenchmarkFn>) -> Catalogue {
         self.workloads.push((name, measure));
         self
     }
 
     /// Returns a copy of the protocols and scenarios that executes each run in its own process,
     /// with `timeout` as the handler timeout.
-    pub(crate) fn isolated(&self, patience: Duration) -> Catalogue {
+    pub(crate) fn with_isolation(&self, timeout: Duration) -> Catalogue {
         let protocols = self.protocols.iter();
         let isolated = |(name, subject): (&&'static str, &&'static dyn Subject)| {
-            (*name, worker::isolated(*subject, patience))
+            (*name, worker::isolate_subject(*subject, timeout))
         };
         Catalogue {
             protocols: protocols.map(isolated).collect(),
@@ -138,12 +138,12 @@ impl Catalogue {
         }
     }
 
-    pub(crate) fn workloads(&self) -> impl Iterator<Item = (&'static str, &Measure)> {
+    pub(crate) fn workloads(&self) -> impl Iterator<Item = (&'static str, &BenchmarkFn)> {
         self.workloads.iter().map(|(name, measure)| (*name, &**measure))
     }
 
-    pub(crate) fn problem(&self) -> Option<&str> {
-        self.problem.as_deref()
+    pub(crate) fn load_error(&self) -> Option<&str> {
+        self.load_error.as_deref()
     }
 
     /// Returns the protocol with the given name.
@@ -159,7 +159,7 @@ impl Catalogue {
 
     /// Returns the name and TOML text of the scenario with the given name.
     #[must_use]
-    pub fn text(&self, name: &str) -> Option<(&'static str, &'static str)> {
+    pub fn scenario_text(&self, name: &str) -> Option<(&'static str, &'static str)> {
         self.scenarios.get_key_value(name).map(|(name, text)| (*name, *text))
     }
 
@@ -171,18 +171,18 @@ impl Catalogue {
 
 /// Recursively reads the scenarios in `dir` as `(name, text)` pairs, prepending `prefix` to each
 /// name.
-fn read(folder: &Path, prefix: &str) -> Result<Vec<(String, String)>, String> {
-    let wrong = |path: &Path, error: std::io::Error| format!("{}: {error}", path.display());
+fn read_scenario_dir(dir: &Path, prefix: &str) -> Result<Vec<(String, String)>, String> {
+    let format_error = |path: &Path, error: std::io::Error| format!("{}: {error}", path.display());
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).map_err(|error| wrong(folder, error))? {
-        let path = entry.map_err(|error| wrong(folder, error))?.path();
+    for entry in fs::read_dir(dir).map_err(|error| format_error(dir, error))? {
+        let path = entry.map_err(|error| format_error(dir, error))?.path();
         let name = |last: Option<&OsStr>| {
             format!("{prefix}{}", last.unwrap_or_default().to_string_lossy())
         };
         if path.is_dir() {
-            found.extend(read(&path, &format!("{}/", name(path.file_name())))?);
+            found.extend(read_scenario_dir(&path, &format!("{}/", name(path.file_name())))?);
         } else if path.extension().is_some_and(|end| end == "toml") {
-            let text = fs::read_to_string(&path).map_err(|error| wrong(&path, error))?;
+            let text = fs::read_to_string(&path).map_err(|error| format_error(&path, error))?;
             found.push((name(path.file_stem()), text));
         }
     }

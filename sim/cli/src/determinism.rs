@@ -9,32 +9,32 @@
 mod transcript;
 
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
-use crate::words::number;
+use crate::exit::{CliError, Exit};
+use crate::words::format_number;
 use crate::worker;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_explore::determinism::Observation;
-use squall_explore::worker::{Lost, ask, watchdog};
-use squall_explore::{Executor, Ran};
+use squall_explore::worker::{WorkerFailure, call_worker, exit_on_hang_watchdog};
+use squall_explore::{Executor, FinishedRun};
 use std::time::Duration;
-use transcript::Kept;
+use transcript::TranscriptDir;
 
 /// The number of other seeds that the second process runs first, to expose leaked state.
 const WARM_UP_RUNS: u64 = 3;
 
 /// The request sent to the second process.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Compared {
+pub(crate) struct CompareRequest {
     pub(crate) plan: Plan,
     describe: Option<EventId>,
     handler_timeout: Duration,
 }
 
 /// The result of a determinism check.
-pub(crate) enum Comparison {
+pub(crate) enum DeterminismResult {
     Same {
         events: u64,
     },
@@ -46,52 +46,55 @@ pub(crate) enum Comparison {
     Stuck(String),
 }
 
-impl Comparison {
-    fn different(headline: &str, details: impl IntoIterator<Item = String>) -> Comparison {
+impl DeterminismResult {
+    fn new_different(
+        headline: &str,
+        details: impl IntoIterator<Item = String>,
+    ) -> DeterminismResult {
         let details = details.into_iter().collect();
-        Comparison::Different { headline: headline.to_string(), details }
+        DeterminismResult::Different { headline: headline.to_string(), details }
     }
 
     /// Prints the result. With `--json`, prints to standard error so that standard output stays
     /// valid JSON.
-    pub(crate) fn print(self, json: bool, console: &mut Console<'_>) -> Result<Exit, Stop> {
+    pub(crate) fn print(self, json: bool, console: &mut Console<'_>) -> Result<Exit, CliError> {
         let (exit, lines) = match self {
-            Comparison::Same { events } => {
-                let events = number(events);
+            DeterminismResult::Same { events } => {
+                let events = format_number(events);
                 let line = format!(
                     "deterministic: {events} events and the outcome are the same in another process"
                 );
                 (Exit::Fine, vec![line])
             }
-            Comparison::Different { headline, details } => {
+            DeterminismResult::Different { headline, details } => {
                 let head = "NOT DETERMINISTIC";
-                let head = if json { head.to_string() } else { console.paint.bad(head) };
+                let head = if json { head.to_string() } else { console.paint.failure(head) };
                 (Exit::Nondeterministic, [vec![format!("{head}: {headline}")], details].concat())
             }
-            Comparison::Stuck(message) => {
+            DeterminismResult::Stuck(message) => {
                 console.flush()?;
-                console.remark(&format!("squall: in another process: {message}"));
+                console.eprint_line(&format!("squall: in another process: {message}"));
                 return Ok(Exit::Undecided);
             }
         };
         if json {
             console.flush()?;
-            lines.iter().for_each(|line| console.remark(line));
+            lines.iter().for_each(|line| console.eprint_line(line));
             return Ok(exit);
         }
-        console.line("")?;
-        lines.iter().try_for_each(|line| console.line(line))?;
+        console.print_line("")?;
+        lines.iter().try_for_each(|line| console.print_line(line))?;
         Ok(exit)
     }
 }
 
 /// Reruns the plan of `first` and compares the reruns with `here`, the observation of `first`.
-pub(crate) fn compare(
+pub(crate) fn check_determinism(
     executor: &mut Executor<'_>,
-    first: &Ran,
+    first: &FinishedRun,
     here: &Observation,
     handler_timeout: Duration,
-) -> Result<Comparison, Stop> {
+) -> Result<DeterminismResult, CliError> {
     let plan = &first.plan;
     let mut in_process = None;
     if !executor.subject().starts_programs()
@@ -99,60 +102,73 @@ pub(crate) fn compare(
     {
         let [first, second] = difference.summaries;
         let details = [format!("  first   {first}"), format!("  second  {second}")];
-        in_process = Some(Comparison::different("a second run in this process differs", details));
+        in_process =
+            Some(DeterminismResult::new_different("a second run in this process differs", details));
     }
-    let there = match observe_elsewhere(plan, None, handler_timeout) {
+    let there = match observe_in_subprocess(plan, None, handler_timeout) {
         Ok(there) => there,
-        Err(Lost::Stuck(message)) => return Ok(in_process.unwrap_or(Comparison::Stuck(message))),
+        Err(WorkerFailure::Stuck(message)) => {
+            return Ok(in_process.unwrap_or(DeterminismResult::Stuck(message)));
+        }
         Err(lost) => return in_process.ok_or_else(|| lost.into()),
     };
     if let Some(event) = here.first_different_event(&there) {
-        return describe(executor, plan, event, handler_timeout);
+        return describe_difference(executor, plan, event, handler_timeout);
     }
     if let Some(different) = in_process {
         return Ok(different);
     }
     if !here.has_same_result(&there) {
         let headline = "the events are the same in another process, but";
-        return Ok(Comparison::different(headline, here_and_there(&here.summary, &there.summary)));
+        return Ok(DeterminismResult::new_different(
+            headline,
+            format_both_runs(&here.summary, &there.summary),
+        ));
     }
-    Ok(Comparison::Same { events: here.events() })
+    Ok(DeterminismResult::Same { events: here.events() })
 }
 
 /// Reruns the plan in both processes to describe the first event that differs.
-fn describe(
+fn describe_difference(
     executor: &mut Executor<'_>,
     plan: &Plan,
     event: EventId,
     handler_timeout: Duration,
-) -> Result<Comparison, Stop> {
-    let kept = Kept::of(executor.subject());
+) -> Result<DeterminismResult, CliError> {
+    let transcripts = TranscriptDir::new(executor.subject());
     executor.keep_next_run();
-    let here = executor.observe(&kept.plan(plan, "here"), Some(event))?;
-    let there = observe_elsewhere(&kept.plan(plan, "there"), Some(event), handler_timeout)?;
+    let here = executor.observe(&transcripts.recording_plan(plan, "here"), Some(event))?;
+    let there = observe_in_subprocess(
+        &transcripts.recording_plan(plan, "there"),
+        Some(event),
+        handler_timeout,
+    )?;
     let [here, there] =
         [here, there].map(|run| run.description.unwrap_or_else(|| "the run has ended".to_string()));
-    let mut details = here_and_there(&here, &there).to_vec();
+    let mut details = format_both_runs(&here, &there).to_vec();
     if here == there {
         details.push("  the event varies from run to run".to_string());
     }
-    if let Some([program, here, there]) = kept.parting() {
+    if let Some([program, here, there]) = transcripts.first_difference() {
         details.push(program);
-        details.extend(here_and_there(&here, &there));
+        details.extend(format_both_runs(&here, &there));
     }
-    Ok(Comparison::different(&format!("event {event} differs in another process"), details))
+    Ok(DeterminismResult::new_different(
+        &format!("event {event} differs in another process"),
+        details,
+    ))
 }
 
-fn here_and_there(here: &str, there: &str) -> [String; 2] {
+fn format_both_runs(here: &str, there: &str) -> [String; 2] {
     [format!("  here   {here}"), format!("  there  {there}")]
 }
 
-fn observe_elsewhere(
+fn observe_in_subprocess(
     plan: &Plan,
     describe: Option<EventId>,
     handler_timeout: Duration,
-) -> Result<Observation, Lost> {
-    let mut command = worker::command()?;
+) -> Result<Observation, WorkerFailure> {
+    let mut command = worker::worker_command()?;
     command
         .arg("--compare")
         .env("TZ", "Pacific/Chatham")
@@ -161,20 +177,23 @@ fn observe_elsewhere(
         .env("SQUALL_ELSEWHERE", "x".repeat(4_099))
         .env_remove("HOME")
         .current_dir(std::env::temp_dir());
-    ask(&Compared { plan: plan.clone(), describe, handler_timeout }, &mut command)
+    call_worker(&CompareRequest { plan: plan.clone(), describe, handler_timeout }, &mut command)
 }
 
 /// Handles the request in the second process: runs the plan on a new thread with a fragmented heap.
-pub(crate) fn elsewhere(subject: &dyn Subject, request: &Compared) -> Result<Observation, Stop> {
-    let Compared { plan, describe, handler_timeout } = request;
+pub(crate) fn handle_compare_request(
+    subject: &dyn Subject,
+    request: &CompareRequest,
+) -> Result<Observation, CliError> {
+    let CompareRequest { plan, describe, handler_timeout } = request;
     let heap: Vec<Vec<u8>> = (1..2_000_usize).map(|size| vec![0xa5; size * 7 % 4_093]).collect();
     let fragments: Vec<Vec<u8>> = heap.into_iter().step_by(3).collect();
     let observe = || {
-        let mut executor = Executor::untimed(subject, watchdog(*handler_timeout));
+        let mut executor = Executor::untimed(subject, exit_on_hang_watchdog(*handler_timeout));
         if !subject.starts_programs() {
             for offset in 1..=WARM_UP_RUNS {
                 let other = Plan { seed: plan.seed.wrapping_add(offset), ..plan.clone() };
-                executor.search(other, None)?;
+                executor.run_without_history(other, None)?;
             }
         }
         executor.keep_next_run();

@@ -3,23 +3,26 @@
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
+use crate::exit::{CliError, Exit};
 
-pub(crate) fn doctor(catalogue: &Catalogue, console: &mut Console<'_>) -> Result<Exit, Stop> {
+pub(crate) fn run_doctor(
+    catalogue: &Catalogue,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
     let mut exit = Exit::Fine;
     for (name, subject) in catalogue.subjects() {
         for finding in subject.findings() {
             let what = finding.what;
             match finding.remedy {
                 None => {
-                    let head = console.paint.good("ok");
-                    console.line(&format!("{head}      {name}: {what}"))?;
+                    let head = console.paint.success("ok");
+                    console.print_line(&format!("{head}      {name}: {what}"))?;
                 }
                 Some(remedy) => {
                     exit = Exit::Violated;
-                    let head = console.paint.bad("lacks");
-                    console.line(&format!("{head}   {name}: {what}"))?;
-                    console.line(&format!("        {remedy}"))?;
+                    let head = console.paint.failure("lacks");
+                    console.print_line(&format!("{head}   {name}: {what}"))?;
+                    console.print_line(&format!("        {remedy}"))?;
                 }
             }
         }

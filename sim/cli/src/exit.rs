@@ -1,10 +1,10 @@
 //! Exit codes and the error type of commands.
 
 use crate::console::Console;
-use crate::words::one_line;
+use crate::words::to_single_line;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
-use squall_explore::Judgement;
+use squall_explore::RunVerdict;
 use squall_explore::trace_file::TraceError;
 use std::io;
 use std::process::ExitCode;
@@ -40,7 +40,7 @@ impl Exit {
     /// Returns the more severe of two statuses. From most to least severe, the codes are 130, 2,
     /// 70, 3, 1, 4 and 0.
     #[must_use]
-    pub fn worse(self, other: Exit) -> Exit {
+    pub fn max_severity(self, other: Exit) -> Exit {
         let rank = |exit: Exit| match exit {
             Exit::Fine => 0,
             Exit::Undecided => 1,
@@ -54,13 +54,13 @@ impl Exit {
     }
 }
 
-impl From<Judgement> for Exit {
+impl From<RunVerdict> for Exit {
     /// Returns the exit status for a single run with this verdict.
-    fn from(judgement: Judgement) -> Exit {
-        match judgement {
-            Judgement::Passed | Judgement::AsExpected => Exit::Fine,
-            Judgement::Violated | Judgement::Otherwise | Judgement::NotCome => Exit::Violated,
-            Judgement::Undecided | Judgement::OutOfSteps => Exit::Undecided,
+    fn from(verdict: RunVerdict) -> Exit {
+        match verdict {
+            RunVerdict::Passed | RunVerdict::AsExpected => Exit::Fine,
+            RunVerdict::Violated | RunVerdict::Otherwise | RunVerdict::NotCome => Exit::Violated,
+            RunVerdict::Undecided | RunVerdict::OutOfSteps => Exit::Undecided,
         }
     }
 }
@@ -73,56 +73,56 @@ impl From<Exit> for ExitCode {
 
 /// An error that ends a command early.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum CliError {
     /// The user's request is invalid or cannot be carried out. Holds the error message.
-    Words(String),
+    Usage(String),
     /// A scenario is invalid.
     Scenario(ScenarioError),
     /// Standard output was closed by its reader.
-    Closed,
+    BrokenPipe,
 }
 
-impl From<ScenarioError> for Stop {
-    fn from(error: ScenarioError) -> Stop {
-        Stop::Scenario(error)
+impl From<ScenarioError> for CliError {
+    fn from(error: ScenarioError) -> CliError {
+        CliError::Scenario(error)
     }
 }
 
-impl From<PlanError> for Stop {
-    fn from(error: PlanError) -> Stop {
-        Stop::Words(error.to_string())
+impl From<PlanError> for CliError {
+    fn from(error: PlanError) -> CliError {
+        CliError::Usage(error.to_string())
     }
 }
 
-impl From<TraceError> for Stop {
-    fn from(error: TraceError) -> Stop {
-        Stop::Words(error.to_string())
+impl From<TraceError> for CliError {
+    fn from(error: TraceError) -> CliError {
+        CliError::Usage(error.to_string())
     }
 }
 
-impl From<io::Error> for Stop {
+impl From<io::Error> for CliError {
     /// Converts an error from writing to an output stream.
-    fn from(error: io::Error) -> Stop {
+    fn from(error: io::Error) -> CliError {
         match error.kind() {
-            io::ErrorKind::BrokenPipe => Stop::Closed,
-            _ => Stop::Words(format!("cannot write the output: {error}")),
+            io::ErrorKind::BrokenPipe => CliError::BrokenPipe,
+            _ => CliError::Usage(format!("cannot write the output: {error}")),
         }
     }
 }
 
-impl Stop {
+impl CliError {
     /// Prints the error to standard error and returns the exit status.
-    pub(crate) fn tell(self, console: &mut Console<'_>) -> Exit {
+    pub(crate) fn report(self, console: &mut Console<'_>) -> Exit {
         let line = match self {
-            Stop::Closed => return Exit::Fine,
-            Stop::Words(words) => format!("squall: {}", one_line(&words)),
-            Stop::Scenario(error) => error.to_string(),
+            CliError::BrokenPipe => return Exit::Fine,
+            CliError::Usage(message) => format!("squall: {}", to_single_line(&message)),
+            CliError::Scenario(error) => error.to_string(),
         };
         // Suggested commands must use this binary's name, which may not be `squall`.
         let line = line.replace("`squall ", &format!("`{} ", console.program));
         // Flush stdout first so that earlier output precedes the error. Write errors are ignored.
         let _ = console.out.flush();
-        console.remark(&line);
+        console.eprint_line(&line);
         let _ = console.err.flush();
         Exit::Usage
     }

@@ -1,8 +1,8 @@
 //! `squall help guide`: renders the Markdown pages of the guide for a terminal.
 
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
-use crate::words::{WIDTH, wrapped};
+use crate::exit::{CliError, Exit};
+use crate::words::{WIDTH, wrap_words};
 
 /// Expands to the example service that is appended to the page on tasks.
 macro_rules! service {
@@ -13,7 +13,7 @@ macro_rules! service {
 
 macro_rules! pages {
     ($($file:literal $(+ $more:ident)?: $about:literal)*) => {
-        &[$(Page {
+        &[$(GuidePage {
             name: $file,
             about: $about,
             text: concat!(include_str!(concat!("../guide/", $file, ".md")) $(, $more!())?),
@@ -21,7 +21,7 @@ macro_rules! pages {
     };
 }
 
-struct Page {
+struct GuidePage {
     name: &'static str,
     /// A one-line summary, identical to the summary in the README.
     about: &'static str,
@@ -29,7 +29,7 @@ struct Page {
 }
 
 /// The guide's pages in reading order. The Markdown files belong to the `squall` crate.
-const PAGES: &[Page] = pages! {
+const PAGES: &[GuidePage] = pages! {
     "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
     "running": "run a scenario and read the result"
     "scenarios": "the format of scenario files"
@@ -51,7 +51,8 @@ const PAGES: &[Page] = pages! {
     "hosting": "an existing Rust library as a node"
     "programs": "etcd, Redis or your own server"
     "maelstrom": "programs written for Maelstrom"
-    "coming-from": "squall for users of turmoil, madsim, TigerBeetle, Jepsen, Maelstrom, stateright and Porcupine"
+    "coming-from": "squall for users of turmoil, madsim, TigerBeetle, Jepsen, Maelstrom, \
+         stateright and Porcupine"
     "upgrading": "changed defaults, and how to get the old behaviour"
     "limits": "what squall cannot find"
     "glossary": "what squall's terms mean"
@@ -62,49 +63,49 @@ const ALL: &str = "all";
 
 /// Prints the named page. Without a name, prints the index, followed by all pages if the output is
 /// not a terminal.
-pub(crate) fn guide(name: Option<&str>, console: &mut Console<'_>) -> Result<Exit, Stop> {
+pub(crate) fn print_guide(name: Option<&str>, console: &mut Console<'_>) -> Result<Exit, CliError> {
     let text = match name {
-        None if console.out_is_terminal => list(),
-        None | Some(ALL) => whole(),
+        None if console.out_is_terminal => render_index(),
+        None | Some(ALL) => render_all_pages(),
         Some(name) => match PAGES.iter().find(|page| page.name == name) {
-            Some(page) => laid_out(page.text),
+            Some(page) => render_markdown(page.text),
             None => {
                 let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
                 let names = names.join(", ");
                 let message = format!("the guide has no page `{name}`; its pages are {names}");
-                return Err(Stop::Words(message));
+                return Err(CliError::Usage(message));
             }
         },
     };
-    console.say(&text)?;
+    console.print(&text)?;
     Ok(Exit::Fine)
 }
 
 /// Renders the list of pages with their summaries.
-fn list() -> String {
+fn render_index() -> String {
     let mut text =
         format!("`squall help guide PAGE` prints one page, and `{ALL}` all of them.\n\n");
-    for Page { name, about, .. } in PAGES {
+    for GuidePage { name, about, .. } in PAGES {
         text += &format!("  {name:<16}{about}\n");
     }
     text
 }
 
 /// Renders a table of contents followed by every page.
-fn whole() -> String {
+fn render_all_pages() -> String {
     let mut text = "The guide. `squall help guide PAGE` prints one page.\n\n".to_string();
-    for Page { name, text: page, .. } in PAGES {
+    for GuidePage { name, text: page, .. } in PAGES {
         let title = page.lines().next().unwrap_or_default().trim_start_matches("# ");
         text += &format!("  {name:<16}{title}\n");
     }
     for page in PAGES {
-        text += &format!("\n{}", laid_out(page.text));
+        text += &format!("\n{}", render_markdown(page.text));
     }
     text
 }
 
 /// Renders Markdown as plain text: wraps paragraphs, aligns tables and indents code.
-fn laid_out(page: &str) -> String {
+fn render_markdown(page: &str) -> String {
     let mut out = Vec::new();
     let mut lines = page.lines().peekable();
     while let Some(line) = lines.next() {
@@ -118,18 +119,18 @@ fn laid_out(page: &str) -> String {
             while let Some(row) = lines.next_if(|line| line.starts_with('|')) {
                 rows.push(row);
             }
-            out.extend(table(&rows));
+            out.extend(render_table(&rows));
         } else if line.is_empty() || line.starts_with(['#', ' ']) {
             out.push(line.to_string());
-        } else if !is_definition(line) {
+        } else if !is_link_definition(line) {
             let mut paragraph = line.to_string();
-            let goes_on = |line: &&str| {
+            let is_continuation = |line: &&str| {
                 !line.is_empty() && !line.starts_with(['|', '#', '*']) && !line.starts_with("```")
             };
-            while let Some(next) = lines.next_if(goes_on) {
+            while let Some(next) = lines.next_if(is_continuation) {
                 paragraph += &format!(" {}", next.trim_start());
             }
-            out.extend(wrapped_paragraph(&paragraph));
+            out.extend(wrap_paragraph(&paragraph));
         }
     }
     while out.last().is_some_and(String::is_empty) {
@@ -139,17 +140,17 @@ fn laid_out(page: &str) -> String {
 }
 
 /// Returns true for a Markdown link definition such as `[name]: file.md`.
-fn is_definition(line: &str) -> bool {
+fn is_link_definition(line: &str) -> bool {
     line.starts_with('[') && line.contains("]: ")
 }
 
 /// Wraps a paragraph or a list item.
-fn wrapped_paragraph(paragraph: &str) -> Vec<String> {
-    let text = plain(paragraph);
+fn wrap_paragraph(paragraph: &str) -> Vec<String> {
+    let text = render_inline(paragraph);
     match text.strip_prefix("* ") {
-        None => wrapped(&text, WIDTH),
+        None => wrap_words(&text, WIDTH),
         Some(item) => {
-            let lines = wrapped(item, WIDTH - 2).into_iter().enumerate();
+            let lines = wrap_words(item, WIDTH - 2).into_iter().enumerate();
             lines
                 .map(|(index, line)| format!("{} {line}", if index == 0 { "*" } else { " " }))
                 .collect()
@@ -158,12 +159,12 @@ fn wrapped_paragraph(paragraph: &str) -> Vec<String> {
 }
 
 /// The maximum width of every table column except the last.
-const COLUMN: usize = 44;
+const MAX_COLUMN_WIDTH: usize = 44;
 
 /// Renders a Markdown table as aligned columns, wrapping cells that are too long.
-fn table(rows: &[&str]) -> Vec<String> {
+fn render_table(rows: &[&str]) -> Vec<String> {
     let cells = |row: &&str| -> Vec<String> {
-        row.trim_matches('|').split('|').map(|cell| plain(cell.trim())).collect()
+        row.trim_matches('|').split('|').map(|cell| render_inline(cell.trim())).collect()
     };
     let rows: Vec<Vec<String>> =
         rows.iter().filter(|row| !row.starts_with("|--")).map(cells).collect();
@@ -171,14 +172,14 @@ fn table(rows: &[&str]) -> Vec<String> {
     let width = |column: usize| {
         let lengths =
             rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count());
-        lengths.max().unwrap_or(0).min(COLUMN)
+        lengths.max().unwrap_or(0).min(MAX_COLUMN_WIDTH)
     };
     let mut widths: Vec<usize> = (0..last).map(width).collect();
     widths.push(WIDTH - 2 - widths.iter().map(|width| width + 2).sum::<usize>());
     let mut out = Vec::new();
     for row in &rows {
         let wrapped: Vec<Vec<String>> =
-            row.iter().zip(&widths).map(|(cell, width)| wrapped(cell, *width)).collect();
+            row.iter().zip(&widths).map(|(cell, width)| wrap_words(cell, *width)).collect();
         let height = wrapped.iter().map(Vec::len).max().unwrap_or(0);
         for line in 0..height {
             let mut text = " ".to_string();
@@ -198,19 +199,19 @@ fn table(rows: &[&str]) -> Vec<String> {
 
 /// Strips inline Markdown. Links to guide pages become `squall help guide` commands, and other
 /// links show their URL.
-fn plain(text: &str) -> String {
+fn render_inline(text: &str) -> String {
     let mut out = String::new();
     let mut rest = text;
     while let Some(at) = rest.find(['`', '[', '*']) {
         out += &rest[..at];
         rest = &rest[at..];
-        let taken = match rest.as_bytes()[0] {
+        let parsed = match rest.as_bytes()[0] {
             b'`' => rest[1..].find('`').map(|end| (rest[..end + 2].to_string(), end + 2)),
-            b'[' => link(rest),
+            b'[' => parse_link(rest),
             _ => rest.starts_with("**").then(|| (String::new(), 2)),
         };
-        let (shown, length) = taken.unwrap_or_else(|| (rest[..1].to_string(), 1));
-        out += &shown;
+        let (rendered, length) = parsed.unwrap_or_else(|| (rest[..1].to_string(), 1));
+        out += &rendered;
         rest = &rest[length..];
     }
     out + rest
@@ -218,7 +219,7 @@ fn plain(text: &str) -> String {
 
 /// Parses the Markdown link at the start of `text`. Returns the rendered link and the number of
 /// bytes consumed.
-fn link(text: &str) -> Option<(String, usize)> {
+fn parse_link(text: &str) -> Option<(String, usize)> {
     let (label, after) = text[1..].split_once(']')?;
     let (open, close) = match after.as_bytes().first()? {
         b'[' => ('[', ']'),
@@ -227,11 +228,11 @@ fn link(text: &str) -> Option<(String, usize)> {
     };
     let (target, _) = after.strip_prefix(open)?.split_once(close)?;
     let length = 1 + label.len() + 1 + 1 + target.len() + 1;
-    let shown = match open {
+    let rendered = match open {
         '[' => format!("{label} (`squall help guide {target}`)"),
         _ => format!("{label} ({target})"),
     };
-    Some((shown, length))
+    Some((rendered, length))
 }
 
 #[cfg(test)]
@@ -239,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_become_text() {
+    fn inline_markdown_renders_as_plain_text() {
         for (text, want) in [
             ("see [Checks][checks].", "see Checks (`squall help guide checks`)."),
             ("[`foca`](https://crates.io/crates/foca)", "`foca` (https://crates.io/crates/foca)"),
@@ -249,18 +250,18 @@ mod tests {
             ),
             ("**bold** and 2 * 3", "bold and 2 * 3"),
         ] {
-            assert_eq!(plain(text), want);
+            assert_eq!(render_inline(text), want);
         }
     }
 
     #[test]
-    fn a_page_is_laid_out_in_lines_that_fit() {
+    fn rendered_pages_fit_line_width() {
         let page = "# T\n\nSome\nwords.\n\n| a | b |\n|---|---|\n| `x` | y |\n\n\
                     ```rust\n# hidden\nlet a;\n```\n\n[x]: x.md\n";
         let want = "# T\n\nSome words.\n\n  a    b\n\n  `x`  y\n\n    let a;\n";
-        assert_eq!(laid_out(page), want);
-        for Page { name, text, .. } in PAGES {
-            let text = laid_out(text);
+        assert_eq!(render_markdown(page), want);
+        for GuidePage { name, text, .. } in PAGES {
+            let text = render_markdown(text);
             let prose = text.lines().filter(|line| !line.starts_with("    "));
             let wide: Vec<&str> = prose.filter(|line| line.chars().count() > WIDTH).collect();
             assert_eq!(wide, Vec::<&str>::new(), "{name}");
@@ -268,9 +269,9 @@ mod tests {
     }
 
     #[test]
-    fn every_link_leads_to_a_page() {
+    fn all_links_resolve_to_guide_pages() {
         let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
-        for Page { name, text: page, .. } in PAGES {
+        for GuidePage { name, text: page, .. } in PAGES {
             for part in page.split("][").skip(1) {
                 let Some((target, _)) = part.split_once(']') else { continue };
                 let defined = format!("\n[{target}]: {target}.md\n");

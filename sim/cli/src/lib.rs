@@ -9,6 +9,7 @@ mod args;
 mod bench;
 mod catalogue;
 mod check;
+mod compat;
 mod completions;
 mod console;
 mod describe;
@@ -44,14 +45,17 @@ mod what_if;
 mod words;
 mod worker;
 
-pub use catalogue::{Catalogue, Measure};
+pub use catalogue::{BenchmarkFn, Catalogue};
 pub use console::Console;
 pub use exit::Exit;
 
-use args::{Command, Parsed};
-use console::Paint;
-use exit::Stop;
-use squall_explore::panics::{catch_internal, caught};
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
+use args::{Command, ParsedArgs};
+use console::OutputStyle;
+use exit::CliError;
+use squall_explore::panics::{catch_internal, catch_panic};
 use std::ffi::OsString;
 
 /// Runs one command. The first element of `args` is the program name.
@@ -63,27 +67,27 @@ pub fn run_command(
     args: impl IntoIterator<Item = OsString>,
     console: &mut Console<'_>,
 ) -> Exit {
-    let done = match args::parse(args) {
-        Parsed::Command(color, command) => {
-            console.paint = Paint::new(color, console);
+    let result = match args::parse(args) {
+        ParsedArgs::Command(color, command) => {
+            console.paint = OutputStyle::new(color, console);
             catch_internal(|| dispatch(catalogue, &command, console)).unwrap_or_else(|error| {
-                console.progress("");
-                console.remark(&format!("squall: {error}"));
+                console.show_progress("");
+                console.eprint_line(&format!("squall: {error}"));
                 Ok(Exit::Internal)
             })
         }
-        Parsed::Words(words) => console.say(&words).map(|()| Exit::Fine),
-        Parsed::Guide(page) => guide::guide(page.as_deref(), console),
-        Parsed::Nothing(help) => {
-            console.remark(help.trim_end());
+        ParsedArgs::HelpOrVersion(text) => console.print(&text).map(|()| Exit::Fine),
+        ParsedArgs::Guide(page) => guide::print_guide(page.as_deref(), console),
+        ParsedArgs::MissingCommand(help) => {
+            console.eprint_line(help.trim_end());
             Ok(Exit::Usage)
         }
-        Parsed::Wrong(message) => Err(Stop::Words(message)),
+        ParsedArgs::Invalid(message) => Err(CliError::Usage(message)),
     };
-    let done = done.and_then(|exit| console.flush().map(|()| exit));
-    match done {
+    let result = result.and_then(|exit| console.flush().map(|()| exit));
+    match result {
         Ok(exit) => exit,
-        Err(stop) => stop.tell(console),
+        Err(error) => error.report(console),
     }
 }
 
@@ -91,45 +95,52 @@ fn dispatch(
     catalogue: &Catalogue,
     command: &Command,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
-    if let Some(problem) = catalogue.problem() {
-        return Err(Stop::Words(problem.to_string()));
+) -> Result<Exit, CliError> {
+    if let Some(error) = catalogue.load_error() {
+        return Err(CliError::Usage(error.to_string()));
     }
-    let isolated = command.isolates()?.map(|patience| catalogue.isolated(patience));
+    let isolated = command.isolation_timeout()?.map(|timeout| catalogue.with_isolation(timeout));
     let catalogue = isolated.as_ref().unwrap_or(catalogue);
     match command {
         Command::List { pattern, json } => {
             list::list(catalogue, pattern.as_deref(), *json, console)
         }
-        Command::Describe { name, toml: true } => describe::file(catalogue, name, console),
+        Command::Describe { name, toml: true } => {
+            describe::print_scenario_toml(catalogue, name, console)
+        }
         Command::Describe { name, .. } => describe::describe(catalogue, name, console),
-        Command::Maelstrom(options) => maelstrom::maelstrom(catalogue, options, console),
-        Command::Doctor => doctor::doctor(catalogue, console),
+        Command::Maelstrom(options) => maelstrom::run_maelstrom_test(catalogue, options, console),
+        Command::Doctor => doctor::run_doctor(catalogue, console),
         Command::Run(options) => run::run(catalogue, options, console),
         Command::Shrink(options) => shrink::shrink(catalogue, options, console),
         Command::Explain(options) => explain::explain(catalogue, options, console),
         Command::Sweep(options) => sweep::sweep(catalogue, options, console),
         Command::Merge(options) => sweep::merge(catalogue, options, console),
         Command::Replay(options) => replay::replay(catalogue, options, console),
-        Command::Bench(options) => bench::bench(catalogue, options, console),
-        Command::Report(options) => report::report(catalogue, options, console),
+        Command::Bench(options) => bench::run_benchmark(catalogue, options, console),
+        Command::Report(options) => report::write_report(catalogue, options, console),
         Command::Export(options) => export::export(catalogue, options, console),
-        Command::Worker { compare } => worker::work(catalogue, *compare, console),
+        Command::Worker { compare } => worker::run_worker(catalogue, *compare, console),
         Command::Check(options) => check::check(options, console),
-        Command::New(options) => new::new(options, console),
+        Command::New(options) => new::create_project(options, console),
         Command::Schema { protocol, repro } => {
-            manual::schema(catalogue, protocol.as_deref(), *repro, console)
+            manual::print_schema(catalogue, protocol.as_deref(), *repro, console)
         }
-        Command::Completions { shell } => completions::completions(catalogue, *shell, console),
-        Command::Man { command } => manual::man(command.as_deref(), console),
+        Command::Completions { shell } => {
+            completions::print_completions(catalogue, *shell, console)
+        }
+        Command::Man { command } => manual::print_man_page(command.as_deref(), console),
     }
 }
 
 /// Runs the command line with the real arguments, streams, clock and entropy of the process.
 pub fn main(catalogue: &Catalogue) -> std::process::ExitCode {
-    let run =
-        || console::of_process(|console| run_command(catalogue, std::env::args_os(), console));
-    match caught(|| catch_internal(run)) {
+    let run = || {
+        console::with_process_console(|console| {
+            run_command(catalogue, std::env::args_os(), console)
+        })
+    };
+    match catch_panic(|| catch_internal(run)) {
         Ok(Ok(exit)) => exit.into(),
         Ok(Err(error)) => {
             eprintln!("squall: {error}");

@@ -1,10 +1,10 @@
 //! `squall maelstrom test`: translates Maelstrom's command-line options into a scenario file and
 //! runs that scenario.
 
-use crate::args::{self, Parsed};
+use crate::args::{self, ParsedArgs};
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
+use crate::exit::{CliError, Exit};
 use clap::ValueEnum;
 use std::ffi::OsString;
 use std::fmt::Write;
@@ -12,10 +12,10 @@ use std::path::Path;
 use std::{fs, io};
 
 /// The first line of a generated scenario file. Only files with this prefix may be overwritten.
-const MARK: &str = "# Written by `squall maelstrom test`";
+const GENERATED_HEADER: &str = "# Written by `squall maelstrom test`";
 
 /// The length of the fault-free phase at the end of a run, in seconds.
-const CALM: u32 = 12;
+const CALM_SECS: u32 = 12;
 
 /// Arguments of `squall maelstrom`: Maelstrom's options under their original names, plus squall's
 /// own.
@@ -23,8 +23,8 @@ const CALM: u32 = 12;
 #[command(after_help = AFTER)]
 pub(crate) struct MaelstromArgs {
     /// The Maelstrom subcommand; only `test` is supported.
-    #[arg(value_name = "test", value_parser = action)]
-    action: Action,
+    #[arg(value_name = "test", value_parser = parse_action)]
+    action: MaelstromAction,
     /// The Maelstrom workload to run.
     #[arg(short, long, value_name = "NAME", default_value = "lin-kv")]
     workload: String,
@@ -54,7 +54,7 @@ pub(crate) struct MaelstromArgs {
     latency: u32,
     /// The distribution of message latencies.
     #[arg(long, value_name = "TYPE", default_value = "constant")]
-    latency_dist: Distribution,
+    latency_dist: LatencyDistribution,
     /// Random faults to inject, separated by commas.
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     nemesis: Vec<Nemesis>,
@@ -114,13 +114,13 @@ The test is written to a scenario file. Pass that file and the seed of a failing
 
 /// A supported Maelstrom subcommand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Action {
+enum MaelstromAction {
     Test,
 }
 
-fn action(word: &str) -> Result<Action, &'static str> {
-    match word {
-        "test" => Ok(Action::Test),
+fn parse_action(arg: &str) -> Result<MaelstromAction, &'static str> {
+    match arg {
+        "test" => Ok(MaelstromAction::Test),
         "serve" => {
             Err("`squall replay FILE --seed N` shows a run, and `squall report FILE --seed N \
                         --html run.html` writes it for a browser")
@@ -131,7 +131,7 @@ fn action(word: &str) -> Result<Action, &'static str> {
 
 /// The distribution of message latencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Distribution {
+enum LatencyDistribution {
     /// Every message has the same latency.
     Constant,
     /// Uniform between 0 and twice the mean.
@@ -156,9 +156,9 @@ enum Nemesis {
 }
 
 /// Formats a `[chaos]` table that injects each kind of fault every `seconds` on average.
-fn drawn(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
+fn format_chaos_table(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
     let (half, every) = (u64::from(seconds) * 500, format!("every = \"{seconds}s\""));
-    let lasts = format!("\"{half}ms..{seconds}s\"");
+    let duration = format!("\"{half}ms..{seconds}s\"");
     let mut shapes = Vec::new();
     if faults.contains(&Nemesis::Partition) {
         shapes.extend(["halves", "isolate-one", "minority"]);
@@ -170,12 +170,15 @@ fn drawn(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
     }
     let mut text = String::from("\n[chaos]\n");
     if !shapes.is_empty() {
-        text += &format!("partition = {{ {every}, for = {lasts}, shapes = {shapes:?} }}\n");
+        text += &format!("partition = {{ {every}, for = {duration}, shapes = {shapes:?} }}\n");
     }
     for (fault, keys) in [
-        (Nemesis::Kill, format!("crash = {{ {every}, down = {lasts} }}\n")),
-        (Nemesis::Pause, format!("pause = {{ {every}, for = {lasts} }}\n")),
-        (Nemesis::Clock, format!("clock = {{ {every}, for = {lasts}, offset = \"-10s..10s\" }}\n")),
+        (Nemesis::Kill, format!("crash = {{ {every}, down = {duration} }}\n")),
+        (Nemesis::Pause, format!("pause = {{ {every}, for = {duration} }}\n")),
+        (
+            Nemesis::Clock,
+            format!("clock = {{ {every}, for = {duration}, offset = \"-10s..10s\" }}\n"),
+        ),
     ] {
         if faults.contains(&fault) {
             text += &keys;
@@ -186,18 +189,21 @@ fn drawn(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
 
 /// Formats `[[faults]]` entries that inject one fault of each kind early in the run, because
 /// `[chaos]` generates no faults for some seeds.
-fn first_faults(faults: &[Nemesis], interval: u32, time_limit: u32) -> String {
+fn format_initial_faults(faults: &[Nemesis], interval: u32, time_limit: u32) -> String {
     let window = u64::from(interval.min(time_limit)) * 1000;
     let at = format!("at = \"{}ms..{}ms\"", window / 10, window / 2);
-    let lasts = format!("\"{}ms..{interval}s\"", u64::from(interval) * 500);
-    let one = "nodes = \"random 1\"";
+    let duration = format!("\"{}ms..{interval}s\"", u64::from(interval) * 500);
+    let random_node = "nodes = \"random 1\"";
     let mut text = String::new();
     for (fault, keys) in [
-        (Nemesis::Partition, format!("for = {lasts}\npartition = \"random-split\"")),
-        (Nemesis::OneWay, format!("for = {lasts}\npartition = \"one-way\"")),
-        (Nemesis::Kill, format!("{one}\ncrash = {{ down = {lasts} }}")),
-        (Nemesis::Pause, format!("for = {lasts}\n{one}\npause = {{}}")),
-        (Nemesis::Clock, format!("for = {lasts}\n{one}\nclock = {{ offset = \"-10s..10s\" }}")),
+        (Nemesis::Partition, format!("for = {duration}\npartition = \"random-split\"")),
+        (Nemesis::OneWay, format!("for = {duration}\npartition = \"one-way\"")),
+        (Nemesis::Kill, format!("{random_node}\ncrash = {{ down = {duration} }}")),
+        (Nemesis::Pause, format!("for = {duration}\n{random_node}\npause = {{}}")),
+        (
+            Nemesis::Clock,
+            format!("for = {duration}\n{random_node}\nclock = {{ offset = \"-10s..10s\" }}"),
+        ),
     ] {
         if faults.contains(&fault) {
             text += &format!("\n[[faults]]\n{at}\n{keys}\n");
@@ -207,45 +213,45 @@ fn first_faults(faults: &[Nemesis], interval: u32, time_limit: u32) -> String {
 }
 
 /// Writes the scenario file for the given options and passes it to `squall run`.
-pub(crate) fn maelstrom(
+pub(crate) fn run_maelstrom_test(
     catalogue: &Catalogue,
     options: &MaelstromArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
-    let Action::Test = options.action;
+) -> Result<Exit, CliError> {
+    let MaelstromAction::Test = options.action;
     let path = match &options.scenario {
         Some(path) => path.clone(),
         None => format!("maelstrom-{}.toml", options.workload),
     };
-    write(&path, &options.scenario()?)?;
-    console.remark(&format!("scenario written to {path}"));
+    write_scenario_file(&path, &options.to_scenario_toml()?)?;
+    console.eprint_line(&format!("scenario written to {path}"));
     let mut command = vec!["squall", "run", &path];
     for (name, value) in
         [("--seed", &options.seed), ("--seeds", &options.seeds), ("--keep", &options.keep)]
     {
         command.extend(value.iter().flat_map(|value| [name, value.as_str()]));
     }
-    for (name, given) in [
+    for (name, is_set) in [
         ("--events", options.events),
         ("--check-determinism", options.check_determinism),
         ("--json", options.json),
     ] {
-        command.extend(given.then_some(name));
+        command.extend(is_set.then_some(name));
     }
     match args::parse(command.into_iter().map(OsString::from)) {
-        Parsed::Command(_, command) => crate::dispatch(catalogue, &command, console),
-        Parsed::Wrong(message) => Err(Stop::Words(message)),
-        Parsed::Words(_) | Parsed::Guide(_) | Parsed::Nothing(_) => {
+        ParsedArgs::Command(_, command) => crate::dispatch(catalogue, &command, console),
+        ParsedArgs::Invalid(message) => Err(CliError::Usage(message)),
+        ParsedArgs::HelpOrVersion(_) | ParsedArgs::Guide(_) | ParsedArgs::MissingCommand(_) => {
             unreachable!("the generated arguments are a `run` command without --help")
         }
     }
 }
 
 /// Writes the scenario file. Refuses to overwrite a file that this command did not generate.
-fn write(path: &str, text: &str) -> Result<(), Stop> {
-    let refuse = |why: String| Err(Stop::Words(format!("cannot write {path}: {why}")));
+fn write_scenario_file(path: &str, text: &str) -> Result<(), CliError> {
+    let refuse = |reason: String| Err(CliError::Usage(format!("cannot write {path}: {reason}")));
     match fs::read_to_string(path) {
-        Ok(old) if !old.starts_with(MARK) => {
+        Ok(old) if !old.starts_with(GENERATED_HEADER) => {
             return refuse("this command did not write it; name another with --scenario".into());
         }
         Err(error) if error.kind() != io::ErrorKind::NotFound => return refuse(error.to_string()),
@@ -255,33 +261,35 @@ fn write(path: &str, text: &str) -> Result<(), Stop> {
 }
 
 /// Quotes `text` as a TOML string.
-fn quoted(text: &str) -> String {
+fn toml_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
 impl MaelstromArgs {
     /// Generates the TOML text of the scenario for these options.
-    fn scenario(&self) -> Result<String, Stop> {
+    fn to_scenario_toml(&self) -> Result<String, CliError> {
         if self.node_count == Some(0) || self.time_limit == 0 || self.nemesis_interval == 0 {
-            return wrong("--node-count, --time-limit and --nemesis-interval must be at least 1");
+            return usage_error(
+                "--node-count, --time-limit and --nemesis-interval must be at least 1",
+            );
         }
         if !(0.001..=1e6).contains(&self.rate) {
-            return wrong(&format!("--rate {}: must be from 0.001 to 1000000", self.rate));
+            return usage_error(&format!("--rate {}: must be from 0.001 to 1000000", self.rate));
         }
-        let (nodes, first) = self.nodes()?;
-        let cuts = |fault: &Nemesis| matches!(fault, Nemesis::Partition | Nemesis::OneWay);
-        if nodes == 1 && self.nemesis.iter().any(cuts) {
-            return wrong("--nemesis: a partition needs at least 2 nodes");
+        let (nodes, first) = self.node_range()?;
+        let is_partition = |fault: &Nemesis| matches!(fault, Nemesis::Partition | Nemesis::OneWay);
+        if nodes == 1 && self.nemesis.iter().any(is_partition) {
+            return usage_error("--nemesis: a partition needs at least 2 nodes");
         }
         let mut text = format!(
-            "{MARK}, which overwrites it. Copy it before editing.
+            "{GENERATED_HEADER}, which overwrites it. Copy it before editing.
 format = 1
 
 [scenario]
 about    = {}
 protocol = \"maelstrom\"
 duration = \"{}s\"
-calm     = \"{CALM}s\"                     # recovery, then final reads
+calm     = \"{CALM_SECS}s\"                     # recovery, then final reads
 
 [cluster]
 nodes   = {nodes}
@@ -297,32 +305,34 @@ consistency_model = {}
 [network]
 latency = {}
 ",
-            quoted(&format!("{} on Maelstrom's workload {}", self.bin, self.workload)),
-            self.time_limit + CALM,
-            self.clients(nodes)?,
-            quoted(&self.workload),
-            self.command(),
-            quoted(&self.topology),
-            quoted(&self.consistency_models),
-            self.lengths(),
-            self.latencies(),
+            toml_string(&format!("{} on Maelstrom's workload {}", self.bin, self.workload)),
+            self.time_limit + CALM_SECS,
+            self.client_count(nodes)?,
+            toml_string(&self.workload),
+            self.format_command(),
+            toml_string(&self.topology),
+            toml_string(&self.consistency_models),
+            self.format_txn_limits(),
+            self.format_latency(),
         );
-        let mut line = |line: String| writeln!(text, "{line}").expect("writing to a String cannot fail");
+        let mut line =
+            |line: String| writeln!(text, "{line}").expect("writing to a String cannot fail");
         for (key, share) in [("loss", &self.loss), ("duplication", &self.duplication)] {
-            share.iter().for_each(|share| line(format!("{key} = {}", quoted(share))));
+            share.iter().for_each(|share| line(format!("{key} = {}", toml_string(share))));
         }
         line(format!("\n[workload]\narrivals = {{ poisson = \"{}/s\" }}", self.rate));
         line("one_at_a_time = true".to_string());
-        line(format!("timeout  = \"{}ms\"", self.timeout()));
+        line(format!("timeout  = \"{}ms\"", self.client_timeout_ms()));
         self.key_count.iter().for_each(|keys| line(format!("keys     = {keys}")));
         if !self.nemesis.is_empty() {
-            let first = first_faults(&self.nemesis, self.nemesis_interval, self.time_limit);
-            line(drawn(&self.nemesis, self.nemesis_interval, nodes) + &first);
+            let first =
+                format_initial_faults(&self.nemesis, self.nemesis_interval, self.time_limit);
+            line(format_chaos_table(&self.nemesis, self.nemesis_interval, nodes) + &first);
         }
         if let Some(given) = &self.availability {
             let share = if given == "total" { Ok(1.0) } else { given.parse::<f64>() };
             let Some(share) = share.ok().filter(|share| (0.0..=1.0).contains(share)) else {
-                return wrong(&format!(
+                return usage_error(&format!(
                     "--availability {given}: expected `total` or a number from 0 to 1"
                 ));
             };
@@ -332,24 +342,24 @@ latency = {}
     }
 
     /// Returns the number of nodes and the index in the first node's name.
-    fn nodes(&self) -> Result<(u32, u8), Stop> {
+    fn node_range(&self) -> Result<(u32, u8), CliError> {
         if let Some(count) = self.node_count {
             return Ok((count, 0));
         }
         let Some(name) = self.nodes.first() else { return Ok((5, 1)) };
         let count = self.nodes.len() as u32;
         if let Some(first) = name.strip_prefix('n').and_then(|number| number.parse::<u8>().ok()) {
-            let row = (0..count).map(|index| format!("n{}", u32::from(first) + index));
-            if row.collect::<Vec<String>>() == self.nodes {
+            let expected = (0..count).map(|index| format!("n{}", u32::from(first) + index));
+            if expected.collect::<Vec<String>>() == self.nodes {
                 return Ok((count, first));
             }
         }
         let given = self.nodes.join(",");
-        wrong(&format!("--nodes {given}: expected consecutive names such as n1,n2,n3"))
+        usage_error(&format!("--nodes {given}: expected consecutive names such as n1,n2,n3"))
     }
 
     /// Formats the transaction limits that the user specified as `[config]` lines.
-    fn lengths(&self) -> String {
+    fn format_txn_limits(&self) -> String {
         let keys = [
             ("max_txn_length", self.max_txn_length),
             ("max_writes_per_key", self.max_writes_per_key),
@@ -358,43 +368,45 @@ latency = {}
         given.map(|(key, limit)| format!("{key} = {limit}\n")).collect()
     }
 
-    fn clients(&self, nodes: u32) -> Result<u32, Stop> {
+    fn client_count(&self, nodes: u32) -> Result<u32, CliError> {
         let clients = match self.concurrency.strip_suffix('n') {
             Some(times) => times.parse::<u32>().ok().and_then(|times| times.checked_mul(nodes)),
             None => self.concurrency.parse().ok(),
         };
         let given = &self.concurrency;
         clients.filter(|clients| *clients > 0).ok_or_else(|| {
-            Stop::Words(format!("--concurrency {given}: expected a number such as 10 or 4n"))
+            CliError::Usage(format!("--concurrency {given}: expected a number such as 10 or 4n"))
         })
     }
 
     /// Formats the program and its arguments as TOML array elements. A file in the current
     /// directory gets a `./` prefix so that it is not looked up in `PATH`.
-    fn command(&self) -> String {
-        let here = !self.bin.contains('/') && Path::new(&self.bin).is_file();
-        let bin = if here { format!("./{}", self.bin) } else { self.bin.clone() };
-        let words = std::iter::once(&bin).chain(&self.arguments);
-        words.map(|word| quoted(word)).collect::<Vec<String>>().join(", ")
+    fn format_command(&self) -> String {
+        let is_local = !self.bin.contains('/') && Path::new(&self.bin).is_file();
+        let bin = if is_local { format!("./{}", self.bin) } else { self.bin.clone() };
+        let args = std::iter::once(&bin).chain(&self.arguments);
+        args.map(|arg| toml_string(arg)).collect::<Vec<String>>().join(", ")
     }
 
-    fn latencies(&self) -> String {
+    fn format_latency(&self) -> String {
         let mean = if self.latency == 0 { "100us".into() } else { format!("{}ms", self.latency) };
         match self.latency_dist {
-            Distribution::Constant => format!("{{ constant = \"{mean}\" }}"),
-            Distribution::Uniform => format!("\"0ms..{}ms\"", self.latency.max(1) * 2),
-            Distribution::Exponential => format!("{{ exponential = {{ mean = \"{mean}\" }} }}"),
+            LatencyDistribution::Constant => format!("{{ constant = \"{mean}\" }}"),
+            LatencyDistribution::Uniform => format!("\"0ms..{}ms\"", self.latency.max(1) * 2),
+            LatencyDistribution::Exponential => {
+                format!("{{ exponential = {{ mean = \"{mean}\" }} }}")
+            }
         }
     }
 
     /// Returns the client timeout in milliseconds, which matches Maelstrom's.
-    fn timeout(&self) -> u32 {
+    fn client_timeout_ms(&self) -> u32 {
         if self.workload == "lin-kv" { (self.latency * 10).max(1000) } else { 5000 }
     }
 }
 
-fn wrong<T>(words: &str) -> Result<T, Stop> {
-    Err(Stop::Words(words.to_string()))
+fn usage_error<T>(message: &str) -> Result<T, CliError> {
+    Err(CliError::Usage(message.to_string()))
 }
 
 #[cfg(test)]
@@ -404,38 +416,39 @@ mod tests {
     use squall_engine::scenario::tables::Nodes;
 
     /// Converts a command line to scenario TOML, or returns the error message.
-    fn scenario(line: &str) -> Result<String, String> {
+    fn generate_scenario(line: &str) -> Result<String, String> {
         match args::parse(line.split(' ').map(OsString::from)) {
-            Parsed::Command(_, command) => match *command {
+            ParsedArgs::Command(_, command) => match *command {
                 args::Command::Maelstrom(options) => {
-                    options.scenario().map_err(|stop| match stop {
-                        Stop::Words(words) => words,
+                    options.to_scenario_toml().map_err(|error| match error {
+                        CliError::Usage(message) => message,
                         _ => panic!("{line}: expected a usage error"),
                     })
                 }
                 _ => panic!("{line}: expected the maelstrom command"),
             },
-            Parsed::Wrong(message) => Err(message),
+            ParsedArgs::Invalid(message) => Err(message),
             _ => panic!("{line}: no command"),
         }
     }
 
     #[test]
-    fn every_option_becomes_a_key() {
+    fn options_map_to_scenario_keys() {
         let line = "squall maelstrom test -w broadcast --bin ./broadcast --node-count 25 \
                     --time-limit 20 --rate 100 --latency 100 --latency-dist exponential \
                     --concurrency 2n --nemesis partition,one-way,kill,pause,clock --topology tree4 \
                     --key-count 7 --max-txn-length 3 --max-writes-per-key 9 \
                     --availability 0.9 --loss 5% --duplication 1% -- fast";
         let line = line.split_whitespace().collect::<Vec<_>>().join(" ");
-        let text = scenario(&line).expect("the options are valid");
+        let text = generate_scenario(&line).expect("the options are valid");
         let document = Document::parse("test", &text).expect("the output is valid TOML");
-        let read = document.scenario().expect("the output is a valid scenario");
-        assert_eq!(read.cluster.clients, 50);
-        assert!(read.workload.one_at_a_time);
-        let certain: Vec<&str> = read.faults.iter().map(|fault| fault.kind().name()).collect();
-        assert_eq!(certain, ["partition", "partition", "crash", "pause", "clock"]);
-        assert_eq!(read.scenario.duration.to_string(), "32s");
+        let parsed = document.scenario().expect("the output is a valid scenario");
+        assert_eq!(parsed.cluster.clients, 50);
+        assert!(parsed.workload.one_at_a_time);
+        let fault_kinds: Vec<&str> =
+            parsed.faults.iter().map(|fault| fault.kind().name()).collect();
+        assert_eq!(fault_kinds, ["partition", "partition", "crash", "pause", "clock"]);
+        assert_eq!(parsed.scenario.duration.to_string(), "32s");
         for key in [
             "nodes   = 25",
             "first   = 0",
@@ -455,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_the_names_that_they_are_given() {
+    fn node_options_set_count_and_first_index() {
         for (options, nodes, first) in [
             ("", 5, 1),
             (" --nodes n1,n2,n3", 3, 1),
@@ -463,17 +476,17 @@ mod tests {
             (" -n n4 --node n5", 2, 4),
             (" --nodes n1,n2,n3 --node-count 4", 4, 0),
         ] {
-            let text = scenario(&format!("squall maelstrom test --bin ./x{options}"));
+            let text = generate_scenario(&format!("squall maelstrom test --bin ./x{options}"));
             let document = Document::parse("test", &text.expect(options)).expect(options);
-            let read = document.scenario().expect(options);
-            let cluster = (read.cluster.nodes, read.cluster.first);
+            let parsed = document.scenario().expect(options);
+            let cluster = (parsed.cluster.nodes, parsed.cluster.first);
             assert_eq!(cluster, (Nodes::Count(nodes), first), "{options}");
         }
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
-        for (rest, wanted) in [
+    fn invalid_options_are_rejected() {
+        for (rest, expected) in [
             ("--concurrency many", "--concurrency many: expected a number such as 10 or 4n"),
             (
                 "--node-count 0",
@@ -489,8 +502,8 @@ mod tests {
             ),
             ("--availability 2", "--availability 2: expected `total` or a number from 0 to 1"),
         ] {
-            let refused = scenario(&format!("squall maelstrom test --bin ./x {rest}"));
-            assert_eq!(refused, Err(wanted.to_string()));
+            let result = generate_scenario(&format!("squall maelstrom test --bin ./x {rest}"));
+            assert_eq!(result, Err(expected.to_string()));
         }
     }
 }

@@ -3,220 +3,232 @@
 
 use crate::args::RunArgs;
 use crate::catalogue::Catalogue;
-use crate::console::{Console, Paint, watchdog};
-use crate::exit::{Exit, Stop};
+use crate::console::{Console, OutputStyle, exiting_watchdog};
+use crate::exit::{CliError, Exit};
 use crate::json;
 use crate::repro_file;
-use crate::run::{again, again_many, announce};
-use crate::strayed::Strayed;
+use crate::run::{format_rerun_command, format_rerun_range_command, print_heading};
+use crate::strayed::StaleRepro;
 use crate::tally;
-use crate::words::{count, one_line, quoted, shortened};
+use crate::words::{format_count, shell_quote, to_single_line, truncate_middle};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
-    Finding, Findings, Kind, Lane, Outside, Shard, Space, Sweep, Task, sweep,
+    Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task, Variant, sweep,
 };
 use squall_explore::watch::Watchdog;
-use squall_explore::{Executor, Judgement, Ran, Tally};
+use squall_explore::{Executor, FinishedRun, RunVerdict, Tally};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 /// The maximum number of non-passing seeds that are listed individually.
-const LISTED: usize = 10;
+const MAX_LISTED_SEEDS: usize = 10;
 
 /// Runs one scenario with every seed in a range.
-pub(crate) fn many_seeds(
-    lane: Lane<'_>,
+pub(crate) fn run_seed_range(
+    variant: Variant<'_>,
     seeds: &RangeInclusive<u64>,
     options: &RunArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, CliError> {
     let (first, last) = (*seeds.start(), *seeds.end());
-    announce(&format!("seeds {first} to {last} · {}", lane.called), options, console)?;
-    let (called, program, paint) = (lane.called.clone(), console.program.clone(), console.paint);
+    print_heading(&format!("seeds {first} to {last} · {}", variant.called), options, console)?;
+    let (name, program, paint) = (variant.called.clone(), console.program.clone(), console.paint);
     let width = last.to_string().len();
-    let line = |_: Task, ran: &Ran| {
-        let seed = ran.plan.seed;
+    let line = |_: Task, run: &FinishedRun| {
+        let seed = run.plan.seed;
         if options.json {
             return Some(
-                json::run(&called, ran, &again(&program, &called, seed, options)).to_string(),
+                json::run_to_json(
+                    &name,
+                    run,
+                    &format_rerun_command(&program, &name, seed, options),
+                )
+                .to_string(),
             );
         }
-        let listed = ran.judgement.is_bad() || ran.judgement == Judgement::AsExpected;
-        listed.then(|| format!("  seed {seed:>width$}  {}", in_a_line(ran, width + 7, paint)))
+        let listed = run.judgement.is_failure() || run.judgement == RunVerdict::AsExpected;
+        listed.then(|| format!("  seed {seed:>width$}  {}", format_run_line(run, width + 7, paint)))
     };
-    let most = if options.json { usize::MAX } else { LISTED };
-    let tallies = run_each(vec![lane], seeds, (&line, most), options, console)?;
+    let max_lines = if options.json { usize::MAX } else { MAX_LISTED_SEEDS };
+    let tallies = run_sequentially(vec![variant], seeds, (&line, max_lines), options, console)?;
     let tally = &tallies[0];
     if options.json {
-        console.line(&tally::json(tally, &called, (first, last)).to_string())?;
-        return Ok(tally::exit(tally));
+        console.print_line(&tally::summary_json(tally, &name, (first, last)).to_string())?;
+        return Ok(tally::exit_code(tally));
     }
-    for line in tally::lines(tally, console.paint) {
-        console.line(&line)?;
+    for line in tally::format_summary(tally, console.paint) {
+        console.print_line(&line)?;
     }
-    let examples = tally::examples(tally);
-    let mut commands: Vec<String> =
-        examples.into_iter().map(|seed| again(&program, &called, seed, options)).collect();
-    if commands.is_empty() && tally::exit(tally) != Exit::Fine {
-        commands.push(again_many(&program, &called, seeds, options));
+    let examples = tally::example_seeds(tally);
+    let mut commands: Vec<String> = examples
+        .into_iter()
+        .map(|seed| format_rerun_command(&program, &name, seed, options))
+        .collect();
+    if commands.is_empty() && tally::exit_code(tally) != Exit::Fine {
+        commands.push(format_rerun_range_command(&program, &name, seeds, options));
     }
     for command in commands {
-        console.line(&format!("{}   {command}", console.paint.name("again")))?;
+        console.print_line(&format!("{}   {command}", console.paint.bold("again")))?;
     }
-    Ok(tally::exit(tally))
+    Ok(tally::exit_code(tally))
 }
 
 /// Runs several scenarios with the same seed.
-pub(crate) fn many_scenarios(
-    lanes: Vec<Lane<'_>>,
+pub(crate) fn run_scenarios(
+    variants: Vec<Variant<'_>>,
     seed: u64,
     options: &RunArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
-    let names: Vec<String> = lanes.iter().map(|lane| lane.called.clone()).collect();
-    let what = count(names.len() as u64, "scenario");
-    announce(&format!("seed {seed} · {what}"), options, console)?;
+) -> Result<Exit, CliError> {
+    let names: Vec<String> = variants.iter().map(|variant| variant.called.clone()).collect();
+    let summary = format_count(names.len() as u64, "scenario");
+    print_heading(&format!("seed {seed} · {summary}"), options, console)?;
     let (program, paint) = (console.program.clone(), console.paint);
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    let line = |task: Task, ran: &Ran| {
+    let line = |task: Task, run: &FinishedRun| {
         let name = &names[task.lane];
         Some(match options.json {
-            true => json::run(name, ran, &again(&program, name, seed, options)).to_string(),
-            false => format!("  {name:<width$}  {}", in_a_line(ran, width + 2, paint)),
+            true => {
+                json::run_to_json(name, run, &format_rerun_command(&program, name, seed, options))
+                    .to_string()
+            }
+            false => format!("  {name:<width$}  {}", format_run_line(run, width + 2, paint)),
         })
     };
-    let tallies = run_each(lanes, &(seed..=seed), (&line, usize::MAX), options, console)?;
-    let exits: Vec<Exit> = tallies.iter().map(tally::exit).collect();
+    let tallies =
+        run_sequentially(variants, &(seed..=seed), (&line, usize::MAX), options, console)?;
+    let exits: Vec<Exit> = tallies.iter().map(tally::exit_code).collect();
     let failed = names.iter().zip(&exits).filter(|(_, exit)| **exit != Exit::Fine);
-    let mut commands = failed.map(|(name, _)| again(&program, name, seed, options)).peekable();
+    let mut commands =
+        failed.map(|(name, _)| format_rerun_command(&program, name, seed, options)).peekable();
     if !options.json && commands.peek().is_some() {
-        console.line("")?;
+        console.print_line("")?;
         for command in commands {
-            console.line(&format!("{}   {command}", console.paint.name("again")))?;
+            console.print_line(&format!("{}   {command}", console.paint.bold("again")))?;
         }
     }
-    Ok(exits.into_iter().fold(Exit::Fine, Exit::worse))
+    Ok(exits.into_iter().fold(Exit::Fine, Exit::max_severity))
 }
 
-pub(crate) fn many_repros(
+pub(crate) fn run_repros(
     catalogue: &Catalogue,
     paths: &[String],
     options: &RunArgs,
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, CliError> {
     // Read all repros first, so that an invalid file is reported before anything runs.
     let read = |path: &String| repro_file::read(catalogue, path);
-    let repros = paths.iter().map(read).collect::<Result<Vec<_>, Stop>>()?;
-    announce(&count(paths.len() as u64, "repro"), options, console)?;
+    let repros = paths.iter().map(read).collect::<Result<Vec<_>, CliError>>()?;
+    print_heading(&format_count(paths.len() as u64, "repro"), options, console)?;
     let width = paths.iter().map(|path| path.chars().count()).max().unwrap_or(0);
     let mut exit = Exit::Fine;
     for (path, (subject, repro)) in paths.iter().zip(&repros) {
         let mut executor = Executor::new(*subject, console.clock, &mut *watchdog);
-        let own = executor.search(repro.plan.clone(), None)?;
-        let strayed = Strayed::of(&mut executor, repro, &own, &mut |_| Ok(()))?;
-        let ran = strayed.as_ref().map_or(&own, |strayed| strayed.decides(&own));
-        exit = exit.worse(ran.judgement.into());
+        let repro_run = executor.run_without_history(repro.plan.clone(), None)?;
+        let stale = StaleRepro::detect(&mut executor, repro, &repro_run, &mut |_| Ok(()))?;
+        let run = stale.as_ref().map_or(&repro_run, |stale| stale.deciding_run(&repro_run));
+        exit = exit.max_severity(run.judgement.into());
         let line = if options.json {
-            let again = format!("{} run {}", console.program, quoted(path));
-            let mut object = json::run(path, &own, &again);
-            strayed.iter().for_each(|strayed| strayed.add_to(&mut object));
+            let rerun_command = format!("{} run {}", console.program, shell_quote(path));
+            let mut object = json::run_to_json(path, &repro_run, &rerun_command);
+            stale.iter().for_each(|stale| stale.add_to_json(&mut object));
             object.to_string()
         } else {
-            let mark = strayed.as_ref().map_or("", Strayed::mark);
-            let indent = width + 2 + mark.chars().count();
-            format!("  {path:<width$}  {mark}{}", in_a_line(ran, indent, console.paint))
+            let prefix = stale.as_ref().map_or("", StaleRepro::verdict_prefix);
+            let indent = width + 2 + prefix.chars().count();
+            format!("  {path:<width$}  {prefix}{}", format_run_line(run, indent, console.paint))
         };
-        console.line(&line)?;
+        console.print_line(&line)?;
         console.flush()?;
     }
     Ok(exit)
 }
 
 /// A function that formats the output line for a run, or returns `None` to omit the run.
-type LineOf<'a> = &'a (dyn Fn(Task, &Ran) -> Option<String> + Sync);
+type RunFormatter<'a> = &'a (dyn Fn(Task, &FinishedRun) -> Option<String> + Sync);
 
 /// Runs every scenario with every seed sequentially, and prints at most `max_lines` result lines.
-fn run_each(
-    lanes: Vec<Lane<'_>>,
+fn run_sequentially(
+    variants: Vec<Variant<'_>>,
     seeds: &RangeInclusive<u64>,
-    (line, most): (LineOf<'_>, usize),
+    (line, max_lines): (RunFormatter<'_>, usize),
     options: &RunArgs,
     console: &mut Console<'_>,
-) -> Result<Vec<Tally>, Stop> {
+) -> Result<Vec<Tally>, CliError> {
     let (sender, lines) = channel();
-    let patience = options.patience()?;
-    let here = OneByOne {
+    let handler_timeout = options.handler_timeout()?;
+    let host = SequentialHost {
         clock: console.clock,
-        patience,
+        handler_timeout,
         line,
         lines: sender,
         closed: AtomicBool::new(false),
     };
-    let mut strategy = Kind::Uniform.strategy(&lanes)?;
-    let space = Space { lanes: lanes.len(), seeds: seeds.clone(), shard: Shard::WHOLE };
-    let all = space.runs();
+    let mut strategy = StrategyKind::Uniform.build_strategy(&variants)?;
+    let space = RunSpace { lanes: variants.len(), seeds: seeds.clone(), shard: Shard::WHOLE };
+    let total_runs = space.run_count();
     let (sets, findings) = (options.sets.clone(), Findings::default());
-    let sweep_all = Sweep { lanes, space, jobs: 1, sets, stop_after: None, findings };
-    let mut printer = Printer { lines, most, printed: 0, failed: None };
-    let swept = sweep(&sweep_all, &mut *strategy, &here, &mut |progress| {
-        printer.print(console);
-        here.closed.store(printer.failed.is_some() || console.is_closed(), Ordering::Relaxed);
+    let sweep_all = Sweep { lanes: variants, space, jobs: 1, sets, stop_after: None, findings };
+    let mut printer = ResultPrinter { lines, max_lines, received: 0, error: None };
+    let result = sweep(&sweep_all, &mut *strategy, &host, &mut |progress| {
+        printer.print_pending(console);
+        host.closed.store(printer.error.is_some() || console.is_closed(), Ordering::Relaxed);
         if console.err_is_terminal {
             let progress = progress();
             let failed = progress.tallies.iter().map(|tally| tally.runs - tally.passed).sum();
-            console.progress(&tally::progress(failed, progress.runs, all));
+            console.show_progress(&tally::format_progress(failed, progress.runs, total_runs));
         }
     });
-    printer.print(console);
-    if let Some(stop) = printer.failed {
-        return Err(stop);
+    printer.print_pending(console);
+    if let Some(error) = printer.error {
+        return Err(error);
     }
-    if printer.printed > most {
-        console.line(&format!("  and {} more", printer.printed - most))?;
+    if printer.received > max_lines {
+        console.print_line(&format!("  and {} more", printer.received - max_lines))?;
     }
-    Ok(swept?.tallies)
+    Ok(result?.tallies)
 }
 
 /// Prints result lines as the sweep produces them.
-struct Printer {
+struct ResultPrinter {
     lines: Receiver<String>,
-    most: usize,
+    max_lines: usize,
     /// The number of lines received, including lines that were not printed.
-    printed: usize,
+    received: usize,
     /// The first write error. Nothing more is printed once it is set.
-    failed: Option<Stop>,
+    error: Option<CliError>,
 }
 
-impl Printer {
-    fn print(&mut self, console: &mut Console<'_>) {
-        console.progress("");
+impl ResultPrinter {
+    fn print_pending(&mut self, console: &mut Console<'_>) {
+        console.show_progress("");
         for line in self.lines.try_iter() {
-            self.printed += 1;
-            if self.printed <= self.most && self.failed.is_none() {
-                self.failed = console.line(&line).and_then(|()| console.flush()).err();
+            self.received += 1;
+            if self.received <= self.max_lines && self.error.is_none() {
+                self.error = console.print_line(&line).and_then(|()| console.flush()).err();
             }
         }
     }
 }
 
 /// The host interface for a sequential sweep. Sends each run's output line to the `ResultPrinter`.
-struct OneByOne<'a> {
+struct SequentialHost<'a> {
     clock: &'a (dyn Fn() -> Duration + Sync),
-    patience: Duration,
-    line: LineOf<'a>,
+    handler_timeout: Duration,
+    line: RunFormatter<'a>,
     lines: Sender<String>,
     /// Whether standard output has been closed by its reader.
     closed: AtomicBool,
 }
 
-impl Outside for OneByOne<'_> {
+impl SweepEnvironment for SequentialHost<'_> {
     fn clock(&self) -> Duration {
         (self.clock)()
     }
@@ -226,7 +238,7 @@ impl Outside for OneByOne<'_> {
     }
 
     fn watchdog(&self, _: usize) -> Watchdog {
-        watchdog(self.patience)
+        exiting_watchdog(self.handler_timeout)
     }
 
     fn run(
@@ -235,15 +247,15 @@ impl Outside for OneByOne<'_> {
         plan: Plan,
         reader: Option<&mut dyn Reader>,
         watchdog: &mut Watchdog,
-    ) -> Result<Ran, PlanError> {
+    ) -> Result<FinishedRun, PlanError> {
         let mut executor = Executor::new(subject, self.clock, watchdog);
         // Safe because `squall run` rejects `config.keep` when there is more than one seed.
         executor.keep_next_run();
-        executor.search(plan, reader)
+        executor.run_without_history(plan, reader)
     }
 
-    fn ended(&self, task: Task, ran: &Ran) {
-        if let Some(line) = (self.line)(task, ran) {
+    fn ended(&self, task: Task, run: &FinishedRun) {
+        if let Some(line) = (self.line)(task, run) {
             // The receiver outlives the sweep, so sending cannot fail.
             let _ = self.lines.send(line);
         }
@@ -255,38 +267,40 @@ impl Outside for OneByOne<'_> {
 }
 
 /// Returns the label for a verdict and the function that colours the label.
-pub(crate) fn verdict(judgement: Judgement) -> (&'static str, fn(Paint, &str) -> String) {
-    match judgement {
-        Judgement::Passed => ("passed", Paint::good),
-        Judgement::AsExpected => ("VIOLATED as expected", Paint::good),
-        Judgement::Violated => ("VIOLATED", Paint::bad),
-        Judgement::Otherwise => ("VIOLATED, but not as expected", Paint::bad),
-        Judgement::NotCome => ("passed, but a violation was expected", Paint::odd),
-        Judgement::Undecided => ("UNDECIDED", Paint::odd),
-        Judgement::OutOfSteps => ("OUT OF STEPS", Paint::odd),
+pub(crate) fn verdict_label(
+    verdict: RunVerdict,
+) -> (&'static str, fn(OutputStyle, &str) -> String) {
+    match verdict {
+        RunVerdict::Passed => ("passed", OutputStyle::success),
+        RunVerdict::AsExpected => ("VIOLATED as expected", OutputStyle::success),
+        RunVerdict::Violated => ("VIOLATED", OutputStyle::failure),
+        RunVerdict::Otherwise => ("VIOLATED, but not as expected", OutputStyle::failure),
+        RunVerdict::NotCome => ("passed, but a violation was expected", OutputStyle::warning),
+        RunVerdict::Undecided => ("UNDECIDED", OutputStyle::warning),
+        RunVerdict::OutOfSteps => ("OUT OF STEPS", OutputStyle::warning),
     }
 }
 
 /// Formats the result of a run as one line.
-fn in_a_line(ran: &Ran, indent: usize, paint: Paint) -> String {
-    let outcome = &ran.report.outcome;
-    let facts = match &outcome.ending {
+fn format_run_line(run: &FinishedRun, indent: usize, paint: OutputStyle) -> String {
+    let outcome = &run.report.outcome;
+    let details = match &outcome.ending {
         Ending::Passed => {
-            format!("{}, digest {}", count(outcome.events, "event"), outcome.digest)
+            format!("{}, digest {}", format_count(outcome.events, "event"), outcome.digest)
         }
         Ending::Violated(violation) => {
             let (property, event) = (&violation.property, violation.event);
             format!("{property} at {event}: {}", violation.sentence)
         }
-        Ending::Undecided(why) | Ending::OutOfSteps(why) => why.clone(),
+        Ending::Undecided(reason) | Ending::OutOfSteps(reason) => reason.clone(),
     };
-    let (head, color) = verdict(ran.judgement);
-    let facts = match outcome.ending {
-        Ending::Passed => facts,
+    let (label, color) = verdict_label(run.judgement);
+    let details = match outcome.ending {
+        Ending::Passed => details,
         Ending::Violated(_) | Ending::Undecided(_) | Ending::OutOfSteps(_) => {
-            let width = paint.room().saturating_sub(indent + head.chars().count() + 2);
-            shortened(&one_line(&facts), width)
+            let width = paint.max_width().saturating_sub(indent + label.chars().count() + 2);
+            truncate_middle(&to_single_line(&details), width)
         }
     };
-    format!("{}  {facts}", color(paint, head))
+    format!("{}  {details}", color(paint, label))
 }

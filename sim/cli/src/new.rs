@@ -3,9 +3,9 @@
 //! The directory is created atomically, and existing files are never modified.
 
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
+use crate::exit::{CliError, Exit};
 use crate::new_program;
-use crate::words::quoted;
+use crate::words::shell_quote;
 use squall_engine::scenario::schema;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,11 +32,11 @@ pub(crate) struct NewArgs {
 /// The repository URL from the workspace manifest, or an empty string if there is none.
 const REPOSITORY: &str = env!("CARGO_PKG_REPOSITORY");
 /// The checkout in which this binary was built.
-const BUILT_IN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const BUILD_CHECKOUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// The template files of a new crate. `@name@`, `@crate@`, `@type@` and `@squall@` are
 /// placeholders.
-const FILES: &[(&str, &str)] = &[
+const TEMPLATE_FILES: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../template/Cargo.toml.txt")),
     ("clippy.toml", include_str!("../template/clippy.toml.txt")),
     (".gitignore", include_str!("../template/gitignore.txt")),
@@ -49,45 +49,49 @@ const FILES: &[(&str, &str)] = &[
 ];
 
 /// Creates a new crate, or a scenario for an existing program if `--program` is given.
-pub(crate) fn new(options: &NewArgs, console: &mut Console<'_>) -> Result<Exit, Stop> {
+pub(crate) fn create_project(
+    options: &NewArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
     if let Some(program) = &options.program {
-        return new_program::new(program, options.port, console);
+        return new_program::create_program_scenario(program, options.port, console);
     }
     let path = options.path.as_deref().unwrap_or_default();
-    let folder = Path::new(path);
-    let name = name(folder)?;
-    if folder.exists() {
-        return Err(Stop::Words(format!("{path} already exists")));
+    let dir = Path::new(path);
+    let name = validate_crate_name(dir)?;
+    if dir.exists() {
+        return Err(CliError::Usage(format!("{path} already exists")));
     }
     let source = match &options.squall {
-        Some(given) => Source::parse(given)?,
-        None => Source::of_this_program(),
+        Some(arg) => DependencySource::parse(arg)?,
+        None => DependencySource::from_current_binary(),
     };
-    let files = files(name, &source);
-    let part = folder.with_file_name(format!(".{name}.{}.part", std::process::id()));
-    let made = write(&part, &files).and_then(|()| fs::rename(&part, folder));
-    if let Err(error) = made {
+    let files = render_templates(name, &source);
+    let temp_dir = dir.with_file_name(format!(".{name}.{}.part", std::process::id()));
+    let result = write_files(&temp_dir, &files).and_then(|()| fs::rename(&temp_dir, dir));
+    if let Err(error) = result {
         // Ignore errors, since the temporary directory may not have been created.
-        let _ = fs::remove_dir_all(&part);
-        return Err(Stop::Words(format!("cannot create {path}: {error}")));
+        let _ = fs::remove_dir_all(&temp_dir);
+        return Err(CliError::Usage(format!("cannot create {path}: {error}")));
     }
-    console.line(&format!("{path}: {} files", files.len()))?;
-    let path = quoted(path);
-    console.line(&format!("test    cd {path} && cargo test"))?;
-    console
-        .line(&format!("run     cd {path} && cargo run --features cli -- run crashes --seed 1"))?;
-    console.line(&format!("squall  {}", source.remark()))?;
+    console.print_line(&format!("{path}: {} files", files.len()))?;
+    let path = shell_quote(path);
+    console.print_line(&format!("test    cd {path} && cargo test"))?;
+    console.print_line(&format!(
+        "run     cd {path} && cargo run --features cli -- run crashes --seed 1"
+    ))?;
+    console.print_line(&format!("squall  {}", source.describe()))?;
     Ok(Exit::Fine)
 }
 
 /// Returns the path and contents of each file in the new crate.
-fn files(name: &str, source: &Source) -> Vec<(&'static str, String)> {
+fn render_templates(name: &str, source: &DependencySource) -> Vec<(&'static str, String)> {
     let (module, type_name, squall) =
-        (name.replace('-', "_"), type_name(name), source.dependency());
+        (name.replace('-', "_"), protocol_type_name(name), source.to_manifest_entry());
     let schema: serde_json::Value = schema::schema::<serde_json::Value>().into();
     let schema = serde_json::to_string_pretty(&schema).expect("a schema is serializable") + "\n";
     let mut files = vec![("scenarios/schema.json", schema)];
-    for (path, text) in FILES {
+    for (path, text) in TEMPLATE_FILES {
         let text = text.replace("@name@", name).replace("@crate@", &module);
         let text = text.replace("@type@", &type_name).replace("@squall@", &squall);
         files.push((path, text));
@@ -101,87 +105,93 @@ const KEYWORDS: &str = "abstract as async await become box break const continue 
                         mod move mut override priv pub ref return self static struct super trait \
                         true try type typeof unsafe unsized use virtual where while yield";
 /// Crate names that are already used by Cargo, the compiler or squall.
-const TAKEN: &str = "alloc build core deps examples incremental proc-macro proc_macro squall \
-                     squall-check squall-cli squall-engine squall-explore squall-replay std test";
+const RESERVED_NAMES: &str = "alloc build core deps examples incremental proc-macro proc_macro \
+     squall squall-check squall-cli squall-engine squall-explore squall-replay std test";
 
 /// Returns the last component of `dir`, or an error if it is not a valid crate name.
-fn name(folder: &Path) -> Result<&str, Stop> {
-    let name = folder.file_name().and_then(std::ffi::OsStr::to_str).unwrap_or_default();
-    let plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
-    let fits = name.starts_with(|letter: char| letter.is_ascii_lowercase())
-        && name.chars().all(|letter| plain(letter) || "-_".contains(letter));
-    let is_in = |words: &str| words.split_whitespace().any(|word| word == name);
-    let wrong = if !fits {
+fn validate_crate_name(dir: &Path) -> Result<&str, CliError> {
+    let name = dir.file_name().and_then(std::ffi::OsStr::to_str).unwrap_or_default();
+    let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    let is_valid = name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| is_alphanumeric(c) || "-_".contains(c));
+    let is_in = |list: &str| list.split_whitespace().any(|entry| entry == name);
+    let reason = if !is_valid {
         "use lower-case letters, digits, - and _, as in `my-protocol`"
     } else if is_in(KEYWORDS) {
         "it is a Rust keyword"
-    } else if is_in(TAKEN) {
+    } else if is_in(RESERVED_NAMES) {
         "the name is reserved"
     } else {
         return Ok(name);
     };
-    Err(Stop::Words(format!("`{name}` is not a valid crate name: {wrong}")))
+    Err(CliError::Usage(format!("`{name}` is not a valid crate name: {reason}")))
 }
 
 /// Derives the protocol's type name from the crate name: `one-keeper` becomes `OneKeeper`. Appends
 /// `Protocol` if the template already uses the name, as in `RegisterProtocol`.
-fn type_name(name: &str) -> String {
+fn protocol_type_name(name: &str) -> String {
     let mut camel = String::new();
     for part in name.split(['-', '_']) {
-        let mut letters = part.chars();
-        camel.extend(letters.next().map(|first| first.to_ascii_uppercase()));
-        camel.push_str(letters.as_str());
+        let mut chars = part.chars();
+        camel.extend(chars.next().map(|first| first.to_ascii_uppercase()));
+        camel.push_str(chars.as_str());
     }
-    let is_word =
-        |text: &str| text.split(|letter: char| !letter.is_alphanumeric()).any(|word| word == camel);
-    if FILES.iter().any(|(_, text)| is_word(text)) { camel + "Protocol" } else { camel }
+    let contains_name =
+        |text: &str| text.split(|c: char| !c.is_alphanumeric()).any(|token| token == camel);
+    if TEMPLATE_FILES.iter().any(|(_, text)| contains_name(text)) {
+        camel + "Protocol"
+    } else {
+        camel
+    }
 }
 
 /// The source of a new crate's dependency on squall.
 #[derive(Debug, PartialEq, Eq)]
-enum Source {
+enum DependencySource {
     /// A git URL, with an optional manifest key (`branch`, `tag` or `rev`) and its value.
     Git(String, Option<(String, String)>),
-    Folder(PathBuf),
+    Directory(PathBuf),
     /// The current version on crates.io.
     Registry,
 }
 
-impl Source {
+impl DependencySource {
     /// Parses a git URL or the path of a squall checkout.
-    fn parse(given: &str) -> Result<Source, Stop> {
-        if given.contains("://") {
-            return Ok(Source::Git(given.to_string(), None));
+    fn parse(arg: &str) -> Result<DependencySource, CliError> {
+        if arg.contains("://") {
+            return Ok(DependencySource::Git(arg.to_string(), None));
         }
         // Cargo needs scp-style addresses such as `git@example.org:team/squall.git` as URLs.
-        if let Some((host, path)) = given.split_once(':')
+        if let Some((host, path)) = arg.split_once(':')
             && host.contains('@')
         {
-            return Ok(Source::Git(format!("ssh://{host}/{path}"), None));
+            return Ok(DependencySource::Git(format!("ssh://{host}/{path}"), None));
         }
-        Source::folder(Path::new(given)).ok_or_else(|| {
-            Stop::Words(format!(
-                "--squall {given}: expected a git URL, or a directory with a checkout of squall"
+        DependencySource::from_dir(Path::new(arg)).ok_or_else(|| {
+            CliError::Usage(format!(
+                "--squall {arg}: expected a git URL, or a directory with a checkout of squall"
             ))
         })
     }
 
-    fn of_this_program() -> Source {
+    fn from_current_binary() -> DependencySource {
         if !REPOSITORY.is_empty() {
-            return Source::Git(REPOSITORY.to_string(), None);
+            return DependencySource::Git(REPOSITORY.to_string(), None);
         }
-        let built_in = Path::new(BUILT_IN);
+        let build_dir = Path::new(BUILD_CHECKOUT);
         let program = std::env::current_exe().unwrap_or_default();
-        let installed = Source::installed_from(built_in, &program);
-        installed.or_else(|| Source::folder(built_in)).unwrap_or(Source::Registry)
+        let installed = DependencySource::from_install_metadata(build_dir, &program);
+        installed
+            .or_else(|| DependencySource::from_dir(build_dir))
+            .unwrap_or(DependencySource::Registry)
     }
 
     /// Returns the repository that `cargo install --git` installed the binary from. Cargo builds in
     /// `CARGO_HOME/git/checkouts/NAME/COMMIT` and records the URL in `.crates2.json` in the install
     /// root.
-    fn installed_from(built_in: &Path, program: &Path) -> Option<Source> {
-        let checkouts = built_in.ancestors().find(|folder| folder.ends_with("git/checkouts"))?;
-        let commit = built_in.strip_prefix(checkouts).ok()?.iter().nth(1)?.to_str()?;
+    fn from_install_metadata(build_dir: &Path, program: &Path) -> Option<DependencySource> {
+        let checkouts = build_dir.ancestors().find(|dir| dir.ends_with("git/checkouts"))?;
+        let commit = build_dir.strip_prefix(checkouts).ok()?.iter().nth(1)?.to_str()?;
         let roots = [program.ancestors().nth(2), checkouts.ancestors().nth(2)];
         roots.into_iter().flatten().find_map(|root| {
             let list = fs::read_to_string(root.join(".crates2.json")).ok()?;
@@ -192,70 +202,70 @@ impl Source {
             packages.find_map(|package| {
                 let (_, source) = package.split_once(" (git+")?;
                 let (address, built) = source.strip_suffix(')')?.rsplit_once('#')?;
-                built.starts_with(commit).then(|| Source::of_cargo(address))
+                built.starts_with(commit).then(|| DependencySource::from_cargo_url(address))
             })
         })
     }
 
     /// Parses a git URL as Cargo records it, with an optional query such as `?branch=next`.
-    fn of_cargo(address: &str) -> Source {
+    fn from_cargo_url(address: &str) -> DependencySource {
         let parts = address.rsplit_once('?').and_then(|(address, at)| {
             let (key, value) = at.split_once('=')?;
             Some((address, (key.to_string(), value.to_string())))
         });
         match parts {
-            Some((address, at)) => Source::Git(address.to_string(), Some(at)),
-            None => Source::Git(address.to_string(), None),
+            Some((address, at)) => DependencySource::Git(address.to_string(), Some(at)),
+            None => DependencySource::Git(address.to_string(), None),
         }
     }
 
     /// Finds the `squall` crate, given either the root of a checkout or the crate's own directory.
-    fn folder(folder: &Path) -> Option<Source> {
-        for path in [folder.join("sim/squall"), folder.to_path_buf()] {
+    fn from_dir(from_dir: &Path) -> Option<DependencySource> {
+        for path in [from_dir.join("sim/squall"), from_dir.to_path_buf()] {
             let manifest = fs::read_to_string(path.join("Cargo.toml")).unwrap_or_default();
             if manifest.lines().any(|line| line == "name = \"squall\"") {
-                return fs::canonicalize(path).ok().map(Source::Folder);
+                return fs::canonicalize(path).ok().map(DependencySource::Directory);
             }
         }
         None
     }
 
     /// Formats the dependency for `Cargo.toml`.
-    fn dependency(&self) -> String {
+    fn to_manifest_entry(&self) -> String {
         match self {
-            Source::Git(address, None) => format!("squall = {{ git = {address:?} }}"),
-            Source::Git(address, Some((key, value))) => {
+            DependencySource::Git(address, None) => format!("squall = {{ git = {address:?} }}"),
+            DependencySource::Git(address, Some((key, value))) => {
                 format!("squall = {{ git = {address:?}, {key} = {value:?} }}")
             }
-            Source::Folder(path) => format!(
+            DependencySource::Directory(path) => format!(
                 "# This path exists on one machine only. Before you share this crate, use the \
                  repository:\n\
                  # squall = {{ git = \"https://…\" }}\n\
                  squall = {{ path = {:?} }}",
                 path.display().to_string()
             ),
-            Source::Registry => format!("squall = {:?}", env!("CARGO_PKG_VERSION")),
+            DependencySource::Registry => format!("squall = {:?}", env!("CARGO_PKG_VERSION")),
         }
     }
 
     /// Describes the source to the user, with a warning if the source is a local path.
-    fn remark(&self) -> String {
+    fn describe(&self) -> String {
         match self {
-            Source::Git(address, _) => format!("from {address}"),
-            Source::Folder(path) => format!(
+            DependencySource::Git(address, _) => format!("from {address}"),
+            DependencySource::Directory(path) => format!(
                 "from {}, on this machine only; before you share the crate, name the repository in \
                  Cargo.toml, or create it with --squall URL",
                 path.display()
             ),
-            Source::Registry => "from crates.io".to_string(),
+            DependencySource::Registry => "from crates.io".to_string(),
         }
     }
 }
 
-fn write(folder: &Path, files: &[(&str, String)]) -> std::io::Result<()> {
+fn write_files(dir: &Path, files: &[(&str, String)]) -> std::io::Result<()> {
     for (path, text) in files {
-        let path = folder.join(path);
-        fs::create_dir_all(path.parent().unwrap_or(folder))?;
+        let path = dir.join(path);
+        fs::create_dir_all(path.parent().unwrap_or(dir))?;
         fs::write(path, text)?;
     }
     Ok(())
@@ -266,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_type_has_a_name_of_its_own() {
+    fn type_name_avoids_template_collisions() {
         for (name, want) in [
             ("one-keeper", "OneKeeper"),
             ("raft_3", "Raft3"),
@@ -275,25 +285,29 @@ mod tests {
             ("catalogue", "CatalogueProtocol"),
             ("option", "OptionProtocol"),
         ] {
-            assert_eq!(type_name(name), want);
+            assert_eq!(protocol_type_name(name), want);
         }
     }
 
     #[test]
-    fn squall_comes_from_a_git_address_or_a_folder() {
-        let git = |given: &str| Source::parse(given).ok().map(|source| source.dependency());
+    fn source_parses_git_url_or_directory() {
+        let git =
+            |arg: &str| DependencySource::parse(arg).ok().map(|source| source.to_manifest_entry());
         let want = |address: &str| Some(format!("squall = {{ git = \"{address}\" }}"));
         assert_eq!(git("https://example.org/squall"), want("https://example.org/squall"));
         assert_eq!(git("git@example.org:a/squall.git"), want("ssh://git@example.org/a/squall.git"));
-        let root = Path::new(BUILT_IN);
-        let (checkout, own) = (Source::folder(root), Source::folder(&root.join("sim/squall")));
-        assert!(checkout.is_some() && checkout == own, "{checkout:?} {own:?}");
-        assert_eq!(Source::folder(&root.join("sim/cli")), None);
+        let root = Path::new(BUILD_CHECKOUT);
+        let (checkout, crate_dir) = (
+            DependencySource::from_dir(root),
+            DependencySource::from_dir(&root.join("sim/squall")),
+        );
+        assert!(checkout.is_some() && checkout == crate_dir, "{checkout:?} {crate_dir:?}");
+        assert_eq!(DependencySource::from_dir(&root.join("sim/cli")), None);
     }
 
     /// The fixture uses the `.crates2.json` format of Cargo 1.95.
     #[test]
-    fn an_installed_program_knows_its_repository() {
+    fn repository_is_read_from_install_metadata() {
         let home = std::env::temp_dir().join(format!("squall-home-{}", std::process::id()));
         fs::create_dir_all(&home).expect("failed to create temp directory");
         let commit = "0906727c1f0de5b1a9f6a3a1f1a7d0f1b2c3d4e5";
@@ -303,12 +317,18 @@ mod tests {
                  \"squall-scenarios 0.1.0 ({source}#{commit})\": {{\"bins\": [\"squall\"]}}}}}}"
             );
             fs::write(home.join(".crates2.json"), list).expect("failed to write file");
-            let built_in = home.join("git/checkouts/squall-1a2b/0906727/sim/cli/../..");
+            let build_dir = home.join("git/checkouts/squall-1a2b/0906727/sim/cli/../..");
             for program in [home.join("bin/squall"), PathBuf::from("/elsewhere/squall")] {
-                let found = Source::installed_from(&built_in, &program);
-                assert_eq!(found.map(|source| source.dependency()).as_deref(), want);
+                let found = DependencySource::from_install_metadata(&build_dir, &program);
+                assert_eq!(found.map(|source| source.to_manifest_entry()).as_deref(), want);
             }
-            assert_eq!(Source::installed_from(Path::new(BUILT_IN), &home.join("bin/squall")), None);
+            assert_eq!(
+                DependencySource::from_install_metadata(
+                    Path::new(BUILD_CHECKOUT),
+                    &home.join("bin/squall")
+                ),
+                None
+            );
         };
         let address = "git+https://example.org/squall";
         check(address, Some("squall = { git = \"https://example.org/squall\" }"));

@@ -1,44 +1,45 @@
 //! Detects how this program was invoked, so that printed commands can be pasted into a shell.
 
-use crate::words::quoted;
+use crate::words::shell_quote;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
 /// Returns the command that starts this program: its name, its path, or a `cargo run` invocation.
-pub(crate) fn program() -> String {
-    let started = std::env::args_os().next().map_or_else(|| PathBuf::from("squall"), PathBuf::from);
-    let is_by_cargo = std::env::var_os("CARGO").is_some();
-    let package = std::env::var_os("CARGO_MANIFEST_DIR").filter(|_| is_by_cargo).map(PathBuf::from);
-    let here = std::env::current_dir().unwrap_or_default();
-    let by_cargo = package.and_then(|package| by_cargo(&started, &package, &here));
-    by_cargo.unwrap_or_else(|| quoted(&started.to_string_lossy()))
+pub(crate) fn program_invocation() -> String {
+    let argv0 = std::env::args_os().next().map_or_else(|| PathBuf::from("squall"), PathBuf::from);
+    let is_cargo_run = std::env::var_os("CARGO").is_some();
+    let package =
+        std::env::var_os("CARGO_MANIFEST_DIR").filter(|_| is_cargo_run).map(PathBuf::from);
+    let cwd = std::env::current_dir().unwrap_or_default();
+    let cargo_command = package.and_then(|package| cargo_run_command(&argv0, &package, &cwd));
+    cargo_command.unwrap_or_else(|| shell_quote(&argv0.to_string_lossy()))
 }
 
 /// Returns the `cargo run` command that starts the binary `argv0` (such as `target/debug/NAME`)
 /// from `cwd`, or `None` if the binary does not belong to `package`. Unlike the binary's path,
 /// `cargo run` rebuilds after a change.
-fn by_cargo(started: &Path, package: &Path, here: &Path) -> Option<String> {
-    let name = started.file_stem()?.to_str()?;
-    let profile = started.parent()?.file_name()?.to_str()?;
+fn cargo_run_command(argv0: &Path, package: &Path, cwd: &Path) -> Option<String> {
+    let name = argv0.file_stem()?.to_str()?;
+    let profile = argv0.parent()?.file_name()?.to_str()?;
     let manifest: Table = std::fs::read_to_string(package.join("Cargo.toml")).ok()?.parse().ok()?;
     let text = |table: &Value, key: &str| Some(table.get(key)?.as_str()?.to_string());
-    let of_package = text(manifest.get("package")?, "name")?;
+    let package_name = text(manifest.get("package")?, "name")?;
     let listed = manifest.get("bin").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-    let own = listed.iter().find(|one| text(one, "name").as_deref() == Some(name));
+    let bin_entry = listed.iter().find(|bin| text(bin, "name").as_deref() == Some(name));
     // Cargo also discovers binaries in `src/bin` and `src/main.rs` automatically.
-    let folder = package.join("src/bin");
-    let is_main = |one: &Value| text(one, "path").as_deref() == Some("src/main.rs");
+    let bin_dir = package.join("src/bin");
+    let is_main = |bin: &Value| text(bin, "path").as_deref() == Some("src/main.rs");
     let has_main = package.join("src/main.rs").is_file() && !listed.iter().any(is_main);
-    if own.is_none() && !(has_main && name == of_package) && !folder.join(name).exists() {
+    if bin_entry.is_none() && !(has_main && name == package_name) && !bin_dir.join(name).exists() {
         return None;
     }
     let mut command = "cargo run".to_string();
-    let nearest = here.ancestors().find(|folder| folder.join("Cargo.toml").is_file());
+    let nearest = cwd.ancestors().find(|dir| dir.join("Cargo.toml").is_file());
     if nearest != Some(package) {
-        let path = package.strip_prefix(here).unwrap_or(package).join("Cargo.toml");
-        command += &format!(" --manifest-path {}", quoted(&path.to_string_lossy()));
+        let path = package.strip_prefix(cwd).unwrap_or(package).join("Cargo.toml");
+        command += &format!(" --manifest-path {}", shell_quote(&path.to_string_lossy()));
     }
-    if listed.len() + usize::from(has_main) > 1 || folder.exists() {
+    if listed.len() + usize::from(has_main) > 1 || bin_dir.exists() {
         command += &format!(" --bin {name}");
     }
     command += &match profile {
@@ -46,7 +47,7 @@ fn by_cargo(started: &Path, package: &Path, here: &Path) -> Option<String> {
         "release" => " --release".to_string(),
         other => format!(" --profile {other}"),
     };
-    let features = own.and_then(|own| own.get("required-features")?.as_array());
+    let features = bin_entry.and_then(|bin_entry| bin_entry.get("required-features")?.as_array());
     let features: Vec<&str> = features.into_iter().flatten().filter_map(Value::as_str).collect();
     if !features.is_empty() {
         command += &format!(" --features {}", features.join(","));
@@ -60,7 +61,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_program_of_a_package_is_run_as_its_manifest_asks() {
+    fn cargo_run_command_follows_manifest() {
         let root = std::env::temp_dir().join(format!("squall-program-{}", std::process::id()));
         let package = root.join("mine");
         fs::create_dir_all(package.join("src")).expect("failed to create temp directory");
@@ -70,8 +71,12 @@ mod tests {
         let new = include_str!("../template/Cargo.toml.txt").replace("@name@", "mine");
         write("Cargo.toml", &new.replace("@squall@", ""));
         write("src/main.rs", "");
-        let check = |started: &str, here: &Path, want: Option<&str>| {
-            assert_eq!(by_cargo(Path::new(started), &package, here).as_deref(), want, "{started}");
+        let check = |argv0: &str, cwd: &Path, want: Option<&str>| {
+            assert_eq!(
+                cargo_run_command(Path::new(argv0), &package, cwd).as_deref(),
+                want,
+                "{argv0}"
+            );
         };
         check("target/debug/mine", &package, Some("cargo run --features cli --"));
         let inside = package.join("src");

@@ -3,31 +3,34 @@
 use crate::args::ReportArgs;
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
-use crate::explain::{exit_after_search, explained};
-use crate::replay::{Opened, open, record, repro_beside};
-use crate::repro_file::planner;
-use crate::shrink::{Limits, run_name, shrunk_first, summary};
+use crate::exit::{CliError, Exit};
+use crate::explain::{explain_with_progress, search_exit_status};
+use crate::replay::{LoadedRun, find_sibling_repro, load_run, record_run};
+use crate::repro_file::planner_from_origin;
+use crate::shrink::{SearchLimits, format_shrink_summary, run_file_stem, shrink_if_needed};
 use crate::what_if;
 use squall_explore::explain::Scope;
 use squall_explore::files;
-use squall_explore::watch::PATIENCE;
+use squall_explore::watch::DEFAULT_TIMEOUT;
 use std::path::Path;
 
 /// Writes the HTML report. Unless `--quick` is given, a failing run is shrunk and explained first.
-pub(crate) fn report(
+pub(crate) fn write_report(
     catalogue: &Catalogue,
     options: &ReportArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
-    let limits = Limits::of(&options.search, PATIENCE, console)?;
-    let called = &options.source.source;
-    let Opened { mut recording, words, code } = open(catalogue, &options.source, console)?;
-    let path = options.html.clone().unwrap_or_else(|| beside(called, recording.header.plan.seed));
+) -> Result<Exit, CliError> {
+    let limits = SearchLimits::from_args(&options.search, DEFAULT_TIMEOUT, console)?;
+    let name = &options.source.source;
+    let LoadedRun { mut recording, args, code } = load_run(catalogue, &options.source, console)?;
+    let path = options
+        .html
+        .clone()
+        .unwrap_or_else(|| default_report_path(name, recording.header.plan.seed));
     let program = console.program.clone();
-    let mut commands = vec![format!("{program} replay {words}")];
+    let mut commands = vec![format!("{program} replay {args}")];
     if code.is_some() {
-        commands.insert(0, format!("{program} run {words}"));
+        commands.insert(0, format!("{program} run {args}"));
     }
     let (mut findings, mut exit) = (None, Exit::Fine);
     if let Some((subject, origin)) = &code
@@ -37,38 +40,38 @@ pub(crate) fn report(
         let subject = *subject;
         if !options.no_shrink
             && let Some(shrunk) =
-                shrunk_first(subject, &recording.header.plan, origin, console, limits)?
+                shrink_if_needed(subject, &recording.header.plan, origin, console, limits)?
         {
-            for line in summary(&shrunk, console.paint) {
-                console.remark(&line);
+            for line in format_shrink_summary(&shrunk, console.paint) {
+                console.eprint_line(&line);
             }
-            recording = record(subject, shrunk.plan, console.clock)?;
-            commands.insert(1, format!("{program} shrink {words}"));
+            recording = record_run(subject, shrunk.plan, console.clock)?;
+            commands.insert(1, format!("{program} shrink {args}"));
         }
-        if !limits.stop(console)() {
-            let planner = planner(subject, origin);
-            let given = (subject, &recording.header.plan, planner.as_ref());
-            let found = explained(given, Scope::Curve, called, console, limits)?;
-            findings = Some(what_if::findings(&found));
+        if !limits.stop_condition(console)() {
+            let planner = planner_from_origin(subject, origin);
+            let input = (subject, &recording.header.plan, planner.as_ref());
+            let explanation = explain_with_progress(input, Scope::Curve, name, console, limits)?;
+            findings = Some(what_if::explanation_to_findings(&explanation));
         }
-        exit = exit_after_search(limits.stop(console)(), console);
+        exit = search_exit_status(limits.stop_condition(console)(), console);
     }
     let plan = &recording.header.plan;
     let origin = match code {
         Some((_, origin)) => Some(origin),
-        None => repro_beside(called, plan).map(|(_, origin)| origin),
+        None => find_sibling_repro(name, plan).map(|(_, origin)| origin),
     };
     // Only a shrunk plan has an explicit list of operations.
     let shrunk_from = if plan.operations.is_some() { origin.as_ref() } else { None };
-    let page = squall_replay::page(&recording, shrunk_from, &commands, findings.as_ref());
-    files::write(Path::new(&path), page).map_err(Stop::Words)?;
-    console.remark(&format!("report written to {path}"));
+    let page = squall_replay::render_html(&recording, shrunk_from, &commands, findings.as_ref());
+    files::write(Path::new(&path), page).map_err(CliError::Usage)?;
+    console.eprint_line(&format!("report written to {path}"));
     Ok(exit)
 }
 
 /// Returns the default report path, such as `small.html` or `raft-partition-42.html`.
-fn beside(called: &str, seed: u64) -> String {
-    let stem = [".json", ".trace"].iter().find_map(|end| called.strip_suffix(end));
-    let stem = stem.map_or_else(|| run_name(called, &seed.to_string()), str::to_string);
+fn default_report_path(name: &str, seed: u64) -> String {
+    let stem = [".json", ".trace"].iter().find_map(|end| name.strip_suffix(end));
+    let stem = stem.map_or_else(|| run_file_stem(name, &seed.to_string()), str::to_string);
     format!("{stem}.html")
 }

@@ -4,15 +4,15 @@
 
 use crate::args::RunArgs;
 use crate::catalogue::Catalogue;
-use crate::console::{Console, unless_closed, watchdog};
-use crate::exit::{Exit, Stop};
-use crate::inputs::Chosen;
-use crate::log::Log;
-use crate::slow::slow_property;
-use crate::strayed::Strayed;
-use crate::verdict::heading;
-use crate::verdict::{Page, verdict};
-use crate::words::quoted;
+use crate::console::{Console, exiting_watchdog, ignore_broken_pipe};
+use crate::exit::{CliError, Exit};
+use crate::inputs::SelectedScenario;
+use crate::log::EventLog;
+use crate::slow::find_slow_property;
+use crate::strayed::StaleRepro;
+use crate::verdict::format_heading;
+use crate::verdict::{VerdictInput, format_verdict};
+use crate::words::shell_quote;
 use crate::{determinism, inputs, json, many, repro_file};
 use serde_json::Value;
 use squall_engine::plan::Plan;
@@ -23,10 +23,10 @@ use squall_engine::trace::Reader;
 use squall_explore::capture::Capture;
 use squall_explore::determinism::Observer;
 use squall_explore::repro::{Origin, Repro};
-use squall_explore::story::{Story, Teller};
+use squall_explore::story::{Story, StoryBuilder};
 use squall_explore::trace_file::TraceFile;
 use squall_explore::watch::Watchdog;
-use squall_explore::{Executor, Ran, Readers, Tally};
+use squall_explore::{Executor, FinishedRun, Readers, Tally};
 use std::ops::RangeInclusive;
 
 /// Runs the scenarios or repros named on the command line.
@@ -34,91 +34,92 @@ pub(crate) fn run(
     catalogue: &Catalogue,
     options: &RunArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, CliError> {
     if let Some(path) = &options.pin {
         repro_file::check_path("--pin", path)?;
     }
-    let mut watchdog = watchdog(options.patience()?);
-    let is_repro = |path: &String| path.ends_with(repro_file::END);
+    let mut watchdog = exiting_watchdog(options.handler_timeout()?);
+    let is_repro = |path: &String| path.ends_with(repro_file::EXTENSION);
     if let Some(path) = options.scenarios.iter().find(|path| is_repro(path)) {
-        refuse_with_repro(path, options)?;
+        reject_repro_overrides(path, options)?;
         return match options.scenarios.as_slice() {
-            [path] => repro(catalogue, path, options, console, &mut watchdog),
+            [path] => run_repro(catalogue, path, options, console, &mut watchdog),
             paths if paths.iter().all(is_repro) => {
-                refuse_with_many(options)?;
+                reject_single_run_options(options)?;
                 if options.keep.is_some() {
-                    return Err(Stop::Words(KEEP_NEEDS_ONE_RUN.to_string()));
+                    return Err(CliError::Usage(KEEP_NEEDS_ONE_RUN.to_string()));
                 }
-                many::many_repros(catalogue, paths, options, console, &mut watchdog)
+                many::run_repros(catalogue, paths, options, console, &mut watchdog)
             }
-            _ => {
-                Err(Stop::Words(format!("{path} is a repro: run scenarios and repros separately")))
-            }
+            _ => Err(CliError::Usage(format!(
+                "{path} is a repro: run scenarios and repros separately"
+            ))),
         };
     }
-    let seeds = wanted_seeds(options)?;
+    let seeds = parse_seed_selection(options)?;
     // Quote the value, or a directory name such as `7` would be parsed as a number.
-    let kept = options.keep.iter().map(|folder| format!("config.keep={}", Value::from(&**folder)));
-    let sets: Vec<String> = options.sets.iter().cloned().chain(kept).collect();
-    let chosen = inputs::chosen(catalogue, &options.scenarios, &sets)?;
-    let several = chosen.len() > 1;
-    if !matches!(seeds, Wanted::Many(_)) {
-        chosen.iter().for_each(|chosen| warn_of_obstructed_chaos(chosen, console));
+    let keep_override =
+        options.keep.iter().map(|dir| format!("config.keep={}", Value::from(&**dir)));
+    let sets: Vec<String> = options.sets.iter().cloned().chain(keep_override).collect();
+    let selected = inputs::select_scenarios(catalogue, &options.scenarios, &sets)?;
+    let several = selected.len() > 1;
+    if !matches!(seeds, SeedSelection::Many(_)) {
+        selected.iter().for_each(|selected| warn_if_chaos_is_blocked(selected, console));
     }
-    let alone = match &seeds {
-        Wanted::Many(_) => None,
-        Wanted::One(seed) if !several => Some(*seed),
-        Wanted::Any if !several => Some((console.entropy)()),
-        Wanted::One(_) | Wanted::Any => None,
+    let single_seed = match &seeds {
+        SeedSelection::Many(_) => None,
+        SeedSelection::One(seed) if !several => Some(*seed),
+        SeedSelection::Random if !several => Some((console.entropy)()),
+        SeedSelection::One(_) | SeedSelection::Random => None,
     };
-    if let (Some(seed), [chosen]) = (alone, chosen.as_slice()) {
-        return one(chosen, seed, options, console, &mut watchdog);
+    if let (Some(seed), [selected]) = (single_seed, selected.as_slice()) {
+        return run_single_seed(selected, seed, options, console, &mut watchdog);
     }
-    refuse_with_many(options)?;
+    reject_single_run_options(options)?;
     let (range, single) = match seeds {
-        Wanted::Many(range) => (range, false),
-        Wanted::One(seed) => (seed..=seed, true),
-        Wanted::Any => {
+        SeedSelection::Many(range) => (range, false),
+        SeedSelection::One(seed) => (seed..=seed, true),
+        SeedSelection::Random => {
             let seed = (console.entropy)();
             (seed..=seed, true)
         }
     };
     if several || range.start() != range.end() {
-        refuse_keep(&chosen, *range.start())?;
+        reject_keep_option(&selected, *range.start())?;
     }
-    let lanes = chosen.into_iter().map(Chosen::into_lane);
+    let variants = selected.into_iter().map(SelectedScenario::into_variant);
     if single {
-        return many::many_scenarios(lanes.collect(), *range.start(), options, console);
+        return many::run_scenarios(variants.collect(), *range.start(), options, console);
     }
     let mut exit = Exit::Fine;
-    for (index, lane) in lanes.enumerate() {
+    for (index, variant) in variants.enumerate() {
         if index > 0 && !options.json {
-            console.line("")?;
+            console.print_line("")?;
         }
-        exit = exit.worse(many::many_seeds(lane, &range, options, console)?);
+        exit = exit.max_severity(many::run_seed_range(variant, &range, options, console)?);
     }
     Ok(exit)
 }
 
 /// Warns if the scenario has `[chaos]` faults that no seed can inject. This is only a warning,
 /// because a single run never counts as vacuous.
-fn warn_of_obstructed_chaos(chosen: &Chosen<'_>, console: &mut Console<'_>) {
-    for gap in Tally::of(&chosen.planner).coverage.gaps(true) {
-        console.remark(&format!("squall: warning: {}: {}", chosen.called, gap.sentence()));
+fn warn_if_chaos_is_blocked(selected: &SelectedScenario<'_>, console: &mut Console<'_>) {
+    for gap in Tally::for_planner(&selected.planner).coverage.gaps(true) {
+        console.eprint_line(&format!("squall: warning: {}: {}", selected.name, gap.message()));
     }
 }
 
 /// Rejects options that apply only to a single run.
-fn refuse_with_many(options: &RunArgs) -> Result<(), Stop> {
-    let given = [
+fn reject_single_run_options(options: &RunArgs) -> Result<(), CliError> {
+    let flags = [
         ("--trace", options.trace.is_some()),
         ("--pin", options.pin.is_some()),
         ("--check-determinism", options.check_determinism),
         ("--events", options.events),
     ];
-    match given.into_iter().find(|(_, given)| *given) {
+    match flags.into_iter().find(|(_, is_set)| *is_set) {
         None => Ok(()),
-        Some((option, _)) => Err(Stop::Words(format!(
+        Some((option, _)) => Err(CliError::Usage(format!(
             "{option} needs a single run: name one scenario and one --seed"
         ))),
     }
@@ -128,10 +129,10 @@ const KEEP_NEEDS_ONE_RUN: &str =
     "--keep and `config.keep` need a single run: name one scenario and one --seed";
 
 /// Rejects `--keep` for multiple runs, whose files would overwrite each other.
-fn refuse_keep(chosen: &[Chosen<'_>], seed: u64) -> Result<(), Stop> {
-    for Chosen { planner, .. } in chosen {
+fn reject_keep_option(selected: &[SelectedScenario<'_>], seed: u64) -> Result<(), CliError> {
+    for SelectedScenario { planner, .. } in selected {
         if planner.subject().starts_programs() && planner.plan(seed)?.config["keep"].is_string() {
-            return Err(Stop::Words(KEEP_NEEDS_ONE_RUN.to_string()));
+            return Err(CliError::Usage(KEEP_NEEDS_ONE_RUN.to_string()));
         }
     }
     Ok(())
@@ -139,127 +140,139 @@ fn refuse_keep(chosen: &[Chosen<'_>], seed: u64) -> Result<(), Stop> {
 
 /// Returns the plan to run for a repro. Removes any stored `config.keep`, which points to the
 /// original run's directory, and applies `--keep` instead.
-fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result<Plan, Stop> {
+fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result<Plan, CliError> {
     let mut plan = repro.plan.clone();
     if !subject.starts_programs() {
         if options.keep.is_some() {
-            return Err(Stop::Words("--keep is for real programs, and this repro has none".into()));
+            return Err(CliError::Usage(
+                "--keep is for real programs, and this repro has none".into(),
+            ));
         }
     } else if let Some(config) = plan.config.as_object_mut() {
         config.remove("keep");
-        config.extend(options.keep.iter().map(|folder| ("keep".into(), Value::from(&**folder))));
+        config.extend(options.keep.iter().map(|dir| ("keep".into(), Value::from(&**dir))));
     }
     Ok(plan)
 }
 
 /// Rejects options that would change the run stored in a repro.
-fn refuse_with_repro(path: &str, options: &RunArgs) -> Result<(), Stop> {
-    let given = [
+fn reject_repro_overrides(path: &str, options: &RunArgs) -> Result<(), CliError> {
+    let flags = [
         ("--seed", options.seed.is_some()),
         ("--seeds", options.seeds.is_some()),
         ("--set", !options.sets.is_empty()),
     ];
-    match given.into_iter().find(|(_, given)| *given) {
+    match flags.into_iter().find(|(_, is_set)| *is_set) {
         None => Ok(()),
-        Some((option, _)) => Err(Stop::Words(format!(
+        Some((option, _)) => Err(CliError::Usage(format!(
             "{path} is a repro, which already determines the run: omit {option}"
         ))),
     }
 }
 
 /// The seeds requested on the command line.
-enum Wanted {
-    Any,
+enum SeedSelection {
+    Random,
     One(u64),
     Many(RangeInclusive<u64>),
 }
 
-fn wanted_seeds(options: &RunArgs) -> Result<Wanted, Stop> {
+fn parse_seed_selection(options: &RunArgs) -> Result<SeedSelection, CliError> {
     Ok(match (&options.seed, &options.seeds) {
-        (Some(seed), _) => Wanted::One(inputs::seed(seed)?),
-        (None, Some(range)) => Wanted::Many(inputs::seeds(range)?),
-        (None, None) => Wanted::Any,
+        (Some(seed), _) => SeedSelection::One(inputs::parse_seed(seed)?),
+        (None, Some(range)) => SeedSelection::Many(inputs::parse_seed_range(range)?),
+        (None, None) => SeedSelection::Random,
     })
 }
 
-fn one(
-    chosen: &Chosen<'_>,
+fn run_single_seed(
+    selected: &SelectedScenario<'_>,
     seed: u64,
     options: &RunArgs,
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
-) -> Result<Exit, Stop> {
-    let plan = chosen.planner.plan(seed)?;
-    let called = chosen.called.as_str();
+) -> Result<Exit, CliError> {
+    let plan = selected.planner.plan(seed)?;
+    let name = selected.name.as_str();
     let program = console.program.as_str();
-    let again = again(program, called, seed, options);
-    let more = Some(command(program, called, "--seeds 1000", options));
-    let this = format!("--seed {seed}");
-    let smaller = Some(command_of(program, "shrink", called, &this, options));
-    let watch = command_of(program, "replay", called, &this, options);
-    let origin = repro_file::origin(chosen, seed, &options.sets);
-    let subject = chosen.planner.subject();
-    let why = None;
-    let case = Case { called, subject, again, watch, more, smaller, why, origin, written: None };
-    one_plan(&case, plan, options, console, watchdog)
+    let rerun_command = format_rerun_command(program, name, seed, options);
+    let more_seeds_command = Some(format_run_command(program, name, "--seeds 1000", options));
+    let seed_flag = format!("--seed {seed}");
+    let shrink_command = Some(format_command(program, "shrink", name, &seed_flag, options));
+    let replay_command = format_command(program, "replay", name, &seed_flag, options);
+    let origin = repro_file::build_origin(selected, seed, &options.sets);
+    let subject = selected.planner.subject();
+    let explain_command = None;
+    let case = RunCase {
+        name,
+        subject,
+        rerun_command,
+        replay_command,
+        more_seeds_command,
+        shrink_command,
+        explain_command,
+        origin,
+        repro: None,
+    };
+    run_plan(&case, plan, options, console, watchdog)
 }
 
-fn repro(
+fn run_repro(
     catalogue: &Catalogue,
     path: &str,
     options: &RunArgs,
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, CliError> {
     let (subject, repro) = repro_file::read(catalogue, path)?;
-    let case = Case {
-        called: path,
+    let case = RunCase {
+        name: path,
         subject,
-        again: format!("{} run {}", console.program, quoted(path)),
-        watch: format!("{} replay {}", console.program, quoted(path)),
-        more: None,
-        smaller: Some(format!("{} shrink {}", console.program, quoted(path))),
-        why: Some(format!("{} explain {}", console.program, quoted(path))),
+        rerun_command: format!("{} run {}", console.program, shell_quote(path)),
+        replay_command: format!("{} replay {}", console.program, shell_quote(path)),
+        more_seeds_command: None,
+        shrink_command: Some(format!("{} shrink {}", console.program, shell_quote(path))),
+        explain_command: Some(format!("{} explain {}", console.program, shell_quote(path))),
         origin: repro.origin.clone(),
-        written: Some(&repro),
+        repro: Some(&repro),
     };
-    one_plan(&case, repro_plan(subject, &repro, options)?, options, console, watchdog)
+    run_plan(&case, repro_plan(subject, &repro, options)?, options, console, watchdog)
 }
 
 /// The subject of a single run, with the follow-up commands to suggest after the verdict.
-struct Case<'a> {
-    called: &'a str,
+struct RunCase<'a> {
+    name: &'a str,
     subject: &'a dyn Subject,
-    again: String,
-    watch: String,
-    more: Option<String>,
-    smaller: Option<String>,
+    rerun_command: String,
+    replay_command: String,
+    more_seeds_command: Option<String>,
+    shrink_command: Option<String>,
     /// The `squall explain` command. Suggested only for repros.
-    why: Option<String>,
+    explain_command: Option<String>,
     origin: Origin,
     /// The repro being run, if any.
-    written: Option<&'a Repro>,
+    repro: Option<&'a Repro>,
 }
 
 /// Runs one plan, prints the verdict, and writes the requested trace and repro files.
-fn one_plan(
-    case: &Case<'_>,
+fn run_plan(
+    case: &RunCase<'_>,
     plan: Plan,
     options: &RunArgs,
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, CliError> {
     let executor = &mut Executor::new(case.subject, console.clock, watchdog);
     let kinds = case.subject.facts().kinds;
     let mut trace =
-        options.trace.as_ref().map(|path| TraceFile::begin(path, &plan, &kinds)).transpose()?;
-    announce(&heading(case.called, &plan), options, console)?;
+        options.trace.as_ref().map(|path| TraceFile::create(path, &plan, &kinds)).transpose()?;
+    print_heading(&format_heading(case.name, &plan), options, console)?;
 
     let mut capture = case.subject.starts_programs().then(Capture::new);
     let mut observer = options.check_determinism.then(Observer::default);
     let (paint, flush) = (console.paint, case.subject.starts_programs());
     let mut log =
-        options.events.then_some(Log { out: &mut *console.out, paint, flush, failed: None });
+        options.events.then_some(EventLog { out: &mut *console.out, paint, flush, error: None });
     let mut readers = Readers::default()
         .and(log.as_mut().map(|log| log as _))
         .and(trace.as_mut().map(|trace| trace as _))
@@ -267,35 +280,39 @@ fn one_plan(
         .and(observer.as_mut().map(|observer| observer as _));
     executor.keep_next_run();
     // The history of a passing run is needed only for a trace or a determinism check.
-    let ran = if options.trace.is_some() || options.check_determinism {
+    let run = if options.trace.is_some() || options.check_determinism {
         executor.run(plan, readers.as_reader())?
     } else {
-        executor.search(plan, readers.as_reader())?
+        executor.run_without_history(plan, readers.as_reader())?
     };
-    unless_closed(log.and_then(|log| log.failed).map_or(Ok(()), Err))?;
-    let finished = Finished { ran: &ran, capture: capture.as_ref() };
+    ignore_broken_pipe(log.and_then(|log| log.error).map_or(Ok(()), Err))?;
+    let finished = ReplayableRun { run: &run, capture: capture.as_ref() };
 
-    let strayed = strayed(case, &ran, options, console, executor)?;
-    let mut exit = show(case, finished, strayed.as_ref(), options, console, executor)?;
+    let stale = check_stale_repro(case, &run, options, console, executor)?;
+    let mut exit = print_verdict(case, finished, stale.as_ref(), options, console, executor)?;
     if let Some(observer) = observer {
-        let (observed, timeout) = (observer.finish(&ran), options.patience()?);
-        let comparison = determinism::compare(executor, &ran, &observed, timeout)?;
-        exit = exit.worse(comparison.print(options.json, console)?);
+        let (observed, timeout) = (observer.finish(&run), options.handler_timeout()?);
+        let comparison = determinism::check_determinism(executor, &run, &observed, timeout)?;
+        exit = exit.max_severity(comparison.print(options.json, console)?);
     }
-    if let Some(repro) = case.written {
-        let changes = repro_file::changes(repro, &ran, |reader| finished.reread(executor, reader))?;
+    if let Some(repro) = case.repro {
+        let changes = repro_file::describe_changes(repro, &run, |reader| {
+            finished.replay_events(executor, reader)
+        })?;
         console.flush()?;
-        changes.iter().for_each(|line| console.remark(&format!("squall: {}: {line}", case.called)));
+        changes
+            .iter()
+            .for_each(|line| console.eprint_line(&format!("squall: {}: {line}", case.name)));
     }
     if let Some(path) = &options.pin {
-        repro_file::write(path, &finished.pin(executor, case.origin.clone())?)?;
+        repro_file::write(path, &finished.to_pinned_repro(executor, case.origin.clone())?)?;
         console.flush()?;
-        console.remark(&format!("repro written to {path}"));
+        console.eprint_line(&format!("repro written to {path}"));
     }
     if let (Some(trace), Some(path)) = (trace, &options.trace) {
-        trace.finish(&ran.report)?;
+        trace.finish(&run.report)?;
         console.flush()?;
-        console.remark(&format!("trace written to {path}"));
+        console.eprint_line(&format!("trace written to {path}"));
     }
     Ok(exit)
 }
@@ -303,146 +320,182 @@ fn one_plan(
 /// A finished run whose events can be replayed. Runs of real programs are captured, so the programs
 /// need not be started again. For Rust nodes, rerunning is cheaper than capturing.
 #[derive(Clone, Copy)]
-struct Finished<'a> {
-    ran: &'a Ran,
+struct ReplayableRun<'a> {
+    run: &'a FinishedRun,
     capture: Option<&'a Capture>,
 }
 
-impl Finished<'_> {
+impl ReplayableRun<'_> {
     /// Feeds the run's events to `reader`, from the capture or by rerunning the plan.
-    fn reread(
+    fn replay_events(
         self,
         executor: &mut Executor<'_>,
         reader: &mut dyn Reader,
     ) -> Result<Report, PlanError> {
-        let plan = &self.ran.plan;
+        let plan = &self.run.plan;
         let Some(capture) = self.capture else {
-            return Ok(executor.search(plan.clone(), Some(reader))?.report);
+            return Ok(executor.run_without_history(plan.clone(), Some(reader))?.report);
         };
         capture.replay(Roster::new(&plan.cluster, &executor.subject().facts().kinds), reader);
-        Ok(self.ran.report.clone())
+        Ok(self.run.report.clone())
     }
 
     /// Creates a repro of the run, with faults pinned to the times and targets that were injected.
-    fn pin(self, executor: &mut Executor<'_>, origin: Origin) -> Result<Repro, PlanError> {
-        let plan = self.ran.plan.pinned(self.ran.report.faults.clone());
+    fn to_pinned_repro(
+        self,
+        executor: &mut Executor<'_>,
+        origin: Origin,
+    ) -> Result<Repro, PlanError> {
+        let plan = self.run.plan.pinned(self.run.report.faults.clone());
         if self.capture.is_none() {
             return executor.record_repro(plan, origin);
         }
         // Pinning does not change the run, so the capture is also valid for the pinned plan.
-        Repro::record(plan, origin, &mut |_, reader| self.reread(executor, reader))
+        Repro::record(plan, origin, &mut |_, reader| self.replay_events(executor, reader))
     }
 
     /// Returns the story of the violation, or `None` if no property was violated.
-    fn story(self, executor: &mut Executor<'_>) -> Result<Option<Story>, PlanError> {
-        let report = &self.ran.report;
+    fn build_story(self, executor: &mut Executor<'_>) -> Result<Option<Story>, PlanError> {
+        let report = &self.run.report;
         let Ending::Violated(violation) = &report.outcome.ending else { return Ok(None) };
-        let mut teller = Teller::new(violation);
-        let second = self.reread(executor, &mut teller)?;
-        Ok(Some(teller.story(report, &second)))
+        let mut builder = StoryBuilder::new(violation);
+        let second = self.replay_events(executor, &mut builder)?;
+        Ok(Some(builder.build(report, &second)))
     }
 }
 
 /// Prints the heading before the first run. With `--json`, the heading goes to standard error.
-pub(crate) fn announce(
+pub(crate) fn print_heading(
     line: &str,
     options: &RunArgs,
     console: &mut Console<'_>,
-) -> Result<(), Stop> {
+) -> Result<(), CliError> {
     match options.json {
-        true => console.remark(line),
-        false => console.title(line)?,
+        true => console.eprint_line(line),
+        false => console.print_title(line)?,
     }
     Ok(())
 }
 
 /// Checks whether a repro is stale, and if so runs the original plan.
-fn strayed<'a>(
-    case: &Case<'a>,
-    ran: &Ran,
+fn check_stale_repro<'a>(
+    case: &RunCase<'a>,
+    run: &FinishedRun,
     options: &RunArgs,
     console: &mut Console<'_>,
     executor: &mut Executor<'_>,
-) -> Result<Option<Strayed<'a>>, Stop> {
-    let Some(repro) = case.written else { return Ok(None) };
+) -> Result<Option<StaleRepro<'a>>, CliError> {
+    let Some(repro) = case.repro else { return Ok(None) };
     let mut begin = |plan: &Plan| {
         let line = "the repro runs differently with this code, so the original run is checked:";
-        announce(line, options, console)?;
-        announce(&heading(&repro.origin.scenario, plan), options, console)
+        print_heading(line, options, console)?;
+        print_heading(&format_heading(&repro.origin.scenario, plan), options, console)
     };
-    Strayed::of(executor, repro, ran, &mut begin)
+    StaleRepro::detect(executor, repro, run, &mut begin)
 }
 
 /// Prints the verdict of a run. For a stale repro, prints the verdict of the original run.
-fn show(
-    case: &Case<'_>,
-    finished: Finished<'_>,
-    strayed: Option<&Strayed<'_>>,
+fn print_verdict(
+    case: &RunCase<'_>,
+    finished: ReplayableRun<'_>,
+    stale: Option<&StaleRepro<'_>>,
     options: &RunArgs,
     console: &mut Console<'_>,
     executor: &mut Executor<'_>,
-) -> Result<Exit, Stop> {
-    let Case { called, subject, again, watch, more, smaller, why, .. } = case;
-    let own = finished.ran;
-    let original = strayed.and_then(Strayed::original);
-    let decisive = original.map_or(finished, |ran| Finished { ran, capture: None });
-    let ran = decisive.ran;
+) -> Result<Exit, CliError> {
+    let RunCase {
+        name,
+        subject,
+        rerun_command,
+        replay_command,
+        more_seeds_command,
+        shrink_command,
+        explain_command,
+        ..
+    } = case;
+    let this_run = finished.run;
+    let original = stale.and_then(StaleRepro::original_run);
+    let decisive = original.map_or(finished, |run| ReplayableRun { run, capture: None });
+    let run = decisive.run;
     // Print the verdict even if building the story fails.
-    let (story, trouble) = match decisive.story(executor) {
+    let (story, story_error) = match decisive.build_story(executor) {
         Ok(story) => (story, None),
         Err(error) => (None, Some(error.to_string())),
     };
     if options.json {
-        let mut object = json::alone(called, own, again);
-        strayed.iter().for_each(|strayed| strayed.add_to(&mut object));
-        console.line(&object.to_string())?;
+        let mut object = json::run_with_time_series(name, this_run, rerun_command);
+        stale.iter().for_each(|stale| stale.add_to_json(&mut object));
+        console.print_line(&object.to_string())?;
     } else {
-        let note = strayed.map(|strayed| strayed.note(called, own));
+        let note = stale.map(|stale| stale.verdict_note(name, this_run));
         let note = note.as_deref();
-        let (story, more) = (story.as_ref(), more.as_deref());
-        let (smaller, why) = (smaller.as_deref(), why.as_deref());
-        let page = Page { subject: *subject, ran, story, again, watch, more, smaller, why, note };
-        for line in verdict(&page, console.paint) {
-            console.line(&line)?;
+        let (story, more_seeds_command) = (story.as_ref(), more_seeds_command.as_deref());
+        let (shrink_command, explain_command) =
+            (shrink_command.as_deref(), explain_command.as_deref());
+        let page = VerdictInput {
+            subject: *subject,
+            run,
+            story,
+            rerun_command,
+            replay_command,
+            more_seeds_command,
+            shrink_command,
+            explain_command,
+            note,
+        };
+        for line in format_verdict(&page, console.paint) {
+            console.print_line(&line)?;
         }
     }
-    let slow = slow_property(executor, ran)?;
-    if let Some(words) = trouble.or(slow) {
+    let slow = find_slow_property(executor, run)?;
+    if let Some(warning) = story_error.or(slow) {
         console.flush()?;
-        console.remark(&format!("squall: {words}"));
+        console.eprint_line(&format!("squall: {warning}"));
     }
     match &story {
         Some(story) if !story.same => {
             console.flush()?;
-            console.remark("squall: not deterministic: a second run diverged");
+            console.eprint_line("squall: not deterministic: a second run diverged");
             Ok(Exit::Nondeterministic)
         }
-        Some(_) | None => Ok(ran.judgement.into()),
+        Some(_) | None => Ok(run.judgement.into()),
     }
 }
 
 /// Formats the command that repeats a run.
-pub(crate) fn again(program: &str, called: &str, seed: u64, options: &RunArgs) -> String {
-    command(program, called, &format!("--seed {seed}"), options)
+pub(crate) fn format_rerun_command(
+    program: &str,
+    name: &str,
+    seed: u64,
+    options: &RunArgs,
+) -> String {
+    format_run_command(program, name, &format!("--seed {seed}"), options)
 }
 
 /// Formats the command that repeats a range of seeds.
-pub(crate) fn again_many(
+pub(crate) fn format_rerun_range_command(
     program: &str,
-    called: &str,
+    name: &str,
     seeds: &RangeInclusive<u64>,
     options: &RunArgs,
 ) -> String {
     let (first, last) = (seeds.start(), seeds.end());
-    command(program, called, &format!("--seeds {first}..={last}"), options)
+    format_run_command(program, name, &format!("--seeds {first}..={last}"), options)
 }
 
-fn command(program: &str, called: &str, seeds: &str, options: &RunArgs) -> String {
-    command_of(program, "run", called, seeds, options)
+fn format_run_command(program: &str, name: &str, seeds: &str, options: &RunArgs) -> String {
+    format_command(program, "run", name, seeds, options)
 }
 
-fn command_of(program: &str, verb: &str, called: &str, seeds: &str, options: &RunArgs) -> String {
-    let sets: String = options.sets.iter().map(|set| format!(" --set {}", quoted(set))).collect();
+fn format_command(
+    program: &str,
+    subcommand: &str,
+    name: &str,
+    seeds: &str,
+    options: &RunArgs,
+) -> String {
+    let sets: String =
+        options.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
     let isolate = if options.limit.isolation.isolate { " --isolate" } else { "" };
-    format!("{program} {verb} {} {seeds}{sets}{isolate}", quoted(called))
+    format!("{program} {subcommand} {} {seeds}{sets}{isolate}", shell_quote(name))
 }

@@ -16,13 +16,13 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Starts the signal handling thread. If registration fails, signals keep their default action.
 #[expect(clippy::disallowed_methods, reason = "the thread is not part of a run")]
-pub(crate) fn listen() {
+pub(crate) fn install_handlers() {
     let Ok(mut signals) = Signals::new([SIGINT, SIGTERM]) else { return };
     HANDLE.get_or_init(|| signals.handle());
-    std::thread::spawn(move || signals.forever().for_each(handle));
+    std::thread::spawn(move || signals.forever().for_each(handle_signal));
 }
 
-fn handle(signal: i32) {
+fn handle_signal(signal: i32) {
     if cleanup::signals_handled() {
         return;
     }
@@ -41,7 +41,7 @@ fn handle(signal: i32) {
 
 /// Returns true if a signal has arrived since the first call. After the first call, it takes a
 /// second signal to terminate the process.
-pub(crate) fn interrupted() -> bool {
+pub(crate) fn was_interrupted() -> bool {
     POLLED.call_once(|| {
         if let Some(handle) = HANDLE.get() {
             let _ = handle.add_signal(SIGHUP);

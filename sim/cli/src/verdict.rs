@@ -2,133 +2,143 @@
 //!
 //! A passing run takes at most 15 lines, including the heading.
 
-use crate::console::Paint;
-use crate::words::{count, number, rate, ratio, shortened, span, spread, wrapped_list};
-use squall_engine::chance::Chances;
+use crate::console::OutputStyle;
+use crate::words::{
+    format_count, format_distribution, format_duration, format_number, format_rate, format_ratio,
+    truncate_middle, wrap_list,
+};
+use squall_engine::chance::FaultPointStats;
 use squall_engine::measure::Distribution;
-use squall_engine::monitor::Form;
+use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::facts::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
-    Made, Oversight, PhaseStats, Progress, Reported, Stats, Strike, Tally, Violation,
+    DerivedValue, Injection, MeasureStats, PhaseStats, Progress, ProtocolWarning, Stats, Tally,
+    Violation,
 };
 use squall_engine::subject::Subject;
 use squall_explore::story::Story;
-use squall_explore::text::wrapped;
-use squall_explore::{Judgement, Ran};
+use squall_explore::text::wrap_words;
+use squall_explore::{FinishedRun, RunVerdict};
 use std::collections::BTreeMap;
 
 /// Width of the label column, in characters.
-const LABEL: usize = 12;
+const LABEL_WIDTH: usize = 12;
 
 /// The inputs for formatting the verdict of a run.
-pub(crate) struct Page<'a> {
+pub(crate) struct VerdictInput<'a> {
     pub(crate) subject: &'a dyn Subject,
-    pub(crate) ran: &'a Ran,
+    pub(crate) run: &'a FinishedRun,
     pub(crate) story: Option<&'a Story>,
     /// The command that repeats the run.
-    pub(crate) again: &'a str,
+    pub(crate) rerun_command: &'a str,
     /// The command that opens the run in the interactive replay.
-    pub(crate) watch: &'a str,
+    pub(crate) replay_command: &'a str,
     /// The command that runs more seeds, or `None` if the run came from a repro.
-    pub(crate) more: Option<&'a str>,
+    pub(crate) more_seeds_command: Option<&'a str>,
     /// The command that shrinks the run.
-    pub(crate) smaller: Option<&'a str>,
+    pub(crate) shrink_command: Option<&'a str>,
     /// The command that explains the failure, if the run came from a repro.
-    pub(crate) why: Option<&'a str>,
+    pub(crate) explain_command: Option<&'a str>,
     /// An optional caveat that is printed below the verdict.
     pub(crate) note: Option<&'a str>,
 }
 
 /// Formats the lines of the verdict that follow the heading.
-pub(crate) fn verdict(page: &Page<'_>, paint: Paint) -> Vec<String> {
+pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> {
     let mut lines = vec![String::new()];
-    lines.extend(opening(page, paint));
-    lines.extend(page.note.iter().flat_map(|note| paint.sentence(note, 2)));
-    if let Some(story) = page.story {
+    lines.extend(format_headline(input, paint));
+    lines.extend(input.note.iter().flat_map(|note| paint.wrap_message(note, 2)));
+    if let Some(story) = input.story {
         lines.push(String::new());
         for line in story.lines(usize::MAX, str::to_string) {
-            let line = shortened(&line, paint.room());
-            lines.push(if line.starts_with("  >") { paint.name(&line) } else { line });
+            let line = truncate_middle(&line, paint.max_width());
+            lines.push(if line.starts_with("  >") { paint.bold(&line) } else { line });
         }
         lines.push(String::new());
     }
-    if let Some(roles) = page.story.map(|story| &story.roles).filter(|roles| !roles.is_empty()) {
-        lines.extend(row("roles", roles, paint));
+    if let Some(roles) = input.story.map(|story| &story.roles).filter(|roles| !roles.is_empty()) {
+        lines.extend(format_row("roles", roles, paint));
     }
-    for (label, items) in rows(page) {
-        lines.extend(row(label, &items, paint));
+    for (label, items) in detail_rows(input) {
+        lines.extend(format_row(label, &items, paint));
     }
-    lines.extend(phases(&page.ran.report.outcome.stats, paint));
-    lines.extend(commands(page, paint));
+    lines.extend(format_phases(&input.run.report.outcome.stats, paint));
+    lines.extend(format_next_commands(input, paint));
     lines
 }
 
 /// Formats the suggested follow-up commands. A plain pass has none.
-fn commands(page: &Page<'_>, paint: Paint) -> Vec<String> {
-    let at = match &page.ran.report.outcome.ending {
-        Ending::Violated(violation) => format!("{} --at {}", page.watch, violation.event.0),
-        Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => page.watch.to_string(),
-    };
-    let (again, watch) = (("again", page.again), ("watch", at.as_str()));
-    let commands = match page.ran.judgement {
-        Judgement::Passed => return Vec::new(),
-        Judgement::NotCome => {
-            std::iter::once(again).chain(page.more.map(|more| ("more", more))).collect()
+fn format_next_commands(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> {
+    let at = match &input.run.report.outcome.ending {
+        Ending::Violated(violation) => {
+            format!("{} --at {}", input.replay_command, violation.event.0)
         }
-        Judgement::AsExpected | Judgement::Violated | Judgement::Otherwise => {
-            let smaller = page.smaller.map(|smaller| ("smaller", smaller));
-            let why = page.why.map(|why| ("why", why));
+        Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => {
+            input.replay_command.to_string()
+        }
+    };
+    let (again, watch) = (("again", input.rerun_command), ("watch", at.as_str()));
+    let commands = match input.run.judgement {
+        RunVerdict::Passed => return Vec::new(),
+        RunVerdict::NotCome => std::iter::once(again)
+            .chain(input.more_seeds_command.map(|more| ("more", more)))
+            .collect(),
+        RunVerdict::AsExpected | RunVerdict::Violated | RunVerdict::Otherwise => {
+            let smaller = input.shrink_command.map(|smaller| ("smaller", smaller));
+            let why = input.explain_command.map(|why| ("why", why));
             [again, watch].into_iter().chain(smaller).chain(why).collect()
         }
-        Judgement::Undecided | Judgement::OutOfSteps => vec![again, watch],
+        RunVerdict::Undecided | RunVerdict::OutOfSteps => vec![again, watch],
     };
-    let line = |(name, command)| format!("{}{command}", paint.name(&format!("{name:<8}")));
+    let line = |(name, command)| format!("{}{command}", paint.bold(&format!("{name:<8}")));
     std::iter::once(String::new()).chain(commands.into_iter().map(line)).collect()
 }
 
 /// Formats the verdict line and, for a violation, the violation's message.
-fn opening(page: &Page<'_>, paint: Paint) -> Vec<String> {
-    let outcome = &page.ran.report.outcome;
-    let simulated = span(outcome.simulated.as_nanos());
-    let expected = expected(page.ran).unwrap_or_default();
-    let took = match page.ran.wall_ns {
+fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> {
+    let outcome = &input.run.report.outcome;
+    let simulated = format_duration(outcome.simulated.as_nanos());
+    let expected = expected_violations(input.run).unwrap_or_default();
+    let timing = match input.run.wall_ns {
         0 => format!("{simulated} simulated"),
-        wall => format!("{simulated} simulated in {}", span(wall)),
+        wall => format!("{simulated} simulated in {}", format_duration(wall)),
     };
-    match (&outcome.ending, page.ran.judgement) {
-        (Ending::Violated(violation), judgement) => violated(page, violation, judgement, paint),
-        (Ending::Undecided(why), _) => {
-            vec![format!("{}: {why}; {took}", paint.odd("UNDECIDED"))]
+    match (&outcome.ending, input.run.judgement) {
+        (Ending::Violated(violation), verdict) => {
+            format_violation(input, violation, verdict, paint)
         }
-        (Ending::OutOfSteps(why), _) => {
-            let mut lines = vec![format!("{}: {why}; {took}", paint.odd("OUT OF STEPS"))];
-            let limit = page.ran.plan.limits.events;
+        (Ending::Undecided(reason), _) => {
+            vec![format!("{}: {reason}; {timing}", paint.warning("UNDECIDED"))]
+        }
+        (Ending::OutOfSteps(reason), _) => {
+            let mut lines = vec![format!("{}: {reason}; {timing}", paint.warning("OUT OF STEPS"))];
+            let limit = input.run.plan.limits.events;
             // Raising the event limit does not help if simulated time never advances.
             if outcome.events >= limit && outcome.simulated.as_nanos() > 0 {
                 lines.push(format!("  to simulate more: --set limits.events={}", limit * 10));
             }
             lines
         }
-        (Ending::Passed, Judgement::NotCome) => {
-            let head = paint.odd("passed, but a violation was expected");
-            vec![format!("{head}: {expected} held; {took}")]
+        (Ending::Passed, RunVerdict::NotCome) => {
+            let head = paint.warning("passed, but a violation was expected");
+            vec![format!("{head}: {expected} held; {timing}")]
         }
-        (Ending::Passed, _) => match idle(page.ran) {
-            Some(idle) => vec![format!("{}: {took}; {idle}", paint.odd("passed"))],
-            None => vec![format!("{}: {took}", paint.good("passed"))],
+        (Ending::Passed, _) => match empty_history_reason(input.run) {
+            Some(reason) => vec![format!("{}: {timing}; {reason}", paint.warning("passed"))],
+            None => vec![format!("{}: {timing}", paint.success("passed"))],
         },
     }
 }
 
 /// Returns the reason why the client history is too empty to check, or `None` if there are no
 /// clients or an operation succeeded.
-fn idle(ran: &Ran) -> Option<&'static str> {
-    let stats = &ran.report.outcome.stats;
+fn empty_history_reason(run: &FinishedRun) -> Option<&'static str> {
+    let stats = &run.report.outcome.stats;
     match (stats.operations(), stats.ok, stats.failed) {
-        _ if ran.plan.cluster.clients == 0 => None,
+        _ if run.plan.cluster.clients == 0 => None,
         (0, ..) => Some("no client operations"),
         (_, 0, 0) => Some("no operation completed"),
         (_, 0, _) => Some("no operation succeeded"),
@@ -137,133 +147,148 @@ fn idle(ran: &Ran) -> Option<&'static str> {
 }
 
 /// Lists the properties that are expected to be violated, such as `linearizable or progress`.
-fn expected(ran: &Ran) -> Option<String> {
-    let expect = ran.plan.scenario.expect.as_ref()?;
+fn expected_violations(run: &FinishedRun) -> Option<String> {
+    let expect = run.plan.scenario.expect.as_ref()?;
     Some(expect.properties().collect::<Vec<_>>().join(" or "))
 }
 
-fn violated(
-    page: &Page<'_>,
+fn format_violation(
+    input: &VerdictInput<'_>,
     violation: &Violation,
-    judgement: Judgement,
-    paint: Paint,
+    verdict: RunVerdict,
+    paint: OutputStyle,
 ) -> Vec<String> {
-    let head = match judgement {
-        Judgement::AsExpected => paint.good("VIOLATED as expected"),
-        Judgement::Otherwise => {
-            let expected = expected(page.ran).unwrap_or_default();
-            paint.bad(&format!("VIOLATED, but {expected} was expected"))
+    let head = match verdict {
+        RunVerdict::AsExpected => paint.success("VIOLATED as expected"),
+        RunVerdict::Otherwise => {
+            let expected = expected_violations(input.run).unwrap_or_default();
+            paint.failure(&format!("VIOLATED, but {expected} was expected"))
         }
-        _ => paint.bad("VIOLATED"),
+        _ => paint.failure("VIOLATED"),
     };
     let Violation { property, event, at, .. } = violation;
     let mut lines = vec![format!("{head}: {property} at {event}, {at} ms simulated")];
-    let mut sentence = violation.sentence.trim().to_string();
-    if let Some(place) = page.ran.panicked_at.as_ref().filter(|_| property == "panic") {
-        sentence = format!("{sentence}, at {place}");
+    let mut message = violation.sentence.trim().to_string();
+    if let Some(location) = input.run.panicked_at.as_ref().filter(|_| property == "panic") {
+        message = format!("{message}, at {location}");
     }
-    if !sentence.ends_with(['.', '?', '!']) {
-        sentence.push('.');
+    if !message.ends_with(['.', '?', '!']) {
+        message.push('.');
     }
-    lines.extend(paint.sentence(&sentence, 2));
+    lines.extend(paint.wrap_message(&message, 2));
     lines
 }
 
 /// Returns the non-empty detail rows of the verdict, each with its label.
-fn rows(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
-    let ran = page.ran;
-    let mut rows = vec![("operations", operations(ran)), ("faults", faults(ran))];
-    let drew = |(key, value): &(String, String)| format!("{key} = {value}");
-    rows.push(("varied", ran.plan.varied.iter().map(drew).collect()));
-    rows.extend(properties(page));
-    rows.push(("untriggered", ran.report.outcome.unfired.clone()));
-    rows.push(("injected", points(ran)));
-    rows.push(("measures", measures(ran)));
-    rows.push(("by node", by_node(&ran.report.outcome.stats)));
-    rows.push(("no samples", ran.report.outcome.unsampled.clone()));
-    let overlooked = |one: &Oversight| format!("{} ({})", one.sentence, one.event);
-    rows.push(("warnings", ran.report.outcome.oversights.iter().map(overlooked).collect()));
-    rows.push(("events", events(ran)));
+fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
+    let run = input.run;
+    let mut rows = vec![("operations", operation_items(run)), ("faults", fault_items(run))];
+    let format_varied = |(key, value): &(String, String)| format!("{key} = {value}");
+    rows.push(("varied", run.plan.varied.iter().map(format_varied).collect()));
+    rows.extend(property_rows(input));
+    rows.push(("untriggered", run.report.outcome.unfired.clone()));
+    rows.push(("injected", fault_point_items(run)));
+    rows.push(("measures", measure_items(run)));
+    rows.push(("by node", per_node_items(&run.report.outcome.stats)));
+    rows.push(("no samples", run.report.outcome.unsampled.clone()));
+    let format_warning =
+        |warning: &ProtocolWarning| format!("{} ({})", warning.sentence, warning.event);
+    rows.push(("warnings", run.report.outcome.oversights.iter().map(format_warning).collect()));
+    rows.push(("events", event_items(run)));
     rows.retain(|(_, items)| !items.is_empty());
     rows
 }
 
 /// Formats the per-phase statistics table with its row label.
-fn phases(stats: &Stats, paint: Paint) -> Vec<String> {
-    let room = paint.room().saturating_sub(LABEL + 2);
+fn format_phases(stats: &Stats, paint: OutputStyle) -> Vec<String> {
+    let width = paint.max_width().saturating_sub(LABEL_WIDTH + 2);
     let label = |index: usize| if index == 0 { "phases" } else { "" };
     let line = |(index, line): (usize, &String)| {
-        let label = format!("{:<LABEL$}", label(index));
-        let line = if index == 0 { paint.faint(line) } else { line.clone() };
-        format!("  {}{line}", paint.faint(&label))
+        let label = format!("{:<LABEL_WIDTH$}", label(index));
+        let line = if index == 0 { paint.dim(line) } else { line.clone() };
+        format!("  {}{line}", paint.dim(&label))
     };
-    phase_table(stats, room).iter().enumerate().map(line).collect()
+    format_phase_table(stats, width).iter().enumerate().map(line).collect()
 }
 
 /// Formats a labelled list, wrapping long lists so that they align with the first item.
-pub(crate) fn row(label: &str, items: &[String], paint: Paint) -> Vec<String> {
-    labelled(label, &wrapped_list(items, paint.width() - LABEL - 2), paint)
+pub(crate) fn format_row(label: &str, items: &[String], paint: OutputStyle) -> Vec<String> {
+    prefix_with_label(label, &wrap_list(items, paint.wrap_width() - LABEL_WIDTH - 2), paint)
 }
 
 /// Formats a labelled paragraph of wrapped text.
-pub(crate) fn paragraph(label: &str, text: &str, paint: Paint) -> Vec<String> {
-    labelled(label, &wrapped(text, paint.room().saturating_sub(LABEL + 2)), paint)
+pub(crate) fn format_paragraph(label: &str, text: &str, paint: OutputStyle) -> Vec<String> {
+    prefix_with_label(
+        label,
+        &wrap_words(text, paint.max_width().saturating_sub(LABEL_WIDTH + 2)),
+        paint,
+    )
 }
 
-fn labelled(label: &str, lines: &[String], paint: Paint) -> Vec<String> {
+fn prefix_with_label(label: &str, lines: &[String], paint: OutputStyle) -> Vec<String> {
     let label = |index: usize| if index == 0 { label } else { "" };
     let line = |(index, line): (usize, &String)| {
-        let label = format!("{:<LABEL$}", label(index));
-        format!("  {}{line}", paint.faint(&label))
+        let label = format!("{:<LABEL_WIDTH$}", label(index));
+        format!("  {}{line}", paint.dim(&label))
     };
     lines.iter().enumerate().map(line).collect()
 }
 
 /// Lists each fault point that fired, with the number of times it fired and was reached.
-fn points(ran: &Ran) -> Vec<String> {
-    let taken = ran.report.outcome.chances.iter().filter(|chance| chance.taken > 0);
-    let told = |chance: &Chances| {
-        format!("{} {} of {}", chance.name, number(chance.taken), number(chance.reached))
+fn fault_point_items(run: &FinishedRun) -> Vec<String> {
+    let taken = run.report.outcome.chances.iter().filter(|chance| chance.taken > 0);
+    let format_point = |chance: &FaultPointStats| {
+        format!(
+            "{} {} of {}",
+            chance.name,
+            format_number(chance.taken),
+            format_number(chance.reached)
+        )
     };
-    taken.map(told).collect()
+    taken.map(format_point).collect()
 }
 
-fn operations(ran: &Ran) -> Vec<String> {
-    let stats = &ran.report.outcome.stats;
+fn operation_items(run: &FinishedRun) -> Vec<String> {
+    let stats = &run.report.outcome.stats;
     if stats.operations() == 0 {
-        let sent = format!("none; {} sent", count(stats.sent, "message"));
-        return vec![sent, format!("{} lost", number(stats.lost))];
+        let sent = format!("none; {} sent", format_count(stats.sent, "message"));
+        return vec![sent, format!("{} lost", format_number(stats.lost))];
     }
-    let mut items = ended([stats.ok, stats.unknown, stats.failed], &stats.latency);
-    let each = ratio(stats.sent, stats.operations());
+    let mut items =
+        format_operation_counts([stats.ok, stats.unknown, stats.failed], &stats.latency);
+    let messages_per_operation = format_ratio(stats.sent, stats.operations());
     let last = items.pop().unwrap_or_default();
-    items.push(format!("{last}; {each} messages each"));
+    items.push(format!("{last}; {messages_per_operation} messages each"));
     items
 }
 
 /// Formats operation counts by result (`61 ok`, `3 unknown`, …), followed by latency percentiles.
-pub(crate) fn ended([ok, unknown, failed]: [u64; 3], latency: &Distribution) -> Vec<String> {
-    let mut items = vec![format!("{} ok", number(ok)), format!("{} unknown", number(unknown))];
-    let failed = format!("{} failed", number(failed));
-    match spread(latency, true) {
+pub(crate) fn format_operation_counts(
+    [ok, unknown, failed]: [u64; 3],
+    latency: &Distribution,
+) -> Vec<String> {
+    let mut items =
+        vec![format!("{} ok", format_number(ok)), format!("{} unknown", format_number(unknown))];
+    let failed = format!("{} failed", format_number(failed));
+    match format_distribution(latency, true) {
         None => items.push(failed),
-        Some(told) => {
-            let told = format!("{failed}; latency {told}");
-            items.extend(told.split(", ").map(str::to_string));
+        Some(text) => {
+            let text = format!("{failed}; latency {text}");
+            items.extend(text.split(", ").map(str::to_string));
         }
     }
     items
 }
 
-fn faults(ran: &Ran) -> Vec<String> {
-    match ran.plan.faults.is_empty() {
+fn fault_items(run: &FinishedRun) -> Vec<String> {
+    match run.plan.faults.is_empty() {
         true => Vec::new(),
-        false => struck(&ran.report.outcome),
+        false => describe_injections(&run.report.outcome),
     }
 }
 
 /// Groups the properties into rows by status: failed, held, reached, not reached and not due.
-fn properties(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
+fn property_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     let mut held = Vec::new();
     let mut failed = Vec::new();
     let mut reached = Vec::new();
@@ -271,26 +296,26 @@ fn properties(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
     let mut not_due = Vec::new();
     // List only the marks that the scenario requires. The other marks are only meaningful across
     // many seeds.
-    let asked = &page.ran.plan.checks.sometimes;
-    for standing in &page.ran.report.outcome.standings {
-        let name = standing.name.clone();
-        if standing.form == Form::Sometimes && !asked.contains(&name) {
+    let required_marks = &input.run.plan.checks.sometimes;
+    for status in &input.run.report.outcome.standings {
+        let name = status.name.clone();
+        if status.form == PropertyKind::Sometimes && !required_marks.contains(&name) {
             continue;
         }
-        match standing.progress {
+        match status.progress {
             Progress::Held(_) => held.push(name),
             Progress::Reached(event) => reached.push(format!("{name} {event}")),
-            Progress::NotReached if standing.form == Form::Sometimes => missed.push(name),
+            Progress::NotReached if status.form == PropertyKind::Sometimes => missed.push(name),
             Progress::NotReached | Progress::NotDue => not_due.push(name),
             Progress::Failed => failed.push(name),
         }
     }
-    for (property, told) in judged(page) {
-        match &page.ran.report.outcome.ending {
-            Ending::Passed if idle(page.ran).is_some() => {}
-            Ending::Passed => held.push(told),
+    for (property, label) in history_properties(input) {
+        match &input.run.report.outcome.ending {
+            Ending::Passed if empty_history_reason(input.run).is_some() => {}
+            Ending::Passed => held.push(label),
             Ending::Undecided(_) | Ending::OutOfSteps(_) => {}
-            Ending::Violated(violation) if violation.property == property => failed.push(told),
+            Ending::Violated(violation) if violation.property == property => failed.push(label),
             Ending::Violated(_) => {}
         }
     }
@@ -304,71 +329,75 @@ fn properties(page: &Page<'_>) -> Vec<(&'static str, Vec<String>)> {
 }
 
 /// Returns the name and display label of each property that the client history is checked against.
-fn judged(page: &Page<'_>) -> Vec<(&'static str, String)> {
-    let (plan, facts) = (&page.ran.plan, page.subject.facts());
+fn history_properties(input: &VerdictInput<'_>) -> Vec<(&'static str, String)> {
+    let (plan, info) = (&input.run.plan, input.subject.facts());
     if plan.cluster.clients == 0 {
         return Vec::new();
     }
-    let wanted = plan.checks.consistency.or(facts.consistencies.first().copied());
-    let order = wanted.and_then(Consistency::property);
+    let consistency = plan.checks.consistency.or(info.consistencies.first().copied());
+    let order = consistency.and_then(Consistency::property);
     let order = order.map(|order| (order.name, order.name.to_string()));
-    let isolation = match plan.checks.isolation.or(facts.isolation) {
+    let isolation = match plan.checks.isolation.or(info.isolation) {
         Some(Isolation::At(level)) => Some((ISOLATION.name, format!("isolation ({level})"))),
         Some(Isolation::None) | None => None,
     };
     order.into_iter().chain(isolation).collect()
 }
 
-fn measures(ran: &Ran) -> Vec<String> {
-    let stats = &ran.report.outcome.stats;
+fn measure_items(run: &FinishedRun) -> Vec<String> {
+    let stats = &run.report.outcome.stats;
     let reported = stats.measures.iter();
-    let told = reported.map(|measure| {
-        let spread = spread(&measure.samples, measure.time);
-        let spread = spread.unwrap_or_else(|| number(measure.count));
+    let items = reported.map(|measure| {
+        let spread = format_distribution(&measure.samples, measure.time);
+        let spread = spread.unwrap_or_else(|| format_number(measure.count));
         format!("{} {spread}", measure.name)
     });
-    told.chain(derived(stats)).collect()
+    items.chain(derived_measure_items(stats)).collect()
 }
 
-fn events(ran: &Ran) -> Vec<String> {
-    let outcome = &ran.report.outcome;
-    vec![happened(outcome.events, ran.wall_ns), format!("digest {}", outcome.digest)]
+fn event_items(run: &FinishedRun) -> Vec<String> {
+    let outcome = &run.report.outcome;
+    vec![format_event_count(outcome.events, run.wall_ns), format!("digest {}", outcome.digest)]
 }
 
 /// Formats an event count and its wall-clock rate, such as `1,204 (630,000/s)`.
-pub(crate) fn happened(events: u64, wall_ns: u64) -> String {
-    let rate = rate(events, wall_ns).map(|rate| format!(" ({rate})"));
-    format!("{}{}", number(events), rate.unwrap_or_default())
+pub(crate) fn format_event_count(events: u64, wall_ns: u64) -> String {
+    let rate = format_rate(events, wall_ns).map(|rate| format!(" ({rate})"));
+    format!("{}{}", format_number(events), rate.unwrap_or_default())
 }
 
 /// Formats the heading of a run, such as `seed 42 · raft/partition · 5 nodes, 3 clients · storm 0 s
 /// to 20 s, calm to 30 s`.
-pub(crate) fn heading(called: &str, plan: &Plan) -> String {
+pub(crate) fn format_heading(scenario_name: &str, plan: &Plan) -> String {
     let seed = plan.seed;
-    format!("seed {seed} · {called} · {} · {}", participants(&plan.cluster), stretches(plan))
+    format!(
+        "seed {seed} · {scenario_name} · {} · {}",
+        format_participants(&plan.cluster),
+        format_storm_and_calm(plan)
+    )
 }
 
-pub(crate) fn participants(cluster: &Cluster) -> String {
+pub(crate) fn format_participants(cluster: &Cluster) -> String {
     let nodes = match &cluster.nodes {
-        Nodes::Count(nodes) => count(u64::from(*nodes), "node"),
+        Nodes::Count(nodes) => format_count(u64::from(*nodes), "node"),
         Nodes::Kinds(kinds) => {
-            let of_kind = |(kind, nodes): (&String, &u32)| count(u64::from(*nodes), kind);
+            let of_kind = |(kind, nodes): (&String, &u32)| format_count(u64::from(*nodes), kind);
             kinds.iter().map(of_kind).collect::<Vec<_>>().join(", ")
         }
     };
     match cluster.clients {
         0 => nodes,
-        clients => format!("{nodes}, {}", count(u64::from(clients), "client")),
+        clients => format!("{nodes}, {}", format_count(u64::from(clients), "client")),
     }
 }
 
-fn stretches(plan: &Plan) -> String {
+fn format_storm_and_calm(plan: &Plan) -> String {
     let (duration, calm) = (plan.scenario.duration, plan.scenario.calm);
-    let end = span(duration.as_nanos());
+    let end = format_duration(duration.as_nanos());
     if plan.faults.is_empty() {
         return format!("no storm, {end}");
     }
-    let storm = span(duration.saturating_sub(calm).as_nanos());
+    let storm = format_duration(duration.saturating_sub(calm).as_nanos());
     match calm.as_nanos() {
         0 => format!("storm 0 s to {storm}"),
         _ => format!("storm 0 s to {storm}, calm to {end}"),
@@ -376,116 +405,121 @@ fn stretches(plan: &Plan) -> String {
 }
 
 /// Maximum number of faults that are listed individually instead of counted by kind.
-const APART: usize = 3;
+const MAX_FAULTS_LISTED: usize = 3;
 
 /// Lists the injected faults, either individually (`partition n1 | n2, n3 (640 ms to 1.2 s)`) or by
 /// kind (`12 partitions`). Faults that were skipped or had no effect are counted by reason.
-fn struck(outcome: &Outcome) -> Vec<String> {
-    let (struck, others): (Vec<&Strike>, Vec<&Strike>) =
-        outcome.strikes.iter().partition(|strike| outcome.why_not_injected(strike).is_none());
-    let mut items = match struck.len() {
+fn describe_injections(outcome: &Outcome) -> Vec<String> {
+    let (injected, others): (Vec<&Injection>, Vec<&Injection>) =
+        outcome.strikes.iter().partition(|injection| outcome.why_not_injected(injection).is_none());
+    let mut items = match injected.len() {
         0 => vec!["none occurred".to_string()],
-        1..=APART => struck.iter().map(|strike| one(strike)).collect(),
-        _ => by_kind(&struck),
+        1..=MAX_FAULTS_LISTED => {
+            injected.iter().map(|injection| format_injection(injection)).collect()
+        }
+        _ => count_by_kind(&injected),
     };
     let mut reasons: BTreeMap<(&str, &str), u64> = BTreeMap::new();
-    for strike in others {
-        let what = if strike.skipped.is_some() { "skipped" } else { "without effect" };
+    for injection in others {
+        let status = if injection.skipped.is_some() { "skipped" } else { "without effect" };
         *reasons
-            .entry((what, outcome.why_not_injected(strike).unwrap_or_default()))
+            .entry((status, outcome.why_not_injected(injection).unwrap_or_default()))
             .or_default() += 1;
     }
-    for ((what, why), times) in reasons {
-        let told = format!("{} {what} ({why})", number(times));
-        items.extend(told.split(", ").map(str::to_string));
+    for ((status, reason), times) in reasons {
+        let text = format!("{} {status} ({reason})", format_number(times));
+        items.extend(text.split(", ").map(str::to_string));
     }
     items
 }
 
-fn one(strike: &Strike) -> String {
-    let Strike { kind, whom, .. } = strike;
-    let from = span(strike.at.as_nanos());
-    match strike.until {
-        Some(until) => format!("{kind} {whom} ({from} to {})", span(until.as_nanos())),
-        None => format!("{kind} {whom} (from {from})"),
+fn format_injection(injection: &Injection) -> String {
+    let Injection { kind, whom: targets, .. } = injection;
+    let from = format_duration(injection.at.as_nanos());
+    match injection.until {
+        Some(until) => {
+            format!("{kind} {targets} ({from} to {})", format_duration(until.as_nanos()))
+        }
+        None => format!("{kind} {targets} (from {from})"),
     }
 }
 
-fn by_kind(strikes: &[&Strike]) -> Vec<String> {
+fn count_by_kind(injections: &[&Injection]) -> Vec<String> {
     let mut kinds: Vec<(&str, u64)> = Vec::new();
-    for strike in strikes {
-        match kinds.iter_mut().find(|(kind, _)| *kind == strike.kind) {
+    for injection in injections {
+        match kinds.iter_mut().find(|(kind, _)| *kind == injection.kind) {
             Some((_, number)) => *number += 1,
-            None => kinds.push((&strike.kind, 1)),
+            None => kinds.push((&injection.kind, 1)),
         }
     }
-    kinds.into_iter().map(|(kind, number)| count(number, kind)).collect()
+    kinds.into_iter().map(|(kind, number)| format_count(number, kind)).collect()
 }
 
 /// The columns that every phase table has, after the phase name.
-const FIXED: [&str; 6] = ["from", "p50", "p90", "p99", "p99.9", "max"];
+const FIXED_COLUMNS: [&str; 6] = ["from", "p50", "p90", "p99", "p99.9", "max"];
 
 /// A built-in measure that is hidden unless the scenario requests it.
-const PER_NODE: &str = "messages-per-node-per-second";
+const PER_NODE_MESSAGE_RATE: &str = "messages-per-node-per-second";
 
 /// The columns to drop, in this order, if the terminal is too narrow.
-const SPARE: [&str; 3] = ["p99.9", "p90", "throughput"];
+const OPTIONAL_COLUMNS: [&str; 3] = ["p99.9", "p90", "throughput"];
 
 /// Formats the per-phase statistics table. Returns no lines if the run has no phases.
-fn phase_table(stats: &Stats, room: usize) -> Vec<String> {
+fn format_phase_table(stats: &Stats, max_width: usize) -> Vec<String> {
     if stats.phases.is_empty() {
         return Vec::new();
     }
-    let [from, latencies @ ..] = FIXED;
-    let shown = |index: &usize| {
-        let made = &stats.derived[*index];
-        let worth_it = of_clients(&made.name) || has_value(stats, *index);
-        made.asked || (worth_it && made.name != PER_NODE)
+    let [from, latencies @ ..] = FIXED_COLUMNS;
+    let is_shown = |index: &usize| {
+        let measure = &stats.derived[*index];
+        let is_relevant = is_client_measure(&measure.name) || has_nonzero_value(stats, *index);
+        measure.asked || (is_relevant && measure.name != PER_NODE_MESSAGE_RATE)
     };
-    let told: Vec<usize> = (0..stats.derived.len()).filter(shown).collect();
-    let names = told.iter().map(|index| stats.derived[*index].name.as_str());
+    let measure_indices: Vec<usize> = (0..stats.derived.len()).filter(is_shown).collect();
+    let names = measure_indices.iter().map(|index| stats.derived[*index].name.as_str());
     let header: Vec<String> =
         ["phase", from].into_iter().chain(names).chain(latencies).map(str::to_string).collect();
     let mut rows = vec![header];
-    rows.extend(stats.phases.iter().map(|phase| phase_row(phase, &told)));
-    fitting(rows, room)
+    rows.extend(stats.phases.iter().map(|phase| format_phase_row(phase, &measure_indices)));
+    fit_table_to_width(rows, max_width)
 }
 
 /// Formats a table, dropping optional columns while the table is wider than `max_width`.
-fn fitting(mut rows: Vec<Vec<String>>, room: usize) -> Vec<String> {
-    let mut lines = aligned(&rows);
-    for spare in SPARE {
-        let column = rows[0].iter().position(|name| name == spare);
-        if let Some(column) = column.filter(|_| lines[0].chars().count() > room) {
+fn fit_table_to_width(mut rows: Vec<Vec<String>>, max_width: usize) -> Vec<String> {
+    let mut lines = align_columns(&rows);
+    for optional in OPTIONAL_COLUMNS {
+        let column = rows[0].iter().position(|name| name == optional);
+        if let Some(column) = column.filter(|_| lines[0].chars().count() > max_width) {
             rows.iter_mut().for_each(|row| drop(row.remove(column)));
-            lines = aligned(&rows);
+            lines = align_columns(&rows);
         }
     }
     lines
 }
 
-fn of_clients(name: &str) -> bool {
+fn is_client_measure(name: &str) -> bool {
     ["throughput", "goodput"].contains(&name)
 }
 
-fn has_value(stats: &Stats, index: usize) -> bool {
+fn has_nonzero_value(stats: &Stats, index: usize) -> bool {
     stats.phases.iter().any(|phase| phase.derived[index].is_some_and(|value| value.raw > 0))
 }
 
-fn phase_row(phase: &PhaseStats, told: &[usize]) -> Vec<String> {
-    let nothing = || "-".to_string();
-    let mut cells = vec![phase.name.clone(), span(phase.from.as_nanos())];
+fn format_phase_row(phase: &PhaseStats, measure_indices: &[usize]) -> Vec<String> {
+    let placeholder = || "-".to_string();
+    let mut cells = vec![phase.name.clone(), format_duration(phase.from.as_nanos())];
     let value =
-        |index: &usize| phase.derived[*index].map_or_else(nothing, |value| value.to_string());
-    cells.extend(told.iter().map(value));
+        |index: &usize| phase.derived[*index].map_or_else(placeholder, |value| value.to_string());
+    cells.extend(measure_indices.iter().map(value));
     let quantiles = [500, 900, 990, 999, 1000];
-    let latency = |per_mille| phase.latency.quantile(per_mille).map_or_else(nothing, span);
+    let latency =
+        |per_mille| phase.latency.quantile(per_mille).map_or_else(placeholder, format_duration);
     cells.extend(quantiles.map(latency));
     cells
 }
 
 /// Aligns cells in columns. The first column is left-aligned and the others are right-aligned.
-fn aligned(rows: &[Vec<String>]) -> Vec<String> {
+fn align_columns(rows: &[Vec<String>]) -> Vec<String> {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..rows[0].len()).map(|column| width(column).unwrap_or(0)).collect();
     let line = |row: &Vec<String>| {
@@ -501,32 +535,36 @@ fn aligned(rows: &[Vec<String>]) -> Vec<String> {
 
 /// Formats each derived measure as a list item, such as `goodput 758.2/s`. If a bound applies to
 /// only part of the run, the value for that part is shown.
-fn derived(stats: &Stats) -> Vec<String> {
-    let own = |name: &str| !of_clients(name) && !["retry-ratio", PER_NODE].contains(&name);
-    let told = stats.derived.iter().filter(|made| made.asked || own(&made.name));
-    let item = |made: &Made| {
-        let value = made.judged.filter(|_| made.asked).or(made.whole)?;
-        Some(format!("{} {value}", made.name))
+fn derived_measure_items(stats: &Stats) -> Vec<String> {
+    let is_protocol_measure = |name: &str| {
+        !is_client_measure(name) && !["retry-ratio", PER_NODE_MESSAGE_RATE].contains(&name)
     };
-    told.filter_map(item).collect()
+    let shown =
+        stats.derived.iter().filter(|measure| measure.asked || is_protocol_measure(&measure.name));
+    let item = |measure: &DerivedValue| {
+        let value = measure.judged.filter(|_| measure.asked).or(measure.whole)?;
+        Some(format!("{} {value}", measure.name))
+    };
+    shown.filter_map(item).collect()
 }
 
 /// Formats the minimum and maximum of each measure that the scenario breaks down by node or by node
 /// kind.
-fn by_node(stats: &Stats) -> Vec<String> {
-    let parted = stats.measures.iter().filter(|measure| measure.by.len() > 1);
-    let item = |measure: &Reported| {
-        let worth = |tally: &Tally| match tally.samples.mean() {
+fn per_node_items(stats: &Stats) -> Vec<String> {
+    let per_node = stats.measures.iter().filter(|measure| measure.by.len() > 1);
+    let item = |measure: &MeasureStats| {
+        let value_of = |tally: &Tally| match tally.samples.mean() {
             Some(mean) => mean,
             None => tally.count,
         };
-        let shown = |value: u64| if measure.time { span(value) } else { ratio(value, 1) };
-        let least = measure.by.iter().min_by_key(|(_, tally)| worth(tally))?;
-        let most = measure.by.iter().max_by_key(|(_, tally)| worth(tally))?;
-        let (low, high) = (shown(worth(&least.1)), shown(worth(&most.1)));
-        Some(format!("{} from {low} ({}) to {high} ({})", measure.name, least.0, most.0))
+        let format_value =
+            |value: u64| if measure.time { format_duration(value) } else { format_ratio(value, 1) };
+        let min = measure.by.iter().min_by_key(|(_, tally)| value_of(tally))?;
+        let max = measure.by.iter().max_by_key(|(_, tally)| value_of(tally))?;
+        let (low, high) = (format_value(value_of(&min.1)), format_value(value_of(&max.1)));
+        Some(format!("{} from {low} ({}) to {high} ({})", measure.name, min.0, max.0))
     };
-    parted.filter_map(item).collect()
+    per_node.filter_map(item).collect()
 }
 
 #[cfg(test)]
@@ -534,13 +572,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_table_goes_without_what_there_is_no_room_for() {
+    fn narrow_table_drops_optional_columns() {
         let row = |cells: [&str; 5]| cells.map(str::to_string).to_vec();
         let rows = vec![
             row(["phase", "throughput", "p90", "p99", "p99.9"]),
             row(["calm", "9.5/s", "16 ms", "25 ms", "30 ms"]),
         ];
-        let columns = |room| fitting(rows.clone(), room)[0].split_whitespace().count();
+        let columns =
+            |max_width| fit_table_to_width(rows.clone(), max_width)[0].split_whitespace().count();
         assert_eq!([columns(usize::MAX), columns(37), columns(30), columns(0)], [5, 4, 3, 2]);
     }
 }

@@ -3,11 +3,11 @@
 //!
 //! Invariant: an existing file is never overwritten.
 
-use crate::exit::Stop;
-use crate::explain::{kind_word, without_words};
-use crate::replay::{record, watchdog};
+use crate::exit::CliError;
+use crate::explain::{describe_removal_outcome, ingredient_kind_name};
+use crate::replay::{default_watchdog, record_run};
 use crate::repro_file;
-use crate::words::quoted;
+use crate::words::shell_quote;
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
@@ -15,27 +15,30 @@ use squall_engine::run::Ending;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::trace::Reader;
 use squall_engine::units::Span;
-use squall_explore::explain::{Explanation, Ingredient, Moment, Scope, Without, explain};
+use squall_explore::explain::{
+    Explanation, FailureRateSample, Ingredient, RemovalResult, Scope, explain,
+};
 use squall_explore::repro::Origin;
 use squall_explore::shrink::ShrinkError;
-use squall_explore::what_if::{self, Changed};
-use squall_explore::{Executor, Ran};
+use squall_explore::what_if::{self, ModifiedPlan};
+use squall_explore::{Executor, FinishedRun};
 use squall_replay::{
-    Change, Findings, Jump, Need, Part, Recording, Runner, Saved, Share, Told, Tried,
+    FailureRate, FailureRateJump, Findings, Necessity, Recording, RemovalTrial, Runner, SavedPlan,
+    StoryStep, WhatIfChange, WhatIfRun,
 };
 use std::path::Path;
 use std::time::Duration;
 
 /// How long a node stays down after a what-if crash.
-const DOWN: Span = Span::secs(1);
+const DOWNTIME: Span = Span::secs(1);
 /// Approximate limit on the total number of events in the reseeded runs of one what-if.
-const EVENTS_MAX: u64 = 2_000_000;
-const DRAWS_MAX: u64 = 16;
+const MAX_RESEED_EVENTS: u64 = 2_000_000;
+const MAX_RESEEDS: u64 = 16;
 /// Runs with more events than this are too slow to explain interactively.
-const STORY_MAX: u64 = 300_000;
+const MAX_EXPLAIN_EVENTS: u64 = 300_000;
 
 /// Runs a protocol on behalf of the interactive replay.
-pub(crate) struct Workbench<'a> {
+pub(crate) struct ReplayRunner<'a> {
     pub(crate) subject: &'a dyn Subject,
     pub(crate) origin: Origin,
     pub(crate) planner: Option<&'a Planner<'a>>,
@@ -45,102 +48,116 @@ pub(crate) struct Workbench<'a> {
     pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
 }
 
-impl<'a> Workbench<'a> {
+impl<'a> ReplayRunner<'a> {
     fn executor(&self) -> Executor<'a> {
-        Executor::new(self.subject, self.clock, watchdog())
+        Executor::new(self.subject, self.clock, default_watchdog())
     }
 
-    fn run(&self, plan: &Plan, reader: Option<&mut dyn Reader>) -> Result<Ran, String> {
-        let ran = self.executor().search(plan.clone(), reader);
-        ran.map_err(|error| error.to_string())
+    fn run_plan(
+        &self,
+        plan: &Plan,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<FinishedRun, String> {
+        let result = self.executor().run_without_history(plan.clone(), reader);
+        result.map_err(|error| error.to_string())
     }
 
-    fn record(&self, changed: Changed) -> Result<Tried, String> {
-        let Changed { plan, what } = changed;
+    fn record_changed_plan(&self, changed: ModifiedPlan) -> Result<WhatIfRun, String> {
+        let ModifiedPlan { plan, what: description } = changed;
         self.subject.check("what if", &plan).map_err(|error| error.to_string())?;
         let added = plan.faults.last().map(|fault| fault.name.clone());
-        let recording = record(self.subject, plan, self.clock).map_err(words)?;
-        let strikes = &recording.outcome.strikes;
-        let skipped = strikes.iter().find(|strike| Some(&strike.fault) == added.as_ref());
-        if let Some(why) = skipped.and_then(|strike| strike.skipped.as_ref()) {
-            return Err(format!("{what}: skipped, {why}"));
+        let recording = record_run(self.subject, plan, self.clock).map_err(error_message)?;
+        let injections = &recording.outcome.strikes;
+        let skipped = injections.iter().find(|injection| Some(&injection.fault) == added.as_ref());
+        if let Some(reason) = skipped.and_then(|injection| injection.skipped.as_ref()) {
+            return Err(format!("{description}: skipped, {reason}"));
         }
-        Ok(Tried { recording, what, share: None })
+        Ok(WhatIfRun { recording, what: description, share: None })
     }
 
     /// Reruns the plan several times, reseeded from `event` onwards. Returns the first run that
     /// does not fail in the same way, or the first run if all of them do.
-    fn anew(&self, recording: &Recording, event: &Event) -> Result<Tried, String> {
+    fn try_reseeding(&self, recording: &Recording, event: &Event) -> Result<WhatIfRun, String> {
         let outcome = &recording.outcome;
-        let given = (&recording.header.plan, outcome);
+        let original = (&recording.header.plan, outcome);
         let signature = recording.violation().map(|violation| violation.signature());
-        let draws = (EVENTS_MAX / outcome.events.max(1)).clamp(1, DRAWS_MAX);
+        let attempts = (MAX_RESEED_EVENTS / outcome.events.max(1)).clamp(1, MAX_RESEEDS);
         let (mut failing, mut chosen) = (0, None);
-        for draw in 0..draws {
-            let changed = what_if::anew(self.subject, given, self.planner, event, draw)?;
-            let ran = self.run(&changed.plan, None)?;
-            let same = match &ran.report.outcome.ending {
+        for attempt in 0..attempts {
+            let changed =
+                what_if::reseed_after_event(self.subject, original, self.planner, event, attempt)?;
+            let run = self.run_plan(&changed.plan, None)?;
+            let same_failure = match &run.report.outcome.ending {
                 Ending::Violated(violation) => Some(violation.signature()) == signature,
                 Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => false,
             };
-            failing += u32::from(same);
-            let better = !same && !matches!(chosen, Some((_, false)));
+            failing += u32::from(same_failure);
+            let better = !same_failure && !matches!(chosen, Some((_, false)));
             if better || chosen.is_none() {
-                chosen = Some((changed, same));
+                chosen = Some((changed, same_failure));
             }
         }
         let (changed, _) = chosen.expect("there is at least one attempt");
-        let share = signature.map(|_| (failing, draws as u32));
-        Ok(Tried { share, ..self.record(changed)? })
+        let share = signature.map(|_| (failing, attempts as u32));
+        Ok(WhatIfRun { share, ..self.record_changed_plan(changed)? })
     }
 }
 
-impl Runner for Workbench<'_> {
+impl Runner for ReplayRunner<'_> {
     fn what_if(
         &mut self,
         recording: &Recording,
         at: EventId,
-        change: &Change,
-    ) -> Result<Tried, String> {
+        change: &WhatIfChange,
+    ) -> Result<WhatIfRun, String> {
         let plan = &recording.header.plan;
-        let event = recording.whole(&recording.event(at).ok_or("there is no such event")?);
+        let event =
+            recording.event_with_text(&recording.event(at).ok_or("there is no such event")?);
         let changed = match change {
-            Change::Drop => what_if::message(self.subject, plan, &event, None)?,
-            Change::Delay(later) => what_if::message(self.subject, plan, &event, Some(*later))?,
-            Change::Crash(node) => what_if::crash(plan, &event, recording.name(*node), Some(DOWN)),
-            Change::Anew => return self.anew(recording, &event),
+            WhatIfChange::Drop => what_if::drop_or_delay_message(self.subject, plan, &event, None)?,
+            WhatIfChange::Delay(later) => {
+                what_if::drop_or_delay_message(self.subject, plan, &event, Some(*later))?
+            }
+            WhatIfChange::Crash(node) => {
+                what_if::crash_after_event(plan, &event, recording.name(*node), Some(DOWNTIME))
+            }
+            WhatIfChange::Anew => return self.try_reseeding(recording, &event),
         };
-        self.record(changed)
+        self.record_changed_plan(changed)
     }
 
     fn findings(&mut self, recording: &Recording) -> Result<Findings, String> {
-        if recording.outcome.events > STORY_MAX {
-            return Err("too long to analyse: showing all events that led to the violation".to_string());
+        if recording.outcome.events > MAX_EXPLAIN_EVENTS {
+            return Err(
+                "too long to analyse: showing all events that led to the violation".to_string()
+            );
         }
         let plan = &recording.header.plan;
         let (subject, mut executor) = (self.subject, self.executor());
         let mut run = executor.runner();
         let scope = Scope::Story;
-        let found = explain(subject, plan, self.planner, scope, &mut run, &mut |_, _, _| {});
-        found.map(|found| findings(&found)).map_err(|error| match error {
-            ShrinkError::Plan(error) => error.to_string(),
-            ShrinkError::Nothing(ending) => format!("the run ended `{ending}`"),
+        let explanation = explain(subject, plan, self.planner, scope, &mut run, &mut |_, _, _| {});
+        explanation.map(|explanation| explanation_to_findings(&explanation)).map_err(|error| {
+            match error {
+                ShrinkError::Plan(error) => error.to_string(),
+                ShrinkError::Nothing(ending) => format!("the run ended `{ending}`"),
+            }
         })
     }
 
-    fn save(&mut self, recording: &Recording, at: EventId) -> Result<Saved, String> {
-        let path = unused(at);
+    fn save(&mut self, recording: &Recording, at: EventId) -> Result<SavedPlan, String> {
+        let path = unused_file_name(at);
         let plan = recording.header.plan.clone();
         let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
-        repro_file::write(&path, &repro).map_err(words)?;
-        let command = format!("{} replay {}{}", self.program, quoted(&path), self.flags);
-        Ok(Saved { path, command })
+        repro_file::write(&path, &repro).map_err(error_message)?;
+        let command = format!("{} replay {}{}", self.program, shell_quote(&path), self.flags);
+        Ok(SavedPlan { path, command })
     }
 }
 
 /// Returns a plan file name that does not exist yet in the current directory.
-fn unused(at: EventId) -> String {
+fn unused_file_name(at: EventId) -> String {
     let name = |number: u64| match number {
         1 => format!("squall-{}.json", at.0),
         _ => format!("squall-{}-{number}.json", at.0),
@@ -149,55 +166,64 @@ fn unused(at: EventId) -> String {
     names.find(|name| !Path::new(name).exists()).expect("some file name is unused")
 }
 
-fn words(stop: Stop) -> String {
-    match stop {
-        Stop::Words(words) => words,
-        Stop::Scenario(error) => error.to_string(),
-        Stop::Closed => "the output was closed".to_string(),
+fn error_message(cli_error: CliError) -> String {
+    match cli_error {
+        CliError::Usage(message) => message,
+        CliError::Scenario(error) => error.to_string(),
+        CliError::BrokenPipe => "the output was closed".to_string(),
     }
 }
 
 /// Converts an explanation into the form that the replay displays.
-pub(crate) fn findings(found: &Explanation) -> Findings {
-    let tried = || found.ingredients.iter().filter(|one| one.without != Without::Untried);
+pub(crate) fn explanation_to_findings(explanation: &Explanation) -> Findings {
+    let tried = || {
+        explanation
+            .ingredients
+            .iter()
+            .filter(|ingredient| ingredient.without != RemovalResult::Untried)
+    };
     let need = |event: EventId| {
-        let mut of_it = tried().filter(|one| one.event == Some(event)).peekable();
-        match (of_it.peek().is_some(), of_it.any(Ingredient::is_needed)) {
-            (false, _) => Need::Untried,
-            (true, true) => Need::Needed,
-            (true, false) => Need::Spare,
+        let mut of_event = tried().filter(|ingredient| ingredient.event == Some(event)).peekable();
+        match (of_event.peek().is_some(), of_event.any(Ingredient::is_needed)) {
+            (false, _) => Necessity::Untried,
+            (true, true) => Necessity::Needed,
+            (true, false) => Necessity::Spare,
         }
     };
-    let shown =
-        |event| event == found.violation.event || found.violation.witnesses.contains(&event);
-    let steps = found.story.iter().map(|step| Told {
+    let is_witness = |event| {
+        event == explanation.violation.event || explanation.violation.witnesses.contains(&event)
+    };
+    let steps = explanation.story.iter().map(|step| StoryStep {
         event: step.event,
-        sentence: step.sentence(),
-        need: if shown(step.event) { Need::Needed } else { need(step.event) },
+        sentence: step.describe(),
+        need: if is_witness(step.event) { Necessity::Needed } else { need(step.event) },
     });
-    let part = |one: &Ingredient| Part {
-        kind: kind_word(one.kind),
-        what: one.what.clone(),
-        event: one.event,
-        without: without_words(&one.without),
-        need: match one.without {
-            Without::Untried => Need::Untried,
-            Without::Same => Need::Spare,
-            _ => Need::Needed,
+    let part = |ingredient: &Ingredient| RemovalTrial {
+        kind: ingredient_kind_name(ingredient.kind),
+        what: ingredient.what.clone(),
+        event: ingredient.event,
+        without: describe_removal_outcome(&ingredient.without),
+        need: match ingredient.without {
+            RemovalResult::Untried => Necessity::Untried,
+            RemovalResult::Same => Necessity::Spare,
+            _ => Necessity::Needed,
         },
     };
-    let share =
-        |moment: &Moment| Share { event: moment.event, failing: moment.failing, runs: moment.runs };
-    let jumps = found.jumps.iter().map(|jump| Jump {
+    let share = |sample: &FailureRateSample| FailureRate {
+        event: sample.event,
+        failing: sample.failing,
+        runs: sample.runs,
+    };
+    let jumps = explanation.jumps.iter().map(|jump| FailureRateJump {
         before: share(&jump.before),
         after: share(&jump.after),
         what: jump.what.clone(),
     });
     Findings {
         steps: steps.collect(),
-        cut: found.cut,
-        parts: found.ingredients.iter().map(part).collect(),
-        curve: found.moments.iter().map(share).collect(),
+        cut: explanation.cut,
+        parts: explanation.ingredients.iter().map(part).collect(),
+        curve: explanation.moments.iter().map(share).collect(),
         jumps: jumps.collect(),
     }
 }

@@ -3,70 +3,84 @@
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::determinism::{self, Compared};
-use crate::exit::{Exit, Stop};
+use crate::determinism::{self, CompareRequest};
+use crate::exit::{CliError, Exit};
 use serde::de::DeserializeOwned;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
-use squall_explore::isolated::{Asked, Isolated, answered};
-use squall_explore::worker::{self, Lost, answer, watchdog};
+use squall_explore::isolated::{Isolated, RunRequest, handle_request};
+use squall_explore::worker::{self, WorkerFailure, exit_on_hang_watchdog, format_response};
 use std::process::Command;
 use std::time::Duration;
 
 /// Name of the internal subcommand that starts a worker.
-const WORKER: &str = "worker";
+const WORKER_SUBCOMMAND: &str = "worker";
 
-impl From<Lost> for Stop {
-    fn from(lost: Lost) -> Stop {
-        match lost {
-            Lost::Stuck(words) | Lost::Ended(words) => Stop::Words(words),
+impl From<WorkerFailure> for CliError {
+    fn from(error: WorkerFailure) -> CliError {
+        match error {
+            WorkerFailure::Stuck(message) | WorkerFailure::Ended(message) => {
+                CliError::Usage(message)
+            }
         }
     }
 }
 
 /// Builds the command that starts this executable as a worker.
-pub(crate) fn command() -> Result<Command, Lost> {
-    let program = std::env::current_exe()
-        .map_err(|error| Lost::Ended(format!("cannot locate the current executable: {error}")))?;
+pub(crate) fn worker_command() -> Result<Command, WorkerFailure> {
+    let program = std::env::current_exe().map_err(|error| {
+        WorkerFailure::Ended(format!("cannot locate the current executable: {error}"))
+    })?;
     let mut command = Command::new(program);
-    command.arg(WORKER);
+    command.arg(WORKER_SUBCOMMAND);
     Ok(command)
 }
 
 /// Wraps a protocol so that each run executes in a separate worker process.
-pub(crate) fn isolated(subject: &'static dyn Subject, patience: Duration) -> &'static dyn Subject {
+pub(crate) fn isolate_subject(
+    subject: &'static dyn Subject,
+    timeout: Duration,
+) -> &'static dyn Subject {
     // Leaking is fine, because the subject lives as long as the process, like the catalogue.
-    Box::leak(Box::new(Isolated::new(subject, patience, command)))
+    Box::leak(Box::new(Isolated::new(subject, timeout, worker_command)))
 }
 
 /// Reads one request from stdin, runs it and prints the response.
-pub(crate) fn work(
+pub(crate) fn run_worker(
     catalogue: &Catalogue,
     compare: bool,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
-    let said = match compare {
+) -> Result<Exit, CliError> {
+    let response = match compare {
         false => {
-            let asked: Asked = asked()?;
-            let mut watchdog = watchdog(asked.patience);
-            answer(&answered(subject(catalogue, &asked.plan)?, asked, &mut watchdog))
+            let request: RunRequest = read_request()?;
+            let mut watchdog = exit_on_hang_watchdog(request.patience);
+            format_response(&handle_request(
+                find_subject(catalogue, &request.plan)?,
+                request,
+                &mut watchdog,
+            ))
         }
         true => {
-            let asked: Compared = asked()?;
-            answer(&determinism::elsewhere(subject(catalogue, &asked.plan)?, &asked)?)
+            let request: CompareRequest = read_request()?;
+            format_response(&determinism::handle_compare_request(
+                find_subject(catalogue, &request.plan)?,
+                &request,
+            )?)
         }
     };
-    console.line(&said)?;
+    console.print_line(&response)?;
     Ok(Exit::Fine)
 }
 
-fn asked<T: DeserializeOwned>() -> Result<T, Stop> {
-    worker::asked()
-        .map_err(|error| Stop::Words(format!("`{WORKER}` is for squall's internal use: {error}")))
+fn read_request<T: DeserializeOwned>() -> Result<T, CliError> {
+    worker::read_request().map_err(|error| {
+        CliError::Usage(format!("`{WORKER_SUBCOMMAND}` is for squall's internal use: {error}"))
+    })
 }
 
-fn subject<'a>(catalogue: &'a Catalogue, plan: &Plan) -> Result<&'a dyn Subject, Stop> {
+fn find_subject<'a>(catalogue: &'a Catalogue, plan: &Plan) -> Result<&'a dyn Subject, CliError> {
     let protocol = &plan.scenario.protocol;
     let subject = catalogue.subject(protocol);
-    subject.ok_or_else(|| Stop::Words(format!("no protocol named `{protocol}`")))
+    subject.ok_or_else(|| CliError::Usage(format!("no protocol named `{protocol}`")))
 }

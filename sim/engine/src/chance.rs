@@ -10,9 +10,12 @@ use crate::units::Ratio;
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
 
+#[doc(hidden)]
+pub use crate::compat::chance::*;
+
 /// How often a fault point was reached and taken in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Chances {
+pub struct FaultPointStats {
     /// The name of the fault point.
     pub name: String,
     /// The number of times that a handler reached the fault point.
@@ -22,10 +25,10 @@ pub struct Chances {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Points(Vec<Point>);
+pub(crate) struct FaultPoints(Vec<FaultPoint>);
 
 #[derive(Debug)]
-struct Point {
+struct FaultPoint {
     name: &'static str,
     reached: Cell<u64>,
     taken: Cell<u64>,
@@ -34,25 +37,25 @@ struct Point {
 
 /// A fault point that a fault has enabled on one node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Armed {
+pub(crate) struct EnabledPoint {
     pub(crate) fault: u32,
     pub(crate) point: u32,
     pub(crate) taken: Ratio,
 }
 
-impl Points {
-    pub(crate) fn new(names: &[&'static str], decider: &mut dyn Decider) -> Points {
-        let point = |name: &&'static str| Point {
+impl FaultPoints {
+    pub(crate) fn new(names: &[&'static str], decider: &mut dyn Decider) -> FaultPoints {
+        let point = |name: &&'static str| FaultPoint {
             name,
             reached: Cell::new(0),
             taken: Cell::new(0),
             stream: RefCell::new(decider.stream(StreamKind::Chance, name_id(name))),
         };
-        Points(names.iter().map(point).collect())
+        FaultPoints(names.iter().map(point).collect())
     }
 
     /// Restarts the random stream of every fault point.
-    pub(crate) fn draw_anew(&self, decider: &mut dyn Decider) {
+    pub(crate) fn reseed(&self, decider: &mut dyn Decider) {
         for point in &self.0 {
             *point.stream.borrow_mut() = decider.stream(StreamKind::Chance, name_id(point.name));
         }
@@ -60,7 +63,7 @@ impl Points {
 
     /// Returns true if the fault point `name` is taken this time, and updates its counters.
     /// `enabled` lists the fault points that are enabled on the calling node.
-    pub(crate) fn ask(&self, name: &str, armed: &[Armed]) -> bool {
+    pub(crate) fn should_take(&self, name: &str, enabled: &[EnabledPoint]) -> bool {
         let index = self.0.iter().position(|point| point.name == name);
         let index = index.unwrap_or_else(|| {
             blame_protocol(|| panic!("the protocol does not declare `{name}` in CHANCES"))
@@ -68,15 +71,15 @@ impl Points {
         let point = &self.0[index];
         point.reached.set(point.reached.get() + 1);
         let mut taken = false;
-        for armed in armed.iter().filter(|armed| armed.point as usize == index) {
-            taken |= point.stream.borrow_mut().chance(armed.taken);
+        for enabled in enabled.iter().filter(|enabled| enabled.point as usize == index) {
+            taken |= point.stream.borrow_mut().chance(enabled.taken);
         }
         point.taken.set(point.taken.get() + u64::from(taken));
         taken
     }
 
-    pub(crate) fn counts(&self) -> Vec<Chances> {
-        let count = |point: &Point| Chances {
+    pub(crate) fn stats(&self) -> Vec<FaultPointStats> {
+        let count = |point: &FaultPoint| FaultPointStats {
             name: point.name.to_string(),
             reached: point.reached.get(),
             taken: point.taken.get(),

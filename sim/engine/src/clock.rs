@@ -8,12 +8,15 @@ use crate::scenario::tables::Clocks;
 use crate::stream::Stream;
 use crate::units::Span;
 
+#[doc(hidden)]
+pub use crate::compat::clock::*;
+
 const BILLION: i64 = 1_000_000_000;
 
 /// The minimum clock drift relative to true time, in parts per billion.
-pub const SLOWEST: i64 = -900_000_000;
+pub const MIN_DRIFT: i64 = -900_000_000;
 /// The maximum clock drift relative to true time, in parts per billion.
-pub const FASTEST: i64 = 9_000_000_000;
+pub const MAX_DRIFT: i64 = 9_000_000_000;
 
 /// The wall-clock time at the start of a run, before any offset: 2025-01-01T00:00:00Z.
 pub const WALL_EPOCH: WallTime = WallTime::from_nanos(1_735_689_600_000_000_000);
@@ -27,9 +30,9 @@ pub struct Clock {
     /// The sum of all active drifts, in parts per billion relative to true time.
     drift: i64,
     /// The highest reading that a handler may have observed while running ahead of true time.
-    shown: LocalTime,
+    max_observed: LocalTime,
     /// The offset of the wall clock from the monotonic clock, in nanoseconds.
-    wall: i64,
+    wall_offset: i64,
     strobes: Vec<(u32, Strobe)>,
 }
 
@@ -45,7 +48,7 @@ pub struct Strobe {
 }
 
 impl Strobe {
-    fn off(&self, at: Time) -> i64 {
+    fn offset_at(&self, at: Time) -> i64 {
         let half = (self.period.as_nanos() / 2).max(1);
         let even = (at.since(self.since).as_nanos() / half).is_multiple_of(2);
         if even { self.by } else { 0 }
@@ -59,13 +62,13 @@ impl Clock {
     #[must_use]
     pub fn new(reading: LocalTime, offset: i64, drift: i64) -> Clock {
         let epoch = WALL_EPOCH.as_nanos().wrapping_sub(reading.as_nanos()) as i64;
-        let wall = epoch.wrapping_add(offset);
-        let (since, shown) = (Time::ZERO, LocalTime::ZERO);
-        Clock { since, reading, drift, shown, wall, strobes: Vec::new() }
+        let wall_offset = epoch.wrapping_add(offset);
+        let (since, max_observed) = (Time::ZERO, LocalTime::ZERO);
+        Clock { since, reading, drift, max_observed, wall_offset, strobes: Vec::new() }
     }
 
     /// Creates clocks with a random offset and drift from the ranges in `[clocks]`.
-    pub(crate) fn drawn(mut stream: Stream, clocks: &Clocks) -> Clock {
+    pub(crate) fn sample(mut stream: Stream, clocks: &Clocks) -> Clock {
         // The monotonic clocks of different nodes are unrelated, so they start up to 1,000 s apart.
         let reading = LocalTime::from_nanos(stream.below(Span::secs(1000).as_nanos()));
         let offset = stream.offset(clocks.offset);
@@ -78,35 +81,40 @@ impl Clock {
     #[inline]
     #[must_use]
     pub fn now(&self, at: Time) -> LocalTime {
-        (self.reading + self.gone(at)).max(self.shown)
+        (self.reading + self.local_elapsed(at)).max(self.max_observed)
     }
 
     /// Returns the local time that has elapsed since the last rate change.
     #[inline]
-    fn gone(&self, at: Time) -> Span {
+    fn local_elapsed(&self, at: Time) -> Span {
         let elapsed = at.since(self.since);
         let drift = self.rate() as i64 - BILLION;
         let ahead = drift.unsigned_abs();
         match drift {
             0 => elapsed,
-            1.. => elapsed + scaled(elapsed, ahead, BILLION as u64, 0),
-            _ => elapsed.saturating_sub(scaled(elapsed, ahead, BILLION as u64, BILLION as u64 - 1)),
+            1.. => elapsed + mul_add_div(elapsed, ahead, BILLION as u64, 0),
+            _ => elapsed.saturating_sub(mul_add_div(
+                elapsed,
+                ahead,
+                BILLION as u64,
+                BILLION as u64 - 1,
+            )),
         }
     }
 
     /// Returns the number of local nanoseconds per true second.
     #[inline]
     fn rate(&self) -> u64 {
-        (BILLION + self.drift.clamp(SLOWEST, FASTEST)) as u64
+        (BILLION + self.drift.clamp(MIN_DRIFT, MAX_DRIFT)) as u64
     }
 
     /// Returns the wall-clock reading at true time `at`, which must not precede the last change to
     /// the clock.
     #[must_use]
     pub fn wall(&self, at: Time) -> WallTime {
-        let strobes = self.strobes.iter().map(|(_, strobe)| strobe.off(at));
-        let off = strobes.fold(self.wall, i64::wrapping_add);
-        WallTime::from_nanos(self.now(at).as_nanos().wrapping_add_signed(off))
+        let strobes = self.strobes.iter().map(|(_, strobe)| strobe.offset_at(at));
+        let offset = strobes.fold(self.wall_offset, i64::wrapping_add);
+        WallTime::from_nanos(self.now(at).as_nanos().wrapping_add_signed(offset))
     }
 
     /// Returns the earliest true time at which the monotonic clock reads at least `reading`. The
@@ -114,7 +122,7 @@ impl Clock {
     #[inline]
     #[must_use]
     pub fn due(&self, reading: LocalTime) -> Time {
-        if reading <= self.shown {
+        if reading <= self.max_observed {
             return self.since;
         }
         let ahead = reading.since(self.reading);
@@ -122,7 +130,7 @@ impl Clock {
             return self.since + ahead;
         }
         let rate = self.rate();
-        self.since + scaled(ahead, BILLION as u64, rate, rate - 1)
+        self.since + mul_add_div(ahead, BILLION as u64, rate, rate - 1)
     }
 
     /// Increases the drift by `drift` parts per billion, starting at `at`.
@@ -130,38 +138,40 @@ impl Clock {
     /// A handler that runs ahead of true time may already have read the clock at the later time
     /// `seen`. The clock stays at that reading until it catches up, so it never goes backwards.
     pub fn drift_by(&mut self, at: Time, drift: i64, seen: Option<Time>) {
-        self.shown = self.shown.max(self.now(seen.unwrap_or(at)));
-        self.reading = self.reading + self.gone(at);
+        self.max_observed = self.max_observed.max(self.now(seen.unwrap_or(at)));
+        self.reading = self.reading + self.local_elapsed(at);
         self.since = at;
         self.drift += drift;
     }
 
     /// Moves the wall clock forward by `nanos` nanoseconds, or backward if `nanos` is negative.
     pub fn jump(&mut self, nanos: i64) {
-        self.wall = self.wall.wrapping_add(nanos);
+        self.wall_offset = self.wall_offset.wrapping_add(nanos);
     }
 
     /// Starts a wall-clock strobe with the given id.
-    pub fn strobe(&mut self, number: u32, strobe: Strobe) {
-        self.strobes.push((number, strobe));
+    pub fn start_strobe(&mut self, id: u32, strobe: Strobe) {
+        self.strobes.push((id, strobe));
     }
 
     /// Stops the strobe with the given id.
-    pub fn steady(&mut self, number: u32) {
-        self.strobes.retain(|(other, _)| *other != number);
+    pub fn stop_strobe(&mut self, id: u32) {
+        self.strobes.retain(|(other, _)| *other != id);
     }
 }
 
 /// Computes `(span * multiplier + addend) / divisor`, using faster 64-bit arithmetic unless it
 /// overflows.
 #[inline]
-fn scaled(span: Span, by: u64, of: u64, plus: u64) -> Span {
-    let small = span.as_nanos().checked_mul(by).and_then(|product| product.checked_add(plus));
+fn mul_add_div(span: Span, multiplier: u64, divisor: u64, addend: u64) -> Span {
+    let small =
+        span.as_nanos().checked_mul(multiplier).and_then(|product| product.checked_add(addend));
     if let Some(product) = small {
-        return Span::nanos(product / of);
+        return Span::nanos(product / divisor);
     }
-    let whole = (u128::from(span.as_nanos()) * u128::from(by) + u128::from(plus)) / u128::from(of);
-    Span::nanos(u64::try_from(whole).unwrap_or(u64::MAX))
+    let quotient = (u128::from(span.as_nanos()) * u128::from(multiplier) + u128::from(addend))
+        / u128::from(divisor);
+    Span::nanos(u64::try_from(quotient).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]
@@ -172,9 +182,9 @@ mod tests {
     proptest! {
         #![proptest_config(crate::proptest_config(512))]
         #[test]
-        fn a_timer_never_fires_early_and_at_the_first_instant_it_may(
+        fn due_returns_earliest_time_that_reaches_reading(
             start in 0u64..1 << 50,
-            drift in SLOWEST..=FASTEST,
+            drift in MIN_DRIFT..=MAX_DRIFT,
             wait in 0u64..1 << 45,
         ) {
             let clock = Clock::new(LocalTime::from_nanos(start), 0, drift);
@@ -187,9 +197,9 @@ mod tests {
         }
 
         #[test]
-        fn the_monotonic_clock_never_goes_back_when_its_rate_changes(
-            first in SLOWEST..=FASTEST,
-            second in SLOWEST * 2..=FASTEST * 2,
+        fn clock_stays_monotonic_when_drift_changes(
+            first in MIN_DRIFT..=MAX_DRIFT,
+            second in MIN_DRIFT * 2..=MAX_DRIFT * 2,
             at in 0u64..1 << 45,
             seen in 0u64..1 << 40,
             later in 0u64..1 << 40,
@@ -209,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_moves_the_wall_clock_alone() {
+    fn jump_affects_only_wall_clock() {
         let mut clock = Clock::new(LocalTime::ZERO, 5, 0);
         assert_eq!(clock.wall(Time::ZERO).since(WALL_EPOCH), Span::nanos(5));
         clock.jump(-5);

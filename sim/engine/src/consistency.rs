@@ -2,14 +2,14 @@
 //! the convergence check needs at the end of a run. These phases are part of the plan, so checking
 //! against a different consistency model does not change the run.
 
-use crate::monitor::Form;
+use crate::monitor::PropertyKind;
 use crate::plan::Plan;
-use crate::scenario::facts::{Facts, PropertyFact};
-use crate::scenario::tables::{Consistency, Heading, Phase, Scenario};
+use crate::scenario::facts::{PropertyInfo, ProtocolInfo};
+use crate::scenario::tables::{Consistency, Phase, Scenario, ScenarioHeader};
 use crate::units::Span;
 use squall_check::{
-    Budget, Guarantee, History, Model, Verdict, causal, converged, converged_since, keeps,
-    linearizable, pram, sequential,
+    Budget, Guarantee, History, Model, Verdict, check_causal, check_convergence,
+    check_convergence_since, check_pram, check_session_guarantee, linearizable, sequential,
 };
 use std::collections::BTreeMap;
 
@@ -46,13 +46,13 @@ impl Consistency {
 
     /// Returns the checkable consistency model with the given name, if there is one.
     #[must_use]
-    pub fn named(name: &str) -> Option<Consistency> {
-        Consistency::ALL.into_iter().find(|one| one.name() == name)
+    pub fn from_name(name: &str) -> Option<Consistency> {
+        Consistency::ALL.into_iter().find(|model| model.name() == name)
     }
 
     /// Returns the property that checks this consistency model, or `None` for `Consistency::None`.
     #[must_use]
-    pub const fn property(self) -> Option<PropertyFact> {
+    pub const fn property(self) -> Option<PropertyInfo> {
         let about = match self {
             Consistency::Linearizable => {
                 "every operation takes effect at one instant between its call and its return"
@@ -67,7 +67,9 @@ impl Consistency {
                 "every process sees each other process's writes in the order issued"
             }
             Consistency::ReadYourWrites => "a read sees all earlier writes of the same process",
-            Consistency::MonotonicReads => "a read sees all writes that the process's earlier reads saw",
+            Consistency::MonotonicReads => {
+                "a read sees all writes that the process's earlier reads saw"
+            }
             Consistency::MonotonicWrites => {
                 "a process that sees a write also sees the writer's earlier writes"
             }
@@ -75,16 +77,17 @@ impl Consistency {
                 "a process that sees a write also sees the writes that the writer had read"
             }
             Consistency::Convergent => {
-                "once writes have stopped, all readers agree and see every acknowledged write that was not overwritten"
+                "once writes have stopped, all readers agree and see every acknowledged write \
+                 that was not overwritten"
             }
             Consistency::None => return None,
         };
-        Some(PropertyFact { name: self.name(), form: Form::Always, about })
+        Some(PropertyInfo { name: self.name(), form: PropertyKind::Always, about })
     }
 
     /// Returns true if a data model with the given capabilities can be checked against this
     /// consistency model.
-    pub(crate) const fn fits(self, holds_values: bool, has_reads: bool) -> bool {
+    pub(crate) const fn is_applicable(self, holds_values: bool, has_reads: bool) -> bool {
         match self {
             Consistency::Linearizable | Consistency::Sequential | Consistency::None => true,
             Consistency::Causal
@@ -99,25 +102,29 @@ impl Consistency {
 
     /// Checks `history` against this consistency model. For convergence, `settled` is the position
     /// in the history from which all reads must agree.
-    pub(crate) fn judge<M: Model>(
+    pub(crate) fn check_history<M: Model>(
         self,
         history: &History<M::Operation, M::Answer>,
         budget: Budget,
         settled: Option<u64>,
     ) -> Option<Verdict> {
-        let keeps = |guarantee| weak(history, budget, |history| keeps::<M>(history, guarantee));
+        let check_guarantee = |guarantee| {
+            check_within_budget(history, budget, |history| {
+                check_session_guarantee::<M>(history, guarantee)
+            })
+        };
         Some(match self {
             Consistency::Linearizable => linearizable::<M>(history, budget),
             Consistency::Sequential => sequential::<M>(history, budget),
-            Consistency::Causal => weak(history, budget, causal::<M>),
-            Consistency::Pram => weak(history, budget, pram::<M>),
-            Consistency::ReadYourWrites => keeps(Guarantee::ReadYourWrites),
-            Consistency::MonotonicReads => keeps(Guarantee::MonotonicReads),
-            Consistency::MonotonicWrites => keeps(Guarantee::MonotonicWrites),
-            Consistency::WritesFollowReads => keeps(Guarantee::WritesFollowReads),
+            Consistency::Causal => check_within_budget(history, budget, check_causal::<M>),
+            Consistency::Pram => check_within_budget(history, budget, check_pram::<M>),
+            Consistency::ReadYourWrites => check_guarantee(Guarantee::ReadYourWrites),
+            Consistency::MonotonicReads => check_guarantee(Guarantee::MonotonicReads),
+            Consistency::MonotonicWrites => check_guarantee(Guarantee::MonotonicWrites),
+            Consistency::WritesFollowReads => check_guarantee(Guarantee::WritesFollowReads),
             Consistency::Convergent => match settled {
-                Some(settled) => converged_since::<M>(history, settled),
-                None => converged::<M>(history),
+                Some(settled) => check_convergence_since::<M>(history, settled),
+                None => check_convergence::<M>(history),
             },
             Consistency::None => return None,
         })
@@ -126,15 +133,15 @@ impl Consistency {
 
 /// Runs a check whose cost is quadratic in the history length, or returns `Undecided` if that cost
 /// exceeds `budget`. One budget step covers a few machine words of the happens-before matrix.
-fn weak<O, A>(
+fn check_within_budget<O, A>(
     history: &History<O, A>,
     budget: Budget,
-    judge: impl Fn(&History<O, A>) -> Verdict,
+    check: impl Fn(&History<O, A>) -> Verdict,
 ) -> Verdict {
     let operations = history.operations.len() as u64;
     match operations.saturating_mul(operations) / 16 > budget.0 {
         true => Verdict::Undecided,
-        false => judge(history),
+        false => check(history),
     }
 }
 
@@ -146,40 +153,43 @@ const SETTLED: &str = "settled";
 
 /// Makes the workload read-only in the second half of the calm, if convergence is checked and the
 /// scenario does not define its own `settled` phase.
-pub(crate) fn quieten(scenario: &mut Scenario, facts: &Facts) {
-    let wanted = scenario.checks.consistency.or(facts.consistencies.first().copied());
+pub(crate) fn add_read_only_phases(scenario: &mut Scenario, info: &ProtocolInfo) {
+    let wanted = scenario.checks.consistency.or(info.consistencies.first().copied());
     let phases = &mut scenario.workload.phases;
-    if wanted != Some(Consistency::Convergent) || phases.iter().any(|one| one.name == SETTLED) {
+    if wanted != Some(Consistency::Convergent) || phases.iter().any(|phase| phase.name == SETTLED) {
         return;
     }
-    let kinds = facts.operations.iter().filter(|kind| facts.reads.contains(&kind.name));
+    let kinds = info.operations.iter().filter(|kind| info.reads.contains(&kind.name));
     let weights = kinds.map(|kind| (kind.name.to_string(), kind.weight.max(1)));
     let mix: BTreeMap<String, u32> = weights.collect();
-    let (begins, lasts) = (quiet_begins(&scenario.scenario), quarter(scenario.scenario.calm));
+    let (begins, lasts) =
+        (read_only_start(&scenario.scenario), read_only_phase_duration(scenario.scenario.calm));
     for (name, at) in [(SETTLING, begins), (SETTLED, begins + lasts)] {
         phases.push(Phase { name: name.to_string(), at, lasts, arrivals: None, mix: mix.clone() });
     }
 }
 
 /// Returns the duration of each of the two read-only phases: a quarter of the calm.
-fn quarter(calm: Span) -> Span {
+fn read_only_phase_duration(calm: Span) -> Span {
     Span::nanos(calm.as_nanos() / 4)
 }
 
 /// Returns the time at which the workload becomes read-only.
-pub(crate) fn quiet_begins(heading: &Heading) -> Span {
-    heading.duration.saturating_sub(quarter(heading.calm) + quarter(heading.calm))
+pub(crate) fn read_only_start(heading: &ScenarioHeader) -> Span {
+    heading.duration.saturating_sub(
+        read_only_phase_duration(heading.calm) + read_only_phase_duration(heading.calm),
+    )
 }
 
 impl Plan {
     /// Returns the time from which all reads must agree, if the plan checks convergence.
     #[must_use]
     pub fn settled_from(&self) -> Option<Span> {
-        settled(self)
+        settled_phase_start(self)
     }
 }
 
 /// Returns the start time of the `settled` phase, if the plan has one.
-pub(crate) fn settled(plan: &Plan) -> Option<Span> {
+pub(crate) fn settled_phase_start(plan: &Plan) -> Option<Span> {
     plan.workload.phases.iter().find(|phase| phase.name == SETTLED).map(|phase| phase.at)
 }

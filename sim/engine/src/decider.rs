@@ -2,7 +2,10 @@
 //! and the order of pending events.
 
 use crate::plan::Plan;
-use crate::stream::{Key, Stream, StreamKind, keyed_words};
+use crate::stream::{PhiloxKey, Stream, StreamKind, keyed_random_values};
+
+#[doc(hidden)]
+pub use crate::compat::decider::*;
 
 /// Makes the nondeterministic choices of a run.
 pub trait Decider {
@@ -33,36 +36,39 @@ pub trait Decider {
 /// A [`Decider`] that derives all choices from one seed and runs events in time order. Message
 /// delivery may use a separate network seed.
 #[derive(Clone, Copy, Debug)]
-pub struct Seeded {
+pub struct SeededDecider {
     seed: u64,
-    network: Key,
+    network: PhiloxKey,
 }
 
-impl Seeded {
+impl SeededDecider {
     /// Creates a decider that uses `seed` for all choices, including message delivery.
-    pub(crate) fn with(seed: u64) -> Seeded {
-        Seeded { seed, network: Key::new(seed) }
+    pub(crate) fn from_seed(seed: u64) -> SeededDecider {
+        SeededDecider { seed, network: PhiloxKey::new(seed) }
     }
 
     /// Creates a decider from the seed and the network seed of `plan`.
     #[must_use]
-    pub fn of(plan: &Plan) -> Seeded {
-        Seeded { seed: plan.seed, network: Key::new(plan.network_seed.unwrap_or(plan.seed)) }
+    pub fn from_plan(plan: &Plan) -> SeededDecider {
+        SeededDecider {
+            seed: plan.seed,
+            network: PhiloxKey::new(plan.network_seed.unwrap_or(plan.seed)),
+        }
     }
 }
 
-impl Decider for Seeded {
+impl Decider for SeededDecider {
     #[inline]
     fn fate_words(&mut self, sender: u64, count: u64) -> [u32; 4] {
-        self.network.words(StreamKind::Network, sender, count)
+        self.network.random_values(StreamKind::Network, sender, count)
     }
 
     fn client_words(&mut self, client: u64, count: u64) -> [u32; 4] {
-        keyed_words(self.seed, StreamKind::Client, client, count)
+        keyed_random_values(self.seed, StreamKind::Client, client, count)
     }
 
     fn reseed(&mut self, seed: u64) {
-        *self = Seeded::with(seed);
+        *self = SeededDecider::from_seed(seed);
     }
 
     fn stream(&mut self, kind: StreamKind, id: u64) -> Stream {

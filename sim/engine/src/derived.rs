@@ -5,9 +5,12 @@ use crate::units::Span;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::derived::*;
+
 /// The definition of a measure that is computed from counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Derived {
+pub struct DerivedMeasure {
     /// The name used in a scenario's `[measures]` table.
     pub name: &'static str,
     /// A one-sentence description of the measure.
@@ -51,19 +54,19 @@ pub const COUNTS: [(&str, &str); 6] = [
 ];
 
 /// The built-in measures of runs with clients, in addition to `latency`.
-pub const OF_CLIENTS: [Derived; 3] = [
-    Derived {
+pub const CLIENT_MEASURES: [DerivedMeasure; 3] = [
+    DerivedMeasure {
         name: "throughput",
         about: "completed operations per second, ok or failed; counted when they end",
         formula: Formula::PerSecond("answered"),
     },
-    Derived {
+    DerivedMeasure {
         name: "goodput",
         about: "operations per second that ended ok within `[workload] timeout` of their call, \
                 including retries; counted when they end",
         formula: Formula::PerSecond("good"),
     },
-    Derived {
+    DerivedMeasure {
         name: "retry-ratio",
         about: "client retries, as a share of the operations invoked",
         formula: Formula::Ratio { part: "retries", whole: "operations" },
@@ -71,15 +74,15 @@ pub const OF_CLIENTS: [Derived; 3] = [
 ];
 
 /// The built-in measures of all runs.
-pub const OF_NODES: [Derived; 1] = [Derived {
+pub const NODE_MEASURES: [DerivedMeasure; 1] = [DerivedMeasure {
     name: "messages-per-node-per-second",
     about: "messages sent per second and node; a broadcast counts once for each receiver",
     formula: Formula::PerNodeSecond("messages"),
 }];
 
 /// Returns the built-in measures, including the client measures if `clients` is true.
-pub(crate) fn built_in(clients: bool) -> impl Iterator<Item = Derived> {
-    OF_CLIENTS.into_iter().filter(move |_| clients).chain(OF_NODES)
+pub(crate) fn built_in_measures(clients: bool) -> impl Iterator<Item = DerivedMeasure> {
+    CLIENT_MEASURES.into_iter().filter(move |_| clients).chain(NODE_MEASURES)
 }
 
 /// The value of a derived measure.
@@ -158,7 +161,7 @@ impl fmt::Display for Quantity {
 mod tests {
     use super::*;
 
-    fn value(formula: Formula, nanos: u64) -> Option<String> {
+    fn format_value(formula: Formula, nanos: u64) -> Option<String> {
         let count = |name: &str| match name {
             "three" => 3,
             "many" => 2_345,
@@ -168,21 +171,27 @@ mod tests {
     }
 
     #[test]
-    fn values_print_in_their_unit() {
-        let ratio = |part, whole| value(Formula::Ratio { part, whole }, 1);
+    fn values_are_formatted_with_their_unit() {
+        let ratio = |part, whole| format_value(Formula::Ratio { part, whole }, 1);
         assert_eq!(ratio("three", "many").as_deref(), Some("0.13%"));
         assert_eq!(ratio("many", "three").as_deref(), Some("78166.67%"));
         assert_eq!(ratio("none", "three").as_deref(), Some("0%"));
-        let each = |part, whole| value(Formula::Each { part, whole }, 1);
+        let each = |part, whole| format_value(Formula::Each { part, whole }, 1);
         assert_eq!(each("many", "three").as_deref(), Some("781.67"));
         let second = 1_000_000_000;
-        assert_eq!(value(Formula::PerSecond("many"), 3 * second).as_deref(), Some("781.7/s"));
-        assert_eq!(value(Formula::PerNodeSecond("many"), 10 * second).as_deref(), Some("58.63"));
+        assert_eq!(
+            format_value(Formula::PerSecond("many"), 3 * second).as_deref(),
+            Some("781.7/s")
+        );
+        assert_eq!(
+            format_value(Formula::PerNodeSecond("many"), 10 * second).as_deref(),
+            Some("58.63")
+        );
     }
 
     #[test]
-    fn what_has_nothing_to_divide_by_has_no_value() {
-        assert_eq!(value(Formula::Ratio { part: "three", whole: "none" }, 1), None);
-        assert_eq!(value(Formula::PerSecond("many"), 0), None);
+    fn zero_divisor_yields_no_value() {
+        assert_eq!(format_value(Formula::Ratio { part: "three", whole: "none" }, 1), None);
+        assert_eq!(format_value(Formula::PerSecond("many"), 0), None);
     }
 }

@@ -10,20 +10,20 @@ use std::hash::Hasher;
 #[derive(Clone, Copy, Debug)]
 pub struct FixedHasher(u64);
 
-const FIRST: u64 = 0x9e37_79b9_7f4a_7c15;
-const SECOND: u64 = 0xd6e8_feb8_6659_fd93;
+const INITIAL_STATE: u64 = 0x9e37_79b9_7f4a_7c15;
+const MULTIPLIER: u64 = 0xd6e8_feb8_6659_fd93;
 
 impl FixedHasher {
     /// Creates a hasher in its initial state.
     #[must_use]
     pub const fn new() -> FixedHasher {
-        FixedHasher(FIRST)
+        FixedHasher(INITIAL_STATE)
     }
 
     #[inline]
     fn mix(&mut self, word: u64) {
-        let product = u128::from(self.0 ^ word) * u128::from(SECOND);
-        self.0 = (product as u64 ^ (product >> 64) as u64).wrapping_add(FIRST);
+        let product = u128::from(self.0 ^ word) * u128::from(MULTIPLIER);
+        self.0 = (product as u64 ^ (product >> 64) as u64).wrapping_add(INITIAL_STATE);
     }
 }
 
@@ -37,7 +37,7 @@ impl Hasher for FixedHasher {
     #[inline]
     fn finish(&self) -> u64 {
         let mut last = *self;
-        last.mix(SECOND);
+        last.mix(MULTIPLIER);
         last.0
     }
 

@@ -4,14 +4,17 @@
 //! Invariant: effects are performed in the order in which they were requested, and their offsets
 //! never decrease.
 
-use crate::disk::{SyncFate, Ticket};
+use crate::disk::{SyncOutcome, Ticket};
 use crate::ids::NodeId;
 use crate::units::Span;
 use std::mem::ManuallyDrop;
 
+#[doc(hidden)]
+pub use crate::compat::effect::*;
+
 /// An effect with its time offset from the start of the handler.
 #[derive(Debug)]
-pub struct Timed<M, T> {
+pub struct TimedEffect<M, T> {
     /// The time between the start of the handler and the effect.
     pub offset: Span,
     /// The effect to perform.
@@ -55,9 +58,9 @@ pub enum PlainEffect {
     /// Submits the next staged change to the disk.
     Change,
     /// Completes a blocking sync of all earlier changes.
-    Synced(SyncFate),
+    Synced(SyncOutcome),
     /// Completes a blocking sync of one file.
-    FileSynced(Box<str>, SyncFate),
+    FileSynced(Box<str>, SyncOutcome),
     /// Starts an asynchronous sync.
     SyncBegun {
         /// The ticket that identifies the sync.
@@ -65,7 +68,7 @@ pub enum PlainEffect {
         /// The time until the sync completes.
         after: Span,
         /// The outcome of the sync.
-        fate: SyncFate,
+        fate: SyncOutcome,
     },
     /// Terminates the node's process with the given reason.
     Halt(&'static str),
@@ -124,16 +127,16 @@ impl PlainEffect {
 
 impl PlainEffect {
     /// Returns a short description for the trace, or `None` if the effect needs none.
-    pub(crate) fn described(&self) -> Option<String> {
-        let synced = |fate: &SyncFate| match fate {
-            SyncFate::Durable => "synced",
-            SyncFate::Lie => "believes to have synced",
-            SyncFate::Failed => "could not sync",
+    pub(crate) fn describe(&self) -> Option<String> {
+        let synced = |outcome: &SyncOutcome| match outcome {
+            SyncOutcome::Durable => "synced",
+            SyncOutcome::Lie => "believes to have synced",
+            SyncOutcome::Failed => "could not sync",
         };
         match self {
             PlainEffect::Change => Some("writes".to_string()),
-            PlainEffect::Synced(fate) => Some(synced(fate).to_string()),
-            PlainEffect::FileSynced(file, fate) => Some(format!("{} {file}", synced(fate))),
+            PlainEffect::Synced(outcome) => Some(synced(outcome).to_string()),
+            PlainEffect::FileSynced(file, outcome) => Some(format!("{} {file}", synced(outcome))),
             PlainEffect::SyncBegun { .. } => Some("begins to sync".to_string()),
             PlainEffect::Count { measure, .. } | PlainEffect::Sample { measure, .. } => {
                 Some(format!("reports {measure}"))
@@ -188,33 +191,34 @@ pub trait Outbox<M, T>: PlainOutbox {
 /// Otherwise `push` would first copy its argument to the stack, in order to drop it if growing the
 /// vector panics.
 #[derive(Debug)]
-pub struct Staged<M, T> {
-    said: Vec<ManuallyDrop<Timed<M, T>>>,
+pub struct StagedEffects<M, T> {
+    effects: Vec<ManuallyDrop<TimedEffect<M, T>>>,
     /// The number of effects already removed from the front. Their slots own no resources.
     taken: usize,
 }
 
-impl<M, T> Staged<M, T> {
-    pub(crate) const fn new() -> Staged<M, T> {
-        Staged { said: Vec::new(), taken: 0 }
+impl<M, T> StagedEffects<M, T> {
+    pub(crate) const fn new() -> StagedEffects<M, T> {
+        StagedEffects { effects: Vec::new(), taken: 0 }
     }
 
     /// Iterates over the remaining effects in order.
-    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &Timed<M, T>> {
-        self.said[self.taken..].iter().map(|timed| &**timed)
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &TimedEffect<M, T>> {
+        self.effects[self.taken..].iter().map(|timed| &**timed)
     }
 
     /// Returns the first remaining effect without removing it.
     #[inline(always)]
-    pub(crate) fn first(&self) -> Option<&Timed<M, T>> {
-        self.said.get(self.taken).map(|timed| &**timed)
+    pub(crate) fn first(&self) -> Option<&TimedEffect<M, T>> {
+        self.effects.get(self.taken).map(|timed| &**timed)
     }
 
     /// Removes and returns the first effect. Panics if there is none.
     #[inline(always)]
-    pub(crate) fn take(&mut self) -> Effect<M, T> {
+    pub(crate) fn pop_front(&mut self) -> Effect<M, T> {
         let at = self.taken;
-        let first = std::mem::replace(&mut self.said[at].effect, Effect::Plain(PlainEffect::Done));
+        let first =
+            std::mem::replace(&mut self.effects[at].effect, Effect::Plain(PlainEffect::Done));
         self.taken = at + 1;
         first
     }
@@ -222,105 +226,108 @@ impl<M, T> Staged<M, T> {
     /// Removes the first effect if it is an [`Effect::Send`], and returns its recipient and
     /// message.
     #[inline(always)]
-    pub(crate) fn take_send(&mut self) -> Option<(NodeId, M)> {
+    pub(crate) fn pop_send(&mut self) -> Option<(NodeId, M)> {
         let Effect::Send { to, .. } = self.first()?.effect else { return None };
-        match self.take() {
+        match self.pop_front() {
             Effect::Send { message, .. } => Some((to, message)),
-            other => never(other),
+            other => unreachable_variant(other),
         }
     }
 
     /// Removes the first effect if it is an [`Effect::SetTimer`], and returns its timer and delay.
     #[inline(always)]
-    pub(crate) fn take_timer(&mut self) -> Option<(T, Span)> {
+    pub(crate) fn pop_set_timer(&mut self) -> Option<(T, Span)> {
         let Effect::SetTimer { .. } = self.first()?.effect else { return None };
-        match self.take() {
+        match self.pop_front() {
             Effect::SetTimer { timer, after } => Some((timer, after)),
-            other => never(other),
+            other => unreachable_variant(other),
         }
     }
 
     /// Removes the first effect if it is a [`PlainEffect::Change`], and returns true if it was.
     #[inline(always)]
-    pub(crate) fn take_change(&mut self) -> bool {
-        let is =
-            matches!(self.first(), Some(Timed { effect: Effect::Plain(PlainEffect::Change), .. }));
-        self.taken += usize::from(is);
-        is
+    pub(crate) fn pop_disk_change(&mut self) -> bool {
+        let is_change = matches!(
+            self.first(),
+            Some(TimedEffect { effect: Effect::Plain(PlainEffect::Change), .. })
+        );
+        self.taken += usize::from(is_change);
+        is_change
     }
 
     /// Inserts an effect at the front, with offset zero.
     #[cold]
-    pub(crate) fn put_back(&mut self, effect: Effect<M, T>) {
-        self.said.insert(self.taken, ManuallyDrop::new(Timed { offset: Span::ZERO, effect }));
+    pub(crate) fn push_front(&mut self, effect: Effect<M, T>) {
+        self.effects
+            .insert(self.taken, ManuallyDrop::new(TimedEffect { offset: Span::ZERO, effect }));
     }
 
     /// Drops all remaining effects.
     #[inline]
     pub(crate) fn clear(&mut self) {
-        if self.taken < self.said.len() {
-            self.drop_rest();
+        if self.taken < self.effects.len() {
+            self.drop_remaining();
         }
-        self.said.clear();
+        self.effects.clear();
         self.taken = 0;
     }
 
     #[cold]
-    fn drop_rest(&mut self) {
+    fn drop_remaining(&mut self) {
         while self.first().is_some() {
-            self.take();
+            self.pop_front();
         }
     }
 
     #[inline(always)]
-    fn push(&mut self, effect: Timed<M, T>) {
-        self.said.push(ManuallyDrop::new(effect));
+    fn push(&mut self, effect: TimedEffect<M, T>) {
+        self.effects.push(ManuallyDrop::new(effect));
     }
 }
 
 /// Panics because an effect is not the variant that was just matched. The effect is leaked, because
 /// dropping it during the panic would make the compiler copy every effect to the stack.
 #[inline(always)]
-fn never<E>(effect: E) -> ! {
+fn unreachable_variant<E>(effect: E) -> ! {
     std::mem::forget(effect);
     unreachable!("the effect's variant was just checked")
 }
 
-impl<M, T> Drop for Staged<M, T> {
+impl<M, T> Drop for StagedEffects<M, T> {
     fn drop(&mut self) {
-        self.drop_rest();
+        self.drop_remaining();
     }
 }
 
-impl<M, T> PlainOutbox for Staged<M, T> {
+impl<M, T> PlainOutbox for StagedEffects<M, T> {
     fn push_plain(&mut self, offset: Span, effect: PlainEffect) {
-        let timed = |effect| Timed { offset, effect: Effect::Plain(effect) };
+        let timed = |effect| TimedEffect { offset, effect: Effect::Plain(effect) };
         // Reconstruct the frequent variants, because copying a value that was just written stalls
         // on memory.
         match effect {
             PlainEffect::Change => self.push(timed(PlainEffect::Change)),
-            PlainEffect::Synced(fate) => self.push(timed(PlainEffect::Synced(fate))),
+            PlainEffect::Synced(outcome) => self.push(timed(PlainEffect::Synced(outcome))),
             _ => self.push(timed(effect)),
         }
     }
 }
 
-impl<M, T> Outbox<M, T> for Staged<M, T> {
+impl<M, T> Outbox<M, T> for StagedEffects<M, T> {
     #[inline]
     fn send(&mut self, offset: Span, to: NodeId, message: M) {
-        self.push(Timed { offset, effect: Effect::Send { to, message } });
+        self.push(TimedEffect { offset, effect: Effect::Send { to, message } });
     }
 
     fn broadcast(&mut self, offset: Span, message: M) {
-        self.push(Timed { offset, effect: Effect::Broadcast { message } });
+        self.push(TimedEffect { offset, effect: Effect::Broadcast { message } });
     }
 
     #[inline]
     fn set_timer(&mut self, offset: Span, timer: T, after: Span) {
-        self.push(Timed { offset, effect: Effect::SetTimer { timer, after } });
+        self.push(TimedEffect { offset, effect: Effect::SetTimer { timer, after } });
     }
 
     fn cancel_timer(&mut self, offset: Span, timer: T) {
-        self.push(Timed { offset, effect: Effect::CancelTimer { timer } });
+        self.push(TimedEffect { offset, effect: Effect::CancelTimer { timer } });
     }
 }

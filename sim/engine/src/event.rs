@@ -7,7 +7,7 @@ use crate::ids::{EventId, NodeId, Time};
 use crate::network::Loss;
 use crate::node::Session;
 use serde::{Deserialize, Serialize};
-use squall_check::markup::is_command;
+use squall_check::markup::is_unsafe_char;
 
 /// A single event in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,20 +115,20 @@ impl Event {
     #[must_use]
     pub fn describe(&self) -> String {
         let text = self.text.as_deref().unwrap_or_default();
-        let with = |verb: &str| match text {
+        let with_text = |verb: &str| match text {
             "" => verb.to_string(),
             _ => format!("{verb} · {text}"),
         };
         let line = match self.kind {
-            EventKind::Start { restarts: 0 } => with("boots"),
-            EventKind::Start { restarts } => with(&format!("boots again ({restarts})")),
+            EventKind::Start { restarts: 0 } => with_text("boots"),
+            EventKind::Start { restarts } => with_text(&format!("boots again ({restarts})")),
             EventKind::Timer => format!("timer {text}"),
-            EventKind::Synced => with("its sync is complete"),
-            EventKind::Idle => with("is done"),
+            EventKind::Synced => with_text("its sync is complete"),
+            EventKind::Idle => with_text("is done"),
             EventKind::Lost { loss, .. } => format!("{}: {text}", loss.describe()),
             EventKind::Invoke => format!("asks {text}"),
-            EventKind::TimedOut => with("times out"),
-            EventKind::Retry => with("asks again"),
+            EventKind::TimedOut => with_text("times out"),
+            EventKind::Retry => with_text("asks again"),
             EventKind::Deliver { .. }
             | EventKind::Effect
             | EventKind::Operate
@@ -138,15 +138,15 @@ impl Event {
             | EventKind::Turn { .. }
             | EventKind::End { .. }
             | EventKind::Skip { .. } => text.to_string(),
-            EventKind::Crash => with("crashes"),
-            EventKind::Pause => with("pauses"),
-            EventKind::Resume => with("goes on"),
-            EventKind::Calm => with("the calm begins"),
+            EventKind::Crash => with_text("crashes"),
+            EventKind::Pause => with_text("pauses"),
+            EventKind::Resume => with_text("goes on"),
+            EventKind::Calm => with_text("the calm begins"),
         };
-        let breaks = |letter: char| letter.is_control() || is_command(letter);
-        match line.contains(breaks) {
+        let is_unprintable = |character: char| character.is_control() || is_unsafe_char(character);
+        match line.contains(is_unprintable) {
             false => line,
-            true => line.replace(breaks, " "),
+            true => line.replace(is_unprintable, " "),
         }
     }
 
@@ -160,7 +160,7 @@ impl Event {
 impl EventKind {
     /// Returns the stable tag that represents this kind of event in the digest.
     #[inline]
-    pub(crate) fn number(self) -> u8 {
+    pub(crate) fn digest_tag(self) -> u8 {
         match self {
             EventKind::Start { .. } => 1,
             EventKind::Deliver { .. } => 2,

@@ -4,17 +4,17 @@
 //! A handler's effects are applied when it returns, and the clock advances by the simulated time
 //! that the handler took.
 
-use crate::chance::Points;
-use crate::decider::{Decider, Seeded};
-use crate::effect::{Effect, PlainEffect, Staged};
-use crate::host::{Host, Input, MessageOf, Native, TimerOf};
+use crate::chance::FaultPoints;
+use crate::decider::{Decider, SeededDecider};
+use crate::effect::{Effect, PlainEffect, StagedEffects};
+use crate::host::{Host, Input, MessageOf, NativeHost, TimerOf};
 use crate::ids::{EventId, LocalTime, NodeId};
 use crate::node::{Peers, Session};
 use crate::protocol::{Boot, Protocol, Request, RequestOf};
 use crate::scenario::fault::Unsynced;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Clocks, Cluster, Disk, Limits, Nodes};
-use crate::seat::{Halted, Membership, Seat, TooManyEffects};
+use crate::seat::{HaltSignal, Membership, NodeEnv, TooManyEffects};
 use crate::stream::{Stream, StreamKind};
 use crate::units::Span;
 use squall_check::{Model, Process};
@@ -25,14 +25,14 @@ use std::rc::Rc;
 /// A single node of protocol `P`, driven manually by a test.
 pub struct Harness<P: Protocol> {
     config: P::Config,
-    host: Native<P>,
-    seat: Seat,
+    host: NativeHost<P>,
+    env: NodeEnv,
     membership: Rc<Membership>,
-    staged: Staged<MessageOf<P>, TimerOf<P>>,
-    crashes: Stream,
+    staged: StagedEffects<MessageOf<P>, TimerOf<P>>,
+    crash_stream: Stream,
     boots: u32,
     up: bool,
-    asked: u64,
+    request_count: u64,
     sent: Vec<(NodeId, MessageOf<P>)>,
     timers: Vec<(TimerOf<P>, LocalTime)>,
     marks: Vec<&'static str>,
@@ -40,9 +40,9 @@ pub struct Harness<P: Protocol> {
 
 impl<P: Protocol> fmt::Debug for Harness<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("Harness");
-        shown.field("id", &self.seat.id).field("up", &self.up).field("timers", &self.timers);
-        shown.finish_non_exhaustive()
+        let mut builder = f.debug_struct("Harness");
+        builder.field("id", &self.env.id).field("up", &self.up).field("timers", &self.timers);
+        builder.finish_non_exhaustive()
     }
 }
 
@@ -57,20 +57,20 @@ impl<P: Protocol> Harness<P> {
         let roster = Roster::new(&cluster, P::KINDS);
         assert!(roster.nodes().any(|node| node == id), "the cluster has no node {id}");
         let membership = Rc::new(Membership::new(&roster));
-        let mut decider = Seeded::with(seed);
-        let points = Rc::new(Points::new(P::CHANCES, &mut decider));
+        let mut decider = SeededDecider::from_seed(seed);
+        let points = Rc::new(FaultPoints::new(P::CHANCES, &mut decider));
         let stream_id = roster.stream_id(id);
         let world = (&Clocks::default(), &Disk::default());
         let mut harness = Harness {
             config,
-            host: Native::default(),
-            seat: Seat::new(id, stream_id, (&membership, &points), world, &mut decider),
+            host: NativeHost::default(),
+            env: NodeEnv::new(id, stream_id, (&membership, &points), world, &mut decider),
             membership,
-            staged: Staged::new(),
-            crashes: decider.stream(StreamKind::Fault, stream_id),
+            staged: StagedEffects::new(),
+            crash_stream: decider.stream(StreamKind::Fault, stream_id),
             boots: 0,
             up: false,
-            asked: 0,
+            request_count: 0,
             sent: Vec::new(),
             timers: Vec::new(),
             marks: Vec::new(),
@@ -81,7 +81,7 @@ impl<P: Protocol> Harness<P> {
 
     /// Delivers a message to the node.
     pub fn deliver(&mut self, from: NodeId, message: MessageOf<P>) {
-        self.handle(Input::Message { from, message });
+        self.run_handler(Input::Message { from, message });
     }
 
     /// Fires a pending timer immediately, regardless of its deadline.
@@ -92,7 +92,7 @@ impl<P: Protocol> Harness<P> {
         let pending = self.timers.iter().position(|(other, _)| *other == timer);
         let Some(index) = pending else { panic!("the timer {timer:?} is not pending") };
         self.timers.remove(index);
-        self.handle(Input::Timer(timer));
+        self.run_handler(Input::Timer(timer));
     }
 
     /// Completes the oldest pending asynchronous sync.
@@ -100,54 +100,54 @@ impl<P: Protocol> Harness<P> {
     /// # Panics
     /// Panics if no asynchronous sync is pending.
     pub fn complete_sync(&mut self) {
-        let synced = self.seat.disk.complete().expect("no sync is under way");
-        self.handle(Input::Disk { ticket: synced.ticket, result: synced.result });
+        let synced = self.env.disk.complete_async_sync().expect("no sync is under way");
+        self.run_handler(Input::Disk { ticket: synced.ticket, result: synced.result });
     }
 
     /// Notifies the node that its session with `peer` went up or down.
-    pub fn session(&mut self, peer: NodeId, session: Session) {
-        self.handle(Input::Session { peer, session });
+    pub fn session_change(&mut self, peer: NodeId, session_change: Session) {
+        self.run_handler(Input::Session { peer, session: session_change });
     }
 
     /// Advances the clock without firing any timers.
     pub fn wait(&mut self, time: impl Into<Span>) {
-        self.seat.started = self.seat.started + time.into();
+        self.env.started = self.env.started + time.into();
     }
 
     /// Crashes and reboots the node. Memory and timers are lost, and `unsynced` determines which
     /// unsynced writes survive.
     pub fn crash(&mut self, unsynced: Unsynced) {
-        self.seat.disk.crash(unsynced, &mut self.crashes);
+        self.env.disk.crash(unsynced, &mut self.crash_stream);
         self.reboot();
     }
 
     /// Crashes the node and reboots it with an empty disk.
     pub fn wipe(&mut self) {
-        self.seat.disk.wipe();
+        self.env.disk.wipe();
         self.reboot();
     }
 
     fn reboot(&mut self) {
-        self.host.crash(self.seat.id);
+        self.host.crash(self.env.id);
         self.timers.clear();
         self.boot();
     }
 
     /// Creates a request from the first client, for the test to wrap in a protocol message.
     pub fn request(&mut self, operation: <P::Model as Model>::Operation) -> Request<P::Model> {
-        self.asked += 1;
-        RequestOf::new(Process { client: 1, lane: 1 }, self.asked, operation)
+        self.request_count += 1;
+        RequestOf::new(Process { client: 1, lane: 1 }, self.request_count, operation)
     }
 
     /// Removes and returns the messages sent since the last call, in order.
     #[must_use]
-    pub fn sent(&mut self) -> Vec<(NodeId, MessageOf<P>)> {
+    pub fn take_sent(&mut self) -> Vec<(NodeId, MessageOf<P>)> {
         std::mem::take(&mut self.sent)
     }
 
     /// Removes and returns the marks recorded since the last call, in order.
     #[must_use]
-    pub fn marks(&mut self) -> Vec<&'static str> {
+    pub fn take_marks(&mut self) -> Vec<&'static str> {
         std::mem::take(&mut self.marks)
     }
 
@@ -160,81 +160,81 @@ impl<P: Protocol> Harness<P> {
     /// Returns the current time of the node's monotonic clock.
     #[must_use]
     pub fn now(&self) -> LocalTime {
-        self.seat.clock.now(self.seat.instant())
+        self.env.clock.now(self.env.handler_time())
     }
 
     /// Returns the node's in-memory state, or `None` if the node has halted and has not been
     /// rebooted.
     #[must_use]
     pub fn node(&self) -> Option<&P::Node> {
-        self.host.node(self.seat.id).filter(|_| self.up)
+        self.host.node(self.env.id).filter(|_| self.up)
     }
 
     /// Returns the node's disk.
     #[must_use]
     pub fn disk(&self) -> &crate::disk::Disk {
-        &self.seat.disk
+        &self.env.disk
     }
 
     fn boot(&mut self) {
-        let (id, restarts) = (self.seat.id, self.boots);
-        let (disk_lost, membership) = (self.seat.disk.is_replacement(), self.membership.clone());
+        let (id, restarts) = (self.env.id, self.boots);
+        let (disk_lost, membership) = (self.env.disk.is_replacement(), self.membership.clone());
         let boot = Boot { id, restarts, founder: true, disk_lost, membership };
         self.boots += 1;
         self.up = true;
         self.host.boot(&self.config, boot).expect("booting a native node cannot fail");
-        self.handle(Input::Start);
+        self.run_handler(Input::Start);
     }
 
-    fn handle(&mut self, input: Input<MessageOf<P>, TimerOf<P>>) {
-        assert!(self.up, "{} has halted; call `crash` to reboot it", self.seat.id);
-        self.seat.effects_left = Limits::default().effects;
-        let Harness { host, seat, staged, .. } = self;
-        match catch_unwind(AssertUnwindSafe(|| host.handle(input, seat, staged))) {
+    fn run_handler(&mut self, input: Input<MessageOf<P>, TimerOf<P>>) {
+        assert!(self.up, "{} has halted; call `crash` to reboot it", self.env.id);
+        self.env.effects_left = Limits::default().effects;
+        let Harness { host, env, staged, .. } = self;
+        match catch_unwind(AssertUnwindSafe(|| host.handle(input, env, staged))) {
             Ok(handled) => handled.expect("a native host cannot fail to run a handler"),
-            Err(panic) if panic.is::<Halted>() => self.up = false,
+            Err(panic) if panic.is::<HaltSignal>() => self.up = false,
             Err(panic) if panic.is::<TooManyEffects>() => {
-                panic!("a handler of {} exceeded the limit on effects", self.seat.id)
+                panic!("a handler of {} exceeded the limit on effects", self.env.id)
             }
             Err(panic) => resume_unwind(panic),
         }
         while let Some(offset) = self.staged.first().map(|timed| timed.offset) {
-            let effect = self.staged.take();
-            self.perform(offset, effect);
+            let effect = self.staged.pop_front();
+            self.apply_effect(offset, effect);
         }
         self.staged.clear();
-        let took = std::mem::replace(&mut self.seat.offset, Span::ZERO);
-        self.seat.started = self.seat.started + took;
+        let elapsed = std::mem::replace(&mut self.env.offset, Span::ZERO);
+        self.env.started = self.env.started + elapsed;
         if !self.up {
             self.timers.clear();
         }
     }
 
-    fn perform(&mut self, offset: Span, effect: Effect<MessageOf<P>, TimerOf<P>>) {
+    fn apply_effect(&mut self, offset: Span, effect: Effect<MessageOf<P>, TimerOf<P>>) {
         match effect {
             Effect::Send { to, message } => self.sent.push((to, message)),
             Effect::Broadcast { message } => {
-                let peers = Peers::new(self.membership.nodes(), self.seat.id);
+                let peers = Peers::new(self.membership.node_count(), self.env.id);
                 self.sent.extend(peers.map(|to| (to, message.clone())));
             }
             Effect::SetTimer { timer, after } => {
                 self.timers.retain(|(other, _)| *other != timer);
-                let due = self.seat.clock.now(self.seat.started + offset) + after;
+                let due = self.env.clock.now(self.env.started + offset) + after;
                 self.timers.push((timer, due));
             }
             Effect::CancelTimer { timer } => self.timers.retain(|(other, _)| *other != timer),
-            Effect::Plain(plain) => self.perform_plain(plain),
+            Effect::Plain(plain) => self.apply_untyped_effect(plain),
         }
     }
 
-    fn perform_plain(&mut self, effect: PlainEffect) {
-        let disk = &mut self.seat.disk;
+    fn apply_untyped_effect(&mut self, effect: PlainEffect) {
+        let disk = &mut self.env.disk;
         match effect {
-            PlainEffect::Change => disk.perform(),
-            PlainEffect::Synced(fate) => disk.synced(fate),
-            PlainEffect::FileSynced(file, fate) => disk.file_synced(&file, fate),
-            PlainEffect::SyncBegun { ticket, fate, .. } => {
-                disk.begin(ticket, fate, (EventId::BEGINNING, self.seat.started));
+            PlainEffect::Change => disk.perform_next_change(),
+            PlainEffect::Synced(outcome) => disk.complete_blocking_sync(outcome),
+            PlainEffect::FileSynced(file, outcome) => disk.complete_file_sync(&file, outcome),
+            PlainEffect::SyncBegun { ticket, fate: outcome, .. } => {
+                disk.begin_async_sync(ticket, outcome, (EventId::BEGINNING, self.env.started));
             }
             PlainEffect::Mark(name) => self.marks.push(name),
             PlainEffect::Broken(name) => panic!("the node's `always` assertion `{name}` failed"),

@@ -2,11 +2,14 @@
 //! host and receives effects; time, messages, disks and faults remain in the kernel.
 
 use crate::disk::{DiskError, Ticket};
-use crate::effect::Staged;
+use crate::effect::StagedEffects;
 use crate::ids::NodeId;
 use crate::node::{Context, Node, Session};
 use crate::protocol::{Boot, Protocol};
-pub use crate::seat::Seat;
+pub use crate::seat::NodeEnv;
+
+#[doc(hidden)]
+pub use crate::compat::host::*;
 use crate::view::View;
 
 /// The message type of a protocol.
@@ -73,8 +76,8 @@ pub trait Host<P: Protocol> {
     fn handle(
         &mut self,
         input: Input<MessageOf<P>, TimerOf<P>>,
-        seat: &mut Seat,
-        out: &mut Staged<MessageOf<P>, TimerOf<P>>,
+        env: &mut NodeEnv,
+        out: &mut StagedEffects<MessageOf<P>, TimerOf<P>>,
     ) -> Result<(), HostError>;
 
     /// Kills a node's process, discarding its in-memory state.
@@ -100,17 +103,17 @@ pub trait Host<P: Protocol> {
 
 /// The host for nodes that are Rust values in the current thread.
 #[derive(Debug)]
-pub struct Native<P: Protocol> {
+pub struct NativeHost<P: Protocol> {
     nodes: Vec<Option<P::Node>>,
 }
 
-impl<P: Protocol> Default for Native<P> {
+impl<P: Protocol> Default for NativeHost<P> {
     fn default() -> Self {
-        Native { nodes: Vec::new() }
+        NativeHost { nodes: Vec::new() }
     }
 }
 
-impl<P: Protocol> Host<P> for Native<P> {
+impl<P: Protocol> Host<P> for NativeHost<P> {
     const REPRODUCIBLE: bool = true;
 
     fn boot(&mut self, config: &P::Config, boot: Boot) -> Result<(), HostError> {
@@ -126,11 +129,11 @@ impl<P: Protocol> Host<P> for Native<P> {
     fn handle(
         &mut self,
         input: Input<MessageOf<P>, TimerOf<P>>,
-        seat: &mut Seat,
-        out: &mut Staged<MessageOf<P>, TimerOf<P>>,
+        env: &mut NodeEnv,
+        out: &mut StagedEffects<MessageOf<P>, TimerOf<P>>,
     ) -> Result<(), HostError> {
-        let node = self.nodes[seat.id.index()].as_mut().expect("only running nodes receive input");
-        let mut cx = Context::new(seat, out);
+        let node = self.nodes[env.id.index()].as_mut().expect("only running nodes receive input");
+        let mut cx = Context::new(env, out);
         match input {
             Input::Start => node.on_start(&mut cx),
             Input::Message { from, message } => node.on_message(&mut cx, from, message),

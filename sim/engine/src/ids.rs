@@ -12,7 +12,7 @@ use std::ops::{Add, Sub};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(u32);
 
-const CLIENT: u32 = 1 << 31;
+const CLIENT_BIT: u32 = 1 << 31;
 
 impl NodeId {
     /// Returns the id of the node with this zero-based index (`n1` has index 0).
@@ -26,21 +26,21 @@ impl NodeId {
     #[inline]
     #[must_use]
     pub const fn client(index: u32) -> NodeId {
-        NodeId(index | CLIENT)
+        NodeId(index | CLIENT_BIT)
     }
 
     /// Returns true if the id belongs to a client.
     #[inline]
     #[must_use]
     pub const fn is_client(self) -> bool {
-        self.0 & CLIENT != 0
+        self.0 & CLIENT_BIT != 0
     }
 
     /// Returns the zero-based index. Nodes and clients are numbered separately.
     #[inline]
     #[must_use]
     pub const fn index(self) -> usize {
-        (self.0 & !CLIENT) as usize
+        (self.0 & !CLIENT_BIT) as usize
     }
 
     /// Returns the raw representation: the index, with the top bit set for clients.
@@ -53,18 +53,18 @@ impl NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let letter = if self.is_client() { 'c' } else { 'n' };
+        let prefix = if self.is_client() { 'c' } else { 'n' };
         let number = self.index() + 1;
         match f.width() {
             // Fast path: ids are formatted very often, usually unpadded and with one digit.
             None => {
-                f.write_char(letter)?;
+                f.write_char(prefix)?;
                 match number {
                     0..10 => f.write_char(char::from(b'0' + number as u8)),
                     _ => fmt::Display::fmt(&number, f),
                 }
             }
-            Some(_) => f.pad(&format!("{letter}{number}")),
+            Some(_) => f.pad(&format!("{prefix}{number}")),
         }
     }
 }

@@ -4,6 +4,7 @@
 pub mod chance;
 pub mod chaos;
 pub mod clock;
+mod compat;
 mod consistency;
 pub mod decider;
 pub mod derived;

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-const DIVISIONS: u64 = 64;
+const BUCKETS_PER_OCTAVE: u64 = 64;
 
 /// A histogram of samples, with buckets that grow wider for larger values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ impl Distribution {
         self.max = self.max.max(sample);
         self.count += 1;
         self.sum += u128::from(sample);
-        *self.buckets.entry(bucket(sample)).or_default() += 1;
+        *self.buckets.entry(bucket_index(sample)).or_default() += 1;
     }
 
     /// Adds all samples of another distribution.
@@ -79,7 +79,7 @@ impl Distribution {
         for (bucket, count) in &self.buckets {
             seen += u128::from(*count);
             if seen >= rank {
-                return Some(upper(*bucket).clamp(self.min, self.max));
+                return Some(bucket_upper_bound(*bucket).clamp(self.min, self.max));
             }
         }
         None
@@ -88,22 +88,23 @@ impl Distribution {
 
 /// Returns the bucket for a sample. Values below 64 have a bucket each; above that, there are 64
 /// buckets per power of two.
-fn bucket(sample: u64) -> u32 {
-    if sample < DIVISIONS {
+fn bucket_index(sample: u64) -> u32 {
+    if sample < BUCKETS_PER_OCTAVE {
         return sample as u32;
     }
-    let octave = sample.ilog2() - DIVISIONS.ilog2();
-    let within = (sample >> octave) - DIVISIONS;
-    (u64::from(octave + 1) * DIVISIONS + within) as u32
+    let octave = sample.ilog2() - BUCKETS_PER_OCTAVE.ilog2();
+    let within = (sample >> octave) - BUCKETS_PER_OCTAVE;
+    (u64::from(octave + 1) * BUCKETS_PER_OCTAVE + within) as u32
 }
 
 /// Returns the largest value that falls into `bucket`.
-fn upper(bucket: u32) -> u64 {
-    let (octave, within) = (u64::from(bucket) / DIVISIONS, u64::from(bucket) % DIVISIONS);
+fn bucket_upper_bound(bucket: u32) -> u64 {
+    let (octave, within) =
+        (u64::from(bucket) / BUCKETS_PER_OCTAVE, u64::from(bucket) % BUCKETS_PER_OCTAVE);
     if octave == 0 {
         return within;
     }
-    let next = u128::from(DIVISIONS + within + 1) << (octave - 1);
+    let next = u128::from(BUCKETS_PER_OCTAVE + within + 1) << (octave - 1);
     u64::try_from(next - 1).unwrap_or(u64::MAX)
 }
 
@@ -115,7 +116,7 @@ mod tests {
     proptest! {
         #![proptest_config(crate::proptest_config(256))]
         #[test]
-        fn a_quantile_is_close_to_the_true_one(
+        fn quantile_error_is_within_one_bucket(
             mut samples in proptest::collection::vec(0u64..1 << 48, 1..200),
             per_mille in 1u64..=1000,
         ) {

@@ -33,7 +33,7 @@ pub fn blame() -> Option<Blame> {
 /// Runs `check` and attributes any panic in it to the protocol.
 #[inline]
 pub fn blame_protocol<T>(check: impl FnOnce() -> T) -> T {
-    with(Blame::Protocol, check)
+    with_blame(Blame::Protocol, check)
 }
 
 /// Runs `check` and attributes any panic in it to the caller. Intended for `#[track_caller]`
@@ -41,28 +41,30 @@ pub fn blame_protocol<T>(check: impl FnOnce() -> T) -> T {
 #[inline]
 #[track_caller]
 pub(crate) fn blame_caller<T>(check: impl FnOnce() -> T) -> T {
-    with(Blame::Caller(Location::caller().file()), check)
+    with_blame(Blame::Caller(Location::caller().file()), check)
 }
 
 /// Runs `plan`, which must not call protocol code. If it panics, panics again with the scenario and
 /// the seed added to the message.
-pub(crate) fn blame_planner<T>(scenario: &str, seed: u64, draw: impl FnOnce() -> T) -> T {
-    catch_unwind(AssertUnwindSafe(draw)).unwrap_or_else(|payload| {
+pub(crate) fn blame_planner<T>(scenario: &str, seed: u64, plan: impl FnOnce() -> T) -> T {
+    catch_unwind(AssertUnwindSafe(plan)).unwrap_or_else(|payload| {
         let message = payload.downcast_ref::<String>().map(String::as_str);
         let message = message.or(payload.downcast_ref::<&str>().copied()).unwrap_or("no message");
-        with(Blame::Planner, || panic!("squall cannot plan {scenario}, seed {seed}: {message}"))
+        with_blame(Blame::Planner, || {
+            panic!("squall cannot plan {scenario}, seed {seed}: {message}")
+        })
     })
 }
 
 #[inline]
-fn with<T>(blame: Blame, check: impl FnOnce() -> T) -> T {
-    struct Restore(Option<Blame>);
-    impl Drop for Restore {
+fn with_blame<T>(blame: Blame, check: impl FnOnce() -> T) -> T {
+    struct BlameGuard(Option<Blame>);
+    impl Drop for BlameGuard {
         #[inline]
         fn drop(&mut self) {
             BLAME.set(self.0);
         }
     }
-    let _restore = Restore(BLAME.replace(Some(blame)));
+    let _restore = BlameGuard(BLAME.replace(Some(blame)));
     check()
 }

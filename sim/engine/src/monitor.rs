@@ -7,9 +7,12 @@ use crate::disk::Disk;
 use crate::ids::{EventId, NodeId, Time};
 use crate::misuse::blame_protocol;
 use crate::protocol::Protocol;
-use crate::scenario::facts::PropertyFact;
+use crate::scenario::facts::PropertyInfo;
 use squall_check::{History, Model};
 use std::fmt::Display;
+
+#[doc(hidden)]
+pub use crate::compat::monitor::*;
 
 /// The event that caused a monitor to be called.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +29,7 @@ impl Moment {
     /// Returns the id and state of the node for [`Moment::Rest`], and `None` for any other event.
     /// Most monitors need only this.
     #[must_use]
-    pub fn rested<P: Protocol>(self, world: &dyn World<P>) -> Option<(NodeId, &P::Node)> {
+    pub fn node_at_rest<P: Protocol>(self, world: &dyn World<P>) -> Option<(NodeId, &P::Node)> {
         match self {
             Moment::Rest(id) => world.node(id).map(|node| (id, node)),
             Moment::Mark(..) | Moment::Down(_) => None,
@@ -36,7 +39,7 @@ impl Moment {
 
 /// A violation of an `always` property.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Breach {
+pub struct PropertyFailure {
     /// A short code for the kind of violation, without node names or numbers.
     pub reason: &'static str,
     /// A one-sentence description of the violation, including node names and numbers.
@@ -45,18 +48,18 @@ pub struct Breach {
     pub witnesses: Vec<EventId>,
 }
 
-impl Breach {
+impl PropertyFailure {
     /// Creates a failure from a reason code and a message.
     #[must_use]
-    pub fn new(reason: &'static str, sentence: impl Display) -> Breach {
-        Breach { reason, sentence: sentence.to_string(), witnesses: Vec::new() }
+    pub fn new(reason: &'static str, message: impl Display) -> PropertyFailure {
+        PropertyFailure { reason, sentence: message.to_string(), witnesses: Vec::new() }
     }
 
     /// Attaches the earlier events that the message refers to. Stories and the replay link to these
     /// events.
     #[must_use]
-    pub fn witnessed(self, witnesses: impl IntoIterator<Item = EventId>) -> Breach {
-        Breach { witnesses: witnesses.into_iter().collect(), ..self }
+    pub fn with_witnesses(self, witnesses: impl IntoIterator<Item = EventId>) -> PropertyFailure {
+        PropertyFailure { witnesses: witnesses.into_iter().collect(), ..self }
     }
 }
 
@@ -91,7 +94,7 @@ pub fn at_rest<P: Protocol>(world: &dyn World<P>) -> impl Iterator<Item = (NodeI
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 #[serde(rename_all = "snake_case")]
-pub enum Form {
+pub enum PropertyKind {
     /// The property must hold at all times.
     Always,
     /// The property must hold in at least one run among the seeds of a command.
@@ -100,34 +103,36 @@ pub enum Form {
     Eventually,
 }
 
-type Always<P> = dyn FnMut(&dyn World<P>, Moment) -> Result<(), Breach>;
-type Reached<P> = dyn FnMut(&dyn World<P>, Moment) -> bool;
-type Judging<P> = dyn Fn(&dyn World<P>, &HistoryOf<P>) -> Result<(), Breach>;
-type Hindrance<P> = dyn Fn(&dyn World<P>) -> String;
+type AlwaysFn<P> = dyn FnMut(&dyn World<P>, Moment) -> Result<(), PropertyFailure>;
+type PredicateFn<P> = dyn FnMut(&dyn World<P>, Moment) -> bool;
+type FinalCheckFn<P> = dyn Fn(&dyn World<P>, &HistoryOf<P>) -> Result<(), PropertyFailure>;
+type ExplainFn<P> = dyn Fn(&dyn World<P>) -> String;
 
-pub(crate) enum Watcher<P: Protocol> {
-    Always(Box<Always<P>>),
-    AtEnd(Box<Judging<P>>),
-    Sometimes(Box<Reached<P>>),
-    Eventually(Box<Reached<P>>),
+pub(crate) enum PropertyMonitor<P: Protocol> {
+    Always(Box<AlwaysFn<P>>),
+    AtEnd(Box<FinalCheckFn<P>>),
+    Sometimes(Box<PredicateFn<P>>),
+    Eventually(Box<PredicateFn<P>>),
     /// A history check, which becomes `None` once it has run.
-    Judged(Option<Box<Referee<P>>>),
+    History(Option<Box<HistoryCheckFn<P>>>),
 }
 
 /// A named property and the monitor that checks it.
 pub(crate) struct Property<P: Protocol> {
-    pub(crate) fact: PropertyFact,
-    pub(crate) watcher: Watcher<P>,
+    pub(crate) info: PropertyInfo,
+    pub(crate) monitor: PropertyMonitor<P>,
     /// Explains why an `eventually` property never held.
-    pub(crate) hindrance: Option<Box<Hindrance<P>>>,
+    pub(crate) explain: Option<Box<ExplainFn<P>>>,
 }
 
-impl<P: Protocol> Watcher<P> {
-    fn form(&self) -> Form {
+impl<P: Protocol> PropertyMonitor<P> {
+    fn kind(&self) -> PropertyKind {
         match self {
-            Watcher::Always(_) | Watcher::AtEnd(_) | Watcher::Judged(_) => Form::Always,
-            Watcher::Sometimes(_) => Form::Sometimes,
-            Watcher::Eventually(_) => Form::Eventually,
+            PropertyMonitor::Always(_)
+            | PropertyMonitor::AtEnd(_)
+            | PropertyMonitor::History(_) => PropertyKind::Always,
+            PropertyMonitor::Sometimes(_) => PropertyKind::Sometimes,
+            PropertyMonitor::Eventually(_) => PropertyKind::Eventually,
         }
     }
 }
@@ -135,12 +140,12 @@ impl<P: Protocol> Watcher<P> {
 /// Collects the counts and samples that a monitor adds to the protocol's declared measures.
 #[derive(Debug, Default)]
 pub struct Gauge {
-    pub(crate) said: Vec<(&'static str, Added)>,
+    pub(crate) updates: Vec<(&'static str, MeasureUpdate)>,
 }
 
 /// A counter increment or a sample to add to a measure.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Added {
+pub(crate) enum MeasureUpdate {
     Count(u64),
     Sample(u64),
 }
@@ -148,12 +153,12 @@ pub(crate) enum Added {
 impl Gauge {
     /// Increments a counter measure.
     pub fn count(&mut self, measure: &'static str, by: u64) {
-        self.said.push((measure, Added::Count(by)));
+        self.updates.push((measure, MeasureUpdate::Count(by)));
     }
 
     /// Adds a sample to a measure, in nanoseconds for durations or else as a unitless number.
     pub fn sample(&mut self, measure: &'static str, value: u64) {
-        self.said.push((measure, Added::Sample(value)));
+        self.updates.push((measure, MeasureUpdate::Sample(value)));
     }
 }
 
@@ -164,7 +169,7 @@ pub type HistoryOf<P> = History<
 >;
 
 /// The client requests and responses of a finished run, passed to [`Properties::check_history`].
-pub struct Past<'a, P: Protocol> {
+pub struct RunHistory<'a, P: Protocol> {
     /// The configuration of the run.
     pub config: &'a P::Config,
     /// The client history, in which positions are event numbers.
@@ -173,7 +178,7 @@ pub struct Past<'a, P: Protocol> {
     pub times: &'a [[Time; 2]],
 }
 
-impl<P: Protocol> std::fmt::Debug for Past<'_, P> {
+impl<P: Protocol> std::fmt::Debug for RunHistory<'_, P> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("RunHistory").field("history", self.history).finish_non_exhaustive()
     }
@@ -181,34 +186,34 @@ impl<P: Protocol> std::fmt::Debug for Past<'_, P> {
 
 /// The result of a protocol's check of a [`RunHistory`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Opinion {
+pub enum HistoryVerdict {
     /// The property holds.
     Holds,
     /// The check could not decide. The reason is a complete sentence without the final full stop.
     Undecided(String),
     /// The property is violated. The last witness is the event that reveals the violation.
-    Broken(Breach),
+    Broken(PropertyFailure),
 }
 
-type Referee<P> = dyn FnOnce(&Past<'_, P>, &mut Gauge) -> Opinion;
-pub(crate) type Measuring<P> = dyn FnMut(&dyn World<P>, Moment, &mut Gauge);
-pub(crate) type AtEnd<P> = dyn FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge);
+type HistoryCheckFn<P> = dyn FnOnce(&RunHistory<'_, P>, &mut Gauge) -> HistoryVerdict;
+pub(crate) type MeasureFn<P> = dyn FnMut(&dyn World<P>, Moment, &mut Gauge);
+pub(crate) type FinalMeasureFn<P> = dyn FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge);
 
 /// Returns true if a node's state has changed since it was last at rest. The state is `None` if the
 /// node has crashed.
-pub(crate) type News<P> = dyn FnMut(NodeId, Option<&<P as Protocol>::Node>) -> bool;
+pub(crate) type ChangeFilterFn<P> = dyn FnMut(NodeId, Option<&<P as Protocol>::Node>) -> bool;
 
 /// A protocol's cluster-wide properties and measuring monitors.
 pub struct Properties<P: Protocol> {
-    pub(crate) news: Option<Box<News<P>>>,
+    pub(crate) change_filter: Option<Box<ChangeFilterFn<P>>>,
     pub(crate) list: Vec<Property<P>>,
-    pub(crate) measuring: Vec<Box<Measuring<P>>>,
-    pub(crate) at_end: Vec<Box<AtEnd<P>>>,
+    pub(crate) measuring: Vec<Box<MeasureFn<P>>>,
+    pub(crate) at_end: Vec<Box<FinalMeasureFn<P>>>,
 }
 
 impl<P: Protocol> std::fmt::Debug for Properties<P> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.list.iter().map(|property| property.fact.name)).finish()
+        f.debug_list().entries(self.list.iter().map(|property| property.info.name)).finish()
     }
 }
 
@@ -218,7 +223,12 @@ impl<P: Protocol> Properties<P> {
     /// (otherwise it reports E0282).
     #[must_use]
     pub fn none() -> Properties<P> {
-        Properties { news: None, list: Vec::new(), measuring: Vec::new(), at_end: Vec::new() }
+        Properties {
+            change_filter: None,
+            list: Vec::new(),
+            measuring: Vec::new(),
+            at_end: Vec::new(),
+        }
     }
 
     /// Speeds up runs by skipping monitor calls for unchanged nodes. `key` must return all of the
@@ -228,16 +238,16 @@ impl<P: Protocol> Properties<P> {
     /// Do not use this with monitors that read the time, a disk or other nodes when a node comes to
     /// rest, because they would miss those changes.
     #[must_use]
-    pub fn looking_at<G: PartialEq + 'static>(
+    pub fn skip_unchanged<G: PartialEq + 'static>(
         mut self,
-        glance: impl Fn(&P::Node) -> G + 'static,
+        key: impl Fn(&P::Node) -> G + 'static,
     ) -> Properties<P> {
         let mut last: Vec<Option<G>> = Vec::new();
-        self.news = Some(Box::new(move |id, node| {
+        self.change_filter = Some(Box::new(move |id, node| {
             if last.len() <= id.index() {
                 last.resize_with(id.index() + 1, || None);
             }
-            let now = node.map(&glance);
+            let now = node.map(&key);
             let changed = now.is_none() || last[id.index()] != now;
             if changed {
                 last[id.index()] = now;
@@ -253,22 +263,22 @@ impl<P: Protocol> Properties<P> {
         self,
         name: &'static str,
         about: &'static str,
-        monitor: impl FnMut(&dyn World<P>, Moment) -> Result<(), Breach> + 'static,
+        monitor: impl FnMut(&dyn World<P>, Moment) -> Result<(), PropertyFailure> + 'static,
     ) -> Properties<P> {
-        self.with(name, about, Watcher::Always(Box::new(monitor)))
+        self.add_property(name, about, PropertyMonitor::Always(Box::new(monitor)))
     }
 
     /// Adds a property of the client history, checked after a run ends without a violation. Use
     /// this for guarantees that no built-in consistency model covers. Values that the check records
     /// in its [`Gauge`] are added to the measures.
     #[must_use]
-    pub fn judged(
+    pub fn check_history(
         self,
         name: &'static str,
         about: &'static str,
-        judge: impl FnOnce(&Past<'_, P>, &mut Gauge) -> Opinion + 'static,
+        check: impl FnOnce(&RunHistory<'_, P>, &mut Gauge) -> HistoryVerdict + 'static,
     ) -> Properties<P> {
-        self.with(name, about, Watcher::Judged(Some(Box::new(judge))))
+        self.add_property(name, about, PropertyMonitor::History(Some(Box::new(check))))
     }
 
     /// Adds a property that is checked once, at the end of the run. The check sees the client
@@ -278,9 +288,9 @@ impl<P: Protocol> Properties<P> {
         self,
         name: &'static str,
         about: &'static str,
-        judge: impl Fn(&dyn World<P>, &HistoryOf<P>) -> Result<(), Breach> + 'static,
+        check: impl Fn(&dyn World<P>, &HistoryOf<P>) -> Result<(), PropertyFailure> + 'static,
     ) -> Properties<P> {
-        self.with(name, about, Watcher::AtEnd(Box::new(judge)))
+        self.add_property(name, about, PropertyMonitor::AtEnd(Box::new(check)))
     }
 
     /// Adds a condition that at least one run should reach.
@@ -291,7 +301,7 @@ impl<P: Protocol> Properties<P> {
         about: &'static str,
         monitor: impl FnMut(&dyn World<P>, Moment) -> bool + 'static,
     ) -> Properties<P> {
-        self.with(name, about, Watcher::Sometimes(Box::new(monitor)))
+        self.add_property(name, about, PropertyMonitor::Sometimes(Box::new(monitor)))
     }
 
     /// Adds a property that must hold at some point during the calm.
@@ -302,7 +312,7 @@ impl<P: Protocol> Properties<P> {
         about: &'static str,
         monitor: impl FnMut(&dyn World<P>, Moment) -> bool + 'static,
     ) -> Properties<P> {
-        self.with(name, about, Watcher::Eventually(Box::new(monitor)))
+        self.add_property(name, about, PropertyMonitor::Eventually(Box::new(monitor)))
     }
 
     /// Attaches an explanation to the most recently added `eventually` property. If the property
@@ -312,13 +322,14 @@ impl<P: Protocol> Properties<P> {
     /// # Panics
     /// Panics if no property has been added.
     #[must_use]
-    pub fn hindered_by(
+    pub fn explain_failure(
         mut self,
-        hindrance: impl Fn(&dyn World<P>) -> String + 'static,
+        explain: impl Fn(&dyn World<P>) -> String + 'static,
     ) -> Properties<P> {
         let last = self.list.last_mut();
-        let last = blame_protocol(|| last.expect("a property must be added before its explanation"));
-        last.hindrance = Some(Box::new(hindrance));
+        let last =
+            blame_protocol(|| last.expect("a property must be added before its explanation"));
+        last.explain = Some(Box::new(explain));
         self
     }
 
@@ -326,7 +337,7 @@ impl<P: Protocol> Properties<P> {
     /// for every [`Moment`] and may keep its own state, but cannot affect the run. Recorded values
     /// are attributed to the node that caused the call.
     #[must_use]
-    pub fn measured(
+    pub fn measure(
         mut self,
         monitor: impl FnMut(&dyn World<P>, Moment, &mut Gauge) + 'static,
     ) -> Properties<P> {
@@ -337,7 +348,7 @@ impl<P: Protocol> Properties<P> {
     /// Adds a monitor that records measures once, at the end of the run. The monitor sees the nodes
     /// that are at rest, every disk, and the client history.
     #[must_use]
-    pub fn measured_at_end(
+    pub fn measure_at_end(
         mut self,
         monitor: impl FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge) + 'static,
     ) -> Properties<P> {
@@ -345,19 +356,19 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
-    fn with(
+    fn add_property(
         mut self,
         name: &'static str,
         about: &'static str,
-        watcher: Watcher<P>,
+        monitor: PropertyMonitor<P>,
     ) -> Properties<P> {
-        let fact = PropertyFact { name, form: watcher.form(), about };
-        self.list.push(Property { fact, watcher, hindrance: None });
+        let info = PropertyInfo { name, form: monitor.kind(), about };
+        self.list.push(Property { info, monitor, explain: None });
         self
     }
 
     /// Returns the name, kind and description of each property, in the order they were added.
-    pub fn facts(&self) -> impl Iterator<Item = (&'static str, Form, &'static str)> {
-        self.list.iter().map(|Property { fact, .. }| (fact.name, fact.form, fact.about))
+    pub fn descriptions(&self) -> impl Iterator<Item = (&'static str, PropertyKind, &'static str)> {
+        self.list.iter().map(|Property { info, .. }| (info.name, info.form, info.about))
     }
 }

@@ -6,7 +6,7 @@
 use crate::disk::DiskAccess;
 use crate::effect::{Outbox, PlainEffect};
 use crate::ids::{LocalTime, NodeId, WallTime};
-use crate::seat::{Seat, halt};
+use crate::seat::{NodeEnv, halt};
 use crate::stream::Stream;
 use crate::units::{Span, SpanRange};
 use crate::view::View;
@@ -37,7 +37,7 @@ pub trait Node: Sized + 'static {
     /// Called when a timer fires, after which the timer is no longer pending. The default
     /// implementation reports the unhandled timer as a protocol warning.
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Self::Timer) {
-        cx.plain(PlainEffect::Unhandled(format!("{timer:?}").into_boxed_str()));
+        cx.push_untyped_effect(PlainEffect::Unhandled(format!("{timer:?}").into_boxed_str()));
     }
 
     /// Called when a sync started by [`DiskAccess::begin_sync`] completes.
@@ -71,8 +71,8 @@ pub trait Node: Sized + 'static {
     /// Returns the message to deliver in place of one that was corrupted in transit, using the
     /// message's own `random` values. The default, `None`, drops the message as if it had failed a
     /// checksum.
-    fn corrupt(message: &Self::Message, words: [u32; 4]) -> Option<Self::Message> {
-        let _ = (message, words);
+    fn corrupt(message: &Self::Message, random: [u32; 4]) -> Option<Self::Message> {
+        let _ = (message, random);
         None
     }
 
@@ -112,43 +112,43 @@ pub enum Never {}
 /// A handler behaves like a blocking thread. [`work`](Context::work) and blocking syncs take
 /// simulated time, which delays all later effects of the handler.
 pub struct Context<'a, N: Node> {
-    seat: &'a mut Seat,
+    env: &'a mut NodeEnv,
     out: &'a mut (dyn Outbox<N::Message, N::Timer> + 'a),
 }
 
 impl<'a, N: Node> Context<'a, N> {
     /// Creates the context for a handler that a [`Host`](crate::host::Host) runs.
     pub fn new(
-        seat: &'a mut Seat,
+        env: &'a mut NodeEnv,
         out: &'a mut (dyn Outbox<N::Message, N::Timer> + 'a),
     ) -> Context<'a, N> {
-        Context { seat, out }
+        Context { env, out }
     }
 
     /// Returns this node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.seat.id
+        self.env.id
     }
 
     /// Returns the other nodes of the initial cluster, in id order. Later membership changes are
     /// not reflected.
     #[must_use]
     pub fn peers(&self) -> Peers {
-        Peers::new(self.seat.membership.nodes(), self.seat.id)
+        Peers::new(self.env.membership.node_count(), self.env.id)
     }
 
     /// Returns all nodes of the given kind in id order, including this node if it is of that kind.
     #[must_use]
     pub fn members(&self, kind: &str) -> &[NodeId] {
-        self.seat.membership.members(kind)
+        self.env.membership.members(kind)
     }
 
     /// Returns the time on this node's monotonic clock, including the time spent so far in this
     /// handler.
     #[must_use]
     pub fn now(&self) -> LocalTime {
-        self.seat.clock.now(self.seat.instant())
+        self.env.clock.now(self.env.handler_time())
     }
 
     /// Returns the total time during which any fault has been active, or zero unless
@@ -157,91 +157,91 @@ impl<'a, N: Node> Context<'a, N> {
     #[doc(hidden)]
     #[must_use]
     pub fn time_under_faults(&self) -> Span {
-        self.seat.faults.read(self.seat.instant())
+        self.env.fault_clock.elapsed(self.env.handler_time())
     }
 
     /// Returns the time on this node's wall clock, which may be skewed and may jump.
     #[must_use]
     pub fn wall_clock(&self) -> WallTime {
-        self.seat.clock.wall(self.seat.instant())
+        self.env.clock.wall(self.env.handler_time())
     }
 
     /// Returns true if this process has had an earlier session with `peer`. Use this in
     /// [`on_session`](Node::on_session) to distinguish a reconnecting peer from a new one.
     #[must_use]
     pub fn had_session(&self, peer: NodeId) -> bool {
-        self.seat.met.contains(&peer)
+        self.env.session_peers.contains(&peer)
     }
 
     /// Returns this node's random stream.
     pub fn random(&mut self) -> &mut Stream {
-        &mut self.seat.stream
+        &mut self.env.stream
     }
 
     /// Samples a duration from `range` with this node's random stream, for example an election
     /// timeout.
     pub fn random_span(&mut self, range: SpanRange) -> Span {
-        self.seat.stream.span(range)
+        self.env.stream.span(range)
     }
 
     /// Sends a message to a node or client. A message that a node sends to itself arrives
     /// immediately and is never lost.
     pub fn send(&mut self, to: NodeId, message: N::Message) {
-        self.seat.count_effect();
-        self.out.send(self.seat.offset, to, message);
+        self.env.count_effect();
+        self.out.send(self.env.offset, to, message);
     }
 
     /// Sends a message to every other node of the cluster. Counts as a single effect.
     pub fn broadcast(&mut self, message: N::Message) {
-        self.seat.count_effect();
-        self.out.broadcast(self.seat.offset, message);
+        self.env.count_effect();
+        self.out.broadcast(self.env.offset, message);
     }
 
     /// Sets a timer to fire once `after` has elapsed on this node's clock. Replaces any pending
     /// timer with the same key.
     pub fn set_timer(&mut self, timer: N::Timer, after: impl Into<Span>) {
-        self.seat.count_effect();
-        self.out.set_timer(self.seat.offset, timer, after.into());
+        self.env.count_effect();
+        self.out.set_timer(self.env.offset, timer, after.into());
     }
 
     /// Cancels a timer. The timer does not fire even if it has already expired and is waiting to be
     /// handled.
     pub fn cancel_timer(&mut self, timer: N::Timer) {
-        self.seat.count_effect();
-        self.out.cancel_timer(self.seat.offset, timer);
+        self.env.count_effect();
+        self.out.cancel_timer(self.env.offset, timer);
     }
 
     /// Returns a handle to this node's disk.
     pub fn disk(&mut self) -> DiskAccess<'_> {
-        DiskAccess::new(self.seat, &mut *self.out)
+        DiskAccess::new(self.env, &mut *self.out)
     }
 
     /// Simulates CPU work of the given duration.
     pub fn work(&mut self, time: impl Into<Span>) {
         // Count this as an effect, so that the effect limit also stops an endless loop of work.
-        self.seat.count_effect();
-        self.seat.offset += self.seat.work(time.into());
+        self.env.count_effect();
+        self.env.offset += self.env.work_duration(time.into());
     }
 
     /// Returns how long the given CPU work would take now, including any slowdown from faults.
     /// Useful for a node that runs several tasks concurrently and waits for each with a timer.
     #[must_use]
     pub fn work_time(&self, time: impl Into<Span>) -> Span {
-        self.seat.work(time.into())
+        self.env.work_duration(time.into())
     }
 
     /// Terminates this node's process. Effects emitted so far are applied, the rest of the handler
     /// does not run, and the in-memory state is lost. A supervisor restarts the node after one
     /// second.
     pub fn halt(&mut self, reason: &'static str) -> ! {
-        halt(self.seat.offset, &mut *self.out, reason)
+        halt(self.env.offset, &mut *self.out, reason)
     }
 
     /// Returns true if the handler should take the rare path at this fault point. This happens only
     /// if a fault has enabled the point and it fires on this call. The protocol must declare `name`
     /// in `CHANCES`.
     pub fn chance(&mut self, name: &'static str) -> bool {
-        let taken = self.seat.points.ask(name, &self.seat.armed);
+        let taken = self.env.points.should_take(name, &self.env.armed);
         if taken {
             self.note(format_args!("takes {name}"));
         }
@@ -251,32 +251,32 @@ impl<'a, N: Node> Context<'a, N> {
     /// Records that a named point in the code was reached. The protocol must declare `name` in
     /// `MARKS`.
     pub fn mark(&mut self, name: &'static str) {
-        self.plain(PlainEffect::Mark(name));
+        self.push_untyped_effect(PlainEffect::Mark(name));
     }
 
     /// Increments a counter measure. The protocol must declare the measure in `MEASURES`.
     pub fn count(&mut self, measure: &'static str, by: u64) {
-        self.plain(PlainEffect::Count { measure, by });
+        self.push_untyped_effect(PlainEffect::Count { measure, by });
     }
 
     /// Adds a sample to a measure, in nanoseconds for durations or else as a unitless number. The
     /// protocol must declare the measure in `MEASURES`.
     pub fn sample(&mut self, measure: &'static str, value: u64) {
-        self.plain(PlainEffect::Sample { measure, value });
+        self.push_untyped_effect(PlainEffect::Sample { measure, value });
     }
 
     /// Asserts that `condition` is true. Otherwise the run violates the property `name`.
     pub fn always(&mut self, name: &'static str, condition: bool) {
         if !condition {
-            self.plain(PlainEffect::Broken(name));
+            self.push_untyped_effect(PlainEffect::Broken(name));
         }
     }
 
     /// Adds a note to the trace. The text is formatted only if the run is being observed.
     pub fn note(&mut self, text: impl Display) {
         // Emit the effect even when unobserved, so that tracing does not change the run.
-        let text = if self.seat.watched { text.to_string() } else { String::new() };
-        self.plain(PlainEffect::Note(text.into_boxed_str()));
+        let text = if self.env.text_enabled { text.to_string() } else { String::new() };
+        self.push_untyped_effect(PlainEffect::Note(text.into_boxed_str()));
     }
 
     /// Runs a handler of a node that is embedded in this one, wrapping its messages and timers in
@@ -287,13 +287,13 @@ impl<'a, N: Node> Context<'a, N> {
         wrap_timer: fn(Q::Timer) -> N::Timer,
         handler: impl FnOnce(&mut Context<'_, Q>) -> R,
     ) -> R {
-        let mut wrapped = Wrapped { out: &mut *self.out, wrap_message, wrap_timer };
-        handler(&mut Context { seat: self.seat, out: &mut wrapped })
+        let mut wrapped = WrappingOutbox { out: &mut *self.out, wrap_message, wrap_timer };
+        handler(&mut Context { env: self.env, out: &mut wrapped })
     }
 
-    fn plain(&mut self, effect: PlainEffect) {
-        self.seat.count_effect();
-        self.out.push_plain(self.seat.offset, effect);
+    fn push_untyped_effect(&mut self, effect: PlainEffect) {
+        self.env.count_effect();
+        self.out.push_plain(self.env.offset, effect);
     }
 }
 
@@ -302,12 +302,12 @@ impl<'a, N: Node> Context<'a, N> {
 pub struct Peers {
     next: u32,
     end: u32,
-    own: NodeId,
+    own_id: NodeId,
 }
 
 impl Peers {
-    pub(crate) fn new(nodes: u32, own: NodeId) -> Peers {
-        Peers { next: 0, end: nodes, own }
+    pub(crate) fn new(nodes: u32, own_id: NodeId) -> Peers {
+        Peers { next: 0, end: nodes, own_id }
     }
 }
 
@@ -315,7 +315,7 @@ impl Iterator for Peers {
     type Item = NodeId;
 
     fn next(&mut self) -> Option<NodeId> {
-        if NodeId::node(self.next) == self.own {
+        if NodeId::node(self.next) == self.own_id {
             self.next += 1;
         }
         let node = (self.next < self.end).then_some(NodeId::node(self.next))?;
@@ -324,9 +324,10 @@ impl Iterator for Peers {
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let own = !self.own.is_client() && (self.next..self.end).contains(&self.own.raw());
-        let left = self.end.saturating_sub(self.next + u32::from(own)) as usize;
-        (left, Some(left))
+        let includes_own =
+            !self.own_id.is_client() && (self.next..self.end).contains(&self.own_id.raw());
+        let remaining = self.end.saturating_sub(self.next + u32::from(includes_own)) as usize;
+        (remaining, Some(remaining))
     }
 }
 
@@ -334,19 +335,19 @@ impl ExactSizeIterator for Peers {}
 
 /// The outbox of an embedded node. Wraps messages and timers and forwards them to the outer node's
 /// outbox.
-struct Wrapped<'a, M, T, PM, PT> {
+struct WrappingOutbox<'a, M, T, PM, PT> {
     out: &'a mut dyn Outbox<M, T>,
     wrap_message: fn(PM) -> M,
     wrap_timer: fn(PT) -> T,
 }
 
-impl<M, T, PM, PT> crate::effect::PlainOutbox for Wrapped<'_, M, T, PM, PT> {
+impl<M, T, PM, PT> crate::effect::PlainOutbox for WrappingOutbox<'_, M, T, PM, PT> {
     fn push_plain(&mut self, offset: Span, effect: PlainEffect) {
         self.out.push_plain(offset, effect);
     }
 }
 
-impl<M, T, PM, PT> Outbox<PM, PT> for Wrapped<'_, M, T, PM, PT> {
+impl<M, T, PM, PT> Outbox<PM, PT> for WrappingOutbox<'_, M, T, PM, PT> {
     fn send(&mut self, offset: Span, to: NodeId, message: PM) {
         self.out.send(offset, to, (self.wrap_message)(message));
     }

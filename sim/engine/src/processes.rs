@@ -9,11 +9,11 @@ type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 /// The hooks that implement `checks.wait_for_ready` and `checks.recovers_within`.
 pub struct Processes<P: Protocol> {
     pub(crate) is_starting: fn(&P::Node) -> bool,
-    pub(crate) probes: Option<Probes<P>>,
+    pub(crate) probes: Option<RecoveryProbes<P>>,
 }
 
 /// The hooks that implement `checks.recovers_within`.
-pub(crate) struct Probes<P: Protocol> {
+pub(crate) struct RecoveryProbes<P: Protocol> {
     pub(crate) class: fn(&OperationOf<P>) -> &'static str,
     pub(crate) probe: fn(&OperationOf<P>, u32, u64) -> OperationOf<P>,
     pub(crate) last_error: fn() -> Option<String>,
@@ -42,7 +42,7 @@ impl<P: Protocol> Processes<P> {
         probe: fn(&OperationOf<P>, u32, u64) -> OperationOf<P>,
         last_error: fn() -> Option<String>,
     ) -> Processes<P> {
-        self.probes = Some(Probes { class, probe, last_error });
+        self.probes = Some(RecoveryProbes { class, probe, last_error });
         self
     }
 }

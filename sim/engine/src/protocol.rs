@@ -9,7 +9,7 @@ mod observed;
 pub use observed::last_observed;
 
 use crate::decider::Decider;
-use crate::derived::Derived;
+use crate::derived::DerivedMeasure;
 use crate::host::MessageOf;
 use crate::ids::{NodeId, WallTime};
 use crate::misuse::blame_protocol;
@@ -25,7 +25,7 @@ use crate::units::Span;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use squall_check::{Draws, Generate, Kind, Model, Process};
+use squall_check::{Generate, Kind, Model, OperationSource, Process};
 use std::cell::{Cell, RefCell};
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
@@ -60,7 +60,7 @@ pub trait Protocol: Sized + 'static {
     /// The measures computed from the counters of nodes and monitors. A derived measure replaces a
     /// built-in measure of the same name, so a protocol can, for example, define retries
     /// differently.
-    const DERIVED: &'static [Derived] = &[];
+    const DERIVED: &'static [DerivedMeasure] = &[];
     /// Whether the operator can add and remove nodes during a run.
     const MEMBERSHIP: bool = false;
     /// The default consistency model for checking the client history. A scenario can override it.
@@ -179,7 +179,7 @@ pub trait Protocol: Sized + 'static {
 
 /// The constants that a protocol and its model declare, in type-erased form.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Declared {
+pub(crate) struct ProtocolConstants {
     pub(crate) name: &'static str,
     pub(crate) kinds: &'static [&'static str],
     pub(crate) kinds_optional: &'static [&'static str],
@@ -189,7 +189,7 @@ pub(crate) struct Declared {
     pub(crate) chances: &'static [&'static str],
     pub(crate) measures: &'static [Measure],
     pub(crate) sampled: &'static [&'static str],
-    pub(crate) derived: &'static [Derived],
+    pub(crate) derived: &'static [DerivedMeasure],
     pub(crate) membership: bool,
     pub(crate) consistency: Consistency,
     pub(crate) isolation: Isolation,
@@ -206,9 +206,9 @@ pub(crate) struct Declared {
     pub(crate) recovery: bool,
 }
 
-impl Declared {
-    pub(crate) const fn of<P: Protocol>() -> Declared {
-        Declared {
+impl ProtocolConstants {
+    pub(crate) const fn for_protocol<P: Protocol>() -> ProtocolConstants {
+        ProtocolConstants {
             name: P::NAME,
             kinds: P::KINDS,
             kinds_optional: P::KINDS_OPTIONAL,
@@ -352,7 +352,7 @@ impl Boot {
     /// Returns the other initial members of the cluster, in order.
     #[must_use]
     pub fn peers(&self) -> Peers {
-        Peers::new(self.membership.nodes(), self.id)
+        Peers::new(self.membership.node_count(), self.id)
     }
 
     /// Returns all nodes of the given kind, in order.
@@ -409,30 +409,30 @@ impl<O> RequestOf<O> {
     /// Creates a reply that reports success with the given result.
     #[must_use]
     pub fn reply<A>(&self, answer: A) -> ReplyOf<A> {
-        self.end(Ending::Ok(answer))
+        self.reply_with(ReplyStatus::Ok(answer))
     }
 
     /// Creates a reply that reports that the operation did not take effect and never will.
     #[must_use]
     pub fn failed<A>(&self) -> ReplyOf<A> {
-        self.end(Ending::Failed)
+        self.reply_with(ReplyStatus::Failed)
     }
 
     /// Creates a reply that reports that the operation may or may not have taken effect.
     #[must_use]
     pub fn unknown<A>(&self) -> ReplyOf<A> {
-        self.end(Ending::Unknown)
+        self.reply_with(ReplyStatus::Unknown)
     }
 
     /// Creates a reply that redirects the client to the node `to`, or to any node if `to` is
     /// `None`.
     #[must_use]
     pub fn redirect<A>(&self, to: Option<NodeId>) -> ReplyOf<A> {
-        self.end(Ending::Redirect(to))
+        self.reply_with(ReplyStatus::Redirect(to))
     }
 
-    fn end<A>(&self, ending: Ending<A>) -> ReplyOf<A> {
-        ReplyOf { process: self.process, number: self.number, ending }
+    fn reply_with<A>(&self, status: ReplyStatus<A>) -> ReplyOf<A> {
+        ReplyOf { process: self.process, number: self.number, status }
     }
 }
 
@@ -443,16 +443,16 @@ pub struct ReplyOf<A> {
     pub process: Process,
     /// The operation's sequence number within its process.
     pub number: u64,
-    pub(crate) ending: Ending<A>,
+    pub(crate) status: ReplyStatus<A>,
 }
 
 impl<A> ReplyOf<A> {
     /// Returns the result if the operation succeeded.
     #[must_use]
     pub fn answer(&self) -> Option<&A> {
-        match &self.ending {
-            Ending::Ok(answer) => Some(answer),
-            Ending::Failed | Ending::Unknown | Ending::Redirect(_) => None,
+        match &self.status {
+            ReplyStatus::Ok(answer) => Some(answer),
+            ReplyStatus::Failed | ReplyStatus::Unknown | ReplyStatus::Redirect(_) => None,
         }
     }
 }
@@ -461,12 +461,12 @@ impl<A: Debug> Debug for ReplyOf<A> {
     /// Formats the reply with its process and sequence number, as in `c2#24 Value(7)`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}#{} ", self.process, self.number)?;
-        match &self.ending {
-            Ending::Ok(answer) => answer.fmt(f),
-            Ending::Failed => f.write_str("failed"),
-            Ending::Unknown => f.write_str("unknown"),
-            Ending::Redirect(Some(node)) => write!(f, "ask {node}"),
-            Ending::Redirect(None) => f.write_str("ask another node"),
+        match &self.status {
+            ReplyStatus::Ok(answer) => answer.fmt(f),
+            ReplyStatus::Failed => f.write_str("failed"),
+            ReplyStatus::Unknown => f.write_str("unknown"),
+            ReplyStatus::Redirect(Some(node)) => write!(f, "ask {node}"),
+            ReplyStatus::Redirect(None) => f.write_str("ask somebody else"),
         }
     }
 }
@@ -474,19 +474,19 @@ impl<A: Debug> Debug for ReplyOf<A> {
 impl<A: Display> Display for ReplyOf<A> {
     /// Formats only the result, without the process and sequence number.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.ending {
-            Ending::Ok(answer) => answer.fmt(f),
-            Ending::Failed => f.write_str("failed"),
-            Ending::Unknown => f.write_str("unknown"),
-            Ending::Redirect(Some(node)) => write!(f, "ask {node}"),
-            Ending::Redirect(None) => f.write_str("ask another node"),
+        match &self.status {
+            ReplyStatus::Ok(answer) => answer.fmt(f),
+            ReplyStatus::Failed => f.write_str("failed"),
+            ReplyStatus::Unknown => f.write_str("unknown"),
+            ReplyStatus::Redirect(Some(node)) => write!(f, "ask {node}"),
+            ReplyStatus::Redirect(None) => f.write_str("ask somebody else"),
         }
     }
 }
 
 /// The outcome of a request, as reported in its reply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Ending<A> {
+pub(crate) enum ReplyStatus<A> {
     Ok(A),
     Failed,
     Unknown,
@@ -502,11 +502,11 @@ pub struct Cluster<'a> {
     pub(crate) stream_id: u64,
     /// A number that uniquely identifies this attempt among all of the client's attempts.
     pub(crate) attempt: u64,
-    pub(crate) drawn: Cell<u32>,
+    pub(crate) random_count: Cell<u32>,
     pub(crate) last: Option<NodeId>,
     pub(crate) wall_clock: WallTime,
     /// The last timestamp issued to the client.
-    pub(crate) stamped: Cell<WallTime>,
+    pub(crate) last_timestamp: Cell<WallTime>,
 }
 
 impl Debug for Cluster<'_> {
@@ -521,8 +521,8 @@ impl Cluster<'_> {
     #[must_use]
     pub fn any(&self) -> NodeId {
         let present = || (0..self.present.len()).filter(|node| self.present[*node]);
-        let drawn = self.below(present().count() as u32) as usize;
-        NodeId::node(present().nth(drawn).unwrap_or_default() as u32)
+        let index = self.random_below(present().count() as u32) as usize;
+        NodeId::node(present().nth(index).unwrap_or_default() as u32)
     }
 
     /// Returns a random node of the given kind.
@@ -533,7 +533,7 @@ impl Cluster<'_> {
     pub fn any_of(&self, kind: &str) -> NodeId {
         let members = self.membership.members(kind);
         blame_protocol(|| assert!(!members.is_empty(), "the cluster has no `{kind}`"));
-        members[self.below(members.len() as u32) as usize]
+        members[self.random_below(members.len() as u32) as usize]
     }
 
     /// Returns all nodes of the given kind, in order.
@@ -552,7 +552,7 @@ impl Cluster<'_> {
     /// Returns the node that last replied to this client, or that the client was redirected to, if
     /// any.
     #[must_use]
-    pub fn answered(&self) -> Option<NodeId> {
+    pub fn last_responder(&self) -> Option<NodeId> {
         self.last
     }
 
@@ -566,17 +566,17 @@ impl Cluster<'_> {
     /// the client's wall-clock time, but at least one microsecond after its previous timestamp.
     #[must_use]
     pub fn timestamp(&self) -> WallTime {
-        let stamped = self.wall_clock.max(self.stamped.get() + Span::micros(1));
-        self.stamped.set(stamped);
-        stamped
+        let timestamp = self.wall_clock.max(self.last_timestamp.get() + Span::micros(1));
+        self.last_timestamp.set(timestamp);
+        timestamp
     }
 
-    fn below(&self, bound: u32) -> u32 {
-        let drawn = self.drawn.get();
-        self.drawn.set(drawn + 1);
-        let count = self.attempt << 8 | u64::from(drawn / 4);
-        let words = self.decider.borrow_mut().client_words(self.stream_id, count);
-        ((u64::from(words[drawn as usize % 4]) * u64::from(bound)) >> 32) as u32
+    fn random_below(&self, bound: u32) -> u32 {
+        let used = self.random_count.get();
+        self.random_count.set(used + 1);
+        let count = self.attempt << 8 | u64::from(used / 4);
+        let bits = self.decider.borrow_mut().client_words(self.stream_id, count);
+        ((u64::from(bits[used as usize % 4]) * u64::from(bound)) >> 32) as u32
     }
 }
 
@@ -609,7 +609,7 @@ impl Model for NoClients {
 impl Generate for NoClients {
     const KINDS: &'static [Kind] = &[];
 
-    fn generate(_: usize, _: &mut Draws<'_>) -> NoOperation {
+    fn generate(_: usize, _: &mut OperationSource<'_>) -> NoOperation {
         unreachable!("`generate` is never called for a model without operation kinds")
     }
 }

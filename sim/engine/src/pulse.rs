@@ -2,9 +2,12 @@
 
 use crate::ids::{EventId, NodeId};
 
+#[doc(hidden)]
+pub use crate::compat::pulse::*;
+
 /// A kind of protocol code that runs outside the node handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outside {
+pub enum Callback {
     /// `properties` and `network`, which are called at the start of a run.
     Beginning,
     /// `node`, which constructs a booting node.
@@ -22,42 +25,42 @@ pub enum Outside {
     Drop,
 }
 
-impl Outside {
+impl Callback {
     /// All variants.
-    pub const ALL: [Outside; 7] = [
-        Outside::Beginning,
-        Outside::Node,
-        Outside::Ask,
-        Outside::View,
-        Outside::Text,
-        Outside::Property,
-        Outside::Drop,
+    pub const ALL: [Callback; 7] = [
+        Callback::Beginning,
+        Callback::Node,
+        Callback::Ask,
+        Callback::View,
+        Callback::Text,
+        Callback::Property,
+        Callback::Drop,
     ];
 }
 
-impl std::fmt::Display for Outside {
+impl std::fmt::Display for Callback {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Outside::Beginning => "`properties`",
-            Outside::Node => "`node`",
-            Outside::Ask => "`ask` or `answer`",
-            Outside::View => "`view`",
-            Outside::Text => "`Debug` or `Display`",
-            Outside::Property => "a property",
-            Outside::Drop => "`Drop`",
+            Callback::Beginning => "`properties`",
+            Callback::Node => "`node`",
+            Callback::Ask => "`ask` or `answer`",
+            Callback::View => "`view`",
+            Callback::Text => "`Debug` or `Display`",
+            Callback::Property => "a property",
+            Callback::Drop => "`Drop`",
         })
     }
 }
 
 /// Tracks which protocol code is running, so that a watchdog can identify a handler that hangs.
-pub trait Pulse {
+pub trait HandlerTracker {
     /// Called before the handler of `node` runs for `event`.
     fn begins(&self, node: NodeId, event: EventId);
     /// Called after a handler or callback returns. Code that runs afterwards is attributed to
     /// [`Callback::Property`].
     fn ends(&self);
     /// Called before a protocol callback other than a handler runs.
-    fn enters(&self, code: Outside) {
+    fn enters(&self, code: Callback) {
         let _ = code;
     }
     /// Called after the last event, before the client history is checked, which may take a long

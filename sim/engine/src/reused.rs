@@ -8,7 +8,7 @@ use std::ops::{Deref, DerefMut};
 use std::thread::LocalKey;
 
 /// Maximum number of bytes that each thread pools per element type.
-const KEPT_MAX: usize = 4 << 20;
+const POOL_BYTES_MAX: usize = 4 << 20;
 
 /// A pool of unused vectors with the same element type.
 pub(crate) struct Spare<T> {
@@ -28,8 +28,9 @@ impl<T> Spare<T> {
     }
 
     #[inline]
-    fn keep(&mut self, list: &mut Vec<T>) {
-        if list.capacity() > 0 && self.capacity + list.capacity() <= KEPT_MAX / size_of::<T>() {
+    fn recycle(&mut self, list: &mut Vec<T>) {
+        if list.capacity() > 0 && self.capacity + list.capacity() <= POOL_BYTES_MAX / size_of::<T>()
+        {
             list.clear();
             self.capacity += list.capacity();
             self.lists.push(std::mem::take(list));
@@ -67,37 +68,37 @@ reusable!(u8, u64);
 
 /// A vector that reuses the allocation of a previously dropped one, if available.
 #[derive(Debug)]
-pub(crate) struct Reused<T: Reusable>(Vec<T>);
+pub(crate) struct PooledVec<T: Reusable>(Vec<T>);
 
-impl<T: Reusable> Default for Reused<T> {
+impl<T: Reusable> Default for PooledVec<T> {
     #[inline]
-    fn default() -> Reused<T> {
-        Reused(T::spare().try_with(|spare| spare.borrow_mut().take()).unwrap_or_default())
+    fn default() -> PooledVec<T> {
+        PooledVec(T::spare().try_with(|spare| spare.borrow_mut().take()).unwrap_or_default())
     }
 }
 
-impl<T: Reusable> Drop for Reused<T> {
+impl<T: Reusable> Drop for PooledVec<T> {
     fn drop(&mut self) {
         // The pool may already be destroyed if the thread is exiting.
-        let _ = T::spare().try_with(|spare| spare.borrow_mut().keep(&mut self.0));
+        let _ = T::spare().try_with(|spare| spare.borrow_mut().recycle(&mut self.0));
     }
 }
 
-impl<T: Reusable + Clone> From<&[T]> for Reused<T> {
-    fn from(elements: &[T]) -> Reused<T> {
-        let mut list = Reused::default();
+impl<T: Reusable + Clone> From<&[T]> for PooledVec<T> {
+    fn from(elements: &[T]) -> PooledVec<T> {
+        let mut list = PooledVec::default();
         list.extend_from_slice(elements);
         list
     }
 }
 
-impl<T: Reusable + Clone> Clone for Reused<T> {
-    fn clone(&self) -> Reused<T> {
+impl<T: Reusable + Clone> Clone for PooledVec<T> {
+    fn clone(&self) -> PooledVec<T> {
         self.as_slice().into()
     }
 }
 
-impl<T: Reusable> Deref for Reused<T> {
+impl<T: Reusable> Deref for PooledVec<T> {
     type Target = Vec<T>;
 
     #[inline]
@@ -106,7 +107,7 @@ impl<T: Reusable> Deref for Reused<T> {
     }
 }
 
-impl<T: Reusable> DerefMut for Reused<T> {
+impl<T: Reusable> DerefMut for PooledVec<T> {
     #[inline]
     fn deref_mut(&mut self) -> &mut Vec<T> {
         &mut self.0
@@ -120,17 +121,17 @@ mod tests {
     reusable!(i8, i16);
 
     #[test]
-    fn the_next_list_has_the_memory_of_the_last_and_none_of_its_elements() {
-        drop(Reused::from(&[7i8; 1000][..]));
-        let next = Reused::<i8>::default();
+    fn new_vec_reuses_allocation_and_is_empty() {
+        drop(PooledVec::from(&[7i8; 1000][..]));
+        let next = PooledVec::<i8>::default();
         assert_eq!((next.len(), next.capacity()), (0, 1000));
     }
 
     #[test]
-    fn what_is_kept_has_a_bound() {
-        let half = vec![0i16; KEPT_MAX / 4];
-        drop([(); 3].map(|()| Reused::from(&half[..])));
-        let next = [(); 3].map(|()| Reused::<i16>::default());
+    fn pool_size_is_bounded() {
+        let half = vec![0i16; POOL_BYTES_MAX / 4];
+        drop([(); 3].map(|()| PooledVec::from(&half[..])));
+        let next = [(); 3].map(|()| PooledVec::<i16>::default());
         assert_eq!(next.map(|list| list.capacity()), [half.len(), half.len(), 0]);
     }
 }

@@ -1,7 +1,7 @@
 //! Runs a simulation to completion. The outcome depends only on the protocol and the plan, not on
 //! the observer.
 
-use crate::chance::Chances;
+use crate::chance::FaultPointStats;
 use crate::decider::Decider;
 use crate::digest::Digest;
 use crate::event::Event;
@@ -9,9 +9,12 @@ use crate::host::Host;
 use crate::ids::Time;
 use crate::plan::Plan;
 use crate::protocol::Protocol;
-use crate::sim::{Judgement, Oversight, Sim, Standing, Stats, Strike, Violation};
+use crate::sim::{FinalChecks, Injection, PropertyStatus, ProtocolWarning, Sim, Stats, Violation};
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+
+#[doc(hidden)]
+pub use crate::compat::run::*;
 
 /// Receives the events of a run as they happen.
 pub trait Observer<P: Protocol, D: Decider, H: Host<P>> {
@@ -63,18 +66,18 @@ pub struct Outcome {
     /// The counters and distributions collected during the run.
     pub stats: Stats,
     /// The final status of each property.
-    pub standings: Vec<Standing>,
+    pub standings: Vec<PropertyStatus>,
     /// How often each fault point was reached and how often it fired.
-    pub chances: Vec<Chances>,
+    pub chances: Vec<FaultPointStats>,
     /// The faults that were injected or skipped.
-    pub strikes: Vec<Strike>,
+    pub strikes: Vec<Injection>,
     /// The names of faults whose trigger never fired.
     pub unfired: Vec<String>,
     /// The names of measures whose bounds were not checked because there were no samples.
     pub unsampled: Vec<String>,
     /// Warnings about likely mistakes in the protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub oversights: Vec<Oversight>,
+    pub oversights: Vec<ProtocolWarning>,
     /// Whether rerunning the plan produces the same result.
     pub reproducible: bool,
 }
@@ -87,66 +90,66 @@ where
     H: Host<P>,
 {
     if observer.wants_text() {
-        sim.watch();
+        sim.enable_event_text();
     }
     let end = Time::ZERO + sim.plan().scenario.duration;
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drive(sim, end, observer))) {
-        sim.caught(panic);
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run_event_loop(sim, end, observer))) {
+        sim.record_panic(panic);
     }
     if observer.reads() {
-        hand_over(sim, observer);
+        notify_observer(sim, observer);
     }
-    let finished = sim.may_go_on() || sim.failed_in_calm();
-    let judged = catch_unwind(AssertUnwindSafe(|| sim.judge(finished)));
-    let judgement = judged.unwrap_or_else(|panic| {
-        sim.caught(panic);
-        Judgement::default()
+    let finished = sim.can_continue() || sim.failed_in_calm();
+    let checked = catch_unwind(AssertUnwindSafe(|| sim.run_final_checks(finished)));
+    let verdict = checked.unwrap_or_else(|panic| {
+        sim.record_panic(panic);
+        FinalChecks::default()
     });
-    sim.outcome(if finished { end.max(sim.now()) } else { sim.now() }, judgement)
+    sim.build_outcome(if finished { end.max(sim.now()) } else { sim.now() }, verdict)
 }
 
-fn drive<P, D, H>(sim: &mut Sim<P, D, H>, end: Time, observer: &mut dyn Observer<P, D, H>)
+fn run_event_loop<P, D, H>(sim: &mut Sim<P, D, H>, end: Time, observer: &mut dyn Observer<P, D, H>)
 where
     P: Protocol,
     D: Decider,
     H: Host<P>,
 {
     if observer.reads() {
-        while sim.may_go_on() && sim.advance(end) {
-            hand_over(sim, observer);
+        while sim.can_continue() && sim.advance(end) {
+            notify_observer(sim, observer);
         }
     } else {
         sim.run_until(end);
     }
-    if sim.may_go_on() {
-        sim.write_down(end);
-        sim.extend(&mut |sim| {
+    if sim.can_continue() {
+        sim.flush_statistics(end);
+        sim.extend_run(&mut |sim| {
             if observer.reads() {
-                hand_over(sim, observer);
+                notify_observer(sim, observer);
             }
         });
     }
 }
 
 /// Passes the events of the last step to the observer.
-fn hand_over<P, D, H>(sim: &mut Sim<P, D, H>, observer: &mut dyn Observer<P, D, H>)
+fn notify_observer<P, D, H>(sim: &mut Sim<P, D, H>, observer: &mut dyn Observer<P, D, H>)
 where
     P: Protocol,
     D: Decider,
     H: Host<P>,
 {
-    let mut happened = sim.take_happened();
-    happened.iter().for_each(|event| observer.event(sim, event));
+    let mut events = sim.take_events();
+    events.iter().for_each(|event| observer.event(sim, event));
     // Clear the buffer so that these events are not reported again at the end of the run.
-    happened.clear();
-    sim.give_back_happened(happened);
+    events.clear();
+    sim.restore_events(events);
 }
 
 /// An observer that ignores all events.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Unwatched;
+pub struct NullObserver;
 
-impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for Unwatched {
+impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for NullObserver {
     fn reads(&self) -> bool {
         false
     }
@@ -156,7 +159,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for Unwatched {
 
 /// Runs a plan from the start without an observer.
 pub fn run_plan<P: Protocol>(plan: &Plan, config: P::Config) -> Outcome {
-    run(&mut Sim::<P>::new(plan.clone(), config), &mut Unwatched)
+    run(&mut Sim::<P>::new(plan.clone(), config), &mut NullObserver)
 }
 
 mod digest_text {

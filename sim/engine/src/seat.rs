@@ -3,12 +3,12 @@
 //!
 //! Invariant: the offset is zero between handlers.
 
-use crate::chance::{Armed, Points};
+use crate::chance::{EnabledPoint, FaultPoints};
 use crate::clock::Clock;
 use crate::decider::Decider;
 use crate::disk::Disk;
 use crate::effect::{PlainEffect, PlainOutbox};
-use crate::faults::{Slowness, slowed};
+use crate::faults::{Slowness, slowed_duration};
 use crate::ids::{NodeId, Time};
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{self, Clocks};
@@ -32,7 +32,7 @@ impl Membership {
     }
 
     #[must_use]
-    pub(crate) fn nodes(&self) -> u32 {
+    pub(crate) fn node_count(&self) -> u32 {
         self.kinds.iter().map(|(_, members)| members.len() as u32).sum()
     }
 
@@ -46,9 +46,9 @@ impl Membership {
     /// Returns the kind of a node. Relies on the nodes of a kind having consecutive ids.
     #[must_use]
     pub(crate) fn kind(&self, node: NodeId) -> &str {
-        let holds =
+        let contains_node =
             |members: &[NodeId]| members.first() <= Some(&node) && members.last() >= Some(&node);
-        let found = self.kinds.iter().find(|(_, members)| holds(members));
+        let found = self.kinds.iter().find(|(_, members)| contains_node(members));
         found.map_or("", |(name, _)| name)
     }
 }
@@ -57,12 +57,12 @@ impl Membership {
 pub(crate) struct TooManyEffects;
 
 /// Panic payload that unwinds a handler whose process has halted.
-pub(crate) struct Halted;
+pub(crate) struct HaltSignal;
 
 /// Halts a node's process at `offset` and unwinds, so the rest of its handler does not run.
 pub(crate) fn halt(offset: Span, out: &mut dyn PlainOutbox, reason: &'static str) -> ! {
     out.push_plain(offset, PlainEffect::Halt(reason));
-    std::panic::resume_unwind(Box::new(Halted))
+    std::panic::resume_unwind(Box::new(HaltSignal))
 }
 
 /// A stopwatch that runs while any fault is active.
@@ -73,11 +73,11 @@ pub(crate) struct FaultClock {
 }
 
 impl FaultClock {
-    pub(crate) fn set(&mut self, running: bool, now: Time) {
-        *self = FaultClock { total: self.read(now), running_since: running.then_some(now) };
+    pub(crate) fn set_running(&mut self, running: bool, now: Time) {
+        *self = FaultClock { total: self.elapsed(now), running_since: running.then_some(now) };
     }
 
-    pub(crate) fn read(&self, now: Time) -> Span {
+    pub(crate) fn elapsed(&self, now: Time) -> Span {
         self.total + self.running_since.map_or(Span::ZERO, |since| now.since(since))
     }
 }
@@ -88,7 +88,7 @@ impl FaultClock {
 /// share cache lines with the kernel's other hot state for the node.
 #[derive(Debug)]
 #[repr(C)]
-pub struct Seat {
+pub struct NodeEnv {
     pub(crate) id: NodeId,
     pub(crate) effects_left: u32,
     /// Simulation time at which the running handler started, unaffected by clock skew.
@@ -98,34 +98,34 @@ pub struct Seat {
     pub(crate) stream: Stream,
     pub(crate) clock: Clock,
     /// Whether an observer reads the text of notes.
-    pub(crate) watched: bool,
+    pub(crate) text_enabled: bool,
     pub(crate) membership: Rc<Membership>,
     pub(crate) disk: Box<Disk>,
     /// The range of disk sync latencies.
     pub(crate) sync: SpanRange,
     /// The fault points of the run. `armed` holds those that are enabled for this node.
-    pub(crate) points: Rc<Points>,
-    pub(crate) armed: Vec<Armed>,
+    pub(crate) points: Rc<FaultPoints>,
+    pub(crate) armed: Vec<EnabledPoint>,
     /// Slowdowns that apply to the node's CPU and disk.
     pub(crate) slowness: Vec<Slowness>,
     /// Peers with which the current process has had a session.
-    pub(crate) met: BTreeSet<NodeId>,
-    pub(crate) faults: FaultClock,
+    pub(crate) session_peers: BTreeSet<NodeId>,
+    pub(crate) fault_clock: FaultClock,
 }
 
-impl Seat {
+impl NodeEnv {
     /// Creates the initial environment of a node, with its own random streams.
     pub(crate) fn new(
         id: NodeId,
         stream_id: u64,
-        (membership, points): (&Rc<Membership>, &Rc<Points>),
+        (membership, points): (&Rc<Membership>, &Rc<FaultPoints>),
         (clocks, disk): (&Clocks, &tables::Disk),
         decider: &mut dyn Decider,
-    ) -> Seat {
-        Seat {
+    ) -> NodeEnv {
+        NodeEnv {
             id,
             membership: membership.clone(),
-            clock: Clock::drawn(decider.stream(StreamKind::Clock, stream_id), clocks),
+            clock: Clock::sample(decider.stream(StreamKind::Clock, stream_id), clocks),
             stream: decider.stream(StreamKind::Node, stream_id),
             disk: Box::new(Disk::new(decider.stream(StreamKind::Disk, stream_id), disk.verified)),
             sync: disk.sync,
@@ -135,25 +135,25 @@ impl Seat {
             points: points.clone(),
             armed: Vec::new(),
             slowness: Vec::new(),
-            met: BTreeSet::new(),
-            faults: FaultClock::default(),
-            watched: false,
+            session_peers: BTreeSet::new(),
+            fault_clock: FaultClock::default(),
+            text_enabled: false,
         }
     }
 
     /// Returns the simulation time that the running handler has reached, unaffected by clock skew.
     #[inline]
-    pub(crate) fn instant(&self) -> Time {
+    pub(crate) fn handler_time(&self) -> Time {
         self.started + self.offset
     }
 
     /// Returns how long CPU work that starts now takes, including any injected slowdown.
     #[inline]
-    pub(crate) fn work(&self, time: Span) -> Span {
+    pub(crate) fn work_duration(&self, time: Span) -> Span {
         if self.slowness.is_empty() {
             return time;
         }
-        slowed(&self.slowness, |slow| slow.cpu, self.instant(), time)
+        slowed_duration(&self.slowness, |slow| slow.cpu, self.handler_time(), time)
     }
 
     /// Counts an effect against the per-handler limit, and unwinds if the limit is exceeded. This

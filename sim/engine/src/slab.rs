@@ -12,13 +12,13 @@ use std::mem::ManuallyDrop;
 /// had to drop the old contents, the compiler would build the new value on the stack first.
 #[derive(Debug)]
 pub(crate) struct Slab<T> {
-    places: Vec<ManuallyDrop<Place<T>>>,
+    slots: Vec<ManuallyDrop<Slot<T>>>,
     free: u32,
     used: u32,
 }
 
 #[derive(Debug)]
-enum Place<T> {
+enum Slot<T> {
     Used(T),
     Free { next: u32 },
 }
@@ -27,7 +27,7 @@ const NONE: u32 = u32::MAX;
 
 impl<T> Slab<T> {
     pub(crate) fn new() -> Slab<T> {
-        Slab { places: Vec::new(), free: NONE, used: 0 }
+        Slab { slots: Vec::new(), free: NONE, used: 0 }
     }
 
     /// Returns the number of occupied slots.
@@ -43,35 +43,37 @@ impl<T> Slab<T> {
             self.grow();
         }
         let at = self.free;
-        let place = &mut self.places[at as usize];
-        let Place::Free { next } = **place else { unreachable!("the free list contains only free slots") };
+        let slot = &mut self.slots[at as usize];
+        let Slot::Free { next } = **slot else {
+            unreachable!("the free list contains only free slots")
+        };
         self.free = next;
-        *place = ManuallyDrop::new(Place::Used(value()));
+        *slot = ManuallyDrop::new(Slot::Used(value()));
         at
     }
 
     #[cold]
     fn grow(&mut self) {
-        self.free = self.places.len() as u32;
-        self.places.push(ManuallyDrop::new(Place::Free { next: NONE }));
+        self.free = self.slots.len() as u32;
+        self.slots.push(ManuallyDrop::new(Slot::Free { next: NONE }));
     }
 
     /// Returns the value in an occupied slot.
     #[inline]
     pub(crate) fn get(&self, at: u32) -> &T {
-        match &*self.places[at as usize] {
-            Place::Used(value) => value,
-            Place::Free { .. } => unreachable!("attempted to read a free slot"),
+        match &*self.slots[at as usize] {
+            Slot::Used(value) => value,
+            Slot::Free { .. } => unreachable!("attempted to read a free slot"),
         }
     }
 
     /// Prefetches a slot into the CPU cache, if the index is in bounds.
     #[inline]
     pub(crate) fn prefetch(&self, at: u32) {
-        if let Some(place) = self.places.get(at as usize) {
-            prefetch(place);
+        if let Some(slot) = self.slots.get(at as usize) {
+            prefetch(slot);
             // The slot may extend into the cache line where the next slot starts.
-            prefetch(self.places.get(at as usize + 1).unwrap_or(place));
+            prefetch(self.slots.get(at as usize + 1).unwrap_or(slot));
         }
     }
 
@@ -79,17 +81,17 @@ impl<T> Slab<T> {
     #[inline(always)]
     pub(crate) fn remove(&mut self, at: u32) -> T {
         self.used -= 1;
-        let free = ManuallyDrop::new(Place::Free { next: self.free });
+        let free = ManuallyDrop::new(Slot::Free { next: self.free });
         self.free = at;
-        match ManuallyDrop::into_inner(std::mem::replace(&mut self.places[at as usize], free)) {
-            Place::Used(value) => value,
-            Place::Free { .. } => unreachable!("attempted to free a slot twice"),
+        match ManuallyDrop::into_inner(std::mem::replace(&mut self.slots[at as usize], free)) {
+            Slot::Used(value) => value,
+            Slot::Free { .. } => unreachable!("attempted to free a slot twice"),
         }
     }
 }
 
 impl<T> Drop for Slab<T> {
     fn drop(&mut self) {
-        self.places.drain(..).map(ManuallyDrop::into_inner).for_each(drop);
+        self.slots.drain(..).map(ManuallyDrop::into_inner).for_each(drop);
     }
 }

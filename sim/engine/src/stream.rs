@@ -9,6 +9,9 @@ use crate::units::{DriftRange, FactorRange, OffsetRange, Span, SpanRange};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
+#[doc(hidden)]
+pub use crate::compat::stream::*;
+
 /// The purpose of a random stream. A kind and an id together identify a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u32)]
@@ -50,18 +53,18 @@ pub fn name_id(name: &str) -> u64 {
 #[derive(Clone, Debug)]
 #[repr(C)]
 pub struct Stream {
-    words: [u32; WORDS],
+    buffer: [u32; BUFFER_LEN],
     next: u32,
-    source: Source,
+    source: RandomSource,
 }
 
 /// Number of buffered values, chosen so that the buffer and its cursor fill one cache line.
-const WORDS: usize = 15;
+const BUFFER_LEN: usize = 15;
 
 /// The source from which a stream refills its buffer.
 #[derive(Clone, Debug)]
-enum Source {
-    Unopened { seed: u64, kind: StreamKind, id: u64 },
+enum RandomSource {
+    Uninitialised { seed: u64, kind: StreamKind, id: u64 },
     Generator(Box<ChaCha8Rng>),
     Script(Box<std::vec::IntoIter<u32>>),
 }
@@ -70,11 +73,11 @@ impl Stream {
     /// Creates the stream for the given seed, kind and id, positioned at its start.
     #[must_use]
     pub const fn new(seed: u64, kind: StreamKind, id: u64) -> Stream {
-        Stream::of(Source::Unopened { seed, kind, id })
+        Stream::from_source(RandomSource::Uninitialised { seed, kind, id })
     }
 
-    const fn of(source: Source) -> Stream {
-        Stream { words: [0; WORDS], next: WORDS as u32, source }
+    const fn from_source(source: RandomSource) -> Stream {
+        Stream { buffer: [0; BUFFER_LEN], next: BUFFER_LEN as u32, source }
     }
 
     /// Creates the stream whose id is the hash of `name`.
@@ -85,46 +88,46 @@ impl Stream {
 
     /// Creates a stream that yields the given values, followed by zeros.
     #[must_use]
-    pub fn scripted(words: Vec<u32>) -> Stream {
-        Stream::of(Source::Script(Box::new(words.into_iter())))
+    pub fn scripted(values: Vec<u32>) -> Stream {
+        Stream::from_source(RandomSource::Script(Box::new(values.into_iter())))
     }
 
     /// Returns the next 32 random bits.
     #[inline]
-    pub fn word(&mut self) -> u32 {
-        if self.next as usize >= WORDS {
+    pub fn next_u32(&mut self) -> u32 {
+        if self.next as usize >= BUFFER_LEN {
             self.refill();
         }
-        let word = self.words[self.next as usize];
+        let value = self.buffer[self.next as usize];
         self.next += 1;
-        word
+        value
     }
 
     #[cold]
     #[inline(never)]
     fn refill(&mut self) {
-        if let Source::Unopened { seed, kind, id } = self.source {
-            self.source = Source::Generator(Box::new(generator(seed, kind, id)));
+        if let RandomSource::Uninitialised { seed, kind, id } = self.source {
+            self.source = RandomSource::Generator(Box::new(new_generator(seed, kind, id)));
         }
         match &mut self.source {
-            Source::Unopened { .. } => {}
-            Source::Generator(generator) => {
-                let mut bytes = [0; 4 * WORDS];
+            RandomSource::Uninitialised { .. } => {}
+            RandomSource::Generator(generator) => {
+                let mut bytes = [0; 4 * BUFFER_LEN];
                 generator.fill_bytes(&mut bytes);
                 let (chunks, _) = bytes.as_chunks();
-                let words = chunks.iter().map(|chunk| u32::from_le_bytes(*chunk));
-                self.words.iter_mut().zip(words).for_each(|(place, word)| *place = word);
+                let values = chunks.iter().map(|chunk| u32::from_le_bytes(*chunk));
+                self.buffer.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
             }
-            Source::Script(words) => self.words.fill_with(|| words.next().unwrap_or(0)),
+            RandomSource::Script(values) => self.buffer.fill_with(|| values.next().unwrap_or(0)),
         }
         self.next = 0;
     }
 
     /// Returns 64 random bits, built from the next two `u32` values with the low half first.
     #[inline]
-    pub fn long(&mut self) -> u64 {
-        let low = u64::from(self.word());
-        low | u64::from(self.word()) << 32
+    pub fn next_u64(&mut self) -> u64 {
+        let low = u64::from(self.next_u32());
+        low | u64::from(self.next_u32()) << 32
     }
 
     /// Returns a random number below `bound`, or 0 if `bound` is 0. Consumes one `u32` if `bound`
@@ -132,8 +135,8 @@ impl Stream {
     #[inline]
     pub fn below(&mut self, bound: u64) -> u64 {
         match u32::try_from(bound) {
-            Ok(bound) => (u64::from(self.word()) * u64::from(bound)) >> 32,
-            Err(_) => ((u128::from(self.long()) * u128::from(bound)) >> 64) as u64,
+            Ok(bound) => (u64::from(self.next_u32()) * u64::from(bound)) >> 32,
+            Err(_) => ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64,
         }
     }
 
@@ -142,13 +145,13 @@ impl Stream {
     #[inline]
     pub fn span(&mut self, range: SpanRange) -> Span {
         let width = u128::from(blame_protocol(|| range.high.as_nanos() - range.low.as_nanos())) + 1;
-        range.low + Span::nanos(((u128::from(self.long()) * width) >> 64) as u64)
+        range.low + Span::nanos(((u128::from(self.next_u64()) * width) >> 64) as u64)
     }
 
     /// Samples an offset in nanoseconds from an inclusive range. Always consumes two `u32` values.
     pub fn offset(&mut self, range: OffsetRange) -> i64 {
         let width = u128::from(range.high.abs_diff(range.low)) + 1;
-        let step = ((u128::from(self.long()) * width) >> 64) as u64;
+        let step = ((u128::from(self.next_u64()) * width) >> 64) as u64;
         range.low.wrapping_add_unsigned(step)
     }
 
@@ -166,13 +169,13 @@ impl Stream {
     /// Samples an exponentially distributed duration with the given mean, using a lookup table (see
     /// [`crate::latency`]). Consumes two `u32` values.
     pub fn exponential(&mut self, mean: Span) -> Span {
-        crate::latency::exponential(mean, self.long())
+        crate::latency::sample_exponential(mean, self.next_u64())
     }
 
     /// Returns true with the given probability. Consumes one `u32`.
     #[inline]
-    pub fn chance(&mut self, share: crate::units::Ratio) -> bool {
-        share.takes(self.word())
+    pub fn chance(&mut self, probability: crate::units::Ratio) -> bool {
+        probability.sample_bool(self.next_u32())
     }
 
     /// Shuffles `items` with the Fisher-Yates algorithm (Durstenfeld, CACM 1964).
@@ -203,7 +206,7 @@ impl Stream {
     }
 }
 
-fn generator(seed: u64, kind: StreamKind, id: u64) -> ChaCha8Rng {
+fn new_generator(seed: u64, kind: StreamKind, id: u64) -> ChaCha8Rng {
     let mut key = [0; 32];
     key[..8].copy_from_slice(&seed.to_le_bytes());
     key[8..16].copy_from_slice(&id.to_le_bytes());
@@ -217,27 +220,27 @@ fn generator(seed: u64, kind: StreamKind, id: u64) -> ChaCha8Rng {
 /// section 5).
 #[must_use]
 #[inline]
-pub fn keyed_words(seed: u64, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
-    Key::new(seed).words(kind, id, count)
+pub fn keyed_random_values(seed: u64, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
+    PhiloxKey::new(seed).random_values(kind, id, count)
 }
 
 /// A Philox key, expanded into its ten round keys.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Key([u64; 10]);
+pub(crate) struct PhiloxKey([u64; 10]);
 
-impl Key {
+impl PhiloxKey {
     #[inline]
-    pub(crate) fn new(key: u64) -> Key {
-        Key(std::array::from_fn(|round| {
+    pub(crate) fn new(key: u64) -> PhiloxKey {
+        PhiloxKey(std::array::from_fn(|round| {
             key.wrapping_add((round as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15))
         }))
     }
 
     /// Like [`keyed_random_values`], but uses this precomputed key.
     #[inline]
-    pub(crate) fn words(&self, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
+    pub(crate) fn random_values(&self, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {
         let id = id ^ (kind as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        halves(self.philox([count, id]))
+        split_into_u32s(self.philox([count, id]))
     }
 
     #[inline]
@@ -253,20 +256,23 @@ impl Key {
 /// Derives four new random values from `values` and `key`, using Philox as a hash. Used when a
 /// message needs more than its own four random values.
 #[must_use]
-pub fn hashed(words: [u32; 4], key: u64) -> [u32; 4] {
-    let long = |low: u32, high: u32| u64::from(low) | u64::from(high) << 32;
-    halves(philox([long(words[0], words[1]), long(words[2], words[3])], key))
+pub fn philox_hash(values: [u32; 4], key: u64) -> [u32; 4] {
+    let join_halves = |low: u32, high: u32| u64::from(low) | u64::from(high) << 32;
+    split_into_u32s(philox(
+        [join_halves(values[0], values[1]), join_halves(values[2], values[3])],
+        key,
+    ))
 }
 
 /// Splits two `u64` values into four `u32` values, low half first.
 #[inline]
-fn halves([first, second]: [u64; 2]) -> [u32; 4] {
+fn split_into_u32s([first, second]: [u64; 2]) -> [u32; 4] {
     [first as u32, (first >> 32) as u32, second as u32, (second >> 32) as u32]
 }
 
 #[inline]
 fn philox(counter: [u64; 2], key: u64) -> [u64; 2] {
-    Key::new(key).philox(counter)
+    PhiloxKey::new(key).philox(counter)
 }
 
 #[cfg(test)]
@@ -275,7 +281,7 @@ mod tests {
 
     /// Uses the known-answer test vectors of Random123 1.14 (`kat_vectors`, philox 2x64 10).
     #[test]
-    fn philox_gives_its_published_answers() {
+    fn philox_matches_published_test_vectors() {
         let zero = [0xca00_a045_9843_d731, 0x66c2_4222_c9a8_45b5];
         assert_eq!(philox([0; 2], 0), zero);
         let full = [0x65b0_21d6_0cd8_310f, 0x4d02_f322_2f86_df20];

@@ -9,18 +9,21 @@ use crate::ids::{EventId, NodeId};
 use crate::misuse::blame_protocol;
 use crate::monitor::Properties;
 pub use crate::plan::Planner;
+
+#[doc(hidden)]
+pub use crate::compat::subject::*;
 use crate::plan::{Override, Plan, PlannedOperation};
-use crate::protocol::{ConfigError, Declared, Measure, Protocol};
-use crate::pulse::Pulse;
-use crate::run::{Ending, Observer, Outcome, Unwatched, run};
-use crate::scenario::facts::{Facts, MeasureFact, PropertyFact};
+use crate::protocol::{ConfigError, Measure, Protocol, ProtocolConstants};
+use crate::pulse::HandlerTracker;
+use crate::run::{Ending, NullObserver, Observer, Outcome, run};
+use crate::scenario::facts::{MeasureInfo, PropertyInfo, ProtocolInfo};
 use crate::scenario::fault::Fault;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Consistency, Scenario};
-use crate::scenario::tree::{Step, steps};
+use crate::scenario::tree::{PathSegment, steps};
 use crate::scenario::{Document, ScenarioError, ranges};
-use crate::sim::{Sent, Sim};
-use crate::trace::{Plain, Reader, Recorded, Scene};
+use crate::sim::{SentMessage, Sim};
+use crate::trace::{OperationRecord, RawJson, Reader, RunState};
 use crate::view::View;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -35,7 +38,7 @@ pub struct Report {
     /// The outcome of the run.
     pub outcome: Outcome,
     /// The clients' operations and their results.
-    pub history: Vec<Recorded>,
+    pub history: Vec<OperationRecord>,
     /// The injected faults, with their times and targets resolved, for use with [`Plan::pinned`].
     pub faults: Vec<Fault>,
     /// One message for each part of the plan that the run never applied.
@@ -48,7 +51,7 @@ pub struct Decisions {
     /// The operations that each client issued.
     pub operations: Vec<Vec<PlannedOperation>>,
     /// Every message that was sent, with its delivery outcome.
-    pub sends: Vec<Sent>,
+    pub sends: Vec<SentMessage>,
 }
 
 /// Options that select what to observe and record in a run. No option changes the run or its
@@ -59,7 +62,7 @@ pub struct RunOptions<'a> {
     pub reader: Option<&'a mut dyn Reader>,
     /// Tracker that is notified of every handler call, so that a watchdog can identify a handler
     /// that never returns.
-    pub pulse: Option<Rc<dyn Pulse>>,
+    pub pulse: Option<Rc<dyn HandlerTracker>>,
     /// Whether to include the history in the report of a passing run. The reports of other runs
     /// always include the history.
     pub history: bool,
@@ -84,7 +87,7 @@ impl RunOptions<'_> {
 
     /// Sets the tracker that is notified of every handler call.
     #[must_use]
-    pub fn with_pulse(self, pulse: Option<Rc<dyn Pulse>>) -> Self {
+    pub fn with_pulse(self, pulse: Option<Rc<dyn HandlerTracker>>) -> Self {
         RunOptions { pulse, ..self }
     }
 
@@ -129,7 +132,7 @@ macro_rules! forward_to_run_with {
             &self,
             plan: &$crate::plan::Plan,
             reader: Option<&mut dyn $crate::trace::Reader>,
-            pulse: Option<::std::rc::Rc<dyn $crate::pulse::Pulse>>,
+            pulse: Option<::std::rc::Rc<dyn $crate::pulse::HandlerTracker>>,
         ) -> Result<$crate::subject::Report, $crate::subject::PlanError> {
             let options = $crate::subject::RunOptions::default().with_reader(reader);
             Ok(self.run_with(plan, options.with_pulse(pulse))?.report)
@@ -138,7 +141,7 @@ macro_rules! forward_to_run_with {
         fn judge(
             &self,
             plan: &$crate::plan::Plan,
-            pulse: Option<::std::rc::Rc<dyn $crate::pulse::Pulse>>,
+            pulse: Option<::std::rc::Rc<dyn $crate::pulse::HandlerTracker>>,
         ) -> Result<$crate::subject::Report, $crate::subject::PlanError> {
             let options = $crate::subject::RunOptions::default().without_history();
             Ok(self.run_with(plan, options.with_pulse(pulse))?.report)
@@ -169,7 +172,7 @@ pub trait Subject: Send + Sync {
     fn page(&self) -> &'static str;
 
     /// Returns the names that a scenario may refer to, such as roles, properties and measures.
-    fn facts(&self) -> Facts;
+    fn facts(&self) -> ProtocolInfo;
 
     /// Parses and validates the scenario and the protocol configuration in a document.
     ///
@@ -232,12 +235,16 @@ pub trait Subject: Send + Sync {
         &self,
         plan: &Plan,
         reader: Option<&mut dyn Reader>,
-        pulse: Option<Rc<dyn Pulse>>,
+        pulse: Option<Rc<dyn HandlerTracker>>,
     ) -> Result<Report, PlanError>;
 
     /// Equivalent to [`Subject::run_with`] with a handler tracker and no history.
     #[doc(hidden)]
-    fn judge(&self, plan: &Plan, pulse: Option<Rc<dyn Pulse>>) -> Result<Report, PlanError> {
+    fn judge(
+        &self,
+        plan: &Plan,
+        pulse: Option<Rc<dyn HandlerTracker>>,
+    ) -> Result<Report, PlanError> {
         self.run_told(plan, None, pulse)
     }
 
@@ -289,14 +296,14 @@ pub struct Finding {
 impl Finding {
     /// Creates a finding for a prerequisite that is satisfied.
     #[must_use]
-    pub fn good(what: &str) -> Finding {
-        Finding { what: what.to_string(), remedy: None }
+    pub fn satisfied(description: &str) -> Finding {
+        Finding { what: description.to_string(), remedy: None }
     }
 
     /// Creates a finding for a missing prerequisite, with its remedy.
     #[must_use]
-    pub fn lacks(what: &str, remedy: &str) -> Finding {
-        Finding { what: what.to_string(), remedy: Some(remedy.to_string()) }
+    pub fn missing(description: &str, remedy: &str) -> Finding {
+        Finding { what: description.to_string(), remedy: Some(remedy.to_string()) }
     }
 }
 
@@ -314,23 +321,23 @@ impl std::error::Error for PlanError {}
 
 /// Adapter that implements [`Subject`] for the protocol `P`.
 #[derive(Debug)]
-pub struct Of<P>(PhantomData<fn() -> P>);
+pub struct ProtocolSubject<P>(PhantomData<fn() -> P>);
 
-impl<P: Protocol> Of<P> {
+impl<P: Protocol> ProtocolSubject<P> {
     /// Creates the [`Subject`] adapter for `P`.
     #[must_use]
-    pub const fn new() -> Of<P> {
-        Of(PhantomData)
+    pub const fn new() -> ProtocolSubject<P> {
+        ProtocolSubject(PhantomData)
     }
 }
 
-impl<P: Protocol> Default for Of<P> {
+impl<P: Protocol> Default for ProtocolSubject<P> {
     fn default() -> Self {
-        Of::new()
+        ProtocolSubject::new()
     }
 }
 
-impl<P: Protocol> Subject for Of<P> {
+impl<P: Protocol> Subject for ProtocolSubject<P> {
     fn about(&self) -> &'static str {
         P::ABOUT
     }
@@ -339,10 +346,14 @@ impl<P: Protocol> Subject for Of<P> {
         P::PAGE
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> ProtocolInfo {
         let properties: Properties<P> = P::properties(&P::Config::default());
-        let properties = properties.list.into_iter().map(|property| property.fact).collect();
-        facts(&Declared::of::<P>(), model_name::<P::Model>(), properties)
+        let properties = properties.list.into_iter().map(|property| property.info).collect();
+        build_protocol_info(
+            &ProtocolConstants::for_protocol::<P>(),
+            model_name::<P::Model>(),
+            properties,
+        )
     }
 
     fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError> {
@@ -351,19 +362,19 @@ impl<P: Protocol> Subject for Of<P> {
         crate::scenario::validate(document, &scenario, &self.facts())?;
         let roster = Roster::new(&scenario.cluster, P::KINDS);
         let schema = enforced_schema::<P>();
-        let check = |config: &P::Config, steps: &[Step]| {
+        let check = |config: &P::Config, steps: &[PathSegment]| {
             if let Some(schema) = &schema {
                 let value = config_value(config);
-                ranges::check(schema, &value).map_err(|error| {
+                ranges::check_ranges(schema, &value).map_err(|error| {
                     document.error(&[steps, &error.steps].concat(), error.message)
                 })?;
             }
             let checked = P::check_config(config).and_then(|()| P::check_cluster(config, &roster));
-            check_config(document, steps, checked)
+            locate_config_error(document, steps, checked)
         };
         check(&config, &["config".into()])?;
-        for steps in overrides(&scenario) {
-            check(&document.config_with(&steps)?, &steps)?;
+        for steps in restart_config_paths(&scenario) {
+            check(&document.config_with_overrides(&steps)?, &steps)?;
         }
         let config = config_value(&config);
         check_shrinkable(document, self, &config)?;
@@ -372,12 +383,13 @@ impl<P: Protocol> Subject for Of<P> {
 
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
         crate::scenario::validate_plan(name, plan, &self.facts())?;
-        let fits = config_of::<P>(plan).and_then(|_| check_operations(plan, &is_operation::<P>));
-        let fits = fits.and_then(|()| check_names(plan, P::KINDS));
+        let result =
+            parse_config::<P>(plan).and_then(|_| check_operations(plan, &validate_operation::<P>));
+        let result = result.and_then(|()| check_names(plan, P::KINDS));
         // Skip `check_cluster`, because a stored repro may have been shrunk to a cluster that it
         // would reject.
-        let fits = fits.and_then(|()| check_ranges(plan, enforced_schema::<P>()));
-        fits.map_err(|PlanError(message)| ScenarioError {
+        let result = result.and_then(|()| check_ranges(plan, enforced_schema::<P>()));
+        result.map_err(|PlanError(message)| ScenarioError {
             name: name.to_string(),
             position: None,
             message,
@@ -390,9 +402,9 @@ impl<P: Protocol> Subject for Of<P> {
         let (document, roster) =
             (Document::without_text(name), Roster::new(&plan.cluster, P::KINDS));
         let steps = steps!["config"];
-        let config = config_of::<P>(plan).map_err(|error| document.error(&steps, error.0))?;
+        let config = parse_config::<P>(plan).map_err(|error| document.error(&steps, error.0))?;
         let checked = P::check_config(&config).and_then(|()| P::check_cluster(&config, &roster));
-        check_config(&document, &steps, checked)
+        locate_config_error(&document, &steps, checked)
     }
 
     fn shrinkable_keys(&self) -> &'static [&'static str] {
@@ -400,23 +412,23 @@ impl<P: Protocol> Subject for Of<P> {
     }
 
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
-        let mut sim = begun::<P>(plan)?;
+        let mut sim = create_sim::<P>(plan)?;
         if let Some(pulse) = options.pulse {
-            sim.tell(pulse);
+            sim.set_handler_tracker(pulse);
         }
         if options.decisions {
             sim.record_sends();
         }
-        let outcome = finished(&mut sim, options.reader);
+        let outcome = run_to_end(&mut sim, options.reader);
         let decisions = options
             .decisions
             .then(|| Decisions { operations: sim.issued_operations(), sends: sim.take_sends() });
-        let (faults, unapplied) = (listed(sim.pinned_faults()), sim.unapplied());
+        let (faults, unapplied) = (clone_faults(sim.pinned_faults()), sim.unapplied_plan_entries());
         let mut history = Vec::new();
         if options.history || outcome.ending != Ending::Passed {
             // Drop the rest of the simulator first to reduce peak memory use.
             let operations = sim.into_history().operations;
-            history = operations.iter().map(recorded::<P>).collect();
+            history = operations.iter().map(to_operation_record::<P>).collect();
         }
         Ok(RunOutput { report: Report { outcome, history, faults, unapplied }, decisions })
     }
@@ -432,20 +444,20 @@ impl<P: Protocol> Subject for Of<P> {
     }
 
     fn config_keys(&self) -> crate::scenario::schema::TableDoc {
-        crate::scenario::schema::config_keys::<P::Config>()
+        crate::scenario::schema::config_key_docs::<P::Config>()
     }
 }
 
 /// Validates a plan's configuration and operations, and creates a simulator for it.
-fn begun<P: Protocol>(plan: &Plan) -> Result<Sim<P>, PlanError> {
-    let config = config_of::<P>(plan)?;
-    check_operations(plan, &is_operation::<P>)?;
-    Ok(Sim::new(copied(plan), config))
+fn create_sim<P: Protocol>(plan: &Plan) -> Result<Sim<P>, PlanError> {
+    let config = parse_config::<P>(plan)?;
+    check_operations(plan, &validate_operation::<P>)?;
+    Ok(Sim::new(clone_plan(plan), config))
 }
 
 /// Clones a plan. This function is not generic, so the cloning code is not compiled into every
 /// protocol crate.
-fn copied(plan: &Plan) -> Plan {
+fn clone_plan(plan: &Plan) -> Plan {
     plan.clone()
 }
 
@@ -471,33 +483,37 @@ fn check_shrinkable(
     Err(document.error(&steps!["scenario", "protocol"], message))
 }
 
-fn config_of<P: Protocol>(plan: &Plan) -> Result<P::Config, PlanError> {
+fn parse_config<P: Protocol>(plan: &Plan) -> Result<P::Config, PlanError> {
     let config = P::Config::deserialize(&plan.config);
     config.map_err(|error| PlanError(format!("plan.config: {error}")))
 }
 
-fn listed(faults: &[Fault]) -> Vec<Fault> {
+fn clone_faults(faults: &[Fault]) -> Vec<Fault> {
     faults.to_vec()
 }
 
 /// Runs the simulation to completion.
-fn finished<P: Protocol>(sim: &mut Sim<P>, reader: Option<&mut dyn Reader>) -> Outcome {
+fn run_to_end<P: Protocol>(sim: &mut Sim<P>, reader: Option<&mut dyn Reader>) -> Outcome {
     match reader {
-        None => run(sim, &mut Unwatched),
-        Some(reader) => run(sim, &mut Reading(reader)),
+        None => run(sim, &mut NullObserver),
+        Some(reader) => run(sim, &mut ReaderObserver(reader)),
     }
 }
 
 /// Collects the names that a scenario may refer to.
-fn facts(declared: &Declared, model: &'static str, properties: Vec<PropertyFact>) -> Facts {
-    let measure = |measure: &Measure| MeasureFact {
+fn build_protocol_info(
+    declared: &ProtocolConstants,
+    model: &'static str,
+    properties: Vec<PropertyInfo>,
+) -> ProtocolInfo {
+    let measure = |measure: &Measure| MeasureInfo {
         name: measure.name,
         about: measure.about,
         unit: Some(measure.unit),
         derived: false,
     };
-    let derived = declared.derived.iter().copied().map(MeasureFact::from);
-    Facts {
+    let derived = declared.derived.iter().copied().map(MeasureInfo::from);
+    ProtocolInfo {
         protocol: declared.name,
         kinds: declared.kinds.to_vec(),
         kinds_optional: declared.kinds_optional.to_vec(),
@@ -511,7 +527,7 @@ fn facts(declared: &Declared, model: &'static str, properties: Vec<PropertyFact>
         operations: declared.operations.to_vec(),
         reads: declared.reads.to_vec(),
         measures: declared.measures.iter().map(measure).chain(derived).collect(),
-        consistencies: consistencies(declared),
+        consistencies: supported_consistency_models(declared),
         isolation: declared.transactions.then_some(declared.isolation),
         final_reads: declared.final_reads,
         readiness: declared.readiness,
@@ -529,7 +545,7 @@ fn enforced_schema<P: Protocol>() -> Option<Value> {
 fn check_ranges(plan: &Plan, schema: Option<Value>) -> Result<(), PlanError> {
     let Some(schema) = schema else { return Ok(()) };
     let check = |config: &Value, path: &str| {
-        ranges::check(&schema, config)
+        ranges::check_ranges(&schema, config)
             .map_err(|error| PlanError(format!("{path}: {}", error.message)))
     };
     check(&plan.config, "plan.config")?;
@@ -544,20 +560,20 @@ fn check_ranges(plan: &Plan, schema: Option<Value>) -> Result<(), PlanError> {
 
 /// Converts a configuration error to a scenario error that points at the invalid key. `steps` is
 /// the path to the configuration table.
-fn check_config(
+fn locate_config_error(
     document: &Document,
-    steps: &[Step],
+    steps: &[PathSegment],
     checked: Result<(), ConfigError>,
 ) -> Result<(), ScenarioError> {
     checked.map_err(|error| {
-        let keys = error.key.split('.').map(Step::from);
-        let steps: Vec<Step> = steps.iter().cloned().chain(keys).collect();
+        let keys = error.key.split('.').map(PathSegment::from);
+        let steps: Vec<PathSegment> = steps.iter().cloned().chain(keys).collect();
         document.error(&steps, error.message)
     })
 }
 
 /// Returns the paths of the scenario's tables that override the configuration on restart.
-fn overrides(scenario: &Scenario) -> Vec<Vec<Step>> {
+fn restart_config_paths(scenario: &Scenario) -> Vec<Vec<PathSegment>> {
     let restarts = scenario.faults.iter().enumerate().filter(|(_, fault)| fault.restart.is_some());
     let faults = restarts.map(|(index, _)| steps!["faults", index, "restart", "config"].to_vec());
     let chaos =
@@ -567,7 +583,7 @@ fn overrides(scenario: &Scenario) -> Vec<Vec<Step>> {
 
 /// Returns the consistency models that a protocol's histories can be checked against, starting with
 /// its default. The list is empty if the protocol has no clients.
-fn consistencies(declared: &Declared) -> Vec<Consistency> {
+fn supported_consistency_models(declared: &ProtocolConstants) -> Vec<Consistency> {
     let own = declared.consistency;
     if declared.operations.is_empty() {
         return Vec::new();
@@ -577,22 +593,22 @@ fn consistencies(declared: &Declared) -> Vec<Consistency> {
     }
     let (values, reads) = (declared.holds_values, !declared.reads.is_empty());
     let others = Consistency::ALL.into_iter().chain([Consistency::None]);
-    let others = others.filter(|one| *one != own && one.fits(values, reads));
+    let others = others.filter(|model| *model != own && model.is_applicable(values, reads));
     std::iter::once(own).chain(others).collect()
 }
 
 /// Checks that a JSON value is a valid client operation for the protocol.
-fn is_operation<P: Protocol>(value: &Value) -> Result<(), serde_json::Error> {
+fn validate_operation<P: Protocol>(value: &Value) -> Result<(), serde_json::Error> {
     <P::Model as Model>::Operation::deserialize(value).map(drop)
 }
 
 fn check_operations(
     plan: &Plan,
-    is_operation: &dyn Fn(&Value) -> Result<(), serde_json::Error>,
+    validate_operation: &dyn Fn(&Value) -> Result<(), serde_json::Error>,
 ) -> Result<(), PlanError> {
     for (client, list) in plan.operations.iter().flatten().enumerate() {
         for (index, planned) in list.iter().enumerate() {
-            is_operation(&planned.operation).map_err(|error| {
+            validate_operation(&planned.operation).map_err(|error| {
                 PlanError(format!("plan.operations[{client}][{index}]: {error}"))
             })?;
         }
@@ -605,29 +621,30 @@ fn check_names(plan: &Plan, kinds: &[&str]) -> Result<(), PlanError> {
     let roster = Roster::new(&plan.cluster, kinds);
     let (lists, clients) = (plan.operations.as_ref().map_or(0, Vec::len), roster.client_count());
     if lists > clients as usize {
-        let there = match clients {
+        let available = match clients {
             0 => "there are none".to_string(),
             _ => format!("there are c1..c{clients}"),
         };
-        let message = format!("plan.operations: no client is called `c{lists}`; {there}");
+        let message = format!("plan.operations: no client is called `c{lists}`; {available}");
         return Err(PlanError(message));
     }
-    for (index, one) in plan.overrides.iter().enumerate() {
-        for (key, name) in [("from", &one.from), ("to", &one.to)] {
+    for (index, entry) in plan.overrides.iter().enumerate() {
+        for (key, name) in [("from", &entry.from), ("to", &entry.to)] {
             if roster.find(name).is_none() {
-                let message = format!("plan.overrides[{index}].{key}: no node or client is called `{name}`");
+                let message =
+                    format!("plan.overrides[{index}].{key}: no node or client is called `{name}`");
                 return Err(PlanError(message));
             }
         }
-        if one.nth == 0 {
+        if entry.nth == 0 {
             return Err(PlanError(format!("plan.overrides[{index}].nth: must be at least 1")));
         }
         let same = |other: &Override| {
             (&other.from, &other.to, &other.kind, other.nth)
-                == (&one.from, &one.to, &one.kind, one.nth)
+                == (&entry.from, &entry.to, &entry.kind, entry.nth)
         };
         if plan.overrides[..index].iter().any(same) {
-            let message = format!("plan.overrides[{index}]: {} is named twice", one.describe());
+            let message = format!("plan.overrides[{index}]: {} is named twice", entry.describe());
             return Err(PlanError(message));
         }
     }
@@ -635,32 +652,32 @@ fn check_names(plan: &Plan, kinds: &[&str]) -> Result<(), PlanError> {
 }
 
 /// Converts an operation from the history to its trace record.
-fn recorded<P: Protocol>(
+fn to_operation_record<P: Protocol>(
     operation: &Operation<<P::Model as Model>::Operation, <P::Model as Model>::Answer>,
-) -> Recorded {
+) -> OperationRecord {
     let (completed, ended) = match &operation.completion {
         Completion::Ok { at, .. } => (Some(*at), "ok"),
         Completion::Failed { at } => (Some(*at), "failed"),
         Completion::Unknown => (None, "unknown"),
     };
-    let answer = operation.answer();
-    Recorded {
+    let result = operation.answer();
+    OperationRecord {
         process: operation.process.to_string(),
         operation: operation.operation.to_string(),
         invoked: EventId(operation.invoked),
         completed: completed.map(EventId),
         ended: ended.to_string(),
-        answer: answer.map(ToString::to_string),
-        call: Plain::of(&operation.operation),
-        told: answer.map(Plain::of),
-        transaction: P::Model::transaction(&operation.operation, answer),
+        answer: result.map(ToString::to_string),
+        call: RawJson::serialize_from(&operation.operation),
+        told: result.map(RawJson::serialize_from),
+        transaction: P::Model::transaction(&operation.operation, result),
     }
 }
 
 /// Adapts a [`Reader`] to the [`Observer`] trait.
-struct Reading<'a>(&'a mut dyn Reader);
+struct ReaderObserver<'a>(&'a mut dyn Reader);
 
-impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for Reading<'_> {
+impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for ReaderObserver<'_> {
     fn reads(&self) -> bool {
         true
     }
@@ -674,13 +691,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Observer<P, D, H> for Reading<'_> {
     }
 }
 
-impl<P: Protocol, D: Decider, H: Host<P>> Scene for Sim<P, D, H> {
+impl<P: Protocol, D: Decider, H: Host<P>> RunState for Sim<P, D, H> {
     fn name(&self, id: NodeId) -> String {
         self.roster().name(id)
     }
 
     fn show(&self, node: NodeId, view: &mut View) -> bool {
-        Sim::show(self, node, view)
+        Sim::write_view(self, node, view)
     }
 
     fn digest(&self) -> Digest {
@@ -688,11 +705,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Scene for Sim<P, D, H> {
     }
 
     fn sides(&self, id: NodeId) -> String {
-        let place = self.network().place(id);
-        self.network().cuts().map(|cut| cut.letters(place)).collect()
+        let index = self.network().participant_index(id);
+        self.network().cuts().map(|cut| cut.side_labels(index)).collect()
     }
 
     fn everybody(&self) -> Vec<NodeId> {
-        self.roster().everybody().collect()
+        self.roster().participants().collect()
     }
 }

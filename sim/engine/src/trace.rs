@@ -14,6 +14,9 @@ use serde_json::Value;
 use squall_check::format::Datum;
 use squall_check::txn::TxnOp;
 
+#[doc(hidden)]
+pub use crate::compat::trace::*;
+
 /// The version of the trace format.
 pub const TRACE_VERSION: u32 = 2;
 
@@ -27,11 +30,11 @@ pub enum Line {
     /// An event of the run.
     Event(Event),
     /// A node became idle and its view changed.
-    View(Shown),
+    View(ViewRecord),
     /// A network partition started, changed or ended.
     Sides(Sides),
     /// A client operation.
-    Operation(Recorded),
+    Operation(OperationRecord),
     /// The outcome of the run.
     Outcome(Box<Outcome>),
 }
@@ -68,7 +71,7 @@ impl Header {
 
 /// A node's view after an event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shown {
+pub struct ViewRecord {
     /// The event after which the node became idle.
     pub event: EventId,
     /// The node that the view belongs to.
@@ -90,7 +93,7 @@ pub struct Sides {
 
 /// A client operation and its result, in text form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recorded {
+pub struct OperationRecord {
     /// The client process that invoked the operation, such as `c1` or `c1.2`.
     pub process: String,
     /// The operation, formatted as text.
@@ -104,9 +107,9 @@ pub struct Recorded {
     /// The result as text, if the operation succeeded.
     pub answer: Option<String>,
     /// The operation in the model's own JSON representation.
-    pub call: Plain,
+    pub call: RawJson,
     /// The result in the model's own JSON representation.
-    pub told: Option<Plain>,
+    pub told: Option<RawJson>,
     /// The operation's reads and writes, if it is a transaction.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub transaction: Vec<TxnOp<Datum>>,
@@ -116,14 +119,15 @@ pub struct Recorded {
 /// everything else combined.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Value", into = "Value")]
-pub struct Plain(Box<str>);
+pub struct RawJson(Box<str>);
 
-impl Plain {
+impl RawJson {
     /// Serialises an operation or a result.
-    pub(crate) fn of(data: &impl Serialize) -> Plain {
+    pub(crate) fn serialize_from(data: &impl Serialize) -> RawJson {
         let text = serde_json::to_string(data);
-        let text = blame_protocol(|| text.expect("operations and results must be serializable as JSON"));
-        Plain(text.into_boxed_str())
+        let text =
+            blame_protocol(|| text.expect("operations and results must be serializable as JSON"));
+        RawJson(text.into_boxed_str())
     }
 
     /// Parses the stored string into a JSON value.
@@ -133,20 +137,20 @@ impl Plain {
     }
 }
 
-impl From<Value> for Plain {
-    fn from(value: Value) -> Plain {
-        Plain(value.to_string().into_boxed_str())
+impl From<Value> for RawJson {
+    fn from(value: Value) -> RawJson {
+        RawJson(value.to_string().into_boxed_str())
     }
 }
 
-impl From<Plain> for Value {
-    fn from(plain: Plain) -> Value {
-        plain.value()
+impl From<RawJson> for Value {
+    fn from(raw: RawJson) -> Value {
+        raw.value()
     }
 }
 
 /// Type-erased, read-only access to the state of a run between two steps.
-pub trait Scene {
+pub trait RunState {
     /// Returns the name of a participant.
     fn name(&self, id: NodeId) -> String;
     /// Overwrites `view` with the node's view and returns true if the node is up and idle.
@@ -180,7 +184,7 @@ pub trait Reader {
     }
 
     /// Called after each event, while the run is between two steps.
-    fn event(&mut self, event: &Event, scene: &dyn Scene);
+    fn event(&mut self, event: &Event, state: &dyn RunState);
 }
 
 /// A [`Reader`] that records events and views as trace lines, up to a limit.
@@ -188,7 +192,7 @@ pub trait Reader {
 pub struct Recorder {
     /// The trace lines recorded so far.
     pub lines: Vec<Line>,
-    shown: Vec<Option<View>>,
+    last_views: Vec<Option<View>>,
     sides: Vec<(NodeId, String)>,
     limit: usize,
 }
@@ -197,27 +201,27 @@ impl Recorder {
     /// Creates a recorder that stops recording after `limit` lines.
     #[must_use]
     pub fn new(limit: usize) -> Recorder {
-        Recorder { lines: Vec::new(), shown: Vec::new(), sides: Vec::new(), limit }
+        Recorder { lines: Vec::new(), last_views: Vec::new(), sides: Vec::new(), limit }
     }
 }
 
 impl Reader for Recorder {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
         if self.lines.len() >= self.limit {
             return;
         }
         self.lines.push(Line::Event(event.clone()));
-        self.sides(event, scene);
-        let Some(node) = event.place.filter(|place| !place.is_client()) else { return };
-        if self.shown.len() <= node.index() {
-            self.shown.resize(node.index() + 1, None);
+        self.record_sides(event, state);
+        let Some(node) = event.place.filter(|participant| !participant.is_client()) else { return };
+        if self.last_views.len() <= node.index() {
+            self.last_views.resize(node.index() + 1, None);
         }
-        let view = scene.view(node);
+        let view = state.view(node);
         if let Some(view) = view
-            && self.shown[node.index()].as_ref() != Some(&view)
+            && self.last_views[node.index()].as_ref() != Some(&view)
         {
-            self.shown[node.index()] = Some(view.clone());
-            self.lines.push(Line::View(Shown { event: event.id, node, view }));
+            self.last_views[node.index()] = Some(view.clone());
+            self.lines.push(Line::View(ViewRecord { event: event.id, node, view }));
         }
     }
 }
@@ -225,7 +229,7 @@ impl Reader for Recorder {
 impl Recorder {
     /// Records only the partition sides, if `event` started, changed or ended a fault and the sides
     /// have changed.
-    pub fn sides(&mut self, event: &Event, scene: &dyn Scene) {
+    pub fn record_sides(&mut self, event: &Event, state: &dyn RunState) {
         let changes = matches!(
             event.kind,
             EventKind::Begin { .. }
@@ -236,8 +240,8 @@ impl Recorder {
         if !changes {
             return;
         }
-        let sides = scene.everybody().into_iter().map(|id| (id, scene.sides(id)));
-        let sides: Vec<_> = sides.filter(|(_, letters)| !letters.is_empty()).collect();
+        let sides = state.everybody().into_iter().map(|id| (id, state.sides(id)));
+        let sides: Vec<_> = sides.filter(|(_, labels)| !labels.is_empty()).collect();
         if sides != self.sides {
             self.sides.clone_from(&sides);
             self.lines.push(Line::Sides(Sides { event: event.id, sides }));

@@ -8,7 +8,7 @@ use std::fmt::{self, Write};
 
 /// The state that a node exposes to observers: a role and a list of named fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Written", into = "Written")]
+#[serde(from = "SerializedView", into = "SerializedView")]
 pub struct View {
     role: Cow<'static, str>,
     /// Each field's name and the end offset of its value in `text`. A value starts where the
@@ -19,15 +19,15 @@ pub struct View {
 
 /// The representation of a view in trace files.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct SerializedView {
     role: Cow<'static, str>,
     fields: Vec<(Cow<'static, str>, String)>,
 }
 
 /// Initial capacities that fit most views. Preallocating matters because a view is built for every
 /// recorded event.
-const FIELDS: usize = 12;
-const LETTERS: usize = 96;
+const FIELD_CAPACITY: usize = 12;
+const TEXT_CAPACITY: usize = 96;
 
 impl View {
     /// Sets the node's role, such as `leader`.
@@ -37,7 +37,7 @@ impl View {
 
     /// Adds a named field to the view.
     pub fn field(&mut self, name: &'static str, value: impl fmt::Display) {
-        self.show(Cow::Borrowed(name), value);
+        self.push_field(Cow::Borrowed(name), value);
     }
 
     /// Clears the view but keeps its allocated capacity.
@@ -47,13 +47,13 @@ impl View {
         self.text.clear();
     }
 
-    fn show(&mut self, name: Cow<'static, str>, value: impl fmt::Display) {
+    fn push_field(&mut self, name: Cow<'static, str>, value: impl fmt::Display) {
         if self.fields.is_empty() {
-            self.fields.reserve(FIELDS);
-            self.text.reserve(LETTERS);
+            self.fields.reserve(FIELD_CAPACITY);
+            self.text.reserve(TEXT_CAPACITY);
         }
-        let written = write!(self.text, "{value}");
-        blame_protocol(|| written.expect("writing to a string succeeds"));
+        let result = write!(self.text, "{value}");
+        blame_protocol(|| result.expect("writing to a string succeeds"));
         let end = u32::try_from(self.text.len()).expect("a view's text is shorter than 4 GiB");
         self.fields.push((name, end));
     }
@@ -90,18 +90,18 @@ impl View {
     }
 }
 
-impl From<Written> for View {
-    fn from(written: Written) -> View {
-        let mut view = View { role: written.role, ..View::default() };
-        written.fields.into_iter().for_each(|(name, value)| view.show(name, value));
+impl From<SerializedView> for View {
+    fn from(serialized: SerializedView) -> View {
+        let mut view = View { role: serialized.role, ..View::default() };
+        serialized.fields.into_iter().for_each(|(name, value)| view.push_field(name, value));
         view
     }
 }
 
-impl From<View> for Written {
-    fn from(view: View) -> Written {
+impl From<View> for SerializedView {
+    fn from(view: View) -> SerializedView {
         let values: Vec<String> = view.fields().map(|(_, value)| value.to_string()).collect();
         let names = view.fields.into_iter().map(|(name, _)| name);
-        Written { role: view.role, fields: names.zip(values).collect() }
+        SerializedView { role: view.role, fields: names.zip(values).collect() }
     }
 }

@@ -4,17 +4,22 @@
 //! expected violation. Campaigns share no feedback, so results depend only on the seeds and not on
 //! the number of threads.
 
-use crate::Judgement;
-use crate::sweep::{Kind, Lane, Outside, States, Strategy, SweepError, Task};
-use crate::threads::in_order;
+use crate::RunVerdict;
+use crate::sweep::{
+    StateCollector, Strategy, StrategyKind, SweepEnvironment, SweepError, Task, Variant,
+};
+use crate::threads::parallel_map;
 use crate::watch::Watchdog;
 use squall_engine::trace::Reader;
 
+#[doc(hidden)]
+pub use crate::compat::campaign::*;
+
 /// Settings for benchmarking a strategy on one scenario.
 #[derive(Clone, Copy, Debug)]
-pub struct Search {
+pub struct CampaignConfig {
     /// The strategy that generates the plans.
-    pub strategy: Kind,
+    pub strategy: StrategyKind,
     /// Number of runs over which the hit rate is measured.
     pub seeds: u64,
     /// Number of campaigns. Each campaign ends at its first hit.
@@ -27,7 +32,7 @@ pub struct Search {
 
 /// Run and hit counts for a sequence of runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Hits {
+pub struct HitCounts {
     /// Total number of runs.
     pub runs: u64,
     /// Number of runs that produced the expected violation.
@@ -38,11 +43,11 @@ pub struct Hits {
 
 /// The result of benchmarking a strategy on one scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Measured {
+pub struct CampaignResults {
     /// Counts for the runs used to measure the hit rate.
-    pub share: Hits,
+    pub share: HitCounts,
     /// Counts for each campaign.
-    pub campaigns: Vec<Hits>,
+    pub campaigns: Vec<HitCounts>,
 }
 
 /// Benchmarks a strategy on one scenario. Returns early if the sweep environment requests a stop.
@@ -53,55 +58,57 @@ pub struct Measured {
 ///
 /// # Errors
 /// Returns an error if a plan cannot be generated from the scenario or cannot be run.
-pub fn measure(
-    search: Search,
-    lane: &Lane<'_>,
-    outside: &dyn Outside,
-) -> Result<Measured, SweepError> {
-    match search.strategy.learns() {
-        true => learning(search, lane, outside),
-        false => in_a_row(search, lane, outside),
+pub fn measure_strategy(
+    config: CampaignConfig,
+    variant: &Variant<'_>,
+    env: &dyn SweepEnvironment,
+) -> Result<CampaignResults, SweepError> {
+    match config.strategy.uses_feedback() {
+        true => measure_with_learning(config, variant, env),
+        false => measure_without_learning(config, variant, env),
     }
 }
 
 /// Number of runs that each thread executes before the results are collected.
-const AT_ONCE: u64 = 16;
+const BATCH_SIZE: u64 = 16;
 
-fn in_a_row(
-    search: Search,
-    lane: &Lane<'_>,
-    outside: &dyn Outside,
-) -> Result<Measured, SweepError> {
-    let lanes = std::slice::from_ref(lane);
-    let strategy = search.strategy.strategy(lanes).map_err(SweepError::Scenario)?;
+fn measure_without_learning(
+    config: CampaignConfig,
+    variant: &Variant<'_>,
+    env: &dyn SweepEnvironment,
+) -> Result<CampaignResults, SweepError> {
+    let lanes = std::slice::from_ref(variant);
+    let strategy = config.strategy.build_strategy(lanes).map_err(SweepError::Scenario)?;
     let strategy = &*strategy;
-    let (mut measured, mut campaign, mut next) = (Measured::default(), Hits::default(), 0);
+    let (mut measured, mut campaign, mut next) =
+        (CampaignResults::default(), HitCounts::default(), 0);
     loop {
-        let enough = |measured: &Measured| {
+        let is_complete = |measured: &CampaignResults| {
             let campaigns = measured.campaigns.len() as u64;
-            measured.share.runs >= search.seeds && campaigns >= search.campaigns
+            measured.share.runs >= config.seeds && campaigns >= config.campaigns
         };
-        if enough(&measured) || outside.enough() {
+        if is_complete(&measured) || env.enough() {
             return Ok(measured);
         }
-        let part = |thread: usize| {
-            let first = next + thread as u64 * AT_ONCE;
-            let mut watchdog = outside.watchdog(thread);
-            let one = |number| hit(strategy, lane, number, outside, &mut watchdog);
-            (first..first + AT_ONCE).map(one).collect::<Result<Vec<bool>, SweepError>>()
+        let run_batch = |thread: usize| {
+            let first = next + thread as u64 * BATCH_SIZE;
+            let mut watchdog = env.watchdog(thread);
+            let run_seed =
+                |number| run_hits_expected_violation(strategy, variant, number, env, &mut watchdog);
+            (first..first + BATCH_SIZE).map(run_seed).collect::<Result<Vec<bool>, SweepError>>()
         };
-        let jobs = search.jobs.max(1);
-        let parts: Vec<Vec<bool>> =
-            in_order(jobs, jobs, &part).into_iter().collect::<Result<_, _>>()?;
-        for hit in parts.into_iter().flatten() {
+        let jobs = config.jobs.max(1);
+        let batches: Vec<Vec<bool>> =
+            parallel_map(jobs, jobs, &run_batch).into_iter().collect::<Result<_, _>>()?;
+        for hit in batches.into_iter().flatten() {
             next += 1;
-            if measured.share.runs < search.seeds {
-                measured.share.add(hit);
+            if measured.share.runs < config.seeds {
+                measured.share.record_run(hit);
             }
-            campaign.add(hit);
-            if hit || campaign.runs == search.cap {
+            campaign.record_run(hit);
+            if hit || campaign.runs == config.cap {
                 let ended = std::mem::take(&mut campaign);
-                if (measured.campaigns.len() as u64) < search.campaigns {
+                if (measured.campaigns.len() as u64) < config.campaigns {
                     measured.campaigns.push(ended);
                 }
             }
@@ -110,23 +117,23 @@ fn in_a_row(
 }
 
 /// Runs seed `number` and returns true if the run produces the expected violation.
-fn hit(
+fn run_hits_expected_violation(
     strategy: &dyn Strategy,
-    lane: &Lane<'_>,
+    variant: &Variant<'_>,
     number: u64,
-    outside: &dyn Outside,
+    env: &dyn SweepEnvironment,
     watchdog: &mut Watchdog,
 ) -> Result<bool, SweepError> {
     let task = Task { number, lane: 0, seed: number };
-    let plan = strategy.plan(lane, task).map_err(SweepError::Scenario)?;
+    let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
     let Some(plan) = plan else { return Ok(false) };
-    let ran = outside.run(lane.planner.subject(), plan, None, watchdog);
-    let ran = ran.map_err(|error| SweepError::Words(error.to_string()))?;
-    Ok(ran.judgement == Judgement::AsExpected)
+    let run = env.run(variant.planner.subject(), plan, None, watchdog);
+    let run = run.map_err(|error| SweepError::Words(error.to_string()))?;
+    Ok(run.judgement == RunVerdict::AsExpected)
 }
 
-impl Hits {
-    fn add(&mut self, hit: bool) {
+impl HitCounts {
+    fn record_run(&mut self, hit: bool) {
         self.runs += 1;
         self.hits += u64::from(hit);
         self.first = self.first.or(hit.then_some(self.runs));
@@ -135,62 +142,66 @@ impl Hits {
 
 /// Benchmarks a strategy that learns from earlier runs. Each campaign starts with a fresh strategy
 /// and its own seeds. The hit rate is measured on the first campaign.
-fn learning(
-    search: Search,
-    lane: &Lane<'_>,
-    outside: &dyn Outside,
-) -> Result<Measured, SweepError> {
-    let one = |index: usize| {
+fn measure_with_learning(
+    config: CampaignConfig,
+    variant: &Variant<'_>,
+    env: &dyn SweepEnvironment,
+) -> Result<CampaignResults, SweepError> {
+    let run_nth_campaign = |index: usize| {
         let index = index as u64;
         let (runs, first_seed) = match index {
-            0 => (search.seeds.max(search.cap), 0),
-            index => (search.cap, search.seeds.max(search.cap).saturating_add(index * search.cap)),
+            0 => (config.seeds.max(config.cap), 0),
+            index => (config.cap, config.seeds.max(config.cap).saturating_add(index * config.cap)),
         };
-        let until = if index == 0 { search.seeds } else { 0 };
-        campaign((search.strategy, first_seed), (until, runs), lane, outside)
+        let min_runs = if index == 0 { config.seeds } else { 0 };
+        run_campaign((config.strategy, first_seed), (min_runs, runs), variant, env)
     };
-    let done = in_order(search.jobs, search.campaigns.max(1) as usize, &one);
-    let mut all = done.into_iter().collect::<Result<Vec<(Hits, Hits)>, _>>()?;
-    all.truncate(search.campaigns as usize);
+    let done = parallel_map(config.jobs, config.campaigns.max(1) as usize, &run_nth_campaign);
+    let mut all = done.into_iter().collect::<Result<Vec<(HitCounts, HitCounts)>, _>>()?;
+    all.truncate(config.campaigns as usize);
     let share = all.first().map(|(share, _)| *share).unwrap_or_default();
-    Ok(Measured { share, campaigns: all.into_iter().map(|(_, until_hit)| until_hit).collect() })
+    Ok(CampaignResults {
+        share,
+        campaigns: all.into_iter().map(|(_, until_hit)| until_hit).collect(),
+    })
 }
 
 /// Runs a campaign until it has made `min_runs` runs and has a hit, or until `max_runs` runs.
 /// Returns the counts for the first `min_runs` runs and the counts up to the first hit.
-fn campaign(
-    (kind, first_seed): (Kind, u64),
-    (until, most): (u64, u64),
-    lane: &Lane<'_>,
-    outside: &dyn Outside,
-) -> Result<(Hits, Hits), SweepError> {
-    let lanes = std::slice::from_ref(lane);
-    let mut strategy = kind.strategy(lanes).map_err(SweepError::Scenario)?;
-    let mut watchdog = outside.watchdog(0);
-    let (mut share, mut campaign, mut lessons) = (Hits::default(), Hits::default(), Vec::new());
-    for number in 0..most {
-        if outside.enough() || (share.runs >= until && campaign.first.is_some()) {
+fn run_campaign(
+    (kind, first_seed): (StrategyKind, u64),
+    (min_runs, max_runs): (u64, u64),
+    variant: &Variant<'_>,
+    env: &dyn SweepEnvironment,
+) -> Result<(HitCounts, HitCounts), SweepError> {
+    let lanes = std::slice::from_ref(variant);
+    let mut strategy = kind.build_strategy(lanes).map_err(SweepError::Scenario)?;
+    let mut watchdog = env.watchdog(0);
+    let (mut share, mut campaign, mut feedback) =
+        (HitCounts::default(), HitCounts::default(), Vec::new());
+    for number in 0..max_runs {
+        if env.enough() || (share.runs >= min_runs && campaign.first.is_some()) {
             break;
         }
         let task = Task { number, lane: 0, seed: first_seed.wrapping_add(number) };
-        let plan = strategy.plan(lane, task).map_err(SweepError::Scenario)?;
+        let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { break };
-        let mut states = strategy.watches(task).then(States::default);
+        let mut states = strategy.watches(task).then(StateCollector::default);
         let reader = states.as_mut().map(|states| states as &mut dyn Reader);
-        let ran = outside.run(lane.planner.subject(), plan, reader, &mut watchdog);
-        let ran = ran.map_err(|error| SweepError::Words(error.to_string()))?;
-        let hit = ran.judgement == Judgement::AsExpected;
-        if share.runs < until {
-            share.add(hit);
+        let run = env.run(variant.planner.subject(), plan, reader, &mut watchdog);
+        let run = run.map_err(|error| SweepError::Words(error.to_string()))?;
+        let hit = run.judgement == RunVerdict::AsExpected;
+        if share.runs < min_runs {
+            share.record_run(hit);
         }
         if campaign.first.is_none() {
-            campaign.add(hit);
+            campaign.record_run(hit);
         }
         if let Some(states) = states {
-            lessons.push(strategy.lesson(task, &ran, states.seen()));
+            feedback.push(strategy.lesson(task, &run, states.into_states()));
         }
         let full = strategy.generation().is_some_and(|size| (number + 1).is_multiple_of(size));
-        if full && !strategy.learn(std::mem::take(&mut lessons)) {
+        if full && !strategy.learn(std::mem::take(&mut feedback)) {
             break;
         }
     }
@@ -200,7 +211,7 @@ fn campaign(
 /// Returns the 95% confidence interval for the hit rate, given `hits` hits in `runs` runs (Wilson,
 /// Journal of the American Statistical Association, 1927).
 #[must_use]
-pub fn wilson(hits: u64, runs: u64) -> (f64, f64) {
+pub fn wilson_interval(hits: u64, runs: u64) -> (f64, f64) {
     const Z: f64 = 1.959_963_984_540_054;
     if runs == 0 {
         return (0.0, 1.0);
@@ -208,14 +219,14 @@ pub fn wilson(hits: u64, runs: u64) -> (f64, f64) {
     let (n, p) = (runs as f64, hits as f64 / runs as f64);
     let square = Z * Z;
     let middle = (p + square / (2.0 * n)) / (1.0 + square / n);
-    let reach = Z / (1.0 + square / n) * (p * (1.0 - p) / n + square / (4.0 * n * n)).sqrt();
-    ((middle - reach).max(0.0), (middle + reach).min(1.0))
+    let half_width = Z / (1.0 + square / n) * (p * (1.0 - p) / n + square / (4.0 * n * n)).sqrt();
+    ((middle - half_width).max(0.0), (middle + half_width).min(1.0))
 }
 
 /// Returns the median number of runs until the first hit, or `None` if the median campaign had no
 /// hit. With an even number of campaigns, this is the upper median.
 #[must_use]
-pub fn median(campaigns: &[Hits]) -> Option<u64> {
+pub fn median_first_hit(campaigns: &[HitCounts]) -> Option<u64> {
     let mut firsts: Vec<u64> =
         campaigns.iter().map(|hits| hits.first.unwrap_or(u64::MAX)).collect();
     firsts.sort();
@@ -227,9 +238,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounds_are_those_of_the_textbook() {
+    fn wilson_interval_matches_reference_values() {
         let check = |hits, runs, low: f64, high: f64| {
-            let (below, above) = wilson(hits, runs);
+            let (below, above) = wilson_interval(hits, runs);
             assert!((below - low).abs() < 5e-4 && (above - high).abs() < 5e-4, "{below} {above}");
         };
         check(0, 10, 0.0, 0.2775);
@@ -239,10 +250,10 @@ mod tests {
     }
 
     #[test]
-    fn a_median_may_be_beyond_the_end() {
-        let hits = |first| Hits { runs: 9, hits: 1, first };
-        assert_eq!(median(&[hits(Some(5)), hits(Some(1)), hits(Some(3))]), Some(3));
-        assert_eq!(median(&[hits(Some(5)), hits(None), hits(None)]), None);
-        assert_eq!(median(&[]), None);
+    fn median_is_none_when_most_campaigns_miss() {
+        let hits = |first| HitCounts { runs: 9, hits: 1, first };
+        assert_eq!(median_first_hit(&[hits(Some(5)), hits(Some(1)), hits(Some(3))]), Some(3));
+        assert_eq!(median_first_hit(&[hits(Some(5)), hits(None), hits(None)]), None);
+        assert_eq!(median_first_hit(&[]), None);
     }
 }

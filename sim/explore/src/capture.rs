@@ -6,7 +6,7 @@ use squall_engine::digest::Digest;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use squall_engine::scenario::Roster;
-use squall_engine::trace::{Reader, Scene};
+use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
 use std::collections::BTreeMap;
 
@@ -41,16 +41,17 @@ impl Capture {
 
     /// Replays the captured events to `reader`. `roster` supplies the node names.
     pub fn replay(&self, roster: Roster, reader: &mut dyn Reader) {
-        let mut scene = CapturedScene { roster, nodes: BTreeMap::new(), digest: Digest::default() };
+        let mut state =
+            CapturedRunState { roster, nodes: BTreeMap::new(), digest: Digest::default() };
         for Frame { event, digest, views, sides } in &self.frames {
-            scene.digest = Digest(*digest);
+            state.digest = Digest(*digest);
             for (id, view) in views {
-                scene.nodes.entry(*id).or_default().view.clone_from(view);
+                state.nodes.entry(*id).or_default().view.clone_from(view);
             }
             for (id, sides) in sides {
-                scene.nodes.entry(*id).or_default().sides.clone_from(sides);
+                state.nodes.entry(*id).or_default().sides.clone_from(sides);
             }
-            reader.event(event, &scene);
+            reader.event(event, &state);
         }
     }
 }
@@ -62,7 +63,7 @@ impl Default for Capture {
 }
 
 impl Reader for Capture {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
         let (mut views, mut sides) = (Vec::new(), Vec::new());
         // Only fault events affect nodes other than the event's own node. Inspecting every node on
         // every event would take quadratic time in a large cluster.
@@ -74,15 +75,15 @@ impl Reader for Capture {
                 | EventKind::Calm
         );
         let affected = if is_fault || self.frames.is_empty() {
-            scene.everybody()
+            state.everybody()
         } else {
             event.place.into_iter().collect()
         };
         for id in affected {
             let latest = self.latest.entry(id).or_default();
             let now = NodeState {
-                view: if id.is_client() { None } else { scene.view(id) },
-                sides: scene.sides(id),
+                view: if id.is_client() { None } else { state.view(id) },
+                sides: state.sides(id),
             };
             if latest.view != now.view {
                 views.push((id, now.view.clone()));
@@ -92,17 +93,17 @@ impl Reader for Capture {
             }
             *latest = now;
         }
-        self.frames.push(Frame { event: event.clone(), digest: scene.digest().0, views, sides });
+        self.frames.push(Frame { event: event.clone(), digest: state.digest().0, views, sides });
     }
 }
 
-struct CapturedScene {
+struct CapturedRunState {
     roster: Roster,
     nodes: BTreeMap<NodeId, NodeState>,
     digest: Digest,
 }
 
-impl Scene for CapturedScene {
+impl RunState for CapturedRunState {
     fn name(&self, id: NodeId) -> String {
         self.roster.name(id)
     }
@@ -120,7 +121,7 @@ impl Scene for CapturedScene {
     }
 
     fn everybody(&self) -> Vec<NodeId> {
-        self.roster.everybody().collect()
+        self.roster.participants().collect()
     }
 
     fn digest(&self) -> Digest {

@@ -1,15 +1,15 @@
 //! A pool of threads that runs plans in parallel.
 
-use crate::threads::{in_order, lock};
+use crate::threads::{lock, parallel_map};
 use crate::watch::Watchdog;
-use crate::{Executor, Ran};
+use crate::{Executor, FinishedRun};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Subject};
 use std::sync::Mutex;
 use std::time::Duration;
 
 /// Runs plans of one protocol in parallel, with one thread per run.
-pub struct Crew<'a> {
+pub struct WorkerPool<'a> {
     subject: &'a dyn Subject,
     clock: &'a (dyn Fn() -> Duration + Sync),
     threads: usize,
@@ -17,19 +17,19 @@ pub struct Crew<'a> {
     watchdogs: Mutex<Vec<Watchdog>>,
 }
 
-impl<'a> Crew<'a> {
+impl<'a> WorkerPool<'a> {
     /// Creates a pool with one thread per watchdog.
     #[must_use]
     pub fn new(
         subject: &'a dyn Subject,
         clock: &'a (dyn Fn() -> Duration + Sync),
         watchdogs: Vec<Watchdog>,
-    ) -> Crew<'a> {
-        Crew { subject, clock, threads: watchdogs.len(), watchdogs: Mutex::new(watchdogs) }
+    ) -> WorkerPool<'a> {
+        WorkerPool { subject, clock, threads: watchdogs.len(), watchdogs: Mutex::new(watchdogs) }
     }
 
     /// Runs the plans and returns their results in the same order.
-    pub fn run(&self, plans: &[Plan]) -> Vec<Result<Ran, PlanError>> {
+    pub fn run(&self, plans: &[Plan]) -> Vec<Result<FinishedRun, PlanError>> {
         self.run_until(plans, &|| false)
     }
 
@@ -39,22 +39,23 @@ impl<'a> Crew<'a> {
         &self,
         plans: &[Plan],
         stop: &(dyn Fn() -> bool + Sync),
-    ) -> Vec<Result<Ran, PlanError>> {
-        in_order(self.threads, plans.len(), &|index| {
+    ) -> Vec<Result<FinishedRun, PlanError>> {
+        parallel_map(self.threads, plans.len(), &|index| {
             if stop() {
                 return Err(PlanError("stopped before the run began".to_string()));
             }
             let watchdog = lock(&self.watchdogs).pop();
             let mut watchdog = watchdog.expect("each thread has a watchdog");
             let plan = plans[index].clone();
-            let ran = Executor::new(self.subject, self.clock, &mut watchdog).search(plan, None);
+            let result = Executor::new(self.subject, self.clock, &mut watchdog)
+                .run_without_history(plan, None);
             lock(&self.watchdogs).push(watchdog);
-            ran
+            result
         })
     }
 }
 
-impl std::fmt::Debug for Crew<'_> {
+impl std::fmt::Debug for WorkerPool<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("WorkerPool").field("threads", &self.threads).finish_non_exhaustive()
     }

@@ -1,9 +1,9 @@
 //! Checks determinism by comparing two runs of the same plan. The command line and the test harness
 //! share this code, so they agree on what counts as a difference.
 
-use crate::story::place;
-use crate::text::one_line;
-use crate::{Executor, Ran};
+use crate::story::format_event_location;
+use crate::text::to_single_line;
+use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::Event;
@@ -11,7 +11,7 @@ use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::PlanError;
-use squall_engine::trace::{Reader, Scene};
+use squall_engine::trace::{Reader, RunState};
 use std::hash::Hasher;
 
 /// A reader that builds an [`Observation`] of a run.
@@ -25,29 +25,29 @@ pub struct Observer {
 impl Observer {
     /// Builds the observation from the finished run, whose report must include the history.
     #[must_use]
-    pub fn finish(self, ran: &Ran) -> Observation {
-        let result = (&ran.report.outcome, &ran.report.history);
-        let result = hash(&serde_json::to_vec(&result).expect("an outcome is serializable"));
+    pub fn finish(self, run: &FinishedRun) -> Observation {
+        let result = (&run.report.outcome, &run.report.history);
+        let result = hash_bytes(&serde_json::to_vec(&result).expect("an outcome is serializable"));
         let Observer { events, description, .. } = self;
-        Observation { summary: summary(ran), description, result, events }
+        Observation { summary: summarize_run(run), description, result, events }
     }
 }
 
 impl Reader for Observer {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        let node = event.place.filter(|place| !place.is_client());
-        let view = node.and_then(|node| scene.view(node));
-        self.events.push(hash(format!("{event:?} {view:?}").as_bytes()));
+    fn event(&mut self, event: &Event, run_state: &dyn RunState) {
+        let node = event.place.filter(|participant| !participant.is_client());
+        let view = node.and_then(|node| run_state.view(node));
+        self.events.push(hash_bytes(format!("{event:?} {view:?}").as_bytes()));
         if self.describe != Some(event.id) {
             return;
         }
-        let (id, at, place) = (event.id, event.at, place(event, scene));
-        let mut description = format!("{id} {at}  {place}  {}", event.describe());
+        let (id, at, participant) = (event.id, event.at, format_event_location(event, run_state));
+        let mut description = format!("{id} {at}  {participant}  {}", event.describe());
         if let Some(view) = view {
             let fields = view.fields().map(|(name, value)| format!(" {name} = {value}"));
             let state = format!("{}{}", view.shown_role(), fields.collect::<String>());
             if !state.is_empty() {
-                description += &format!("  [{}]", one_line(&state));
+                description += &format!("  [{}]", to_single_line(&state));
             }
         }
         self.description = Some(description);
@@ -111,8 +111,8 @@ impl Executor<'_> {
         describe: Option<EventId>,
     ) -> Result<Observation, PlanError> {
         let mut observer = Observer { describe, ..Observer::default() };
-        let ran = self.run(plan.clone(), Some(&mut observer))?;
-        Ok(observer.finish(&ran))
+        let run = self.run(plan.clone(), Some(&mut observer))?;
+        Ok(observer.finish(&run))
     }
 
     /// Reruns the plan of `first` and compares the results. If they differ, runs the plan a few
@@ -120,11 +120,14 @@ impl Executor<'_> {
     ///
     /// # Errors
     /// See [`Executor`].
-    pub fn first_difference(&mut self, first: &Ran) -> Result<Option<Difference>, PlanError> {
+    pub fn first_difference(
+        &mut self,
+        first: &FinishedRun,
+    ) -> Result<Option<Difference>, PlanError> {
         let plan = &first.plan;
         // If the first run omitted its history, the second run must omit it too.
         let second = if first.report.history.is_empty() {
-            self.search(plan.clone(), None)?
+            self.run_without_history(plan.clone(), None)?
         } else {
             self.run(plan.clone(), None)?
         };
@@ -133,7 +136,7 @@ impl Executor<'_> {
             return Ok(None);
         }
         let mut difference =
-            Difference { summaries: [summary(first), summary(&second)], event: None };
+            Difference { summaries: [summarize_run(first), summarize_run(&second)], event: None };
         let third = self.observe(plan, None)?;
         if let Some(id) = third.first_different_event(&self.observe(plan, None)?) {
             let mut describe = || self.observe(plan, Some(id)).map(|run| run.description);
@@ -143,19 +146,19 @@ impl Executor<'_> {
     }
 }
 
-fn summary(ran: &Ran) -> String {
-    let outcome = &ran.report.outcome;
+fn summarize_run(run: &FinishedRun) -> String {
+    let outcome = &run.report.outcome;
     let verdict = match &outcome.ending {
         Ending::Passed => "passed".to_string(),
         Ending::Violated(violation) => {
-            format!("{}: {}", violation.signature(), one_line(&violation.sentence))
+            format!("{}: {}", violation.signature(), to_single_line(&violation.sentence))
         }
-        Ending::Undecided(why) | Ending::OutOfSteps(why) => one_line(why),
+        Ending::Undecided(why) | Ending::OutOfSteps(why) => to_single_line(why),
     };
     format!("{verdict}; {} events, digest {}", outcome.events, outcome.digest)
 }
 
-fn hash(bytes: &[u8]) -> u64 {
+fn hash_bytes(bytes: &[u8]) -> u64 {
     let mut hasher = FixedHasher::new();
     hasher.write(bytes);
     hasher.finish()

@@ -1,9 +1,9 @@
 //! Runs plans of one protocol. Every command and the test harness use an [`Executor`], so they all
 //! share the same watchdog, panic handling and verdicts.
 
-use crate::judgement::Judgement;
-use crate::panics::{self, Panicked};
-use crate::ran::Ran;
+use crate::judgement::RunVerdict;
+use crate::panics::{self, CaughtPanic};
+use crate::ran::FinishedRun;
 use crate::repro::{Origin, Repro};
 use crate::trace_file::{TraceError, TraceFile};
 use crate::watch::Watchdog;
@@ -11,7 +11,7 @@ use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::{Decisions, PlanError, RunOptions, Subject};
-use squall_engine::trace::{Reader, Scene};
+use squall_engine::trace::{Reader, RunState};
 use std::borrow::BorrowMut;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,7 +19,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// A function that runs a plan, with an optional reader. See [`Executor::runner`].
-pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, PlanError> + 'a;
+pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<FinishedRun, PlanError> + 'a;
 
 /// Runs plans of one protocol on the calling thread.
 ///
@@ -72,20 +72,24 @@ impl<'a> Executor<'a> {
         &mut self,
         mut plan: Plan,
         options: RunOptions<'_>,
-    ) -> Result<(Ran, Option<Decisions>), PlanError> {
+    ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
         if !std::mem::take(&mut self.keep_next) {
-            remove_keep(self.subject, &mut plan);
+            remove_keep_setting(self.subject, &mut plan);
         }
-        let (mut ran, decisions) = self.run_with(plan, options)?;
-        remove_keep(self.subject, &mut ran.plan);
-        Ok((ran, decisions))
+        let (mut run, decisions) = self.run_with(plan, options)?;
+        remove_keep_setting(self.subject, &mut run.plan);
+        Ok((run, decisions))
     }
 
     /// Runs a plan. The report includes the history.
     ///
     /// # Errors
     /// See [`Executor`].
-    pub fn run(&mut self, plan: Plan, reader: Option<&mut dyn Reader>) -> Result<Ran, PlanError> {
+    pub fn run(
+        &mut self,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<FinishedRun, PlanError> {
         Ok(self.run_plan(plan, RunOptions::default().with_reader(reader))?.0)
     }
 
@@ -94,11 +98,11 @@ impl<'a> Executor<'a> {
     ///
     /// # Errors
     /// See [`Executor`].
-    pub fn search(
+    pub fn run_without_history(
         &mut self,
         plan: Plan,
         reader: Option<&mut dyn Reader>,
-    ) -> Result<Ran, PlanError> {
+    ) -> Result<FinishedRun, PlanError> {
         let options = RunOptions::default().with_reader(reader).without_history();
         Ok(self.run_plan(plan, options)?.0)
     }
@@ -107,8 +111,9 @@ impl<'a> Executor<'a> {
     /// `explain`.
     pub fn runner(
         &mut self,
-    ) -> impl FnMut(&Plan, Option<&mut dyn Reader>) -> Result<Ran, PlanError> + use<'_, 'a> {
-        |plan, reader| self.search(plan.clone(), reader)
+    ) -> impl FnMut(&Plan, Option<&mut dyn Reader>) -> Result<FinishedRun, PlanError> + use<'_, 'a>
+    {
+        |plan, reader| self.run_without_history(plan.clone(), reader)
     }
 
     /// Runs a plan, and also returns the operations that its clients issued and the delivery
@@ -117,7 +122,10 @@ impl<'a> Executor<'a> {
     ///
     /// # Errors
     /// See [`Executor`].
-    pub fn record(&mut self, plan: Plan) -> Result<(Ran, Option<Decisions>), PlanError> {
+    pub fn run_with_decisions(
+        &mut self,
+        plan: Plan,
+    ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
         self.run_plan(plan, RunOptions::default().with_decisions().without_history())
     }
 
@@ -127,7 +135,7 @@ impl<'a> Executor<'a> {
     /// See [`Executor`].
     pub fn record_repro(&mut self, plan: Plan, origin: Origin) -> Result<Repro, PlanError> {
         Repro::record(plan, origin, &mut |plan, reader| {
-            Ok(self.search(plan.clone(), Some(reader))?.report)
+            Ok(self.run_without_history(plan.clone(), Some(reader))?.report)
         })
     }
 
@@ -141,13 +149,13 @@ impl<'a> Executor<'a> {
         plan: Plan,
         path: &Path,
         reader: Option<&mut dyn Reader>,
-    ) -> Result<Ran, TraceError> {
+    ) -> Result<FinishedRun, TraceError> {
         let kinds = self.subject.facts().kinds;
-        let mut trace = TraceFile::begin(&path.to_string_lossy(), &plan, &kinds)?;
+        let mut trace = TraceFile::create(&path.to_string_lossy(), &plan, &kinds)?;
         let mut readers = Readers::default().and(Some(&mut trace)).and(reader);
-        let ran = self.run(plan, readers.as_reader()).map_err(|error| TraceError(error.0))?;
-        trace.finish(&ran.report)?;
-        Ok(ran)
+        let run = self.run(plan, readers.as_reader()).map_err(|error| TraceError(error.0))?;
+        trace.finish(&run.report)?;
+        Ok(run)
     }
 
     /// Runs a plan with the given options, overriding `options.pulse` with the watchdog's handler
@@ -156,37 +164,41 @@ impl<'a> Executor<'a> {
         &mut self,
         plan: Plan,
         mut options: RunOptions<'_>,
-    ) -> Result<(Ran, Option<Decisions>), PlanError> {
+    ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
         let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
         let name = format!("{}, seed {}", plan.name, plan.seed);
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
-        options.pulse = Some(watchdog.begin(&name, nodes));
+        options.pulse = Some(watchdog.begin_run(&name, nodes));
         let mut guard = options.reader.take().map(|reader| PanicGuard { reader, panicked: None });
         let options = options.with_reader(guard.as_mut().map(|guard| guard as &mut dyn Reader));
 
         let started = (self.clock)();
         let guarded = panics::guard_run(&plan, || self.subject.run_with(&plan, options));
-        watchdog.end();
+        watchdog.end_run();
         let (output, panicked) = guarded.unwrap_or_else(|error| error.raise());
         let wall = (self.clock)().saturating_sub(started);
         let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
 
-        if let Some(Panicked { place, words }) = guard.and_then(|guard| guard.panicked) {
-            let message = format!("{name}: `view` or `Debug` panicked at {place}: {words}");
+        if let Some(CaughtPanic { place: location, words: panic_message }) =
+            guard.and_then(|guard| guard.panicked)
+        {
+            let message =
+                format!("{name}: `view` or `Debug` panicked at {location}: {panic_message}");
             return Err(PlanError(message));
         }
         let Some(output) = output else {
             let message = panicked.as_ref().map_or("no message", |panicked| &panicked.words);
-            let sentence = format!("the protocol panicked outside its handlers: {message}");
-            let ran = Ran::broken_off(plan, "panic", "panicked", sentence);
+            let description = format!("the protocol panicked outside its handlers: {message}");
+            let run = FinishedRun::aborted(plan, "panic", "panicked", description);
             let panicked_at = panicked.map(|panicked| panicked.place);
-            return Ok((Ran { wall_ns, panicked_at, ..ran }, None));
+            return Ok((FinishedRun { wall_ns, panicked_at, ..run }, None));
         };
         let output = output?;
-        let judgement = Judgement::of(&output.report.outcome, &plan);
+        let verdict = RunVerdict::from_outcome(&output.report.outcome, &plan);
         let panicked_at = panicked.map(|panicked| panicked.place);
-        let ran = Ran { plan, report: output.report, wall_ns, judgement, panicked_at };
-        Ok((ran, output.decisions))
+        let run =
+            FinishedRun { plan, report: output.report, wall_ns, judgement: verdict, panicked_at };
+        Ok((run, output.decisions))
     }
 }
 
@@ -199,16 +211,16 @@ impl fmt::Debug for Executor<'_> {
 
 /// Reruns a plan and returns its decisions, like [`Executor::run_with_decisions`]. There is no
 /// watchdog, so the plan must be known to terminate.
-pub(crate) fn decisions_of_rerun(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
+pub(crate) fn rerun_for_decisions(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
     let options = RunOptions::default().with_decisions().without_history();
     let mut plan = plan.clone();
-    remove_keep(subject, &mut plan);
+    remove_keep_setting(subject, &mut plan);
     let guarded = panics::guard_run(&plan, || subject.run_with(&plan, options));
     let (output, _) = guarded.unwrap_or_else(|error| error.raise());
     output?.ok()?.decisions
 }
 
-fn remove_keep(subject: &dyn Subject, plan: &mut Plan) {
+fn remove_keep_setting(subject: &dyn Subject, plan: &mut Plan) {
     if subject.starts_programs()
         && let Some(config) = plan.config.as_object_mut()
     {
@@ -238,9 +250,9 @@ impl<'a> Readers<'a> {
 }
 
 impl Reader for Readers<'_> {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
         for reader in &mut self.0 {
-            reader.event(event, scene);
+            reader.event(event, state);
         }
     }
 }
@@ -248,14 +260,14 @@ impl Reader for Readers<'_> {
 /// Wraps a reader and catches its panics, so that they do not end the run.
 struct PanicGuard<'a> {
     reader: &'a mut dyn Reader,
-    panicked: Option<Panicked>,
+    panicked: Option<CaughtPanic>,
 }
 
 impl Reader for PanicGuard<'_> {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
         if self.panicked.is_none() {
-            let read = catch_unwind(AssertUnwindSafe(|| self.reader.event(event, scene)));
-            self.panicked = read.err().and_then(|_| panics::last());
+            let read = catch_unwind(AssertUnwindSafe(|| self.reader.event(event, state)));
+            self.panicked = read.err().and_then(|_| panics::last_run_panic());
         }
     }
 }
@@ -269,7 +281,11 @@ pub fn execute(
     reader: Option<&mut dyn Reader>,
     clock: &dyn Fn() -> Duration,
     watchdog: &mut Watchdog,
-) -> Result<Ran, PlanError> {
+) -> Result<FinishedRun, PlanError> {
     let mut executor = Executor::new(subject, clock, watchdog);
-    if reader.is_some() { executor.run(plan, reader) } else { executor.search(plan, None) }
+    if reader.is_some() {
+        executor.run(plan, reader)
+    } else {
+        executor.run_without_history(plan, None)
+    }
 }

@@ -4,12 +4,15 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+#[doc(hidden)]
+pub use crate::compat::files::*;
+
 /// Reads a text file, stripping a leading byte order mark.
 ///
 /// # Errors
 /// Returns a message such as `cannot read PATH: no such file` if the file cannot be read.
 pub fn read(path: &Path) -> Result<String, String> {
-    let text = fs::read_to_string(path).map_err(|error| cannot_read(path, &error))?;
+    let text = fs::read_to_string(path).map_err(|error| format_read_error(path, &error))?;
     Ok(text.strip_prefix(BYTE_ORDER_MARK).map(str::to_string).unwrap_or(text))
 }
 
@@ -22,43 +25,43 @@ pub const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Returns a message such as `cannot write PATH: no such directory` on failure. Any existing file
 /// is left unchanged.
 pub fn write(path: &Path, contents: impl AsRef<[u8]>) -> Result<(), String> {
-    let part = unfinished(path);
-    let written = fs::write(&part, contents).and_then(|()| fs::rename(&part, path));
+    let temp = temp_path(path);
+    let written = fs::write(&temp, contents).and_then(|()| fs::rename(&temp, path));
     written.map_err(|error| {
         // Ignore errors, since the temporary file may never have been created.
-        let _ = fs::remove_file(&part);
-        cannot_write(path, &error)
+        let _ = fs::remove_file(&temp);
+        format_write_error(path, &error)
     })
 }
 
 /// Returns the temporary path to use while writing `path`.
-pub(crate) fn unfinished(path: &Path) -> PathBuf {
+pub(crate) fn temp_path(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!(".{name}.{}.part", std::process::id()))
 }
 
 /// Formats the error message for a failed read of `path`.
 #[must_use]
-pub fn cannot_read(path: &Path, error: &io::Error) -> String {
+pub fn format_read_error(path: &Path, error: &io::Error) -> String {
     let reason = match error.kind() {
         ErrorKind::NotFound => "no such file".to_string(),
-        _ => reason(error),
+        _ => describe_io_error(error),
     };
     format!("cannot read {}: {reason}", path.display())
 }
 
 /// Formats the error message for a failed write to `path`.
 #[must_use]
-pub fn cannot_write(path: &Path, error: &io::Error) -> String {
+pub fn format_write_error(path: &Path, error: &io::Error) -> String {
     let reason = match error.kind() {
         ErrorKind::NotFound => "no such directory".to_string(),
-        _ => reason(error),
+        _ => describe_io_error(error),
     };
     format!("cannot write {}: {reason}", path.display())
 }
 
 /// Returns a short description of an I/O error, to be printed after a file name.
-pub(crate) fn reason(error: &io::Error) -> String {
+pub(crate) fn describe_io_error(error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::NotFound => "no such file or directory".to_string(),
         ErrorKind::IsADirectory => "is a directory".to_string(),

@@ -5,7 +5,7 @@
 
 pub(crate) mod legacy;
 
-use crate::past::{PastReader, Step};
+use crate::past::{CausalHistoryReader, Step};
 use crate::shrink::Run;
 use crate::symptom::panic_message;
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,9 @@ use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::hash::Hasher;
+
+#[doc(hidden)]
+pub use crate::compat::fingerprint::*;
 
 /// A hash of a violation's signature, the kinds of fault that preceded it, and the step at which it
 /// was detected.
@@ -52,14 +55,14 @@ impl TryFrom<String> for Fingerprint {
 ///
 /// # Errors
 /// Returns an error if the plan is invalid for the protocol.
-pub fn fingerprint(
+pub fn compute_fingerprint(
     plan: &Plan,
     violation: &Violation,
     run: &mut Run<'_>,
 ) -> Result<Fingerprint, PlanError> {
-    let mut reader = PastReader::default();
+    let mut reader = CausalHistoryReader::default();
     run(plan, Some(&mut reader))?;
-    Ok(Fingerprint::of_run(plan, violation, &reader))
+    Ok(Fingerprint::from_run(plan, violation, &reader))
 }
 
 impl Fingerprint {
@@ -69,9 +72,10 @@ impl Fingerprint {
     /// Other steps before the last one are not hashed, because they vary between runs of the same
     /// bug.
     #[must_use]
-    pub fn of_run(plan: &Plan, violation: &Violation, run: &PastReader) -> Fingerprint {
-        let faults: BTreeSet<&str> =
-            faults_before(plan, violation, run).map(|(fault, _)| fault.kind().name()).collect();
+    pub fn from_run(plan: &Plan, violation: &Violation, run: &CausalHistoryReader) -> Fingerprint {
+        let faults: BTreeSet<&str> = faults_before_violation(plan, violation, run)
+            .map(|(fault, _)| fault.kind().name())
+            .collect();
         let mut hasher = FixedHasher::new();
         hasher.write(violation.signature().as_bytes());
         hasher.write_usize(faults.len());
@@ -84,7 +88,7 @@ impl Fingerprint {
             }
         }
         if let Some(message) = panic_message(violation) {
-            hasher.write(without_numbers(message).as_bytes());
+            hasher.write(strip_numbers(message).as_bytes());
         }
         Fingerprint(hasher.finish())
     }
@@ -93,8 +97,8 @@ impl Fingerprint {
     /// steps.
     #[doc(hidden)]
     #[must_use]
-    pub fn of(violation: &Violation, past: &[Step]) -> Fingerprint {
-        legacy::of_steps(violation, past)
+    pub fn of(violation: &Violation, steps: &[Step]) -> Fingerprint {
+        legacy::hash_steps(violation, steps)
     }
 }
 
@@ -106,10 +110,10 @@ fn is_missed_deadline(violation: &Violation) -> bool {
 
 /// Returns the faults that began or changed up to the violation or its last witness, each paired
 /// with the corresponding event.
-fn faults_before<'a>(
+fn faults_before_violation<'a>(
     plan: &'a Plan,
     violation: &Violation,
-    run: &'a PastReader,
+    run: &'a CausalHistoryReader,
 ) -> impl Iterator<Item = (&'a Fault, &'a Event)> {
     let last = violation.witnesses.iter().copied().fold(violation.event, Ord::max);
     let events = run.events_and_roles().take_while(move |(event, _)| event.id <= last);
@@ -157,14 +161,14 @@ fn message_kind(event: &Event) -> &str {
 }
 
 fn leading_letters(text: &str) -> &str {
-    text.split(|letter: char| !letter.is_alphabetic()).next().unwrap_or_default()
+    text.split(|c: char| !c.is_alphabetic()).next().unwrap_or_default()
 }
 
 /// Removes all words that contain digits, such as numbers and node names like `n3`.
-fn without_numbers(text: &str) -> String {
+fn strip_numbers(text: &str) -> String {
     let words = text.split_whitespace();
-    let plain = words.filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit()));
-    plain.collect::<Vec<_>>().join(" ")
+    let kept = words.filter(|word| !word.bytes().any(|byte| byte.is_ascii_digit()));
+    kept.collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

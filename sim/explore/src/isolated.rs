@@ -7,35 +7,38 @@
 use crate::capture::Capture;
 use crate::panics::{self, InternalError};
 use crate::watch::Watchdog;
-use crate::worker::{Lost, ask};
-use crate::{Executor, Ran};
+use crate::worker::{WorkerFailure, call_worker};
+use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::schema::TableDoc;
-use squall_engine::scenario::{Document, Facts, Roster, Scenario, ScenarioError};
+use squall_engine::scenario::{Document, ProtocolInfo, Roster, Scenario, ScenarioError};
 use squall_engine::subject::{Finding, PlanError, RunOptions, RunOutput, Subject};
 use squall_engine::trace::Reader;
 use std::process::Command;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::isolated::*;
+
 /// The cost of starting a worker process, expressed as an equivalent number of events.
-const PROCESS: u64 = 10_000;
+const PROCESS_COST: u64 = 10_000;
 
 /// Builds the command that starts a worker process.
-type Start = dyn Fn() -> Result<Command, Lost> + Send + Sync;
+type CommandFactory = dyn Fn() -> Result<Command, WorkerFailure> + Send + Sync;
 
 /// Wraps a protocol so that each run executes in a separate process.
 pub struct Isolated {
     subject: &'static dyn Subject,
-    start: Box<Start>,
-    patience: Duration,
+    make_command: Box<CommandFactory>,
+    handler_timeout: Duration,
 }
 
 /// A request for a worker process to run a plan.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Asked {
+pub struct RunRequest {
     /// The plan to run.
     pub plan: Plan,
     /// Maximum wall-clock time that a handler may take.
@@ -48,16 +51,16 @@ pub struct Asked {
 
 /// A worker process's reply to a [`RunRequest`].
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Answer(Result<Response, Failure>);
+pub struct RunReply(Result<WorkerOutput, WorkerError>);
 
 #[derive(Debug, Serialize, Deserialize)]
-enum Failure {
+enum WorkerError {
     Plan(String),
     Internal(InternalError),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Response {
+struct WorkerOutput {
     output: RunOutput,
     panicked_at: Option<String>,
     capture: Option<Capture>,
@@ -69,35 +72,39 @@ impl Isolated {
     #[must_use]
     pub fn new(
         subject: &'static dyn Subject,
-        patience: Duration,
-        start: impl Fn() -> Result<Command, Lost> + Send + Sync + 'static,
+        handler_timeout: Duration,
+        make_command: impl Fn() -> Result<Command, WorkerFailure> + Send + Sync + 'static,
     ) -> Isolated {
-        Isolated { subject, start: Box::new(start), patience }
+        Isolated { subject, make_command: Box::new(make_command), handler_timeout }
     }
 }
 
 /// Handles a run request inside a worker process.
 #[must_use]
-pub fn answered(subject: &dyn Subject, asked: Asked, watchdog: &mut Watchdog) -> Answer {
-    Answer(match panics::catch_internal(|| respond(subject, asked, watchdog)) {
-        Ok(response) => response.map_err(|error| Failure::Plan(error.0)),
-        Err(error) => Err(Failure::Internal(error)),
+pub fn handle_request(
+    subject: &dyn Subject,
+    request: RunRequest,
+    watchdog: &mut Watchdog,
+) -> RunReply {
+    RunReply(match panics::catch_internal(|| run_requested_plan(subject, request, watchdog)) {
+        Ok(response) => response.map_err(|error| WorkerError::Plan(error.0)),
+        Err(error) => Err(WorkerError::Internal(error)),
     })
 }
 
-fn respond(
+fn run_requested_plan(
     subject: &dyn Subject,
-    asked: Asked,
+    request: RunRequest,
     watchdog: &mut Watchdog,
-) -> Result<Response, PlanError> {
-    let mut capture = asked.capture.then(Capture::new);
+) -> Result<WorkerOutput, PlanError> {
+    let mut capture = request.capture.then(Capture::new);
     let mut options = RunOptions::default();
     options.reader = capture.as_mut().map(|capture| capture as &mut dyn Reader);
-    options.history = asked.history;
-    options.decisions = asked.decisions;
-    let (ran, decisions) = Executor::untimed(subject, watchdog).run_with(asked.plan, options)?;
-    let output = RunOutput::new(ran.report, decisions);
-    Ok(Response { output, panicked_at: ran.panicked_at, capture })
+    options.history = request.history;
+    options.decisions = request.decisions;
+    let (run, decisions) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
+    let output = RunOutput::new(run.report, decisions);
+    Ok(WorkerOutput { output, panicked_at: run.panicked_at, capture })
 }
 
 impl Subject for Isolated {
@@ -109,7 +116,7 @@ impl Subject for Isolated {
         self.subject.page()
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> ProtocolInfo {
         self.subject.facts()
     }
 
@@ -135,26 +142,39 @@ impl Subject for Isolated {
         if let Some(pulse) = &options.pulse {
             pulse.leaves();
         }
-        let asked = Asked {
+        let request = RunRequest {
             plan: plan.clone(),
-            patience: self.patience,
+            patience: self.handler_timeout,
             capture: options.reader.is_some(),
             history: options.history,
             decisions: options.decisions,
         };
-        let lost =
-            |ran: Ran| Ok(RunOutput::new(ran.report, asked.decisions.then(Default::default)));
-        let response = match (self.start)().and_then(|mut command| ask(&asked, &mut command)) {
-            Ok(Answer(Ok(response))) => response,
-            Ok(Answer(Err(Failure::Plan(message)))) => return Err(PlanError(message)),
-            Ok(Answer(Err(Failure::Internal(error)))) => panics::forward(error),
-            Err(Lost::Stuck(why)) => return lost(Ran::lost(plan.clone(), Ending::Undecided(why))),
-            Err(Lost::Ended(why)) => {
-                return lost(Ran::broken_off(plan.clone(), "process", "ended", why));
+        let incomplete_output = |run: FinishedRun| {
+            Ok(RunOutput::new(run.report, request.decisions.then(Default::default)))
+        };
+        let response = match (self.make_command)()
+            .and_then(|mut command| call_worker(&request, &mut command))
+        {
+            Ok(RunReply(Ok(response))) => response,
+            Ok(RunReply(Err(WorkerError::Plan(message)))) => return Err(PlanError(message)),
+            Ok(RunReply(Err(WorkerError::Internal(error)))) => panics::rethrow_worker_error(error),
+            Err(WorkerFailure::Stuck(why)) => {
+                return incomplete_output(FinishedRun::from_ending(
+                    plan.clone(),
+                    Ending::Undecided(why),
+                ));
+            }
+            Err(WorkerFailure::Ended(why)) => {
+                return incomplete_output(FinishedRun::aborted(
+                    plan.clone(),
+                    "process",
+                    "ended",
+                    why,
+                ));
             }
         };
         if let Some(location) = response.panicked_at {
-            panics::note(location);
+            panics::record_worker_panic(location);
         }
         if let (Some(reader), Some(capture)) = (options.reader, response.capture) {
             capture.replay(Roster::new(&plan.cluster, &self.subject.facts().kinds), reader);
@@ -181,7 +201,7 @@ impl Subject for Isolated {
     }
 
     fn cost(&self, events: u64) -> u64 {
-        self.subject.cost(events) + PROCESS
+        self.subject.cost(events) + PROCESS_COST
     }
 
     fn findings(&self) -> Vec<Finding> {

@@ -5,7 +5,7 @@
 
 mod path;
 
-pub(crate) use path::{Invalid, JsonPath};
+pub(crate) use path::{InvalidValue, JsonPath};
 
 use serde::Serialize;
 
@@ -14,25 +14,25 @@ use serde::Serialize;
 /// # Panics
 /// Panics if the value cannot be represented in JSON, such as a map whose keys are lists.
 pub fn pretty(value: &impl Serialize) -> String {
-    indented(&serde_json::to_string(value).expect("the value is serializable as JSON"))
+    indent_json(&serde_json::to_string(value).expect("the value is serializable as JSON"))
 }
 
 /// Adds line breaks and indentation to compact JSON.
-fn indented(compact: &str) -> String {
+fn indent_json(compact: &str) -> String {
     let mut text = String::with_capacity(compact.len() * 2);
     let (mut depth, mut in_string, mut escaped) = (0, false, false);
-    let mut letters = compact.chars().peekable();
-    while let Some(letter) = letters.next() {
+    let mut chars = compact.chars().peekable();
+    while let Some(c) = chars.next() {
         if in_string {
-            text.push(letter);
-            in_string = escaped || letter != '"';
-            escaped = letter == '\\' && !escaped;
+            text.push(c);
+            in_string = escaped || c != '"';
+            escaped = c == '\\' && !escaped;
             continue;
         }
-        match letter {
+        match c {
             '{' | '[' => {
-                text.push(letter);
-                if let Some(end) = letters.next_if(|next| matches!(next, '}' | ']')) {
+                text.push(c);
+                if let Some(end) = chars.next_if(|next| matches!(next, '}' | ']')) {
                     text.push(end);
                 } else {
                     depth += 1;
@@ -42,16 +42,16 @@ fn indented(compact: &str) -> String {
             '}' | ']' => {
                 depth -= 1;
                 begin_line(&mut text, depth);
-                text.push(letter);
+                text.push(c);
             }
             ',' => {
-                text.push(letter);
+                text.push(c);
                 begin_line(&mut text, depth);
             }
             ':' => text.push_str(": "),
             _ => {
-                text.push(letter);
-                in_string = letter == '"';
+                text.push(c);
+                in_string = c == '"';
             }
         }
     }
@@ -69,7 +69,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn it_is_what_serde_writes() {
+    fn output_matches_serde_pretty_printer() {
         let value = json!({
             "empty": [[], {}, ""],
             "deep": [1, -2.5, {"a, b": [true, null]}],

@@ -4,10 +4,13 @@ use serde::{Deserialize, Serialize};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 
+#[doc(hidden)]
+pub use crate::compat::judgement::*;
+
 /// The verdict on a run, taking into account any violation that the scenario expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Judgement {
+pub enum RunVerdict {
     /// All properties held.
     Passed,
     /// The expected property was violated.
@@ -24,39 +27,39 @@ pub enum Judgement {
     OutOfSteps,
 }
 
-impl Judgement {
+impl RunVerdict {
     /// Returns the verdict for `outcome`, given the expectation in `plan`.
     #[must_use]
-    pub fn of(outcome: &Outcome, plan: &Plan) -> Judgement {
+    pub fn from_outcome(outcome: &Outcome, plan: &Plan) -> RunVerdict {
         match (&outcome.ending, &plan.scenario.expect) {
-            (Ending::Passed, None) => Judgement::Passed,
-            (Ending::Passed, Some(_)) => Judgement::NotCome,
-            (Ending::Violated(_), None) => Judgement::Violated,
+            (Ending::Passed, None) => RunVerdict::Passed,
+            (Ending::Passed, Some(_)) => RunVerdict::NotCome,
+            (Ending::Violated(_), None) => RunVerdict::Violated,
             (Ending::Violated(violation), Some(expect)) => {
                 let expected = expect.properties().any(|name| name == violation.property);
-                if expected { Judgement::AsExpected } else { Judgement::Otherwise }
+                if expected { RunVerdict::AsExpected } else { RunVerdict::Otherwise }
             }
-            (Ending::Undecided(_), _) => Judgement::Undecided,
-            (Ending::OutOfSteps(_), _) => Judgement::OutOfSteps,
+            (Ending::Undecided(_), _) => RunVerdict::Undecided,
+            (Ending::OutOfSteps(_), _) => RunVerdict::OutOfSteps,
         }
     }
 
     /// Returns true if the run had an unexpected violation or was inconclusive.
     #[must_use]
-    pub fn is_bad(self) -> bool {
+    pub fn is_failure(self) -> bool {
         match self {
-            Judgement::Passed | Judgement::AsExpected | Judgement::NotCome => false,
-            Judgement::Violated
-            | Judgement::Otherwise
-            | Judgement::Undecided
-            | Judgement::OutOfSteps => true,
+            RunVerdict::Passed | RunVerdict::AsExpected | RunVerdict::NotCome => false,
+            RunVerdict::Violated
+            | RunVerdict::Otherwise
+            | RunVerdict::Undecided
+            | RunVerdict::OutOfSteps => true,
         }
     }
 }
 
 /// Returns the name used for an ending in JSON output.
 #[must_use]
-pub fn ending_word(ending: &Ending) -> &'static str {
+pub fn ending_name(ending: &Ending) -> &'static str {
     match ending {
         Ending::Passed => "passed",
         Ending::Violated(_) => "violated",

@@ -3,6 +3,7 @@
 
 pub mod campaign;
 pub mod capture;
+mod compat;
 pub mod coverage;
 mod crew;
 mod decimal;
@@ -32,12 +33,15 @@ pub mod watch;
 pub mod what_if;
 pub mod worker;
 
-pub use coverage::{Coverage, Missing};
-pub use crew::Crew;
+pub use coverage::{Coverage, MissingCoverage};
+pub use crew::WorkerPool;
 pub use executor::{Executor, Readers, Run, execute};
 pub use json::pretty;
-pub use judgement::Judgement;
-pub use ran::Ran;
+pub use judgement::RunVerdict;
+pub use ran::FinishedRun;
 pub use symptom::Symptom;
 pub use tally::{Failures, Tally};
 pub use vacuity::Gap;
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

@@ -1,6 +1,6 @@
 //! The result of running one plan, including its verdict.
 
-use crate::judgement::Judgement;
+use crate::judgement::RunVerdict;
 use crate::symptom::Symptom;
 use squall_engine::ids::{EventId, Time};
 use squall_engine::plan::Plan;
@@ -10,7 +10,7 @@ use squall_engine::subject::Report;
 
 /// A finished run: its plan, report and verdict.
 #[derive(Clone, Debug)]
-pub struct Ran {
+pub struct FinishedRun {
     /// The plan that was run.
     pub plan: Plan,
     /// The outcome and history of the run.
@@ -18,17 +18,17 @@ pub struct Ran {
     /// Wall-clock duration of the run, in nanoseconds.
     pub wall_ns: u64,
     /// The verdict, given what the scenario expects.
-    pub judgement: Judgement,
+    pub judgement: RunVerdict,
     /// The source location of the protocol's panic, if it panicked.
     pub panicked_at: Option<String>,
 }
 
-impl Ran {
+impl FinishedRun {
     /// Creates a placeholder for a run whose report is unavailable, so that only its ending is
     /// known.
     #[must_use]
-    pub fn lost(plan: Plan, ending: Ending) -> Ran {
-        let aimed = plan.faults.iter().filter(|fault| fault.when.is_some());
+    pub fn from_ending(plan: Plan, ending: Ending) -> FinishedRun {
+        let triggered_faults = plan.faults.iter().filter(|fault| fault.when.is_some());
         let outcome = Outcome {
             ending,
             cause: None,
@@ -39,37 +39,37 @@ impl Ran {
             standings: Vec::new(),
             chances: Vec::new(),
             strikes: Vec::new(),
-            unfired: aimed.map(|fault| fault.name.clone()).collect(),
+            unfired: triggered_faults.map(|fault| fault.name.clone()).collect(),
             unsampled: Vec::new(),
             oversights: Vec::new(),
             reproducible: false,
         };
-        let judgement = Judgement::of(&outcome, &plan);
+        let verdict = RunVerdict::from_outcome(&outcome, &plan);
         let (history, faults, unapplied) = (Vec::new(), Vec::new(), Vec::new());
         let report = Report { outcome, history, faults, unapplied };
-        Ran { plan, report, wall_ns: 0, judgement, panicked_at: None }
+        FinishedRun { plan, report, wall_ns: 0, judgement: verdict, panicked_at: None }
     }
 
     /// Creates a result for a run that was aborted by a failure outside the simulation, and reports
     /// that failure as a violation.
     #[must_use]
-    pub fn broken_off(plan: Plan, property: &str, reason: &str, sentence: String) -> Ran {
+    pub fn aborted(plan: Plan, property: &str, reason: &str, message: String) -> FinishedRun {
         let violation = Violation {
             property: property.to_string(),
             reason: reason.to_string(),
-            sentence,
+            sentence: message,
             event: EventId::BEGINNING,
             at: Time::ZERO,
             witnesses: Vec::new(),
         };
-        Ran::lost(plan, Ending::Violated(violation))
+        FinishedRun::from_ending(plan, Ending::Violated(violation))
     }
 
     /// Returns the symptom used to group runs that failed in the same way, or `None` if all
     /// properties held.
     #[must_use]
     pub fn symptom(&self) -> Option<Symptom> {
-        Symptom::of_outcome(&self.report.outcome, self.panicked_at.as_deref())
+        Symptom::from_outcome(&self.report.outcome, self.panicked_at.as_deref())
     }
 
     /// Returns the violated property and its reason code, or a signature for an inconclusive run.

@@ -12,8 +12,11 @@ use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, Report};
-use squall_engine::trace::{Reader, Scene};
+use squall_engine::trace::{Reader, RunState};
 use std::fmt::Write;
+
+#[doc(hidden)]
+pub use crate::compat::repro::*;
 
 /// The version of the repro file format.
 pub const REPRO_VERSION: u32 = 2;
@@ -41,7 +44,7 @@ pub struct Repro {
     pub origin: Origin,
     /// Intermediate digests, used to locate the event at which a rerun diverges.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub trail: Option<Trail>,
+    pub trail: Option<DigestTrail>,
 }
 
 /// The scenario and seed from which a plan was generated.
@@ -64,7 +67,7 @@ pub struct Origin {
 /// Checkpoints of a run's digest, taken at a fixed interval of events.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Trail {
+pub struct DigestTrail {
     /// Number of events between checkpoints.
     pub every: u64,
     /// The last four hexadecimal digits of each digest, concatenated.
@@ -72,13 +75,13 @@ pub struct Trail {
 }
 
 /// Maximum number of checkpoints in a digest trail.
-const TRAIL_MAX: usize = 4_096;
+const CHECKPOINTS_MAX: usize = 4_096;
 /// Number of hexadecimal digits stored per checkpoint.
-const DIGITS: usize = 4;
+const CHECKPOINT_DIGITS: usize = 4;
 
 /// The point at which a run first differs from a recorded run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Parting {
+pub enum Divergence {
     /// The runs diverge at exactly this event.
     At(u64),
     /// The runs diverge after the first event id, and no later than the second.
@@ -87,51 +90,52 @@ pub enum Parting {
 
 /// A reader that records the digest after each event.
 #[derive(Debug, Default)]
-pub struct TrailReader {
+pub struct DigestRecorder {
     digests: Vec<u16>,
 }
 
-impl TrailReader {
+impl DigestRecorder {
     /// Returns the recorded digests as a trail, downsampled for long runs.
     #[must_use]
-    pub fn trail(&self) -> Trail {
-        let every = self.digests.len().div_ceil(TRAIL_MAX).max(1).next_power_of_two();
+    pub fn to_trail(&self) -> DigestTrail {
+        let every = self.digests.len().div_ceil(CHECKPOINTS_MAX).max(1).next_power_of_two();
         let mut digests = String::new();
         for digest in self.digests.iter().skip(every - 1).step_by(every) {
             write!(digests, "{digest:04x}").expect("writing to a string succeeds");
         }
-        Trail { every: every as u64, digests }
+        DigestTrail { every: every as u64, digests }
     }
 
     /// Returns the point at which this run first differs from `trail`, or `None` if the run matches
     /// it.
     #[must_use]
-    pub fn parting(&self, trail: &Trail) -> Option<Parting> {
+    pub fn find_divergence(&self, trail: &DigestTrail) -> Option<Divergence> {
         let every = trail.every.max(1);
-        let written = trail.digests.as_bytes().chunks(DIGITS);
-        let count = written.len();
-        for (index, digits) in written.enumerate() {
+        let expected = trail.digests.as_bytes().chunks(CHECKPOINT_DIGITS);
+        let count = expected.len();
+        for (index, digits) in expected.enumerate() {
             let event = (index as u64 + 1) * every;
-            let here = self.digests.get(event as usize - 1);
-            if here.map(|digest| format!("{digest:04x}").into_bytes()).as_deref() != Some(digits) {
+            let actual = self.digests.get(event as usize - 1);
+            if actual.map(|digest| format!("{digest:04x}").into_bytes()).as_deref() != Some(digits)
+            {
                 return Some(match every {
-                    1 => Parting::At(event),
-                    _ => Parting::Within(event - every, event),
+                    1 => Divergence::At(event),
+                    _ => Divergence::Within(event - every, event),
                 });
             }
         }
-        let beyond = count as u64 * every;
-        let more = self.digests.len() as u64;
-        (more > beyond).then(|| match every {
-            1 => Parting::At(beyond + 1),
-            _ => Parting::Within(beyond, more),
+        let last_checkpoint = count as u64 * every;
+        let event_count = self.digests.len() as u64;
+        (event_count > last_checkpoint).then(|| match every {
+            1 => Divergence::At(last_checkpoint + 1),
+            _ => Divergence::Within(last_checkpoint, event_count),
         })
     }
 }
 
-impl Reader for TrailReader {
-    fn event(&mut self, _: &Event, scene: &dyn Scene) {
-        self.digests.push(scene.digest().0 as u16);
+impl Reader for DigestRecorder {
+    fn event(&mut self, _: &Event, state: &dyn RunState) {
+        self.digests.push(state.digest().0 as u16);
     }
 }
 
@@ -145,23 +149,23 @@ pub struct ReproError {
 }
 
 impl ReproError {
-    pub(crate) fn of(what: &str, error: &serde_json::Error) -> ReproError {
-        let told = error.to_string();
-        let told = told.rsplit_once(" at line ").map_or(told.as_str(), |(told, _)| told);
-        let place = (error.line() > 0).then(|| (error.line(), error.column()));
-        ReproError { place, message: format!("{what}: {told}") }
+    pub(crate) fn from_json_error(context: &str, error: &serde_json::Error) -> ReproError {
+        let detail = error.to_string();
+        let detail = detail.rsplit_once(" at line ").map_or(detail.as_str(), |(detail, _)| detail);
+        let position = (error.line() > 0).then(|| (error.line(), error.column()));
+        ReproError { place: position, message: format!("{context}: {detail}") }
     }
 
     /// Creates an error located at the value of `key`, such as `plan.scenario.protocol`, in the
     /// repro's JSON text.
     #[must_use]
-    pub fn at(key: &str, text: &str, message: String) -> ReproError {
+    pub fn at_key(key: &str, text: &str, message: String) -> ReproError {
         ReproError { place: Some(JsonPath::parse(key).locate(text)), message }
     }
 
     /// Formats the error as one line, prefixed with the file name and position.
     #[must_use]
-    pub fn in_file(&self, file: &str) -> String {
+    pub fn format_with_file(&self, file: &str) -> String {
         match self.place {
             Some((line, column)) => format!("{file}:{line}:{column}: {}", self.message),
             None => format!("{file}: {}", self.message),
@@ -192,7 +196,7 @@ impl Repro {
         origin: Origin,
         run: &mut dyn FnMut(&Plan, &mut dyn Reader) -> Result<Report, PlanError>,
     ) -> Result<Repro, PlanError> {
-        let mut reader = TrailReader::default();
+        let mut reader = DigestRecorder::default();
         let report = run(&plan, &mut reader)?;
         let violation = match report.outcome.ending {
             Ending::Violated(violation) => Some(violation),
@@ -206,18 +210,18 @@ impl Repro {
             digest: Some(report.outcome.digest.to_string()),
             plan,
             origin,
-            trail: Some(reader.trail()),
+            trail: Some(reader.to_trail()),
         })
     }
 
     /// Creates a repro from a known violation without running the plan. The repro has no digests.
     #[must_use]
-    pub fn noted(plan: Plan, origin: Origin, signature: &str, sentence: &str) -> Repro {
+    pub fn from_violation(plan: Plan, origin: Origin, signature: &str, message: &str) -> Repro {
         Repro {
             version: REPRO_VERSION,
             squall: env!("CARGO_PKG_VERSION").to_string(),
             signature: Some(signature.to_string()),
-            sentence: Some(sentence.to_string()),
+            sentence: Some(message.to_string()),
             digest: None,
             plan,
             origin,
@@ -231,22 +235,24 @@ impl Repro {
     /// Returns an error, with its position, if the text is not valid JSON, has an unsupported
     /// version or is not a valid repro.
     pub fn parse(text: &str) -> Result<Repro, ReproError> {
-        let wrong = |message: String| ReproError::at("version", text, message);
-        let value: Value =
-            serde_json::from_str(text).map_err(|error| ReproError::of("not JSON", &error))?;
+        let version_error = |message: String| ReproError::at_key("version", text, message);
+        let value: Value = serde_json::from_str(text)
+            .map_err(|error| ReproError::from_json_error("not JSON", &error))?;
         match value.get("version").map(Value::as_u64) {
             Some(Some(version)) if version == u64::from(REPRO_VERSION) => {}
             Some(Some(version)) => {
-                return Err(wrong(format!(
+                return Err(version_error(format!(
                     "unsupported version {version}; this squall reads {REPRO_VERSION}"
                 )));
             }
-            Some(None) => return Err(wrong("not a repro: `version` is not a number".to_string())),
-            None => return Err(wrong("not a repro: it has no `version`".to_string())),
+            Some(None) => {
+                return Err(version_error("not a repro: `version` is not a number".to_string()));
+            }
+            None => return Err(version_error("not a repro: it has no `version`".to_string())),
         }
-        let repro =
-            serde_json::from_str(text).map_err(|error| ReproError::of("not a repro", &error))?;
-        validate::fields(&repro).map_err(|invalid| ReproError {
+        let repro = serde_json::from_str(text)
+            .map_err(|error| ReproError::from_json_error("not a repro", &error))?;
+        validate::check_fields(&repro).map_err(|invalid| ReproError {
             place: Some(invalid.path.locate(text)),
             message: invalid.message,
         })?;
@@ -255,7 +261,7 @@ impl Repro {
 
     /// Serializes the repro as pretty-printed JSON with a trailing newline.
     #[must_use]
-    pub fn text(&self) -> String {
+    pub fn to_json(&self) -> String {
         crate::pretty(self) + "\n"
     }
 
@@ -273,33 +279,42 @@ impl Repro {
 mod tests {
     use super::*;
 
-    fn read(digests: impl IntoIterator<Item = u16>) -> TrailReader {
-        TrailReader { digests: digests.into_iter().collect() }
+    fn recorder_with_digests(digests: impl IntoIterator<Item = u16>) -> DigestRecorder {
+        DigestRecorder { digests: digests.into_iter().collect() }
     }
 
     #[test]
-    fn a_short_trail_names_the_first_event_that_differs() {
-        let trail = read([1, 0xffff, 3]).trail();
-        assert_eq!(trail, Trail { every: 1, digests: "0001ffff0003".to_string() });
-        assert_eq!(read([1, 0xffff, 3]).parting(&trail), None);
-        assert_eq!(read([1, 2, 3]).parting(&trail), Some(Parting::At(2)));
-        assert_eq!(read([1, 0xffff]).parting(&trail), Some(Parting::At(3)));
-        assert_eq!(read([1, 0xffff, 3, 4]).parting(&trail), Some(Parting::At(4)));
+    fn short_trail_locates_exact_divergent_event() {
+        let trail = recorder_with_digests([1, 0xffff, 3]).to_trail();
+        assert_eq!(trail, DigestTrail { every: 1, digests: "0001ffff0003".to_string() });
+        assert_eq!(recorder_with_digests([1, 0xffff, 3]).find_divergence(&trail), None);
+        assert_eq!(
+            recorder_with_digests([1, 2, 3]).find_divergence(&trail),
+            Some(Divergence::At(2))
+        );
+        assert_eq!(
+            recorder_with_digests([1, 0xffff]).find_divergence(&trail),
+            Some(Divergence::At(3))
+        );
+        assert_eq!(
+            recorder_with_digests([1, 0xffff, 3, 4]).find_divergence(&trail),
+            Some(Divergence::At(4))
+        );
     }
 
     #[test]
-    fn a_long_trail_names_the_stretch_in_which_it_is() {
+    fn long_trail_locates_divergence_within_interval() {
         let long = || (0..10_000u32).map(|number| number as u16);
-        let trail = read(long()).trail();
+        let trail = recorder_with_digests(long()).to_trail();
         assert_eq!((trail.every, trail.digests.len()), (4, 10_000));
         let other = long().map(|digest| if digest >= 4_000 { digest + 1 } else { digest });
-        let parting = Some(Parting::Within(4_000, 4_004));
-        assert_eq!(read(other).parting(&trail), parting);
-        assert_eq!(read(long()).parting(&trail), None);
+        let divergence = Some(Divergence::Within(4_000, 4_004));
+        assert_eq!(recorder_with_digests(other).find_divergence(&trail), divergence);
+        assert_eq!(recorder_with_digests(long()).find_divergence(&trail), None);
     }
 
     #[test]
-    fn what_is_no_repro_is_refused_with_its_place() {
+    fn parse_rejects_invalid_repro_with_position() {
         let check = |text: &str, want: &str| {
             assert_eq!(
                 Repro::parse(text).map_err(|error| error.to_string()),

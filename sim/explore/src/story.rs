@@ -4,72 +4,75 @@
 //! Invariant: the story contains only real events, in the order of the run. Only a window of recent
 //! events is buffered, regardless of the length of the run.
 
-use crate::text::shortened;
+use crate::text::truncate_middle;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::sim::Violation;
 use squall_engine::subject::Report;
-use squall_engine::trace::{Reader, Recorded, Scene};
+use squall_engine::trace::{OperationRecord, Reader, RunState};
 use std::collections::{BTreeMap, BTreeSet};
+
+#[doc(hidden)]
+pub use crate::compat::story::*;
 
 /// Number of events before the violation that are considered for the story.
 const WINDOW: u64 = 5_000;
 /// Maximum number of events in a story, unless the violation has many witnesses.
-const MOST: usize = 8;
+const EVENTS_MAX: usize = 8;
 /// Number of context events to show in addition to the violation and its witnesses.
-const BESIDE: usize = 4;
+const CONTEXT_EVENTS: usize = 4;
 /// Runs that fail within this many events are shown in full. Also the maximum number of witnesses
 /// shown.
-const WHOLE: usize = 20;
+const SHORT_RUN_EVENTS: usize = 20;
 /// Number of events shown from the start of a run.
-const BEGINNING: usize = 12;
+const FIRST_EVENTS: usize = 12;
 /// Default width of a story line, in columns.
 pub const WIDTH: usize = 110;
 /// Minimum number of events in a story, if the run has that many.
-const FEWEST: usize = 5;
+const EVENTS_MIN: usize = 5;
 
 /// A trace reader that collects the events for the [`Story`] of a violation.
 #[derive(Debug)]
-pub struct Teller {
+pub struct StoryBuilder {
     violation: EventId,
     witnesses: Vec<EventId>,
     last: EventId,
-    seen: BTreeMap<EventId, Seen>,
+    events: BTreeMap<EventId, BufferedEvent>,
     /// Nodes that had an event before the start of the window.
     nodes: BTreeSet<NodeId>,
-    roles: BTreeMap<NodeId, Role>,
-    changed: Vec<EventId>,
-    struck: Vec<EventId>,
+    roles: BTreeMap<NodeId, NodeRole>,
+    role_changes: Vec<EventId>,
+    injections: Vec<EventId>,
 }
 
 #[derive(Debug)]
-struct Seen {
+struct BufferedEvent {
     at: Time,
     cause: EventId,
     node: Option<NodeId>,
-    place: String,
+    location: String,
     text: String,
     /// Description of the role change caused by this event, if any.
-    turn: Option<String>,
+    role_change: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Role {
+struct NodeRole {
     name: String,
     role: String,
     term: u64,
 }
 
-impl Role {
-    fn of(node: NodeId, scene: &dyn Scene) -> Option<Role> {
+impl NodeRole {
+    fn from_view(node: NodeId, scene: &dyn RunState) -> Option<NodeRole> {
         let view = scene.view(node)?;
         let role = view.shown_role().to_string();
-        (!role.is_empty()).then(|| Role { name: scene.name(node), role, term: view.term() })
+        (!role.is_empty()).then(|| NodeRole { name: scene.name(node), role, term: view.term() })
     }
 
     /// Formats the role, for example `n4 is leader, term 4`.
-    fn told(&self) -> String {
-        let Role { name, role, term } = self;
+    fn describe(&self) -> String {
+        let NodeRole { name, role, term } = self;
         match term {
             0 => format!("{name} is {role}"),
             _ => format!("{name} is {role}, term {term}"),
@@ -77,68 +80,75 @@ impl Role {
     }
 }
 
-impl Teller {
+impl StoryBuilder {
     /// Creates a builder for the story of `violation`.
     #[must_use]
-    pub fn new(violation: &Violation) -> Teller {
+    pub fn new(violation: &Violation) -> StoryBuilder {
         let last = violation.witnesses.iter().copied().fold(violation.event, EventId::max);
-        Teller {
+        StoryBuilder {
             violation: violation.event,
             witnesses: violation.witnesses.clone(),
             last,
-            seen: BTreeMap::new(),
+            events: BTreeMap::new(),
             nodes: BTreeSet::new(),
             roles: BTreeMap::new(),
-            changed: Vec::new(),
-            struck: Vec::new(),
+            role_changes: Vec::new(),
+            injections: Vec::new(),
         }
     }
 
     /// Builds the story. The reports of the original run and the rerun are compared to detect
     /// nondeterminism.
     #[must_use]
-    pub fn story(self, first: &Report, second: &Report) -> Story {
-        let chosen = self.choose(&first.history);
-        let line = |(id, seen): (&EventId, &Seen)| StoryLine {
+    pub fn build(self, first: &Report, second: &Report) -> Story {
+        let chosen = self.select_events(&first.history);
+        let line = |(id, seen): (&EventId, &BufferedEvent)| StoryLine {
             id: *id,
             at: seen.at,
-            place: seen.place.clone(),
+            location: seen.location.clone(),
             text: seen.text.clone(),
-            aside: seen.turn.clone().or_else(|| answered(&first.history, *id)),
+            annotation: seen
+                .role_change
+                .clone()
+                .or_else(|| format_completed_operation(&first.history, *id)),
         };
-        let told = self.seen.iter().filter(|(id, _)| chosen.contains(id)).map(line).collect();
-        let roles = roles_in_words(&self.roles);
+        let lines = self.events.iter().filter(|(id, _)| chosen.contains(id)).map(line).collect();
+        let roles = format_roles(&self.roles);
         let same = first.outcome.digest == second.outcome.digest;
-        Story { violation: self.violation, told, roles, same }
+        Story { violation: self.violation, lines, roles, same }
     }
 
-    fn choose(&self, history: &[Recorded]) -> BTreeSet<EventId> {
-        if self.last.0 <= WHOLE as u64 {
-            return self.seen.keys().copied().collect();
+    fn select_events(&self, history: &[OperationRecord]) -> BTreeSet<EventId> {
+        if self.last.0 <= SHORT_RUN_EVENTS as u64 {
+            return self.events.keys().copied().collect();
         }
-        let named = self.witnesses.iter().take(WHOLE).chain([&self.violation]).copied();
-        let mut chosen: BTreeSet<EventId> = named.collect();
-        let most = MOST.max(chosen.len() + BESIDE);
-        let wanted = self.by_importance().into_iter().filter(|id| self.seen.contains_key(id));
+        let required =
+            self.witnesses.iter().take(SHORT_RUN_EVENTS).chain([&self.violation]).copied();
+        let mut chosen: BTreeSet<EventId> = required.collect();
+        let limit = EVENTS_MAX.max(chosen.len() + CONTEXT_EVENTS);
+        let wanted =
+            self.rank_context_events().into_iter().filter(|id| self.events.contains_key(id));
         for id in wanted {
-            if chosen.len() < most {
+            if chosen.len() < limit {
                 chosen.insert(id);
             }
         }
         // If a response has no conflicting witness, it contradicts earlier responses, so show the
         // most recent of them.
-        let answers = || history.iter().filter_map(|operation| operation.completed);
-        if self.witnesses.len() < 2 && answers().any(|answer| answer == self.violation) {
-            let told: BTreeSet<EventId> = answers().filter(|at| *at < self.violation).collect();
-            let seen = told.into_iter().rev().filter(|at| self.seen.contains_key(at));
-            let room = most.saturating_sub(chosen.len());
-            chosen.extend(seen.take(room));
+        let responses = || history.iter().filter_map(|operation| operation.completed);
+        if self.witnesses.len() < 2 && responses().any(|response| response == self.violation) {
+            let earlier: BTreeSet<EventId> =
+                responses().filter(|at| *at < self.violation).collect();
+            let seen = earlier.into_iter().rev().filter(|at| self.events.contains_key(at));
+            let remaining = limit.saturating_sub(chosen.len());
+            chosen.extend(seen.take(remaining));
         }
-        let place = self.seen.get(&self.violation).and_then(|seen| seen.node);
-        let before = self.seen.range(..self.violation).rev();
-        let nearby = before.filter(|(_, seen)| place.is_none() || seen.node == place);
-        for (id, _) in nearby.take(FEWEST) {
-            if chosen.len() < FEWEST {
+        let violation_node = self.events.get(&self.violation).and_then(|seen| seen.node);
+        let before = self.events.range(..self.violation).rev();
+        let nearby =
+            before.filter(|(_, seen)| violation_node.is_none() || seen.node == violation_node);
+        for (id, _) in nearby.take(EVENTS_MIN) {
+            if chosen.len() < EVENTS_MIN {
                 chosen.insert(*id);
             }
         }
@@ -146,35 +156,35 @@ impl Teller {
     }
 
     /// Returns the candidate context events for the story, most important first.
-    fn by_importance(&self) -> Vec<EventId> {
-        let causes = self.causes(self.violation);
+    fn rank_context_events(&self) -> Vec<EventId> {
+        let causes = self.cause_chain(self.violation);
         let mut wanted: Vec<EventId> = causes.iter().take(2).copied().collect();
-        wanted.extend(self.latest(&self.changed, 1));
-        wanted.extend(self.latest(&self.struck, 1));
-        wanted.extend(self.latest(&self.changed, 2));
-        wanted.extend(self.latest(&self.struck, 2));
+        wanted.extend(self.latest_before_violation(&self.role_changes, 1));
+        wanted.extend(self.latest_before_violation(&self.injections, 1));
+        wanted.extend(self.latest_before_violation(&self.role_changes, 2));
+        wanted.extend(self.latest_before_violation(&self.injections, 2));
         wanted.extend(causes.iter().skip(2).take(2));
-        wanted.extend(self.witnesses.iter().flat_map(|witness| self.causes(*witness)).take(2));
+        wanted.extend(self.witnesses.iter().flat_map(|witness| self.cause_chain(*witness)).take(2));
         wanted
     }
 
     /// Returns the chain of causes of an event, starting with the direct cause.
-    fn causes(&self, of: EventId) -> Vec<EventId> {
-        let cause = |id: &EventId| self.seen.get(id).map(|seen| seen.cause);
-        std::iter::successors(cause(&of), cause)
+    fn cause_chain(&self, event: EventId) -> Vec<EventId> {
+        let cause = |id: &EventId| self.events.get(id).map(|seen| seen.cause);
+        std::iter::successors(cause(&event), cause)
             .take_while(|id| *id != EventId::BEGINNING)
             .collect()
     }
 
-    fn latest(&self, events: &[EventId], count: usize) -> Vec<EventId> {
+    fn latest_before_violation(&self, events: &[EventId], count: usize) -> Vec<EventId> {
         let before = events.iter().rev().filter(|id| **id <= self.violation);
         before.take(count).copied().collect()
     }
 
     /// Updates the role of the event's node. Returns a description if the role changed.
-    fn note_role(&mut self, event: &Event, scene: &dyn Scene) -> Option<String> {
-        let node = event.place.filter(|place| !place.is_client())?;
-        let Some(role) = Role::of(node, scene) else {
+    fn update_role(&mut self, event: &Event, scene: &dyn RunState) -> Option<String> {
+        let node = event.place.filter(|participant| !participant.is_client())?;
+        let Some(role) = NodeRole::from_view(node, scene) else {
             if matches!(event.kind, EventKind::Crash) {
                 self.roles.remove(&node);
             }
@@ -182,72 +192,75 @@ impl Teller {
         };
         let old = self.roles.insert(node, role.clone());
         let boots = matches!(event.kind, EventKind::Start { .. });
-        let turned = !boots && old.is_none_or(|old| old.role != role.role);
-        turned.then(|| {
-            self.changed.push(event.id);
-            role.told()
+        let has_changed = !boots && old.is_none_or(|old| old.role != role.role);
+        has_changed.then(|| {
+            self.role_changes.push(event.id);
+            role.describe()
         })
     }
 }
 
-impl Reader for Teller {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+impl Reader for StoryBuilder {
+    fn event(&mut self, event: &Event, scene: &dyn RunState) {
         if event.id > self.last {
             return;
         }
         let in_window = event.id.0 + WINDOW > self.violation.0;
-        let strikes = matches!(event.kind, EventKind::Begin { .. });
-        if strikes {
-            self.struck.push(event.id);
+        let is_injection = matches!(event.kind, EventKind::Begin { .. });
+        if is_injection {
+            self.injections.push(event.id);
         }
         if !in_window {
-            self.nodes.extend(event.place.filter(|place| !place.is_client()));
+            self.nodes.extend(event.place.filter(|participant| !participant.is_client()));
         } else if !self.nodes.is_empty() {
             let roles = std::mem::take(&mut self.nodes);
-            let known = roles.into_iter().filter_map(|node| Some((node, Role::of(node, scene)?)));
+            let known = roles
+                .into_iter()
+                .filter_map(|node| Some((node, NodeRole::from_view(node, scene)?)));
             self.roles = known.collect();
         }
-        let turn = if in_window && event.id <= self.violation {
-            self.note_role(event, scene)
+        let role_change = if in_window && event.id <= self.violation {
+            self.update_role(event, scene)
         } else {
             None
         };
-        if in_window || strikes || self.witnesses.contains(&event.id) {
-            let (place, text) = (place(event, scene), event.words());
+        if in_window || is_injection || self.witnesses.contains(&event.id) {
+            let (location, text) = (format_event_location(event, scene), event.words());
             let (at, cause, node) = (event.at, event.cause, event.place);
-            self.seen.insert(event.id, Seen { at, cause, node, place, text, turn });
+            self.events
+                .insert(event.id, BufferedEvent { at, cause, node, location, text, role_change });
         }
     }
 }
 
 /// Formats the client operation that completed at `event`, if any, for example `c5: Read x = nil`.
-fn answered(history: &[Recorded], event: EventId) -> Option<String> {
+fn format_completed_operation(history: &[OperationRecord], event: EventId) -> Option<String> {
     let done = history.iter().find(|operation| operation.completed == Some(event))?;
-    let Recorded { process, operation, .. } = done;
+    let OperationRecord { process, operation, .. } = done;
     match &done.answer {
-        Some(answer) => Some(format!("{process}: {operation} = {answer}")),
+        Some(response) => Some(format!("{process}: {operation} = {response}")),
         None => Some(format!("{process}: {operation} {}", done.ended)),
     }
 }
 
 /// Returns one string per role that lists its nodes, for example `leader n1 (term 3) n4 (term 4)`
 /// or `follower n2 n3`.
-fn roles_in_words(roles: &BTreeMap<NodeId, Role>) -> Vec<String> {
-    let mut by_role: BTreeMap<&str, Vec<&Role>> = BTreeMap::new();
+fn format_roles(roles: &BTreeMap<NodeId, NodeRole>) -> Vec<String> {
+    let mut by_role: BTreeMap<&str, Vec<&NodeRole>> = BTreeMap::new();
     for role in roles.values() {
         by_role.entry(&role.role).or_default().push(role);
     }
-    let one = |role: &&Role| match role.term {
+    let format_holder = |role: &&NodeRole| match role.term {
         0 => role.name.clone(),
         term => format!("{} (term {term})", role.name),
     };
     let mut items: Vec<(usize, String)> = Vec::new();
     for (role, holders) in by_role {
-        let told = match holders.len() {
-            0..=6 => holders.iter().map(one).collect::<Vec<_>>().join(" "),
+        let nodes = match holders.len() {
+            0..=6 => holders.iter().map(format_holder).collect::<Vec<_>>().join(" "),
             many => format!("{many} nodes"),
         };
-        items.push((holders.len(), format!("{role} {told}")));
+        items.push((holders.len(), format!("{role} {nodes}")));
     }
     items.sort_by_key(|(holders, _)| *holders);
     items.into_iter().map(|(_, item)| item).collect()
@@ -257,7 +270,7 @@ fn roles_in_words(roles: &BTreeMap<NodeId, Role>) -> Vec<String> {
 #[derive(Clone, Debug)]
 pub struct Story {
     violation: EventId,
-    told: Vec<StoryLine>,
+    lines: Vec<StoryLine>,
     /// The nodes in each role at the time of the violation, one string per role.
     pub roles: Vec<String>,
     /// Whether the rerun had the same digest as the original run.
@@ -268,62 +281,76 @@ pub struct Story {
 struct StoryLine {
     id: EventId,
     at: Time,
-    place: String,
+    location: String,
     text: String,
     /// Description of the role change or the operation that completed at this event.
-    aside: Option<String>,
+    annotation: Option<String>,
 }
 
 impl Story {
     /// Formats one event per line, in aligned columns, truncated to `width`. The line of the
     /// violation is marked with `>` and passed through `highlight`.
     #[must_use]
-    pub fn lines(&self, width: usize, stressed: impl Fn(&str) -> String) -> Vec<String> {
-        aligned(&self.told, Some(self.violation), width, stressed)
+    pub fn lines(&self, width: usize, highlight: impl Fn(&str) -> String) -> Vec<String> {
+        format_aligned(&self.lines, Some(self.violation), width, highlight)
     }
 }
 
-fn aligned(
-    told: &[StoryLine],
+fn format_aligned(
+    lines: &[StoryLine],
     violation: Option<EventId>,
-    room: usize,
-    stressed: impl Fn(&str) -> String,
+    max_width: usize,
+    highlight: impl Fn(&str) -> String,
 ) -> Vec<String> {
-    let width = |of: fn(&StoryLine) -> usize| told.iter().map(of).max().unwrap_or(0);
+    let width = |measure: fn(&StoryLine) -> usize| lines.iter().map(measure).max().unwrap_or(0);
     let ids = width(|line| line.id.to_string().len());
     let times = width(|line| line.at.to_string().len());
-    let places = width(|line| line.place.chars().count());
+    let location_width = width(|line| line.location.chars().count());
     let line = |line: &StoryLine| {
-        let StoryLine { id, at, place, .. } = line;
-        let here = Some(*id) == violation;
-        let mark = if here { ">" } else { " " };
-        let front = format!("  {mark} {id:>ids$}  {at:>times$}  {place:<places$}  ");
-        let aside = line.aside.as_ref().map(|aside| format!("  <- {aside}")).unwrap_or_default();
-        let taken = front.chars().count() + aside.chars().count();
-        let text = shortened(&line.text, room.saturating_sub(taken).max(20));
-        let whole = format!("{front}{text}{aside}");
-        if here { stressed(whole.trim_end()) } else { whole.trim_end().to_string() }
+        let StoryLine { id, at, location, .. } = line;
+        let is_violation = Some(*id) == violation;
+        let mark = if is_violation { ">" } else { " " };
+        let prefix = format!("  {mark} {id:>ids$}  {at:>times$}  {location:<location_width$}  ");
+        let annotation = line
+            .annotation
+            .as_ref()
+            .map(|annotation| format!("  <- {annotation}"))
+            .unwrap_or_default();
+        let used = prefix.chars().count() + annotation.chars().count();
+        let text = truncate_middle(&line.text, max_width.saturating_sub(used).max(20));
+        let text_line = format!("{prefix}{text}{annotation}");
+        if is_violation {
+            highlight(text_line.trim_end())
+        } else {
+            text_line.trim_end().to_string()
+        }
     };
-    told.iter().map(line).collect()
+    lines.iter().map(line).collect()
 }
 
 /// A trace reader that records the first events of a run.
 #[derive(Debug, Default)]
-pub struct Beginning(Vec<StoryLine>);
+pub struct FirstEvents(Vec<StoryLine>);
 
-impl Beginning {
+impl FirstEvents {
     /// Formats one event per line, in aligned columns.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
-        aligned(&self.0, None, WIDTH, str::to_string)
+        format_aligned(&self.0, None, WIDTH, str::to_string)
     }
 }
 
-impl Reader for Beginning {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        if self.0.len() < BEGINNING {
+impl Reader for FirstEvents {
+    fn event(&mut self, event: &Event, scene: &dyn RunState) {
+        if self.0.len() < FIRST_EVENTS {
             let (id, at, text) = (event.id, event.at, event.words());
-            self.0.push(StoryLine { id, at, place: place(event, scene), text, aside: None });
+            self.0.push(StoryLine {
+                id,
+                at,
+                location: format_event_location(event, scene),
+                text,
+                annotation: None,
+            });
         }
     }
 }
@@ -331,15 +358,15 @@ impl Reader for Beginning {
 /// Formats the location of an event: a participant's name, `n1 -> c1` for a message, or `storm` for
 /// a cluster-wide event.
 #[must_use]
-pub fn place(event: &Event, scene: &dyn Scene) -> String {
+pub fn format_event_location(event: &Event, scene: &dyn RunState) -> String {
     match (event.kind, event.place) {
-        (EventKind::Deliver { from, .. }, Some(place)) => {
-            format!("{} -> {}", scene.name(from), scene.name(place))
+        (EventKind::Deliver { from, .. }, Some(participant)) => {
+            format!("{} -> {}", scene.name(from), scene.name(participant))
         }
         (EventKind::Lost { from, to, .. }, _) => {
             format!("{} -> {}", scene.name(from), scene.name(to))
         }
-        (_, Some(place)) => scene.name(place),
+        (_, Some(participant)) => scene.name(participant),
         (_, None) => "storm".to_string(),
     }
 }
@@ -352,7 +379,7 @@ mod tests {
     /// A non-linearizable response has no conflicting witness, so the story shows the preceding
     /// responses.
     #[test]
-    fn an_answer_that_nothing_contradicts_is_told_with_those_before_it() {
+    fn story_includes_earlier_responses_without_conflicting_witness() {
         let violation = Violation {
             property: "linearizable".to_string(),
             reason: "no-order".to_string(),
@@ -361,9 +388,9 @@ mod tests {
             at: Time::ZERO,
             witnesses: vec![EventId(90)],
         };
-        let mut teller = Teller::new(&violation);
-        teller.seen = (1..=100).map(|id| (EventId(id), nothing())).collect();
-        let answered = |id: u64| Recorded {
+        let mut builder = StoryBuilder::new(&violation);
+        builder.events = (1..=100).map(|id| (EventId(id), blank_event())).collect();
+        let completed_at = |id: u64| OperationRecord {
             process: "c1".to_string(),
             operation: "Use epoch 1".to_string(),
             invoked: EventId(id - 5),
@@ -374,17 +401,22 @@ mod tests {
             told: None,
             transaction: Vec::new(),
         };
-        let chosen = |history: &[Recorded]| -> Vec<u64> {
-            teller.choose(history).into_iter().map(|id| id.0).collect()
+        let chosen = |history: &[OperationRecord]| -> Vec<u64> {
+            builder.select_events(history).into_iter().map(|id| id.0).collect()
         };
-        let history: Vec<Recorded> = (1..=10).map(|number| answered(10 * number)).collect();
+        let history: Vec<OperationRecord> =
+            (1..=10).map(|number| completed_at(10 * number)).collect();
         assert_eq!(chosen(&history), [40, 50, 60, 70, 80, 90, 100]);
-        assert_eq!(chosen(&[]), [90, 97, 98, 99, 100], "expected the preceding events if the history is empty");
+        assert_eq!(
+            chosen(&[]),
+            [90, 97, 98, 99, 100],
+            "expected the preceding events if the history is empty"
+        );
     }
 
-    fn nothing() -> Seen {
-        let (at, cause, place, text) =
+    fn blank_event() -> BufferedEvent {
+        let (at, cause, location, text) =
             (Time::ZERO, EventId::BEGINNING, String::new(), String::new());
-        Seen { at, cause, node: None, place, text, turn: None }
+        BufferedEvent { at, cause, node: None, location, text, role_change: None }
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! Invariant: the totals do not depend on the order in which runs are added or tallies are merged.
 
-use crate::vacuity::Exercised;
-use crate::{Coverage, Gap, Judgement, Missing, Ran};
+use crate::vacuity::IntentCoverage;
+use crate::{Coverage, FinishedRun, Gap, MissingCoverage, RunVerdict};
 use serde::{Deserialize, Serialize};
 use squall_engine::measure::Distribution;
 use squall_engine::plan::Intent;
@@ -48,7 +48,7 @@ pub struct Failures {
     #[serde(with = "crate::decimal")]
     pub example: u64,
     /// The verdict of these runs.
-    pub judgement: Judgement,
+    pub judgement: RunVerdict,
     /// The cause that follows the signature in the symptom, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
@@ -66,37 +66,37 @@ impl Failures {
 impl Tally {
     /// Creates an empty tally for the planner's scenario.
     #[must_use]
-    pub fn of(planner: &Planner<'_>) -> Tally {
-        Tally { coverage: Coverage::of(Intent::of(planner)), ..Tally::default() }
+    pub fn for_planner(planner: &Planner<'_>) -> Tally {
+        Tally { coverage: Coverage::from_intent(Intent::from_planner(planner)), ..Tally::default() }
     }
 
     /// Adds the results of a run to the totals.
-    pub fn add(&mut self, ran: &Ran) {
-        let outcome = &ran.report.outcome;
+    pub fn add(&mut self, run: &FinishedRun) {
+        let outcome = &run.report.outcome;
         self.runs += 1;
         self.events += outcome.events;
         self.simulated_ns = self.simulated_ns.saturating_add(outcome.simulated.as_nanos());
-        self.wall_ns += ran.wall_ns;
-        self.expects |= ran.plan.scenario.expect.is_some();
-        self.coverage.add(ran);
+        self.wall_ns += run.wall_ns;
+        self.expects |= run.plan.scenario.expect.is_some();
+        self.coverage.add_run(run);
         self.latency.merge(&outcome.stats.latency);
         let stats = &outcome.stats;
         for (sum, more) in self.operations.iter_mut().zip([stats.ok, stats.unknown, stats.failed]) {
             *sum += more;
         }
-        let Some(symptom) = ran.symptom() else {
+        let Some(symptom) = run.symptom() else {
             self.passed += 1;
             return;
         };
-        self.as_expected += u64::from(ran.judgement == Judgement::AsExpected);
+        self.as_expected += u64::from(run.judgement == RunVerdict::AsExpected);
         let name = symptom.to_string();
-        let (example, judgement, cause) = (ran.plan.seed, ran.judgement, symptom.cause);
+        let (example, judgement, cause) = (run.plan.seed, run.judgement, symptom.cause);
         self.add_failures(&name, &Failures { runs: 1, example, judgement, cause });
     }
 
     fn add_failures(&mut self, symptom: &str, more: &Failures) {
-        let nothing = || Failures { runs: 0, ..more.clone() };
-        let failures = self.failures.entry(symptom.to_string()).or_insert_with(nothing);
+        let empty = || Failures { runs: 0, ..more.clone() };
+        let failures = self.failures.entry(symptom.to_string()).or_insert_with(empty);
         failures.runs += more.runs;
         failures.example = failures.example.min(more.example);
     }
@@ -137,7 +137,7 @@ impl Tally {
     /// Returns one example of each warning raised by individual runs. A warning may explain a
     /// failure.
     pub fn warnings(&self) -> impl Iterator<Item = Gap> {
-        self.coverage.exercised.iter().flat_map(Exercised::warnings)
+        self.coverage.exercised.iter().flat_map(IntentCoverage::warnings)
     }
 
     /// Returns true if any of the [gaps](Tally::gaps) makes the runs vacuous.
@@ -149,13 +149,13 @@ impl Tally {
     /// Returns the subset of [`Tally::gaps`] that the scenario explicitly requires.
     #[doc(hidden)]
     #[must_use]
-    pub fn vacuous(&self) -> Vec<Missing> {
-        if self.expects { Vec::new() } else { self.coverage.vacuous() }
+    pub fn unmet_requirements(&self) -> Vec<MissingCoverage> {
+        if self.expects { Vec::new() } else { self.coverage.uncovered_required() }
     }
 
     /// Returns true if the scenario expects a violation but no run produced it.
     #[must_use]
-    pub fn not_come(&self) -> bool {
+    pub fn lacks_expected_violation(&self) -> bool {
         self.expects && self.as_expected == 0
     }
 }

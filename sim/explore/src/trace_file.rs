@@ -3,13 +3,13 @@
 //!
 //! Invariant: the file is written atomically, through a temporary file in the same directory.
 
-use crate::files::{cannot_write, unfinished};
+use crate::files::{format_write_error, temp_path};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Report;
-use squall_engine::trace::{Header, Line, Reader, Recorder, Scene};
+use squall_engine::trace::{Header, Line, Reader, Recorder, RunState};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
@@ -30,10 +30,10 @@ impl std::error::Error for TraceError {}
 #[derive(Debug)]
 pub struct TraceFile {
     path: PathBuf,
-    beside: PathBuf,
+    partial_path: PathBuf,
     encoder: Option<GzEncoder<BufWriter<File>>>,
     recorder: Recorder,
-    failed: Option<io::Error>,
+    write_error: Option<io::Error>,
 }
 
 impl TraceFile {
@@ -41,17 +41,17 @@ impl TraceFile {
     ///
     /// # Errors
     /// Returns an error if `path` is a directory or the temporary file cannot be created.
-    pub fn begin(path: &str, plan: &Plan, kinds: &[&str]) -> Result<TraceFile, TraceError> {
+    pub fn create(path: &str, plan: &Plan, kinds: &[&str]) -> Result<TraceFile, TraceError> {
         let path = PathBuf::from(path);
-        let refused = |error: &io::Error| TraceError(cannot_write(&path, error));
+        let to_error = |error: &io::Error| TraceError(format_write_error(&path, error));
         if path.is_dir() {
-            return Err(refused(&io::ErrorKind::IsADirectory.into()));
+            return Err(to_error(&io::ErrorKind::IsADirectory.into()));
         }
-        let beside = unfinished(&path);
-        let file = File::create(&beside).map_err(|error| refused(&error))?;
+        let partial_path = temp_path(&path);
+        let file = File::create(&partial_path).map_err(|error| to_error(&error))?;
         let encoder = Some(GzEncoder::new(BufWriter::new(file), Compression::fast()));
         let recorder = Recorder::new(usize::MAX);
-        let mut trace = TraceFile { path, beside, encoder, recorder, failed: None };
+        let mut trace = TraceFile { path, partial_path, encoder, recorder, write_error: None };
         trace.write(&Line::Header(Box::new(Header::new(plan, kinds))));
         Ok(trace)
     }
@@ -65,30 +65,32 @@ impl TraceFile {
             self.write(&Line::Operation(operation.clone()));
         }
         self.write(&Line::Outcome(Box::new(report.outcome.clone())));
-        let written = match self.failed.take() {
+        let written = match self.write_error.take() {
             Some(error) => Err(error),
-            None => self.put_in_place(),
+            None => self.sync_and_rename(),
         };
-        written.map_err(|error| TraceError(cannot_write(&self.path, &error)))
+        written.map_err(|error| TraceError(format_write_error(&self.path, &error)))
     }
 
-    fn put_in_place(&mut self) -> io::Result<()> {
+    fn sync_and_rename(&mut self) -> io::Result<()> {
         if let Some(encoder) = self.encoder.take() {
             encoder.finish()?.into_inner()?.sync_all()?;
         }
-        fs::rename(&self.beside, &self.path)
+        fs::rename(&self.partial_path, &self.path)
     }
 
     fn write(&mut self, line: &Line) {
-        let Some(encoder) = self.encoder.as_mut().filter(|_| self.failed.is_none()) else { return };
+        let Some(encoder) = self.encoder.as_mut().filter(|_| self.write_error.is_none()) else {
+            return;
+        };
         // Write each line in a single call, because the encoder is slow with many small writes.
         let text = serde_json::to_string(line).expect("a trace line is always serializable") + "\n";
-        self.failed = encoder.write_all(text.as_bytes()).err();
+        self.write_error = encoder.write_all(text.as_bytes()).err();
     }
 }
 
 impl Reader for TraceFile {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
+    fn event(&mut self, event: &Event, scene: &dyn RunState) {
         self.recorder.event(event, scene);
         for line in std::mem::take(&mut self.recorder.lines) {
             self.write(&line);
@@ -100,6 +102,6 @@ impl Drop for TraceFile {
     /// Removes the temporary file of an unfinished trace.
     fn drop(&mut self) {
         // Ignore the error: after `finish`, the temporary file no longer exists.
-        let _ = fs::remove_file(&self.beside);
+        let _ = fs::remove_file(&self.partial_path);
     }
 }

@@ -1,11 +1,11 @@
 //! Compares the coverage of a set of runs with the intent of their scenario. Runs that pass without
 //! testing anything are vacuous. Runs that test less than intended get a warning.
 
-use crate::coverage::{Coverage, Missing, note};
-use crate::ran::Ran;
+use crate::coverage::{Coverage, MissingCoverage, record_skip_reason};
+use crate::ran::FinishedRun;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::Time;
-use squall_engine::monitor::Form;
+use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::{Intent, Obstacle, OperationKind};
 use squall_engine::scenario::Waiver;
 use squall_engine::scenario::tables::TimeLimit;
@@ -38,33 +38,34 @@ impl Gap {
         Gap { fix: fix.into(), ..self }
     }
 
-    fn of_missing(missing: &Missing) -> Gap {
+    fn from_missing(missing: &MissingCoverage) -> Gap {
         let (fix, waiver) = match missing {
-            Missing::Point(_) => {
+            MissingCoverage::Point(_) => {
                 (Some("run more seeds, or remove it from `checks.sometimes`"), None)
             }
-            Missing::Trigger(_) => {
+            MissingCoverage::Trigger(_) => {
                 (Some("run more seeds, or set `required = false` in `when`"), None)
             }
-            Missing::Look(_) => (None, Some(Waiver::UncheckedProperties)),
-            Missing::Sample(_) => (None, Some(Waiver::NoSamples)),
-            Missing::Operation => (None, Some(Waiver::NoOperations)),
-            Missing::Strike(..) | Missing::Fault(..) | Missing::Chance(_) | Missing::Taken(_) => {
-                (None, None)
-            }
+            MissingCoverage::Look(_) => (None, Some(Waiver::UncheckedProperties)),
+            MissingCoverage::Sample(_) => (None, Some(Waiver::NoSamples)),
+            MissingCoverage::Operation => (None, Some(Waiver::NoOperations)),
+            MissingCoverage::Strike(..)
+            | MissingCoverage::Fault(..)
+            | MissingCoverage::Chance(_)
+            | MissingCoverage::Taken(_) => (None, None),
         };
-        let (label, problem) = (missing.to_string(), missing.sentence());
+        let (label, problem) = (missing.to_string(), missing.message());
         Gap { is_vacuous: true, label, problem, fix: fix.map(String::from), waiver }
     }
 
     /// Returns the problem description, followed by hints on how to fix or waive it.
     #[must_use]
-    pub fn sentence(&self) -> String {
+    pub fn message(&self) -> String {
         let fix = self.fix.iter().map(|fix| format!("; {fix}"));
         let waiver = self.waiver.iter().map(|rule| {
             format!("; if this is intended, add `allow = [\"{}\"]` to `[checks]`", rule.name())
         });
-        fix.chain(waiver).fold(self.problem.clone(), |sentence, more| sentence + &more)
+        fix.chain(waiver).fold(self.problem.clone(), |message, more| message + &more)
     }
 }
 
@@ -72,7 +73,7 @@ impl Gap {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
-pub struct Exercised {
+pub struct IntentCoverage {
     /// The faults, operations and checks that the scenario specifies.
     pub intent: Intent,
     /// Number of faults that took effect, keyed by [source](Intent::source_of).
@@ -97,31 +98,31 @@ pub struct Exercised {
     warnings: BTreeMap<String, String>,
 }
 
-impl Exercised {
-    pub(crate) fn new(intent: Intent) -> Exercised {
-        Exercised { intent, ..Exercised::default() }
+impl IntentCoverage {
+    pub(crate) fn new(intent: Intent) -> IntentCoverage {
+        IntentCoverage { intent, ..IntentCoverage::default() }
     }
 
-    pub(crate) fn add(&mut self, ran: &Ran) {
-        let (plan, outcome) = (&ran.plan, &ran.report.outcome);
+    pub(crate) fn add(&mut self, run: &FinishedRun) {
+        let (plan, outcome) = (&run.plan, &run.report.outcome);
         let (mut first_fault, mut faults_end) = (None, None);
-        for strike in &outcome.strikes {
-            let Some(fault) = plan.faults.get(strike.number as usize) else { continue };
+        for injection in &outcome.strikes {
+            let Some(fault) = plan.faults.get(injection.number as usize) else { continue };
             let source = Intent::source_of(fault);
-            if let Some(why) = outcome.why_not_injected(strike) {
-                note(&mut self.reasons, &source, why);
+            if let Some(reason) = outcome.why_not_injected(injection) {
+                record_skip_reason(&mut self.reasons, &source, reason);
             } else {
                 *self.injected.entry(source).or_default() += 1;
-                first_fault.get_or_insert(strike.at);
-                faults_end = faults_end.max(Some(strike.until.unwrap_or(Time::MAX)));
+                first_fault.get_or_insert(injection.at);
+                faults_end = faults_end.max(Some(injection.until.unwrap_or(Time::MAX)));
             }
         }
         for name in &outcome.unfired {
-            note(&mut self.reasons, name, "its trigger never fired");
+            record_skip_reason(&mut self.reasons, name, "its trigger never fired");
         }
         for warning in &outcome.oversights {
-            let sentence = format!("{} (seed {})", warning.sentence, plan.seed);
-            note(&mut self.warnings, &warning.reason, &sentence);
+            let message = format!("{} (seed {})", warning.sentence, plan.seed);
+            record_skip_reason(&mut self.warnings, &warning.reason, &message);
         }
         let stats = &outcome.stats;
         self.add_operations(&stats.kinds);
@@ -131,10 +132,11 @@ impl Exercised {
         self.runs_served_before_faults_end += u64::from(is_served);
         self.has_other_checks |= !plan.checks.sometimes.is_empty()
             || plan.measures.values().any(|bounds| !bounds.report)
-            || outcome.standings.iter().any(|standing| {
-                standing.form != Form::Sometimes && standing.progress != Progress::NotDue
+            || outcome.standings.iter().any(|status| {
+                status.form != PropertyKind::Sometimes && status.progress != Progress::NotDue
             });
-        self.has_final_reads |= plan.checks.final_reads.is_some_and(|it| it != TimeLimit::Off);
+        self.has_final_reads |=
+            plan.checks.final_reads.is_some_and(|limit| limit != TimeLimit::Off);
         for name in plan.checks.eventually.iter().flatten() {
             *self.due.entry(name.clone()).or_default() |= plan.scenario.calm > Span::ZERO;
         }
@@ -152,15 +154,15 @@ impl Exercised {
     }
 
     /// Merges the counters from other runs of the same scenario.
-    pub(crate) fn merge(&mut self, other: &Exercised) {
+    pub(crate) fn merge(&mut self, other: &IntentCoverage) {
         for (source, count) in &other.injected {
             *self.injected.entry(source.clone()).or_default() += count;
         }
-        for (source, why) in &other.reasons {
-            note(&mut self.reasons, source, why);
+        for (source, reason) in &other.reasons {
+            record_skip_reason(&mut self.reasons, source, reason);
         }
-        for (reason, sentence) in &other.warnings {
-            note(&mut self.warnings, reason, sentence);
+        for (reason, message) in &other.warnings {
+            record_skip_reason(&mut self.warnings, reason, message);
         }
         self.add_operations(&other.operations);
         self.runs_busy_during_faults += other.runs_busy_during_faults;
@@ -180,10 +182,10 @@ impl Exercised {
 
     /// Returns one example of each warning raised by individual runs.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = Gap> {
-        self.warnings.iter().map(|(reason, sentence)| Gap {
+        self.warnings.iter().map(|(reason, message)| Gap {
             is_vacuous: false,
             label: reason.clone(),
-            problem: format!("{reason}: {sentence}"),
+            problem: format!("{reason}: {message}"),
             fix: None,
             waiver: None,
         })
@@ -196,16 +198,16 @@ impl Exercised {
         let waiver = if is_vacuous { Waiver::NoFaults } else { Waiver::UnusedFaults };
         let mut gaps = Vec::new();
         for (source, obstacle) in &self.intent.faults {
-            let may_come = only_obstructed && obstacle.is_none();
-            if self.injected.contains_key(source) || may_come || is_listed(source) {
+            let may_be_injected = only_obstructed && obstacle.is_none();
+            if self.injected.contains_key(source) || may_be_injected || is_listed(source) {
                 continue;
             }
-            let (why, fix) = match (self.reasons.get(source), obstacle) {
-                (_, Some(obstacle)) => explain(obstacle),
-                (Some(why), None) => (why.as_str(), None),
+            let (reason, fix) = match (self.reasons.get(source), obstacle) {
+                (_, Some(obstacle)) => describe_obstacle(obstacle),
+                (Some(reason), None) => (reason.as_str(), None),
                 (None, None) => ("no run reached it", None),
             };
-            let problem = format!("`{source}` never took effect: {why}");
+            let problem = format!("`{source}` never took effect: {reason}");
             let label = format!("{source} took effect");
             gaps.push(Gap::new(waiver, is_vacuous, &label, problem).with_fix(fix));
         }
@@ -256,10 +258,10 @@ impl Exercised {
 
     /// Warns about a history with only reads or only writes, which trivially satisfies any
     /// consistency model.
-    fn mix_gap(&self) -> Option<Gap> {
+    fn read_write_mix_gap(&self) -> Option<Gap> {
         let kinds = || self.intent.operations.iter().zip(&self.operations);
         let is_called =
-            |is_read| kinds().any(|(kind, it)| kind.is_read == is_read && it.called > 0);
+            |is_read| kinds().any(|(kind, stats)| kind.is_read == is_read && stats.called > 0);
         let observes = self.has_final_reads || kinds().any(|(_, stats)| stats.read_only > 0);
         let has_reads = self.intent.operations.iter().any(|kind| kind.is_read);
         let (noun, waiver) = match (is_called(true), is_called(false)) {
@@ -273,7 +275,7 @@ impl Exercised {
         Some(gap.with_fix(format!("add {noun}s to `workload.mix`")))
     }
 
-    fn check_gaps(&self) -> Vec<Gap> {
+    fn unchecked_property_gaps(&self) -> Vec<Gap> {
         let mut gaps = Vec::new();
         for (name, _) in self.due.iter().filter(|(_, is_due)| !**is_due) {
             let problem = format!("`{name}` is checked in the calm, but the scenario has no calm");
@@ -282,15 +284,14 @@ impl Exercised {
             gaps.push(gap.with_fix("set `scenario.calm`".to_string()));
         }
         if !self.intent.checks_history && !self.has_other_checks && gaps.is_empty() {
-            let problem =
-                "only panics and assertions in handlers are checked".to_string();
+            let problem = "only panics and assertions in handlers are checked".to_string();
             gaps.push(Gap::new(Waiver::UncheckedProperties, false, "a property checked", problem));
         }
         gaps
     }
 
-    fn workload_gaps(&self, answered: Option<u64>) -> Vec<Gap> {
-        let Some(answered) = answered else {
+    fn workload_gaps(&self, successes: Option<u64>) -> Vec<Gap> {
+        let Some(successes) = successes else {
             if !self.intent.omits_clients {
                 return Vec::new();
             }
@@ -303,18 +304,19 @@ impl Exercised {
             let gap = Gap::new(Waiver::NoClients, is_vacuous, "a client ran", problem.to_string());
             return vec![gap.with_fix("add `clients = 2` to `[cluster]`".to_string())];
         };
-        // A workload in which no operation succeeds is already reported as `Missing::Operation`.
-        if answered == 0 {
+        // A workload in which no operation succeeds is already reported as
+        // `MissingCoverage::Operation`.
+        if successes == 0 {
             return Vec::new();
         }
         let mut gaps = self.operation_gaps();
-        gaps.extend(self.mix_gap());
-        gaps.extend(self.timing_gap());
+        gaps.extend(self.read_write_mix_gap());
+        gaps.extend(self.fault_overlap_gap());
         gaps
     }
 
     /// Warns if no fault overlapped with client activity, since such faults test nothing.
-    fn timing_gap(&self) -> Option<Gap> {
+    fn fault_overlap_gap(&self) -> Option<Gap> {
         let (problem, fix) = if self.injected.is_empty() {
             return None;
         } else if self.runs_busy_during_faults == 0 {
@@ -330,8 +332,8 @@ impl Exercised {
 }
 
 /// Returns the reason why a fault cannot be injected, and a suggested fix.
-fn explain(obstacle: &Obstacle) -> (&'static str, Option<String>) {
-    let (why, fix) = match obstacle {
+fn describe_obstacle(obstacle: &Obstacle) -> (&'static str, Option<String>) {
+    let (reason, fix) = match obstacle {
         Obstacle::Budget(limits) => {
             let settings: Vec<String> =
                 limits.iter().map(|limit| format!("`budget.{limit}`")).collect();
@@ -347,7 +349,7 @@ fn explain(obstacle: &Obstacle) -> (&'static str, Option<String>) {
             "add nodes, or list the faults under `[[faults]]`",
         ),
     };
-    (why, Some(fix.to_string()))
+    (reason, Some(fix.to_string()))
 }
 
 impl Coverage {
@@ -358,15 +360,16 @@ impl Coverage {
     /// found a bug, so they only need to cover the scenario's explicit requirements.
     #[must_use]
     pub fn gaps(&self, all_passed: bool) -> Vec<Gap> {
-        let missing = self.vacuous();
-        let mut gaps: Vec<Gap> = missing.iter().map(Gap::of_missing).collect();
+        let missing = self.uncovered_required();
+        let mut gaps: Vec<Gap> = missing.iter().map(Gap::from_missing).collect();
         let Some(exercised) = &self.exercised else { return gaps };
-        let is_judged = self.runs > 1 && all_passed;
-        let is_listed = |source: &str| missing.contains(&Missing::Trigger(source.to_string()));
-        gaps.extend(exercised.fault_gaps(!is_judged, is_listed));
-        if is_judged {
+        let applies_all_rules = self.runs > 1 && all_passed;
+        let is_listed =
+            |source: &str| missing.contains(&MissingCoverage::Trigger(source.to_string()));
+        gaps.extend(exercised.fault_gaps(!applies_all_rules, is_listed));
+        if applies_all_rules {
             gaps.extend(exercised.workload_gaps(self.answered));
-            gaps.extend(exercised.check_gaps());
+            gaps.extend(exercised.unchecked_property_gaps());
         }
         let waivers = &exercised.intent.waivers;
         let is_waived = |rule| {

@@ -8,7 +8,7 @@ pub mod cleanup;
 
 use crate::threads::lock;
 use squall_engine::ids::{EventId, NodeId};
-use squall_engine::pulse::{Outside, Pulse};
+use squall_engine::pulse::{Callback, HandlerTracker};
 use std::fs::{self, File};
 use std::io::{Seek, Write};
 use std::path::PathBuf;
@@ -18,65 +18,68 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::watch::*;
+
 /// Default wall-clock limit for a single handler call.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sentinel meaning that no protocol code is running: between runs, or during history checking,
 /// which has its own limit.
 const IDLE: u64 = u64::MAX;
 /// Values below this base are the index of the node whose handler is running. Values from the base
-/// upwards identify other callbacks, in the order of [`Outside::ALL`].
-const OUTSIDE: u64 = u64::MAX - Outside::ALL.len() as u64;
+/// upwards identify other callbacks, in the order of [`Callback::ALL`].
+const CALLBACK_BASE: u64 = u64::MAX - Callback::ALL.len() as u64;
 
 /// A report of protocol code that did not return within the timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stuck {
+pub struct HangReport {
     /// The name of the run, as passed to [`Watchdog::begin_run`].
     pub run: String,
     /// The node and event of the stuck handler, or `None` if the stuck code is not a handler.
     pub handler: Option<(String, EventId)>,
     /// The stuck callback. Only meaningful if `handler` is `None`.
-    pub outside: Outside,
+    pub outside: Callback,
     /// The timeout that was exceeded.
     pub patience: Duration,
 }
 
-impl std::fmt::Display for Stuck {
+impl std::fmt::Display for HangReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Stuck { run, handler, outside, patience } = self;
-        let whose = match handler {
+        let HangReport { run, handler, outside: callback, patience: timeout } = self;
+        let culprit = match handler {
             Some((node, event)) => format!("the handler of {node} for {event}"),
-            None => outside.to_string(),
+            None => callback.to_string(),
         };
-        write!(f, "{run}: {whose} has not returned for {} s", patience.as_secs_f32())
+        write!(f, "{run}: {culprit} has not returned for {} s", timeout.as_secs_f32())
     }
 }
 
 /// Monitors a thread's runs from a background thread and reports hangs.
 #[derive(Debug)]
 pub struct Watchdog {
-    shared: Arc<Shared>,
+    shared: Arc<WatchdogState>,
     thread: Option<JoinHandle<()>>,
-    current: Option<CurrentRun>,
-    patience: Duration,
+    current: Option<CurrentRunFile>,
+    timeout: Duration,
 }
 
 #[derive(Debug, Default)]
-struct Shared {
+struct WatchdogState {
     /// Number of handler calls and runs started so far.
-    begun: AtomicU64,
+    started: AtomicU64,
     event: AtomicU64,
     node: AtomicU64,
-    run: Mutex<Run>,
-    over: Condvar,
+    run: Mutex<RunInfo>,
+    shutdown: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct Run {
+struct RunInfo {
     name: String,
     nodes: Vec<String>,
     /// Whether the watchdog is being dropped.
-    over: bool,
+    is_shutting_down: bool,
 }
 
 impl Watchdog {
@@ -84,57 +87,61 @@ impl Watchdog {
     /// `on_hang` is called on the watchdog's thread. Because a thread cannot be killed, `on_hang`
     /// should exit the process.
     #[must_use]
-    pub fn new(patience: Duration, stuck: impl Fn(Stuck) + Send + 'static) -> Watchdog {
-        let mut watchdog = Watchdog::of_worker(patience, stuck);
-        watchdog.current = Some(CurrentRun::new());
+    pub fn new(timeout: Duration, on_hang: impl Fn(HangReport) + Send + 'static) -> Watchdog {
+        let mut watchdog = Watchdog::for_worker(timeout, on_hang);
+        watchdog.current = Some(CurrentRunFile::new());
         watchdog
     }
 
     /// Like [`Watchdog::new`], but does not record the current run in a file, because the parent
     /// process already knows the run.
     #[must_use]
-    pub fn of_worker(patience: Duration, stuck: impl Fn(Stuck) + Send + 'static) -> Watchdog {
-        let shared = Arc::new(Shared { node: AtomicU64::new(IDLE), ..Shared::default() });
-        let seen = shared.clone();
-        let thread = std::thread::spawn(move || watch(&seen, patience, stuck));
-        Watchdog { shared, thread: Some(thread), current: None, patience }
+    pub fn for_worker(
+        timeout: Duration,
+        on_hang: impl Fn(HangReport) + Send + 'static,
+    ) -> Watchdog {
+        let shared =
+            Arc::new(WatchdogState { node: AtomicU64::new(IDLE), ..WatchdogState::default() });
+        let thread_state = shared.clone();
+        let thread = std::thread::spawn(move || watch_for_hangs(&thread_state, timeout, on_hang));
+        Watchdog { shared, thread: Some(thread), current: None, timeout }
     }
 
     /// Returns the wall-clock limit for a single handler call.
     #[must_use]
-    pub fn patience(&self) -> Duration {
-        self.patience
+    pub fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     /// Records the current run in the file at `path` instead of a temporary file.
     #[must_use]
-    pub fn keeping(mut self, path: PathBuf) -> Watchdog {
-        self.current = Some(CurrentRun::at(path));
+    pub fn with_seed_file(mut self, path: PathBuf) -> Watchdog {
+        self.current = Some(CurrentRunFile::with_path(path));
         self
     }
 
     /// Starts watching a run, given its name (such as `raft/steady, seed 7`) and its node names.
     /// The returned tracker must be passed to the run.
-    pub fn begin(&mut self, run: &str, nodes: Vec<String>) -> Rc<dyn Pulse> {
+    pub fn begin_run(&mut self, run: &str, nodes: Vec<String>) -> Rc<dyn HandlerTracker> {
         if let Some(file) = &mut self.current {
             file.write(run);
         }
-        *lock(&self.shared.run) = Run { name: run.to_string(), nodes, over: false };
-        self.shared.begun.fetch_add(1, Ordering::Relaxed);
-        self.shared.node.store(outside(Outside::Beginning), Ordering::Release);
-        Rc::new(Beat(self.shared.clone()))
+        *lock(&self.shared.run) = RunInfo { name: run.to_string(), nodes, is_shutting_down: false };
+        self.shared.started.fetch_add(1, Ordering::Relaxed);
+        self.shared.node.store(encode_callback(Callback::Beginning), Ordering::Release);
+        Rc::new(Heartbeat(self.shared.clone()))
     }
 
     /// Stops watching the current run.
-    pub fn end(&mut self) {
+    pub fn end_run(&mut self) {
         self.shared.node.store(IDLE, Ordering::Release);
     }
 }
 
 impl Drop for Watchdog {
     fn drop(&mut self) {
-        lock(&self.shared.run).over = true;
-        self.shared.over.notify_all();
+        lock(&self.shared.run).is_shutting_down = true;
+        self.shared.shutdown.notify_all();
         if let Some(thread) = self.thread.take() {
             // If the watchdog thread panicked, the panic has already been printed.
             let _ = thread.join();
@@ -143,50 +150,56 @@ impl Drop for Watchdog {
 }
 
 /// Calls `on_hang` whenever the same handler or callback has been running for a full `timeout`.
-fn watch(shared: &Shared, patience: Duration, stuck: impl Fn(Stuck)) {
-    let now = || (shared.begun.load(Ordering::Acquire), shared.node.load(Ordering::Acquire));
+fn watch_for_hangs(shared: &WatchdogState, timeout: Duration, on_hang: impl Fn(HangReport)) {
+    let now = || (shared.started.load(Ordering::Acquire), shared.node.load(Ordering::Acquire));
     let mut run = lock(&shared.run);
-    while !run.over {
+    while !run.is_shutting_down {
         let before = now();
-        run = match shared.over.wait_timeout(run, patience) {
+        run = match shared.shutdown.wait_timeout(run, timeout) {
             Ok((run, _)) => run,
             Err(_) => return,
         };
-        let (begun, node) = now();
-        if !run.over && (begun, node) == before && node != IDLE {
-            let outside = node.checked_sub(OUTSIDE).map(|code| Outside::ALL[code as usize]);
-            let handler = outside.is_none().then(|| {
-                let known = run.nodes.get(node as usize).cloned();
-                let node = known.unwrap_or_else(|| NodeId::node(node as u32).to_string());
+        let (started, node) = now();
+        if !run.is_shutting_down && (started, node) == before && node != IDLE {
+            let callback =
+                node.checked_sub(CALLBACK_BASE).map(|index| Callback::ALL[index as usize]);
+            let handler = callback.is_none().then(|| {
+                let name = run.nodes.get(node as usize).cloned();
+                let node = name.unwrap_or_else(|| NodeId::node(node as u32).to_string());
                 (node, EventId(shared.event.load(Ordering::Acquire)))
             });
-            let outside = outside.unwrap_or(Outside::Property);
-            stuck(Stuck { run: run.name.clone(), handler, outside, patience });
+            let callback = callback.unwrap_or(Callback::Property);
+            on_hang(HangReport {
+                run: run.name.clone(),
+                handler,
+                outside: callback,
+                patience: timeout,
+            });
         }
     }
 }
 
 /// Encodes a callback as a value for the `node` field of the shared state.
-fn outside(code: Outside) -> u64 {
-    OUTSIDE + code as u64
+fn encode_callback(callback: Callback) -> u64 {
+    CALLBACK_BASE + callback as u64
 }
 
-struct Beat(Arc<Shared>);
+struct Heartbeat(Arc<WatchdogState>);
 
-impl Pulse for Beat {
+impl HandlerTracker for Heartbeat {
     fn begins(&self, node: NodeId, event: EventId) {
         self.0.event.store(event.0, Ordering::Relaxed);
         // Only the run's thread writes this counter, so no atomic read-modify-write is needed.
-        self.0.begun.store(self.0.begun.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+        self.0.started.store(self.0.started.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
         self.0.node.store(node.index() as u64, Ordering::Release);
     }
 
     fn ends(&self) {
-        self.enters(Outside::Property);
+        self.enters(Callback::Property);
     }
 
-    fn enters(&self, code: Outside) {
-        self.0.node.store(outside(code), Ordering::Release);
+    fn enters(&self, callback: Callback) {
+        self.0.node.store(encode_callback(callback), Ordering::Release);
     }
 
     fn checks_history(&self) {
@@ -201,26 +214,26 @@ impl Pulse for Beat {
 /// A file that holds the name of the current run. It is removed on normal exit, so it only remains
 /// after an abort or SIGKILL.
 #[derive(Debug)]
-struct CurrentRun {
+struct CurrentRunFile {
     path: PathBuf,
     file: Option<File>,
     length: usize,
     _cleanup: Option<cleanup::Guard>,
 }
 
-impl CurrentRun {
-    fn new() -> CurrentRun {
+impl CurrentRunFile {
+    fn new() -> CurrentRunFile {
         let thread = format!("{:?}", std::thread::current().id());
         let thread: String = thread.chars().filter(char::is_ascii_digit).collect();
         let name = format!("squall-{}-{thread}.seed", std::process::id());
         let path = std::env::temp_dir().join(name);
-        let mut current = CurrentRun::at(path.clone());
+        let mut current = CurrentRunFile::with_path(path.clone());
         current._cleanup = Some(cleanup::defer(move || drop(fs::remove_file(path))));
         current
     }
 
-    fn at(path: PathBuf) -> CurrentRun {
-        CurrentRun { path, file: None, length: 0, _cleanup: None }
+    fn with_path(path: PathBuf) -> CurrentRunFile {
+        CurrentRunFile { path, file: None, length: 0, _cleanup: None }
     }
 
     /// Overwrites the file with the name of the run. I/O errors are ignored.
@@ -236,7 +249,7 @@ impl CurrentRun {
     }
 }
 
-impl Drop for CurrentRun {
+impl Drop for CurrentRunFile {
     fn drop(&mut self) {
         if self.file.take().is_some() {
             let _ = fs::remove_file(&self.path);
@@ -250,18 +263,19 @@ mod tests {
     use std::sync::mpsc::channel;
 
     #[test]
-    fn code_outside_handlers_is_watched_too() {
-        let (sender, stuck) = channel();
-        let mut watchdog = Watchdog::of_worker(Duration::from_millis(5), move |stuck| {
+    fn watchdog_reports_hangs_in_callbacks_and_handlers() {
+        let (sender, reports) = channel();
+        let mut watchdog = Watchdog::for_worker(Duration::from_millis(5), move |report| {
             // Ignore the error: the receiver is dropped when the test ends.
-            let _ = sender.send(stuck.to_string());
+            let _ = sender.send(report.to_string());
         });
-        let pulse = watchdog.begin("p, seed 3", vec!["n1".to_string()]);
+        let tracker = watchdog.begin_run("p, seed 3", vec!["n1".to_string()]);
         let want = "p, seed 3: `properties` has not returned for 0.005 s";
-        assert_eq!(stuck.recv().as_deref(), Ok(want));
-        pulse.begins(NodeId::node(0), EventId(7));
-        let told = std::iter::repeat_with(|| stuck.recv().expect("the watchdog reports again"));
+        assert_eq!(reports.recv().as_deref(), Ok(want));
+        tracker.begins(NodeId::node(0), EventId(7));
+        let later_reports =
+            std::iter::repeat_with(|| reports.recv().expect("the watchdog reports again"));
         let want = "p, seed 3: the handler of n1 for #7 has not returned for 0.005 s";
-        assert!(told.take(100).any(|told| told == want));
+        assert!(later_reports.take(100).any(|report| report == want));
     }
 }

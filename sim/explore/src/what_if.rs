@@ -3,22 +3,25 @@
 //! Invariant: the new run is identical to the original up to that event, or up to the send of the
 //! changed message.
 
-use crate::executor::decisions_of_rerun;
-use crate::explain::anew::{drawn_anew, storm};
-use crate::explain::need::{arrival, with_fate};
+use crate::executor::rerun_for_decisions;
+use crate::explain::anew::{generate_storm, reseeded_plan};
+use crate::explain::need::{arrival_time, with_delivery_override};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
-use squall_engine::plan::{NamedFate, Plan};
+use squall_engine::plan::{NamedDelivery, Plan};
 use squall_engine::run::Outcome;
 use squall_engine::scenario::Roster;
 use squall_engine::scenario::fault::{Crash, Fault, Target};
-use squall_engine::sim::Sent;
+use squall_engine::sim::SentMessage;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::{Span, SpanRange};
 
+#[doc(hidden)]
+pub use crate::compat::what_if::*;
+
 /// A plan with one what-if change applied.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Changed {
+pub struct ModifiedPlan {
     /// The modified plan.
     pub plan: Plan,
     /// A user-facing description of the change.
@@ -26,18 +29,18 @@ pub struct Changed {
 }
 
 /// Name prefix of the crash faults that what-if experiments add.
-const CRASH: &str = "what-if";
+const CRASH_FAULT_PREFIX: &str = "what-if";
 
 /// Drops the message of a delivery or loss event or, if `delay` is given, delays it by that amount.
 ///
 /// # Errors
 /// Returns an error if the event is not a message, or if a plan cannot override the message.
-pub fn message(
+pub fn drop_or_delay_message(
     subject: &dyn Subject,
     plan: &Plan,
     event: &Event,
-    later: Option<Span>,
-) -> Result<Changed, String> {
+    delay: Option<Span>,
+) -> Result<ModifiedPlan, String> {
     let (from, to) = match (event.kind, event.place) {
         (EventKind::Deliver { from, .. }, Some(to)) => (from, to),
         (EventKind::Lost { from, to, .. }, _) => (from, to),
@@ -49,44 +52,59 @@ pub fn message(
             "messages after #{after} are random in this run, so none can be changed"
         ));
     }
-    let sends = decisions_of_rerun(subject, plan).map(|decided| decided.sends).unwrap_or_default();
-    let sent = sent(&sends, event, (from, to));
+    let sends =
+        rerun_for_decisions(subject, plan).map(|decisions| decisions.sends).unwrap_or_default();
+    let sent = find_send(&sends, event, (from, to));
     let sent = sent.ok_or_else(|| format!("cannot find how {} was sent", event.id))?;
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
-    let took = Span::nanos(sent.arrival.unwrap_or(0));
-    let fate = later.map_or(NamedFate::Drop, |later| NamedFate::After(took + later));
-    let (plan, what) = with_fate(plan, sent, fate, &roster);
-    let what = match later {
-        None => format!("{what} is lost"),
-        Some(later) if sent.arrival.is_ok() => format!("{what} arrives {later} later"),
-        Some(later) => format!("{what} arrives after {later}"),
+    let latency = Span::nanos(sent.arrival.unwrap_or(0));
+    let delivery = delay.map_or(NamedDelivery::Drop, |delay| NamedDelivery::After(latency + delay));
+    let (plan, description) = with_delivery_override(plan, sent, delivery, &roster);
+    let description = match delay {
+        None => format!("{description} is lost"),
+        Some(delay) if sent.arrival.is_ok() => format!("{description} arrives {delay} later"),
+        Some(delay) => format!("{description} arrives after {delay}"),
     };
-    Ok(Changed { plan, what })
+    Ok(ModifiedPlan { plan, what: description })
 }
 
 /// Finds the send that corresponds to a message event. Among the messages sent on `link` by the
 /// event's cause, prefers a matching kind and then the latest possible arrival.
-fn sent<'a>(sends: &'a [Sent], event: &Event, link: (NodeId, NodeId)) -> Option<&'a Sent> {
+fn find_send<'a>(
+    sends: &'a [SentMessage],
+    event: &Event,
+    link: (NodeId, NodeId),
+) -> Option<&'a SentMessage> {
     let lost = matches!(event.kind, EventKind::Lost { .. });
     let text = event.text.as_deref().unwrap_or_default();
-    let of_it = |sent: &&Sent| {
-        let arrived = sent.arrival.is_ok() && arrival(sent) <= event.at;
+    let is_candidate = |sent: &&SentMessage| {
+        let arrived = sent.arrival.is_ok() && arrival_time(sent) <= event.at;
         sent.event == event.cause && (sent.from, sent.to) == link && (lost || arrived)
     };
-    sends.iter().filter(of_it).max_by_key(|sent| {
-        let named = text.starts_with(sent.kind.as_str());
-        (named, sent.arrival.is_err() == lost, sent.arrival.map_or(0, |_| arrival(sent).as_nanos()))
+    sends.iter().filter(is_candidate).max_by_key(|sent| {
+        let kind_matches = text.starts_with(sent.kind.as_str());
+        (
+            kind_matches,
+            sent.arrival.is_err() == lost,
+            sent.arrival.map_or(0, |_| arrival_time(sent).as_nanos()),
+        )
     })
 }
 
 /// Crashes `node` right after `event`. The node restarts after `down`, or at the start of the calm
 /// if `down` is `None`.
 #[must_use]
-pub fn crash(plan: &Plan, event: &Event, node: &str, down: Option<Span>) -> Changed {
+pub fn crash_after_event(
+    plan: &Plan,
+    event: &Event,
+    node: &str,
+    down: Option<Span>,
+) -> ModifiedPlan {
     let mut plan = plan.clone();
-    let others = plan.faults.iter().filter(|fault| fault.name.starts_with(CRASH)).count();
+    let others =
+        plan.faults.iter().filter(|fault| fault.name.starts_with(CRASH_FAULT_PREFIX)).count();
     plan.faults.push(Fault {
-        name: format!("{CRASH}-{}", others + 1),
+        name: format!("{CRASH_FAULT_PREFIX}-{}", others + 1),
         at: Some(SpanRange::exactly(event.at.since(squall_engine::ids::Time::ZERO))),
         past: Some(event.id.0),
         nodes: Some(Target::One(node.to_string())),
@@ -94,7 +112,7 @@ pub fn crash(plan: &Plan, event: &Event, node: &str, down: Option<Span>) -> Chan
         ..Fault::default()
     });
     let until = down.map_or("until the calm".to_string(), |down| format!("for {down}"));
-    Changed { plan, what: format!("{node} crashes after {}, down {until}", event.id) }
+    ModifiedPlan { plan, what: format!("{node} crashes after {}, down {until}", event.id) }
 }
 
 /// Reseeds all randomness after `event`, with a different seed for each `attempt`. If the
@@ -102,19 +120,19 @@ pub fn crash(plan: &Plan, event: &Event, node: &str, down: Option<Span>) -> Chan
 ///
 /// # Errors
 /// Returns an error if the plan is already reseeded at an earlier event.
-pub fn anew(
+pub fn reseed_after_event(
     subject: &dyn Subject,
     (plan, outcome): (&Plan, &Outcome),
     planner: Option<&Planner<'_>>,
     event: &Event,
-    draw: u64,
-) -> Result<Changed, String> {
+    attempt: u64,
+) -> Result<ModifiedPlan, String> {
     if let Some(reseed) = plan.reseed.as_ref().filter(|reseed| reseed.event < event.id.0) {
         let after = reseed.event;
         return Err(format!("everything after #{after} is random already; go there, or press b"));
     }
-    let faults = planner.map(|planner| storm(planner, draw));
-    let place = (event.id.0, event.at);
-    let plan = drawn_anew(subject, plan, outcome, place, draw, faults.as_ref());
-    Ok(Changed { plan, what: format!("everything after {} is random ({draw})", event.id) })
+    let faults = planner.map(|planner| generate_storm(planner, attempt));
+    let position = (event.id.0, event.at);
+    let plan = reseeded_plan(subject, plan, outcome, position, attempt, faults.as_ref());
+    Ok(ModifiedPlan { plan, what: format!("everything after {} is random ({attempt})", event.id) })
 }

@@ -17,10 +17,10 @@ const FOLDERS: [(&str, &str); 2] = [("/mnt", "sudo mkdir /mnt"), ("/srv", "sudo 
 /// Looks at this machine.
 pub(crate) fn findings() -> Vec<Finding> {
     let runs = match trial() {
-        Ok(()) => Finding::good("programs run here in namespaces of their own"),
+        Ok(()) => Finding::satisfied("programs run here in namespaces of their own"),
         Err(error) => {
             let error = error.to_string();
-            Finding::lacks(&format!("programs cannot run here: {error}"), remedy(&error))
+            Finding::missing(&format!("programs cannot run here: {error}"), remedy(&error))
         }
     };
     let is_shipped = |(name, _): &&(&str, &str)| SHIPPED.contains(name);
@@ -29,10 +29,10 @@ pub(crate) fn findings() -> Vec<Finding> {
     let names: Vec<&str> = missing.iter().map(|(name, _)| *name).collect();
     let packages: Vec<&str> = missing.iter().map(|(_, package)| *package).collect();
     let shipped = match missing.is_empty() {
-        true => Finding::good("the servers of the shipped scenarios are installed"),
+        true => Finding::satisfied("the servers of the shipped scenarios are installed"),
         false => {
             let remedy = format!("apt-get install {}", packages.join(" "));
-            Finding::lacks(&format!("not installed: {}", names.join(", ")), &remedy)
+            Finding::missing(&format!("not installed: {}", names.join(", ")), &remedy)
         }
     };
     vec![runs, shipped]

@@ -133,7 +133,7 @@ impl Held {
             .replace("{name}", &self.name)
             .replace("{index}", &index.to_string())
             .replace("{peers}", &peers);
-        for id in roster.everybody() {
+        for id in roster.participants() {
             let place = format!("{{ip.{}}}", roster.name(id));
             if filled.contains(&place) {
                 filled = filled.replace(&place, &address(id));
@@ -184,7 +184,7 @@ impl Held {
             port: self.spec.ready.as_ref().and_then(|ready| ready.port),
             ..Start::default()
         };
-        let start = Start { folder: self.folder(cx), seed: cx.random().long(), ..start };
+        let start = Start { folder: self.folder(cx), seed: cx.random().next_u64(), ..start };
         self.mark_disk(cx);
         start
     }

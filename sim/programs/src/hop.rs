@@ -20,10 +20,10 @@ impl NetworkModel<Message> for DirectHop {
         &mut self,
         envelope: Envelope<'_, Message>,
         _: [u32; 4],
-        fate: Fate<Message>,
-    ) -> Fate<Message> {
+        fate: DeliveryDecision<Message>,
+    ) -> DeliveryDecision<Message> {
         if is_direct(envelope.message) {
-            Fate { arrival: Ok(0), copy: None, replace: None }
+            DeliveryDecision { arrival: Ok(0), copy: None, replace: None }
         } else {
             fate
         }

@@ -122,7 +122,7 @@ impl Run {
         let roster = Roster::new(&plan.cluster, &[]);
         let address = |id| Party::from(id).address();
         let host = |id| format!("{} {}\n", address(id), roster.name(id));
-        let hosts: String = roster.everybody().map(host).collect();
+        let hosts: String = roster.participants().map(host).collect();
         let keep = config.keep.as_deref().unwrap_or_default();
         let transcript = match &config.keep {
             Some(folder) => {

@@ -13,14 +13,16 @@ pub(crate) fn with_milestones(properties: Properties<Programs>) -> Properties<Pr
     let mut roles = Roles::default();
     properties
         .sometimes("restart", "a program was restarted and became ready again", |world, moment| {
-            moment.rested(world).is_some_and(|(_, node)| node.held.restarts > 0 && node.held.ready)
+            moment
+                .node_at_rest(world)
+                .is_some_and(|(_, node)| node.held.restarts > 0 && node.held.ready)
         })
         .sometimes(
             "leader-change",
             "a node took over a role such as leader from another node, or a replica was promoted",
             move |world, moment| {
                 moment
-                    .rested(world)
+                    .node_at_rest(world)
                     .is_some_and(|(id, node)| roles.fails_over(id, node.held.role()))
             },
         )

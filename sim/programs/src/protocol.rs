@@ -10,9 +10,9 @@ use crate::runner::{Holds, Machine};
 use crate::service::{Operation, Service};
 use squall::engine::processes::Processes;
 use squall::engine::scenario::Scenario;
-use squall::engine::scenario::schema::{TableDoc, config_keys};
+use squall::engine::scenario::schema::{TableDoc, config_key_docs};
 use squall::engine::scenario::tables::TimeLimit;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::path::Path;
 
@@ -45,7 +45,7 @@ impl Protocol for Programs {
     fn ask(request: Request<Service>, cluster: &Cluster<'_>) -> (NodeId, Message) {
         let run = Run::current();
         let members = run.asked.as_ref().map_or(&[][..], |kind| cluster.members(kind));
-        let to = match (cluster.answered(), members) {
+        let to = match (cluster.last_responder(), members) {
             (Some(last), _) => last,
             (None, []) => cluster.any(),
             (None, _) => cluster.any_of(run.asked.as_deref().unwrap_or_default()),
@@ -75,7 +75,7 @@ impl Protocol for Programs {
         let properties = Properties::<Self>::none().always("runs", about, |world, moment| {
             let Moment::Rest(node) = moment else { return Ok(()) };
             match world.node(node).and_then(|program| program.held.failed.as_ref()) {
-                Some((reason, sentence)) => Err(Breach::new(reason, sentence)),
+                Some((reason, sentence)) => Err(PropertyFailure::new(reason, sentence)),
                 None => Ok(()),
             }
         });
@@ -84,9 +84,10 @@ impl Protocol for Programs {
             "serves",
             about,
             |_, history| match Run::current().refusal.borrow().as_ref() {
-                Some(refusal) if history.answered() == 0 => {
-                    Err(Breach::new("refused", format!("no operation succeeded: {refusal}")))
-                }
+                Some(refusal) if history.completed_count() == 0 => Err(PropertyFailure::new(
+                    "refused",
+                    format!("no operation succeeded: {refusal}"),
+                )),
                 _ => Ok(()),
             },
         )
@@ -110,7 +111,7 @@ namespaces.";
 /// Programs as the subject of a command line.
 #[must_use]
 pub fn subject() -> &'static dyn Subject {
-    const { &Machine::<Programs>(Of::new()) }
+    const { &Machine::<Programs>(ProtocolSubject::new()) }
 }
 
 impl Holds for Programs {
@@ -135,9 +136,9 @@ impl Holds for Programs {
 
     fn tables() -> Vec<(&'static str, TableDoc)> {
         vec![
-            ("programs.KIND", config_keys::<Program>()),
-            ("programs.KIND.ready", config_keys::<Ready>()),
-            ("programs.KIND.roles.ROLE", config_keys::<Role>()),
+            ("programs.KIND", config_key_docs::<Program>()),
+            ("programs.KIND.ready", config_key_docs::<Ready>()),
+            ("programs.KIND.roles.ROLE", config_key_docs::<Role>()),
         ]
     }
 }

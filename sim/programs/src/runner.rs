@@ -11,9 +11,11 @@ use squall::engine::scenario::Roster;
 use squall::engine::scenario::facts::PANIC;
 use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::tables::Consistency;
-use squall::engine::scenario::{Document, Facts, Scenario, ScenarioError};
-use squall::engine::sim::Oversight;
-use squall::engine::subject::{Finding, Of, PlanError, RunOptions, RunOutput, Subject};
+use squall::engine::scenario::{Document, ProtocolInfo, Scenario, ScenarioError};
+use squall::engine::sim::ProtocolWarning;
+use squall::engine::subject::{
+    Finding, PlanError, ProtocolSubject, RunOptions, RunOutput, Subject,
+};
 use squall::prelude::*;
 use std::path::Path;
 
@@ -45,18 +47,18 @@ pub(crate) trait Holds: Protocol {
 }
 
 /// Runs programs within a machine of their own.
-pub(crate) struct Machine<P>(pub(crate) Of<P>);
+pub(crate) struct Machine<P>(pub(crate) ProtocolSubject<P>);
 
 /// A retried write can take effect twice, and the history then shows what looks like a bug of the
 /// server.
-fn retry_warning(outcome: &Outcome) -> Option<Oversight> {
+fn retry_warning(outcome: &Outcome) -> Option<ProtocolWarning> {
     let Ending::Violated(violation) = &outcome.ending else { return None };
-    if outcome.stats.retries == 0 || Consistency::named(&violation.property).is_none() {
+    if outcome.stats.retries == 0 || Consistency::from_name(&violation.property).is_none() {
         return None;
     }
     let sentence = "clients retried operations, which take effect twice unless the server \
                     deduplicates them; `workload.retry.attempts = 1` rules that out";
-    Some(Oversight {
+    Some(ProtocolWarning {
         reason: "retried-operations".to_string(),
         sentence: sentence.to_string(),
         event: violation.event,
@@ -74,7 +76,7 @@ impl<P: Holds> Subject for Machine<P> {
         self.0.page()
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> ProtocolInfo {
         self.0.facts()
     }
 
@@ -150,7 +152,7 @@ impl<P: Holds> Subject for Machine<P> {
             assert!(violation.property != PANIC.name, "{}", violation.sentence);
         }
         outcome.reproducible = held.doubts().is_empty();
-        let doubt = |sentence: String| Oversight {
+        let doubt = |sentence: String| ProtocolWarning {
             reason: "not-repeatable".to_string(),
             sentence,
             event: EventId::BEGINNING,

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 use squall::check_histories::{Access, Content};
-use squall::models::{Held, Lock, LockAnswer, LockOp, Set, SetAnswer, SetOp};
+use squall::models::{Lock, LockAnswer, LockOp, LockState, Set, SetAnswer, SetOp};
 use squall::prelude::*;
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Display};
@@ -71,7 +71,7 @@ impl Display for Answer {
 }
 
 /// What the service remembers: of keys, the set and the lock each, as they never meet.
-type State = (Vec<(Key, u64)>, BTreeSet<u64>, Held);
+type State = (Vec<(Key, u64)>, BTreeSet<u64>, LockState);
 
 impl Model for Service {
     type Operation = Operation;
@@ -186,7 +186,7 @@ impl Generate for Service {
     const READS: &'static [&'static str] = &["read", "contains"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> Operation {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
         match kind {
             0..3 => Operation::Key(Kv::generate(kind, draws)),
             3 => Operation::Set(SetOp::Add(draws.unique_value())),
@@ -238,7 +238,7 @@ impl Operation {
 
 /// The value that any of the client's earlier operations added, if it added one: what was lost long
 /// ago is missed as well.
-fn earlier(draws: &mut Draws<'_>) -> u64 {
+fn earlier(draws: &mut OperationSource<'_>) -> u64 {
     let count = u32::try_from(draws.index).unwrap_or(u32::MAX);
     u64::from(draws.below(count) + 1) * 1000 + u64::from(draws.client)
 }

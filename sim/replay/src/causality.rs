@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// The happens-before relation of an event to a reference event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cone {
+pub enum CausalOrder {
     /// The event happens before the reference event.
     Before,
     /// The event is the reference event itself.
@@ -24,7 +24,7 @@ pub enum Cone {
 
 /// The causal past and future of one event, limited to a range of the run's events.
 #[derive(Clone, Debug)]
-pub struct Cones {
+pub struct CausalCones {
     center: EventId,
     first: EventId,
     /// Whether each event in `first..=center` is in the causal past.
@@ -33,89 +33,96 @@ pub struct Cones {
     after: Vec<bool>,
 }
 
-impl Cones {
+impl CausalCones {
     /// Computes the causal past and future of `center` among the events in `first..=last`.
     #[must_use]
-    pub fn of(recording: &Recording, center: EventId, first: EventId, last: EventId) -> Cones {
+    pub fn new(
+        recording: &Recording,
+        center: EventId,
+        first: EventId,
+        last: EventId,
+    ) -> CausalCones {
         let first = first.min(center);
-        let before = past(recording, center, first);
-        let after = future(recording, center, last);
-        Cones { center, first, before, after }
+        let before = mark_causal_past(recording, center, first);
+        let after = mark_causal_future(recording, center, last);
+        CausalCones { center, first, before, after }
     }
 
     /// Returns the happens-before relation of `event` to the reference event.
     #[must_use]
-    pub fn stands(&self, event: EventId) -> Cone {
+    pub fn causal_order(&self, event: EventId) -> CausalOrder {
         let inside = |list: &[bool], from: EventId| {
             let index = event.0.checked_sub(from.0);
             index.and_then(|index| list.get(index as usize)).copied().unwrap_or(false)
         };
         if event == self.center {
-            Cone::Here
+            CausalOrder::Here
         } else if inside(&self.before, self.first) {
-            Cone::Before
+            CausalOrder::Before
         } else if inside(&self.after, self.center) {
-            Cone::After
+            CausalOrder::After
         } else {
-            Cone::Concurrent
+            CausalOrder::Concurrent
         }
     }
 }
 
-fn past(recording: &Recording, center: EventId, first: EventId) -> Vec<bool> {
+fn mark_causal_past(recording: &Recording, center: EventId, first: EventId) -> Vec<bool> {
     let mut latest = vec![EventId::BEGINNING; recording.lanes.len()];
-    let mut storm = BTreeSet::from([center]);
-    let events = recording.between(first, center);
-    let mut found = vec![false; events.len()];
+    let mut laneless_events = BTreeSet::from([center]);
+    let events = recording.events_between(first, center);
+    let mut in_cone = vec![false; events.len()];
     for (index, event) in events.enumerate().rev() {
-        let own = recording.lane(&event);
-        let inside = storm.contains(&event.id) || own.is_some_and(|own| event.id <= latest[own]);
+        let event_lane = recording.event_lane(&event);
+        let inside = laneless_events.contains(&event.id)
+            || event_lane.is_some_and(|event_lane| event.id <= latest[event_lane]);
         if !inside {
             continue;
         }
-        found[index] = true;
-        if let Some(own) = own {
-            latest[own] = latest[own].max(event.id);
+        in_cone[index] = true;
+        if let Some(event_lane) = event_lane {
+            latest[event_lane] = latest[event_lane].max(event.id);
         }
         let Some(cause) = recording.event(event.cause) else { continue };
-        match recording.lane(&cause) {
+        match recording.event_lane(&cause) {
             Some(lane) => latest[lane] = latest[lane].max(cause.id),
             None => {
-                storm.insert(cause.id);
+                laneless_events.insert(cause.id);
             }
         }
     }
-    found
+    in_cone
 }
 
-fn future(recording: &Recording, center: EventId, last: EventId) -> Vec<bool> {
+fn mark_causal_future(recording: &Recording, center: EventId, last: EventId) -> Vec<bool> {
     let mut earliest = vec![EventId(u64::MAX); recording.lanes.len()];
-    let mut storm = BTreeSet::from([center]);
-    let events = recording.between(center, last.max(center));
-    let mut found = vec![false; events.len()];
+    let mut laneless_events = BTreeSet::from([center]);
+    let events = recording.events_between(center, last.max(center));
+    let mut in_cone = vec![false; events.len()];
     for (index, event) in events.enumerate() {
-        let own = recording.lane(&event);
-        let caused = storm.contains(&event.cause)
+        let event_lane = recording.event_lane(&event);
+        let caused = laneless_events.contains(&event.cause)
             || recording.event(event.cause).is_some_and(|cause| {
-                recording.lane(&cause).is_some_and(|lane| cause.id >= earliest[lane])
+                recording.event_lane(&cause).is_some_and(|lane| cause.id >= earliest[lane])
             });
-        let inside =
-            event.id == center || caused || own.is_some_and(|own| event.id >= earliest[own]);
+        let inside = event.id == center
+            || caused
+            || event_lane.is_some_and(|event_lane| event.id >= earliest[event_lane]);
         if !inside {
             continue;
         }
-        found[index] = true;
-        match own {
+        in_cone[index] = true;
+        match event_lane {
             // A lost message never reaches its receiver, so it cannot affect later events on the
             // lane.
-            Some(own) if !matches!(event.kind, EventKind::Lost { .. }) => {
-                earliest[own] = earliest[own].min(event.id);
+            Some(event_lane) if !matches!(event.kind, EventKind::Lost { .. }) => {
+                earliest[event_lane] = earliest[event_lane].min(event.id);
             }
             Some(_) => {}
             None => {
-                storm.insert(event.id);
+                laneless_events.insert(event.id);
             }
         }
     }
-    found
+    in_cone
 }

@@ -1,48 +1,51 @@
 //! Groups participants into diagram lanes: one lane per participant, per node kind or per zone.
 
 use crate::recording::Recording;
-use crate::view::Group;
+use crate::view::LaneGrouping;
 
 /// The assignment of participants to diagram lanes.
-pub(crate) struct Groups {
+pub(crate) struct LaneGroups {
     /// The label of each lane.
     pub(crate) names: Vec<String>,
     /// The indices of the participants in each lane.
     pub(crate) members: Vec<Vec<usize>>,
     /// The lane index of each participant.
-    of: Vec<usize>,
+    participant_lanes: Vec<usize>,
 }
 
-impl Groups {
-    pub(crate) fn of(recording: &Recording, group: Group) -> Groups {
-        let mut groups = Groups { names: Vec::new(), members: Vec::new(), of: Vec::new() };
+impl LaneGroups {
+    pub(crate) fn new(recording: &Recording, group: LaneGrouping) -> LaneGroups {
+        let mut groups =
+            LaneGroups { names: Vec::new(), members: Vec::new(), participant_lanes: Vec::new() };
         for (index, lane) in recording.lanes.iter().enumerate() {
             let name = match group {
-                Group::Each => lane.name.as_str(),
-                Group::Kind => kind(&lane.name),
-                Group::Zone => lane.zone.as_deref().unwrap_or("-"),
+                LaneGrouping::Each => lane.name.as_str(),
+                LaneGrouping::Kind => kind_from_name(&lane.name),
+                LaneGrouping::Zone => lane.zone.as_deref().unwrap_or("-"),
             };
-            let known = match group {
-                Group::Each => None,
-                Group::Kind | Group::Zone => groups.names.iter().position(|other| other == name),
+            let existing = match group {
+                LaneGrouping::Each => None,
+                LaneGrouping::Kind | LaneGrouping::Zone => {
+                    groups.names.iter().position(|other| other == name)
+                }
             };
-            let at = known.unwrap_or_else(|| {
+            let at = existing.unwrap_or_else(|| {
                 groups.names.push(name.to_string());
                 groups.members.push(Vec::new());
                 groups.names.len() - 1
             });
             groups.members[at].push(index);
-            groups.of.push(at);
+            groups.participant_lanes.push(at);
         }
         let several = groups.names.iter_mut().zip(&groups.members);
-        for (name, members) in several.filter(|_| group != Group::Each) {
+        for (name, members) in several.filter(|_| group != LaneGrouping::Each) {
             name.push_str(&format!("*{}", members.len()));
         }
         groups
     }
 
-    pub(crate) fn lane(&self, participant: usize) -> usize {
-        self.of.get(participant).copied().unwrap_or(0)
+    pub(crate) fn lane_of(&self, participant: usize) -> usize {
+        self.participant_lanes.get(participant).copied().unwrap_or(0)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -51,6 +54,6 @@ impl Groups {
 }
 
 /// Strips the trailing number from a participant's name, so `backend3` becomes `backend`.
-fn kind(name: &str) -> &str {
-    name.trim_end_matches(|letter: char| letter.is_ascii_digit())
+fn kind_from_name(name: &str) -> &str {
+    name.trim_end_matches(|ch: char| ch.is_ascii_digit())
 }

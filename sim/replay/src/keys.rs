@@ -4,8 +4,8 @@
 
 use crate::moves;
 use crate::recording::Recording;
-use crate::view::{Asks, Export, Keep, Panel, View};
-use crate::what_if::Change;
+use crate::view::{CausalFilter, Panel, Prompt, ScreenExport, View};
+use crate::what_if::WhatIfChange;
 
 /// A key press, independent of the terminal library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub enum Key {
 
 /// The action that the caller must perform after a key press.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub enum KeyOutcome {
     /// Draw the updated view.
     Show,
     /// Exit the viewer.
@@ -58,9 +58,9 @@ pub enum Reply {
     /// Copy the given text to the clipboard.
     Clip(String),
     /// Save the screen or the causal past to a file.
-    Export(Export),
+    Export(ScreenExport),
     /// Rerun the plan with the given what-if change.
-    Run(Change),
+    Run(WhatIfChange),
     /// Switch between a what-if run and its original run.
     Other,
     /// Save the plan of the current run as a repro file.
@@ -80,29 +80,29 @@ enum Action {
     Effect,
     Lane(i64),
     Change(bool),
-    Strike(bool),
+    Fault(bool),
     Violation(bool),
-    Ask(Asks),
+    OpenPrompt(Prompt),
     Back,
-    Hit(bool),
+    SearchMatch(bool),
     ClearFilter,
     Cone,
     Concurrent,
     Tab(i64),
     Panel,
-    Alone,
+    Maximize,
     BasePrevious,
     BaseCycle,
     Unchanged,
     Field,
-    Spaced,
+    SpaceByTime,
     Play,
     Speed(bool),
     Copy,
     Story,
     WhatIf,
-    Other,
-    Keep,
+    SwitchRun,
+    SaveRepro,
     Group,
     Open,
     Help,
@@ -113,217 +113,231 @@ enum Action {
 }
 
 /// An entry in the key binding table.
-struct Binding {
+struct KeyBinding {
     keys: &'static [Key],
-    shown: &'static str,
+    label: &'static str,
     action: Action,
-    about: &'static str,
+    description: &'static str,
     group: &'static str,
     /// Sort position and text in the hint line, if the binding appears there.
     hint: Option<(u8, &'static str)>,
 }
 
-const fn key(
+const fn bind(
     keys: &'static [Key],
-    shown: &'static str,
+    label: &'static str,
     action: Action,
-    about: &'static str,
+    description: &'static str,
     group: &'static str,
-) -> Binding {
-    Binding { keys, shown, action, about, group, hint: None }
+) -> KeyBinding {
+    KeyBinding { keys, label, action, description, group, hint: None }
 }
 
-impl Binding {
-    const fn hint(self, place: u8, words: &'static str) -> Binding {
-        Binding { hint: Some((place, words)), ..self }
+impl KeyBinding {
+    const fn with_hint(self, position: u8, text: &'static str) -> KeyBinding {
+        KeyBinding { hint: Some((position, text)), ..self }
     }
 }
 
 use Action as A;
 use Key::{Char, Ctrl};
 
-static KEYMAP: &[Binding] = &[
-    key(&[Char('j'), Key::Down], "j ↓", A::Step(1), "next event; 5j moves five events", "time")
-        .hint(0, "j/k step"),
-    key(&[Char('k'), Key::Up], "k ↑", A::Step(-1), "previous event", "time"),
-    key(&[Char('h'), Key::Left], "h ←", A::Cause, "go to the cause of this event", "causality")
-        .hint(1, "h/l cause"),
-    key(
+static KEYMAP: &[KeyBinding] = &[
+    bind(&[Char('j'), Key::Down], "j ↓", A::Step(1), "next event; 5j moves five events", "time")
+        .with_hint(0, "j/k step"),
+    bind(&[Char('k'), Key::Up], "k ↑", A::Step(-1), "previous event", "time"),
+    bind(&[Char('h'), Key::Left], "h ←", A::Cause, "go to the cause of this event", "causality")
+        .with_hint(1, "h/l cause"),
+    bind(
         &[Char('l'), Key::Right],
         "l →",
         A::Effect,
         "go to its first effect, or else to the next effect of its cause",
         "causality",
     ),
-    key(&[Char(',')], ",", A::Lane(-1), "previous event on the same lane", "lane")
-        .hint(5, ", . same node"),
-    key(&[Char('.')], ".", A::Lane(1), "next event on the same lane", "lane"),
-    key(&[Char('{')], "{", A::Change(false), "previous change of the selected field", "state"),
-    key(&[Char('}')], "}", A::Change(true), "next change of the selected field", "state"),
-    key(&[Char('[')], "[", A::Strike(false), "previous fault", "jump").hint(2, "[ ] fault"),
-    key(&[Char(']')], "]", A::Strike(true), "next fault", "jump"),
-    key(&[Char('v')], "v", A::Violation(true), "next event that the violation names", "jump")
-        .hint(3, "v V violation"),
-    key(&[Char('V')], "V", A::Violation(false), "previous event that the violation names", "jump"),
-    key(&[Char('g'), Key::Home], "g", A::First, "first event", "time"),
-    key(&[Char('G'), Key::End], "G", A::Last, "last event", "time"),
-    key(&[Ctrl('d')], "Ctrl-d", A::Page(1, 2), "half a page down", "time"),
-    key(&[Ctrl('u')], "Ctrl-u", A::Page(-1, 2), "half a page up", "time"),
-    key(&[Key::PageDown], "PgDn", A::Page(1, 1), "a page down", "time"),
-    key(&[Key::PageUp], "PgUp", A::Page(-1, 1), "a page up", "time"),
-    key(
+    bind(&[Char(',')], ",", A::Lane(-1), "previous event on the same lane", "lane")
+        .with_hint(5, ", . same node"),
+    bind(&[Char('.')], ".", A::Lane(1), "next event on the same lane", "lane"),
+    bind(&[Char('{')], "{", A::Change(false), "previous change of the selected field", "state"),
+    bind(&[Char('}')], "}", A::Change(true), "next change of the selected field", "state"),
+    bind(&[Char('[')], "[", A::Fault(false), "previous fault", "jump").with_hint(2, "[ ] fault"),
+    bind(&[Char(']')], "]", A::Fault(true), "next fault", "jump"),
+    bind(&[Char('v')], "v", A::Violation(true), "next event that the violation names", "jump")
+        .with_hint(3, "v V violation"),
+    bind(&[Char('V')], "V", A::Violation(false), "previous event that the violation names", "jump"),
+    bind(&[Char('g'), Key::Home], "g", A::First, "first event", "time"),
+    bind(&[Char('G'), Key::End], "G", A::Last, "last event", "time"),
+    bind(&[Ctrl('d')], "Ctrl-d", A::Page(1, 2), "half a page down", "time"),
+    bind(&[Ctrl('u')], "Ctrl-u", A::Page(-1, 2), "half a page up", "time"),
+    bind(&[Key::PageDown], "PgDn", A::Page(1, 1), "a page down", "time"),
+    bind(&[Key::PageUp], "PgUp", A::Page(-1, 1), "a page up", "time"),
+    bind(
         &[Char(':')],
         ":",
-        A::Ask(Asks::Goto),
+        A::OpenPrompt(Prompt::Goto),
         "go to an event (412), time (820ms), share (50%), bookmark (a) or lane (n4)",
         "jump",
     ),
-    key(
+    bind(
         &[Char('m')],
         "m",
-        A::Ask(Asks::SetMark),
+        A::OpenPrompt(Prompt::SetMark),
         "set a bookmark, named by the next letter",
         "marks",
     ),
-    key(&[Char('\'')], "'", A::Ask(Asks::GoMark), "go to a bookmark; '' goes back", "marks"),
-    key(&[Ctrl('o')], "Ctrl-o", A::Back, "go back to before the last jump", "marks"),
-    key(
+    bind(
+        &[Char('\'')],
+        "'",
+        A::OpenPrompt(Prompt::GoMark),
+        "go to a bookmark; '' goes back",
+        "marks",
+    ),
+    bind(&[Ctrl('o')], "Ctrl-o", A::Back, "go back to before the last jump", "marks"),
+    bind(
         &[Char('/')],
         "/",
-        A::Ask(Asks::Search),
+        A::OpenPrompt(Prompt::Search),
         "search: text, node:n4, kind:drop, msg:Vote, field:term; - excludes",
         "search",
     )
-    .hint(4, "/ find"),
-    key(&[Char('n')], "n", A::Hit(true), "next match", "search"),
-    key(&[Char('N')], "N", A::Hit(false), "previous match", "search"),
-    key(&[Char('f')], "f", A::Ask(Asks::Filter), "show only matching events", "search")
-        .hint(6, "f filter"),
-    key(&[Char('F')], "F", A::ClearFilter, "clear the filter", "search"),
-    key(
+    .with_hint(4, "/ find"),
+    bind(&[Char('n')], "n", A::SearchMatch(true), "next match", "search"),
+    bind(&[Char('N')], "N", A::SearchMatch(false), "previous match", "search"),
+    bind(&[Char('f')], "f", A::OpenPrompt(Prompt::Filter), "show only matching events", "search")
+        .with_hint(6, "f filter"),
+    bind(&[Char('F')], "F", A::ClearFilter, "clear the filter", "search"),
+    bind(
         &[Char('c')],
         "c",
         A::Cone,
         "show only the causal past, the future, both, or everything",
         "causality",
     ),
-    key(&[Char('C')], "C", A::Concurrent, "show only concurrent events", "causality"),
-    key(&[Key::Tab], "Tab", A::Tab(1), "next panel", "panels").hint(7, "Tab panel"),
-    key(&[Key::BackTab], "Shift-Tab", A::Tab(-1), "previous panel", "panels"),
-    key(
+    bind(&[Char('C')], "C", A::Concurrent, "show only concurrent events", "causality"),
+    bind(&[Key::Tab], "Tab", A::Tab(1), "next panel", "panels").with_hint(7, "Tab panel"),
+    bind(&[Key::BackTab], "Shift-Tab", A::Tab(-1), "previous panel", "panels"),
+    bind(
         &[Char('1'), Char('2'), Char('3'), Char('4'), Char('5'), Char('6')],
         "1 .. 6",
         A::Panel,
         "show the panel with this number",
         "panels",
     ),
-    key(&[Char('z')], "z", A::Alone, "show the panel alone, and back", "panels"),
-    key(&[Key::Enter], "Enter", A::Open, "show the details of this event", "panels"),
-    key(&[Char('d')], "d", A::BasePrevious, "compare the state with the previous event", "state"),
-    key(
+    bind(&[Char('z')], "z", A::Maximize, "show the panel alone, and back", "panels"),
+    bind(&[Key::Enter], "Enter", A::Open, "show the details of this event", "panels"),
+    bind(&[Char('d')], "d", A::BasePrevious, "compare the state with the previous event", "state"),
+    bind(
         &[Char('D')],
         "D",
         A::BaseCycle,
         "compare it with this lane's previous event, a bookmark, the start",
         "state",
     ),
-    key(&[Char('u')], "u", A::Unchanged, "show or hide unchanged fields", "state"),
-    key(&[Char('w')], "w", A::Field, "select the next field, for { and }", "state"),
-    key(&[Char('t')], "t", A::Spaced, "space rows by time", "view"),
-    key(&[Char('o')], "o", A::Group, "group lanes by kind, by zone, or not at all", "view"),
-    key(&[Char(' ')], "Space", A::Play, "play or pause", "view"),
-    key(&[Char('+')], "+", A::Speed(true), "faster", "view"),
-    key(&[Char('-')], "-", A::Speed(false), "slower", "view"),
-    key(&[Char('y')], "y", A::Copy, "copy the command that opens this event", "share"),
-    key(
+    bind(&[Char('u')], "u", A::Unchanged, "show or hide unchanged fields", "state"),
+    bind(&[Char('w')], "w", A::Field, "select the next field, for { and }", "state"),
+    bind(&[Char('t')], "t", A::SpaceByTime, "space rows by time", "view"),
+    bind(&[Char('o')], "o", A::Group, "group lanes by kind, by zone, or not at all", "view"),
+    bind(&[Char(' ')], "Space", A::Play, "play or pause", "view"),
+    bind(&[Char('+')], "+", A::Speed(true), "faster", "view"),
+    bind(&[Char('-')], "-", A::Speed(false), "slower", "view"),
+    bind(&[Char('y')], "y", A::Copy, "copy the command that opens this event", "share"),
+    bind(
         &[Char('e')],
         "e",
-        A::Ask(Asks::Export),
+        A::OpenPrompt(Prompt::Export),
         "save the screen as text or SVG, or the causal past as Mermaid",
         "share",
     ),
-    key(
+    bind(
         &[Char('s')],
         "s",
         A::Story,
         "show only the events that the violation needs, and back",
         "story",
     ),
-    key(
+    bind(
         &[Char('B')],
         "B",
         A::WhatIf,
         "what if: drop, delay or crash here, and see if the violation remains",
         "branch",
     )
-    .hint(8, "B what if"),
-    key(&[Char('b')], "b", A::Other, "switch between a what-if and its original run", "branch"),
-    key(&[Char('S')], "S", A::Keep, "save this run as a repro", "branch"),
-    key(&[Char('?')], "?", A::Help, "this help", "help").hint(9, "? help"),
-    key(
+    .with_hint(8, "B what if"),
+    bind(
+        &[Char('b')],
+        "b",
+        A::SwitchRun,
+        "switch between a what-if and its original run",
+        "branch",
+    ),
+    bind(&[Char('S')], "S", A::SaveRepro, "save this run as a repro", "branch"),
+    bind(&[Char('?')], "?", A::Help, "this help", "help").with_hint(9, "? help"),
+    bind(
         &[Key::Escape],
         "Esc",
         A::Close,
         "close the panel, or clear the search or selection",
         "help",
     ),
-    key(&[Char('q'), Ctrl('c')], "q Ctrl-c", A::Quit, "quit", "app").hint(10, "q quit"),
-    key(&[Ctrl('z')], "Ctrl-z", A::Suspend, "suspend", "app"),
-    key(&[Ctrl('l')], "Ctrl-l", A::Redraw, "redraw", "app"),
+    bind(&[Char('q'), Ctrl('c')], "q Ctrl-c", A::Quit, "quit", "app").with_hint(10, "q quit"),
+    bind(&[Ctrl('z')], "Ctrl-z", A::Suspend, "suspend", "app"),
+    bind(&[Ctrl('l')], "Ctrl-l", A::Redraw, "redraw", "app"),
 ];
 
 /// Returns the key hint line, shortened to fit in `width` columns.
 #[must_use]
-pub(crate) fn hints(width: usize) -> String {
+pub(crate) fn format_hints(width: usize) -> String {
     let mut all: Vec<(u8, &str)> = KEYMAP.iter().filter_map(|binding| binding.hint).collect();
-    all.sort_by_key(|(place, _)| *place);
+    all.sort_by_key(|(position, _)| *position);
     // Drop the lowest-priority hints first, but always keep the last two (help and quit).
-    let wide = |all: &[(u8, &str)]| all.iter().map(|(_, words)| words.len() + 2).sum::<usize>();
-    while all.len() > 2 && wide(&all) > width + 2 {
+    let total_width =
+        |all: &[(u8, &str)]| all.iter().map(|(_, text)| text.len() + 2).sum::<usize>();
+    while all.len() > 2 && total_width(&all) > width + 2 {
         all.remove(all.len() - 3);
     }
-    let words: Vec<&str> = all.iter().map(|(_, words)| *words).collect();
-    words.join("  ")
+    let texts: Vec<&str> = all.iter().map(|(_, texts)| *texts).collect();
+    texts.join("  ")
 }
 
 /// Returns the lines of the help screen: a description of the selected panel, followed by the key
 /// bindings by group.
 #[must_use]
-pub fn help(panel: Panel) -> Vec<String> {
+pub fn help_lines(panel: Panel) -> Vec<String> {
     let mut groups: Vec<&str> = Vec::new();
     for binding in KEYMAP {
         if !groups.contains(&binding.group) {
             groups.push(binding.group);
         }
     }
-    let of = |group: &str| {
+    let group_lines = |group: &str| {
         let bindings = KEYMAP.iter().filter(move |binding| binding.group == group);
-        let line = |binding: &Binding| format!("  {:<10} {}", binding.shown, binding.about);
+        let line =
+            |binding: &KeyBinding| format!("  {:<10} {}", binding.label, binding.description);
         let lines: Vec<String> = bindings.map(line).collect();
         std::iter::once(group.to_string()).chain(lines).collect::<Vec<_>>()
     };
-    let about = panel.about().iter().map(|line| format!("  {line}"));
+    let description = panel.help_text().iter().map(|line| format!("  {line}"));
     let head = std::iter::once(format!("current panel: {}", panel.name()));
-    head.chain(about).chain(groups.into_iter().flat_map(of)).collect()
+    head.chain(description).chain(groups.into_iter().flat_map(group_lines)).collect()
 }
 
 /// Applies a key press to the view. `page` is the number of rows that Page Up and Page Down move.
-pub fn press(recording: &Recording, view: &mut View, key: Key, page: u16) -> Reply {
+pub fn handle_key(recording: &Recording, view: &mut View, key: Key, page: u16) -> KeyOutcome {
     // Ctrl-c and Ctrl-l work even while a prompt or the help screen is open.
     match key {
-        Ctrl('c') => return Reply::Quit,
-        Ctrl('l') => return Reply::Redraw,
+        Ctrl('c') => return KeyOutcome::Quit,
+        Ctrl('l') => return KeyOutcome::Redraw,
         _ => view.remark = None,
     }
     if view.input.is_some() {
-        return moves::type_key(recording, view, key);
+        return moves::handle_prompt_key(recording, view, key);
     }
     if view.help.is_some() {
-        return helped(view, key);
+        return handle_help_key(view, key);
     }
-    if let Char(letter @ '0'..='9') = key {
-        digit(view, letter);
-        return Reply::Show;
+    if let Char(ch @ '0'..='9') = key {
+        handle_digit(view, ch);
+        return KeyOutcome::Show;
     }
     let binding = KEYMAP.iter().find(|binding| binding.keys.contains(&key));
     match binding {
@@ -332,22 +346,22 @@ pub fn press(recording: &Recording, view: &mut View, key: Key, page: u16) -> Rep
             view.panel = view.panel_before.unwrap_or(view.panel);
         }
         Some(_) | None => {
-            settle(view);
+            select_pending_panel(view);
         }
     }
-    let reply = binding.map(|binding| act(recording, view, binding.action, page));
+    let reply = binding.map(|binding| perform_action(recording, view, binding.action, page));
     (view.count, view.panel_before) = (0, None);
-    reply.unwrap_or(Reply::Show)
+    reply.unwrap_or(KeyOutcome::Show)
 }
 
 /// Handles a digit, which either starts a repeat count or selects a panel. The next key, or a
 /// timeout, resolves the ambiguity.
-fn digit(view: &mut View, letter: char) {
+fn handle_digit(view: &mut View, ch: char) {
     // The previous digit already selected a panel, so start a new count.
     if view.panel_before.take().is_some() {
         view.count = 0;
     }
-    let digit = letter.to_digit(10).map_or(0, u64::from);
+    let digit = ch.to_digit(10).map_or(0, u64::from);
     let panel = Panel::ALL.get((digit as usize).wrapping_sub(1)).copied();
     view.pending = panel.filter(|_| view.count == 0);
     view.count = view.count.saturating_mul(10).saturating_add(digit);
@@ -355,7 +369,7 @@ fn digit(view: &mut View, letter: char) {
 
 /// Treats a pending digit as a panel number, and returns true if the view changed. If a key that
 /// takes a repeat count follows, the previous panel is restored.
-pub(crate) fn settle(view: &mut View) -> bool {
+pub(crate) fn select_pending_panel(view: &mut View) -> bool {
     let Some(panel) = view.pending.take() else { return false };
     view.panel_before = Some(view.panel);
     view.panel = panel;
@@ -364,7 +378,7 @@ pub(crate) fn settle(view: &mut View) -> bool {
 }
 
 /// Returns the status line hint for a partially typed repeat count.
-pub(crate) fn counting(view: &View) -> Option<String> {
+pub(crate) fn format_count_hint(view: &View) -> Option<String> {
     let panel = view.pending.map(|panel| format!(", or wait for panel {}", panel.name()));
     let panel = panel.unwrap_or_default();
     let count = view.count;
@@ -376,12 +390,12 @@ fn takes_count(action: Action) -> bool {
     matches!(action, A::Step(_) | A::Page(..) | A::Lane(_))
 }
 
-fn helped(view: &mut View, key: Key) -> Reply {
-    let lines = help(view.panel).len() as u16;
+fn handle_help_key(view: &mut View, key: Key) -> KeyOutcome {
+    let lines = help_lines(view.panel).len() as u16;
     let at = view.help.unwrap_or(0);
     view.help = match key {
         Char('/') => {
-            view.input = Some((Asks::Help, String::new()));
+            view.input = Some((Prompt::Help, String::new()));
             Some(at)
         }
         Char('j') | Key::Down => Some((at + 1).min(lines.saturating_sub(5))),
@@ -391,84 +405,91 @@ fn helped(view: &mut View, key: Key) -> Reply {
         Key::Escape | Char('?' | 'q') => None,
         _ => Some(at),
     };
-    Reply::Show
+    KeyOutcome::Show
 }
 
-fn act(recording: &Recording, view: &mut View, action: Action, page: u16) -> Reply {
+fn perform_action(recording: &Recording, view: &mut View, action: Action, page: u16) -> KeyOutcome {
     let count = view.count.max(1) as i64;
     match action {
-        A::Step(by) => moves::step(view, by * count),
-        A::Page(by, part) => moves::step(view, by * i64::from((page / part).max(1)) * count),
-        A::First => moves::jump(view, view.rows.first().copied()),
-        A::Last => moves::jump(view, view.rows.last().copied()),
-        A::Cause => moves::cause(recording, view),
-        A::Effect => moves::effect(recording, view),
-        A::Lane(by) => moves::lane(recording, view, by, count),
-        A::Change(later) => moves::change(recording, view, later),
-        A::Strike(later) => moves::among(view, recording.strikes(), later, "fault"),
-        A::Violation(later) => moves::violation(recording, view, later),
-        A::Ask(asks) => {
+        A::Step(by) => moves::move_by_rows(view, by * count),
+        A::Page(by, part) => {
+            moves::move_by_rows(view, by * i64::from((page / part).max(1)) * count)
+        }
+        A::First => moves::jump_to(view, view.rows.first().copied()),
+        A::Last => moves::jump_to(view, view.rows.last().copied()),
+        A::Cause => moves::jump_to_cause(recording, view),
+        A::Effect => moves::jump_to_effect(recording, view),
+        A::Lane(by) => moves::move_along_lane(recording, view, by, count),
+        A::Change(forward) => moves::jump_to_field_change(recording, view, forward),
+        A::Fault(forward) => {
+            moves::jump_to_nearest(view, recording.fault_events(), forward, "fault")
+        }
+        A::Violation(forward) => moves::jump_to_violation(recording, view, forward),
+        A::OpenPrompt(prompt) => {
             // Prefill the filter prompt with the current filter or search, since users often filter
             // by their last search.
-            let known = view.filter.as_ref().or(view.search.as_ref());
-            let known = known.filter(|_| asks == Asks::Filter);
-            view.input = Some((asks, known.map_or_else(String::new, |one| one.text().to_string())));
+            let current_query = view.filter.as_ref().or(view.search.as_ref());
+            let current_query = current_query.filter(|_| prompt == Prompt::Filter);
+            view.input = Some((
+                prompt,
+                current_query.map_or_else(String::new, |query| query.text().to_string()),
+            ));
         }
-        A::Back => moves::back(view),
-        A::Hit(later) => moves::hit(recording, view, later),
+        A::Back => moves::jump_back(view),
+        A::SearchMatch(forward) => moves::jump_to_match(recording, view, forward),
         A::ClearFilter => {
             view.filter = None;
-            view.choose(recording);
+            view.rebuild_rows(recording);
         }
-        A::Cone => moves::cone(recording, view),
+        A::Cone => moves::cycle_causal_filter(recording, view),
         A::Concurrent => {
-            let keep = (Keep::Concurrent, view.cursor);
-            let off = view.keep.is_some_and(|(keep, _)| keep == Keep::Concurrent);
+            let keep = (CausalFilter::Concurrent, view.cursor);
+            let off = view.keep.is_some_and(|(keep, _)| keep == CausalFilter::Concurrent);
             view.keep = (!off).then_some(keep);
-            view.choose(recording);
+            view.rebuild_rows(recording);
         }
-        A::Tab(by) => moves::tab(view, by),
+        A::Tab(by) => moves::cycle_panel(view, by),
         // `handle_digit` has already handled the panel number.
         A::Panel => {}
         A::Open => (view.panel, view.popup) = (Panel::Event, true),
-        A::Alone => view.alone = !view.alone,
+        A::Maximize => view.alone = !view.alone,
         A::Help => view.help = Some(0),
-        A::Close => moves::close(recording, view),
-        A::Quit => return Reply::Quit,
-        A::Suspend => return Reply::Suspend,
-        A::Redraw => return Reply::Redraw,
-        A::Copy => return Reply::Copy,
-        A::Story => return Reply::Story,
-        A::Other => return Reply::Other,
-        A::Keep => return Reply::Keep,
-        A::WhatIf => view.input = Some((Asks::WhatIf, String::new())),
-        A::Group => moves::group(recording, view),
+        A::Close => moves::handle_escape(recording, view),
+        A::Quit => return KeyOutcome::Quit,
+        A::Suspend => return KeyOutcome::Suspend,
+        A::Redraw => return KeyOutcome::Redraw,
+        A::Copy => return KeyOutcome::Copy,
+        A::Story => return KeyOutcome::Story,
+        A::SwitchRun => return KeyOutcome::Other,
+        A::SaveRepro => return KeyOutcome::Keep,
+        A::WhatIf => view.input = Some((Prompt::WhatIf, String::new())),
+        A::Group => moves::cycle_lane_grouping(recording, view),
         A::BasePrevious
         | A::BaseCycle
         | A::Unchanged
         | A::Field
-        | A::Spaced
+        | A::SpaceByTime
         | A::Play
-        | A::Speed(_) => look(recording, view, action),
+        | A::Speed(_) => change_display_setting(recording, view, action),
     }
-    Reply::Show
+    KeyOutcome::Show
 }
 
 /// Performs an action that changes display settings without moving the cursor.
-fn look(recording: &Recording, view: &mut View, action: Action) {
-    use crate::view::Base;
+fn change_display_setting(recording: &Recording, view: &mut View, action: Action) {
+    use crate::view::DiffBase;
     match action {
-        A::BasePrevious => view.base = Base::Previous,
+        A::BasePrevious => view.base = DiffBase::Previous,
         A::BaseCycle => {
             view.base = match view.base {
-                Base::Previous | Base::Start => Base::Lane,
-                Base::Lane => Base::Mark,
-                Base::Mark => Base::Start,
+                DiffBase::Previous | DiffBase::Start => DiffBase::Lane,
+                DiffBase::Lane => DiffBase::Mark,
+                DiffBase::Mark => DiffBase::Start,
             }
         }
         A::Unchanged => view.unchanged = !view.unchanged,
-        A::Field => moves::next_field(recording, view),
-        A::Spaced => view.spaced = !view.spaced,
+        A::Field => moves::select_next_field(recording, view),
+        A::SpaceByTime => view.spaced = !view.spaced,
         A::Play => view.playing = if view.playing == 0 { view.speed } else { 0 },
         A::Speed(faster) => {
             view.speed = if faster { view.speed.saturating_mul(2) } else { view.speed / 2 };

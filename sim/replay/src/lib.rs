@@ -5,6 +5,7 @@
 //! protocol, and only the terminal module interacts with the host.
 
 mod causality;
+mod compat;
 mod events;
 mod export;
 mod findings;
@@ -27,19 +28,25 @@ mod validate;
 mod view;
 mod what_if;
 
-pub use causality::{Cone, Cones};
+pub use causality::{CausalCones, CausalOrder};
 pub use export::{Format, export};
-pub use findings::{Findings, Jump, Need, Part, Share, Told};
-pub use keys::{Key, Reply, help, press};
-pub use page::page;
-pub use picture::{Depth, Look, SMALLEST, as_svg, as_text, is_small, picture, short_name};
+pub use findings::{FailureRate, FailureRateJump, Findings, Necessity, RemovalTrial, StoryStep};
+pub use keys::{Key, KeyOutcome, handle_key, help_lines};
+pub use page::render_html;
+pub use picture::{
+    ColorDepth, MIN_SCREEN_SIZE, Theme, abbreviate_name, frame_to_svg, frame_to_text,
+    is_small_screen, render_frame,
+};
 pub use query::{Query, QueryError};
-pub use read::{ReadError, read};
-pub use recording::{Lane, Recording, Taker};
+pub use read::{ReadError, read_trace};
+pub use recording::{Lane, Recording, RecordingBuilder};
 pub use session::Session;
-pub use status::Status;
-pub use story::story;
-pub use terminal::{Options, columns, restore, show};
-pub use typed::keys;
-pub use view::{Asks, Base, Export, Group, Keep, Panel, View};
-pub use what_if::{Change, Runner, Saved, Tried};
+pub use status::NodeStatus;
+pub use story::build_story;
+pub use terminal::{ViewerOptions, restore_terminal, run_viewer, terminal_width};
+pub use typed::parse_keys;
+pub use view::{CausalFilter, DiffBase, LaneGrouping, Panel, Prompt, ScreenExport, View};
+pub use what_if::{Runner, SavedPlan, WhatIfChange, WhatIfRun};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

@@ -48,18 +48,18 @@ impl Query {
     /// is unknown.
     pub fn parse(text: &str) -> Result<Query, QueryError> {
         let mut terms = Vec::new();
-        let mut turned = false;
-        for word in text.split_whitespace() {
-            if word == "not" {
-                turned = true;
+        let mut negated = false;
+        for token in text.split_whitespace() {
+            if token == "not" {
+                negated = true;
                 continue;
             }
-            let (minus, word) = match word.strip_prefix('-') {
+            let (minus, token) = match token.strip_prefix('-') {
                 Some(rest) if !rest.is_empty() => (true, rest),
-                _ => (false, word),
+                _ => (false, token),
             };
-            terms.push((turned || minus, term(word)?));
-            turned = false;
+            terms.push((negated || minus, parse_term(token)?));
+            negated = false;
         }
         Ok(Query { text: text.trim().to_string(), terms })
     }
@@ -72,13 +72,13 @@ impl Query {
 
     /// Returns true if `event` satisfies every term of the query.
     #[must_use]
-    pub fn wants(&self, recording: &Recording, event: &Event) -> bool {
-        self.terms.iter().all(|(turned, term)| term.holds(recording, event) != *turned)
+    pub fn matches(&self, recording: &Recording, event: &Event) -> bool {
+        self.terms.iter().all(|(negated, term)| term.matches(recording, event) != *negated)
     }
 }
 
-fn term(word: &str) -> Result<Term, QueryError> {
-    let lower = word.to_lowercase();
+fn parse_term(token: &str) -> Result<Term, QueryError> {
+    let lower = token.to_lowercase();
     let Some((key, value)) = lower.split_once(':').filter(|(_, value)| !value.is_empty()) else {
         return Ok(Term::Text(lower));
     };
@@ -97,40 +97,41 @@ fn term(word: &str) -> Result<Term, QueryError> {
 }
 
 impl Term {
-    fn holds(&self, recording: &Recording, event: &Event) -> bool {
-        let named = |id: NodeId, name: &str| recording.name(id).eq_ignore_ascii_case(name);
+    fn matches(&self, recording: &Recording, event: &Event) -> bool {
+        let has_name = |id: NodeId, name: &str| recording.name(id).eq_ignore_ascii_case(name);
         match self {
-            Term::Kind(kind) => kind_of(event.kind) == kind,
-            Term::Text(text) => holds(&recording.words(event), text),
+            Term::Kind(kind) => event_kind_name(event.kind) == kind,
+            Term::Text(text) => contains_ignore_case(&recording.describe_event(event), text),
             Term::Message(text) => match event.kind {
                 EventKind::Deliver { .. } | EventKind::Lost { .. } => {
-                    holds(&recording.words(event), text)
+                    contains_ignore_case(&recording.describe_event(event), text)
                 }
                 _ => false,
             },
             Term::Node(name) => match event.kind {
                 EventKind::Deliver { from, .. } => {
-                    named(from, name) || event.place.is_some_and(|place| named(place, name))
+                    has_name(from, name)
+                        || event.place.is_some_and(|participant| has_name(participant, name))
                 }
-                EventKind::Lost { from, to, .. } => named(from, name) || named(to, name),
-                _ => event.place.is_some_and(|place| named(place, name)),
+                EventKind::Lost { from, to, .. } => has_name(from, name) || has_name(to, name),
+                _ => event.place.is_some_and(|participant| has_name(participant, name)),
             },
-            Term::Field(name) => recording.changed(event).any(|changed| changed == name),
+            Term::Field(name) => recording.changed_fields(event).any(|changed| changed == name),
         }
     }
 }
 
-fn holds(text: &str, wanted: &str) -> bool {
-    let ascii = text.is_ascii() && wanted.is_ascii();
+fn contains_ignore_case(text: &str, needle: &str) -> bool {
+    let ascii = text.is_ascii() && needle.is_ascii();
     if !ascii {
-        return text.to_lowercase().contains(wanted);
+        return text.to_lowercase().contains(needle);
     }
-    let (text, wanted) = (text.as_bytes(), wanted.as_bytes());
-    text.windows(wanted.len()).any(|window| window.eq_ignore_ascii_case(wanted))
+    let (text, needle) = (text.as_bytes(), needle.as_bytes());
+    text.windows(needle.len()).any(|window| window.eq_ignore_ascii_case(needle))
 }
 
 /// Returns the name of an event kind, as used in `kind:` terms.
-pub(crate) fn kind_of(kind: EventKind) -> &'static str {
+pub(crate) fn event_kind_name(kind: EventKind) -> &'static str {
     match kind {
         EventKind::Deliver { .. } => "deliver",
         EventKind::Lost { .. } => "drop",

@@ -3,7 +3,7 @@
 //! A file that is truncated, is not a trace, or has an unsupported version always produces an error
 //! with the line number, never a shorter run. Memory use per line is bounded.
 
-use crate::recording::{Gathering, Recording};
+use crate::recording::{Recording, TraceAssembler};
 use crate::validate::Validator;
 use flate2::read::MultiGzDecoder;
 use serde_json::Value;
@@ -56,25 +56,25 @@ impl std::error::Error for ReadError {}
 ///
 /// # Errors
 /// Returns the first I/O, syntax or validation error in the trace.
-pub fn read(source: impl Read) -> Result<Recording, ReadError> {
+pub fn read_trace(source: impl Read) -> Result<Recording, ReadError> {
     let mut source = BufReader::with_capacity(1 << 16, source);
-    let packed = source.fill_buf().map_err(ReadError::Unreadable)?.starts_with(&[0x1f, 0x8b]);
-    match packed {
-        true => lines(BufReader::with_capacity(1 << 16, MultiGzDecoder::new(source))),
-        false => lines(source),
+    let is_gzip = source.fill_buf().map_err(ReadError::Unreadable)?.starts_with(&[0x1f, 0x8b]);
+    match is_gzip {
+        true => parse_lines(BufReader::with_capacity(1 << 16, MultiGzDecoder::new(source))),
+        false => parse_lines(source),
     }
 }
 
-fn lines(mut source: impl BufRead) -> Result<Recording, ReadError> {
+fn parse_lines(mut source: impl BufRead) -> Result<Recording, ReadError> {
     let mut text = String::new();
-    read_line(&mut source, &mut text).map_err(not_text)?;
-    let header = match parse(text.trim_start_matches(BYTE_ORDER_MARK))? {
+    read_line(&mut source, &mut text).map_err(classify_header_error)?;
+    let header = match parse_header(text.trim_start_matches(BYTE_ORDER_MARK))? {
         Line::Header(header) => *header,
         _ => return Err(ReadError::Foreign(NO_HEADER.to_string())),
     };
     let mut validator =
         Validator::new(&header).map_err(|problem| ReadError::Line { line: 1, problem })?;
-    let mut gathering = Gathering::new(header);
+    let mut builder = TraceAssembler::new(header);
     let mut line = 1;
     loop {
         text.clear();
@@ -87,13 +87,13 @@ fn lines(mut source: impl BufRead) -> Result<Recording, ReadError> {
             }
             Err(error) => return Err(ReadError::Unreadable(error)),
         }
-        let taken = parse_line(&text).and_then(|parsed| {
-            validator.check(&parsed)?;
-            gathering.line(parsed)
+        let result = parse_line(&text).and_then(|parsed| {
+            validator.check_line(&parsed)?;
+            builder.push_line(parsed)
         });
-        taken.map_err(|problem| ReadError::Line { line, problem })?;
+        result.map_err(|problem| ReadError::Line { line, problem })?;
     }
-    gathering.finish().map_err(|why| ReadError::Cut(format!("{why} after line {line}")))
+    builder.finish().map_err(|why| ReadError::Cut(format!("{why} after line {line}")))
 }
 
 fn parse_line(text: &str) -> Result<Line, String> {
@@ -115,7 +115,7 @@ fn read_line(source: &mut impl BufRead, text: &mut String) -> io::Result<usize> 
     }
 }
 
-fn not_text(error: io::Error) -> ReadError {
+fn classify_header_error(error: io::Error) -> ReadError {
     match error.kind() {
         io::ErrorKind::InvalidData => ReadError::Foreign("it is not text".to_string()),
         _ => ReadError::Unreadable(error),
@@ -123,27 +123,28 @@ fn not_text(error: io::Error) -> ReadError {
 }
 
 /// Parses the first line of a trace. Checks the version before interpreting any other field.
-fn parse(text: &str) -> Result<Line, ReadError> {
+fn parse_header(text: &str) -> Result<Line, ReadError> {
     if text.is_empty() {
         return Err(ReadError::Foreign("the file is empty".to_string()));
     }
-    let foreign = |why: String| ReadError::Foreign(why);
+    let not_a_trace = |why: String| ReadError::Foreign(why);
     let value: Value = serde_json::from_str(text)
-        .map_err(|error| foreign(format!("its first line is not JSON: {error}")))?;
+        .map_err(|error| not_a_trace(format!("its first line is not JSON: {error}")))?;
     let version = value.get("header").and_then(|header| header.get("version"));
     match version.and_then(Value::as_u64) {
         Some(version) if version == u64::from(TRACE_VERSION) => {}
         Some(version) => {
             let why = format!("unsupported version {version}; this squall reads {TRACE_VERSION}");
-            return Err(foreign(why));
+            return Err(not_a_trace(why));
         }
-        None => return Err(foreign(NO_HEADER.to_string())),
+        None => return Err(not_a_trace(NO_HEADER.to_string())),
     }
     parse_line(text).map_err(|problem| ReadError::Line { line: 1, problem })
 }
 
 #[test]
-fn a_line_without_end_is_refused() {
-    let error = read(io::repeat(b' ')).expect_err("the line exceeds the length limit").to_string();
+fn overlong_line_is_rejected() {
+    let error =
+        read_trace(io::repeat(b' ')).expect_err("the line exceeds the length limit").to_string();
     assert_eq!(error, "cannot read: a line has more than 67108864 bytes");
 }

@@ -1,9 +1,9 @@
 //! The in-memory form of a recorded run, indexed for looking up the state at any event.
 
-use crate::events::Events;
-use crate::status::Status;
-use crate::texts::Texts;
-use crate::tracks::Node;
+use crate::events::EventStore;
+use crate::status::NodeStatus;
+use crate::texts::StringPool;
+use crate::tracks::NodeHistory;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::plan::Plan;
@@ -11,7 +11,7 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Roster;
 use squall_engine::sim::Violation;
 use squall_engine::subject::Report;
-use squall_engine::trace::{Header, Line, Reader, Recorded, Recorder, Scene, Sides};
+use squall_engine::trace::{Header, Line, OperationRecord, Reader, Recorder, RunState, Sides};
 use squall_engine::view::View;
 
 /// A participant of the run, displayed as one column of the space-time diagram.
@@ -35,14 +35,14 @@ pub struct Recording {
     /// One lane per participant, with clients before nodes.
     pub lanes: Vec<Lane>,
     /// The client operations and their results.
-    pub operations: Vec<Recorded>,
+    pub operations: Vec<OperationRecord>,
     /// The outcome of the run.
     pub outcome: Outcome,
-    events: Events,
-    nodes: Vec<Node>,
-    texts: Texts,
+    events: EventStore,
+    nodes: Vec<NodeHistory>,
+    texts: StringPool,
     sides: Vec<Sides>,
-    strikes: Vec<EventId>,
+    fault_events: Vec<EventId>,
     /// For each event, the index in `effects` of its first effect. An extra entry marks the end.
     effect_starts: Vec<u32>,
     effects: Vec<u32>,
@@ -51,13 +51,13 @@ pub struct Recording {
 impl Recording {
     /// Returns a one-line description of `event`.
     #[must_use]
-    pub fn words(&self, event: &Event) -> String {
-        self.whole(event).words()
+    pub fn describe_event(&self, event: &Event) -> String {
+        self.event_with_text(event).words()
     }
 
     /// Returns a copy of `event` with its text filled in.
     #[must_use]
-    pub fn whole(&self, event: &Event) -> Event {
+    pub fn event_with_text(&self, event: &Event) -> Event {
         Event { text: self.text(event.id).map(Into::into), ..event.clone() }
     }
 
@@ -75,21 +75,21 @@ impl Recording {
 
     /// Returns all events in order, without their text.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = Event> + ExactSizeIterator {
-        self.between(EventId(1), self.last())
+        self.events_between(EventId(1), self.last_event_id())
     }
 
     /// Returns the events in `first..=last`, without their text.
-    pub fn between(
+    pub fn events_between(
         &self,
         first: EventId,
         last: EventId,
     ) -> impl DoubleEndedIterator<Item = Event> + ExactSizeIterator {
-        self.events.between(first, last)
+        self.events.range(first, last)
     }
 
     /// Returns the id of the last event.
     #[must_use]
-    pub fn last(&self) -> EventId {
+    pub fn last_event_id(&self) -> EventId {
         EventId(self.events.len() as u64)
     }
 
@@ -104,7 +104,7 @@ impl Recording {
 
     /// Describes how the run ended, as a phrase that completes "the run ended ...".
     #[must_use]
-    pub fn ending(&self) -> String {
+    pub fn describe_ending(&self) -> String {
         match &self.outcome.ending {
             Ending::Passed => "with every property held".to_string(),
             Ending::Violated(violation) => format!("with {} violated", violation.property),
@@ -132,8 +132,8 @@ impl Recording {
 
     /// Returns the index of the lane on which `event` occurred.
     #[must_use]
-    pub fn lane(&self, event: &Event) -> Option<usize> {
-        event.place.and_then(|place| self.lane_of(place))
+    pub fn event_lane(&self, event: &Event) -> Option<usize> {
+        event.place.and_then(|participant| self.lane_of(participant))
     }
 
     /// Returns the name of a participant.
@@ -145,19 +145,19 @@ impl Recording {
     /// Returns the name of the event's participant, or the sender and receiver of a message, such
     /// as `n1 -> c1`.
     #[must_use]
-    pub fn place(&self, event: &Event) -> String {
+    pub fn describe_location(&self, event: &Event) -> String {
         match (event.kind, event.place) {
             (EventKind::Deliver { from, .. }, Some(to)) | (EventKind::Lost { from, to, .. }, _) => {
                 format!("{} -> {}", self.name(from), self.name(to))
             }
-            (_, Some(place)) => self.name(place).to_string(),
+            (_, Some(participant)) => self.name(participant).to_string(),
             (_, None) => "storm".to_string(),
         }
     }
 
     /// Returns the last event on `lane` before `event`.
     #[must_use]
-    pub fn lane_before(&self, lane: usize, event: EventId) -> Option<EventId> {
+    pub fn previous_on_lane(&self, lane: usize, event: EventId) -> Option<EventId> {
         let events = &self.lanes[lane].events;
         let before = events.partition_point(|other| u64::from(*other) < event.0);
         before.checked_sub(1).map(|index| EventId(u64::from(events[index])))
@@ -165,7 +165,7 @@ impl Recording {
 
     /// Returns the first event on `lane` after `event`.
     #[must_use]
-    pub fn lane_after(&self, lane: usize, event: EventId) -> Option<EventId> {
+    pub fn next_on_lane(&self, lane: usize, event: EventId) -> Option<EventId> {
         let events = &self.lanes[lane].events;
         let after = events.partition_point(|other| u64::from(*other) <= event.0);
         events.get(after).map(|other| EventId(u64::from(*other)))
@@ -184,39 +184,39 @@ impl Recording {
     /// Returns the fault-related events, such as the start and end of a fault, crashes, restarts
     /// and pauses.
     #[must_use]
-    pub fn strikes(&self) -> &[EventId] {
-        &self.strikes
+    pub fn fault_events(&self) -> &[EventId] {
+        &self.fault_events
     }
 
     /// Returns the last event at or before time `at`.
     #[must_use]
-    pub fn at_time(&self, at: Time) -> EventId {
+    pub fn event_at_time(&self, at: Time) -> EventId {
         let next = Time::from_nanos(at.as_nanos().saturating_add(1));
-        EventId((self.before(next) as u64).max(1))
+        EventId((self.count_events_before(next) as u64).max(1))
     }
 
     /// Returns the number of events before time `at`.
     #[must_use]
-    pub fn before(&self, at: Time) -> usize {
-        self.events.before(at)
+    pub fn count_events_before(&self, at: Time) -> usize {
+        self.events.count_before(at)
     }
 
     /// Returns the time of the last event.
     #[must_use]
-    pub fn end(&self) -> Time {
-        self.event(self.last()).map_or(Time::ZERO, |event| event.at)
+    pub fn end_time(&self) -> Time {
+        self.event(self.last_event_id()).map_or(Time::ZERO, |event| event.at)
     }
 
     /// Returns whether a node is up, paused or down after event `at`.
     #[must_use]
-    pub fn status(&self, node: usize, at: EventId) -> Status {
-        self.nodes[node].status.at(at).copied().unwrap_or(Status::Down)
+    pub fn status(&self, node: usize, at: EventId) -> NodeStatus {
+        self.nodes[node].status.value_at(at).copied().unwrap_or(NodeStatus::Down)
     }
 
     /// Returns a node's role after event `at`, or an empty string if the node has reported none.
     #[must_use]
     pub fn role(&self, node: usize, at: EventId) -> &str {
-        self.nodes[node].role.at(at).map_or("", |role| role)
+        self.nodes[node].role.value_at(at).map_or("", |role| role)
     }
 
     /// Returns the names of all fields that appear in a node's view during the run.
@@ -227,91 +227,95 @@ impl Recording {
     /// Returns the value of a node's field after event `at`.
     #[must_use]
     pub fn field(&self, node: usize, name: &str, at: EventId) -> Option<&str> {
-        let (_, track) = self.nodes[node].fields.iter().find(|(known, _)| **known == *name)?;
-        track.at(at).copied().flatten().map(|text| self.texts.get(text))
+        let (_, track) =
+            self.nodes[node].fields.iter().find(|(field_name, _)| **field_name == *name)?;
+        track.value_at(at).copied().flatten().map(|text| self.texts.get(text))
     }
 
     /// Returns the next or previous event at which a node's field changed. If `field` is `None`,
     /// looks for a role change.
     #[must_use]
-    pub fn change(
+    pub fn find_change(
         &self,
         node: usize,
         field: Option<&str>,
         from: EventId,
-        later: bool,
+        forward: bool,
     ) -> Option<EventId> {
         let Some(field) = field else {
             let role = &self.nodes[node].role;
-            return if later { role.next(from) } else { role.previous(from) };
+            return if forward { role.next_change(from) } else { role.previous_change(from) };
         };
-        let (_, track) = self.nodes[node].fields.iter().find(|(known, _)| **known == *field)?;
-        if later { track.next(from) } else { track.previous(from) }
+        let (_, track) =
+            self.nodes[node].fields.iter().find(|(field_name, _)| **field_name == *field)?;
+        if forward { track.next_change(from) } else { track.previous_change(from) }
     }
 
     /// Returns the names of the fields that `event` changed on its node, including `role`.
-    pub fn changed(&self, event: &Event) -> impl Iterator<Item = &str> {
-        let (id, place) = (event.id, event.place.filter(|place| !place.is_client()));
-        let node = place.and_then(|place| self.nodes.get(place.index()));
-        node.into_iter().flat_map(move |node| node.changed(id))
+    pub fn changed_fields(&self, event: &Event) -> impl Iterator<Item = &str> {
+        let (id, participant) =
+            (event.id, event.place.filter(|participant| !participant.is_client()));
+        let node = participant.and_then(|participant| self.nodes.get(participant.index()));
+        node.into_iter().flat_map(move |node| node.changed_fields(id))
     }
 
     /// Returns every role change of a node, as pairs of event and new role.
-    pub fn roles(&self, node: usize) -> impl Iterator<Item = (EventId, &str)> {
+    pub fn role_changes(&self, node: usize) -> impl Iterator<Item = (EventId, &str)> {
         self.nodes[node].role.changes().map(|(event, role)| (event, role.as_ref()))
     }
 
     /// Returns every change of a node's field, as pairs of event and new value.
-    pub fn values(
+    pub fn field_changes(
         &self,
         node: usize,
         field: &str,
     ) -> impl Iterator<Item = (EventId, Option<&str>)> {
-        let found = self.nodes[node].fields.iter().find(|(known, _)| **known == *field);
+        let found = self.nodes[node].fields.iter().find(|(field_name, _)| **field_name == *field);
         let changes = found.into_iter().flat_map(|(_, track)| track.changes());
         changes.map(move |(event, value)| (event, value.map(|text| self.texts.get(text))))
     }
 
     /// Returns the labels of the partition sides that a participant is on after event `at`.
     #[must_use]
-    pub fn side(&self, id: NodeId, at: EventId) -> &str {
+    pub fn partition_side(&self, id: NodeId, at: EventId) -> &str {
         let after = self.sides.partition_point(|sides| sides.event <= at);
         let Some(index) = after.checked_sub(1) else { return "" };
         let found = self.sides[index].sides.iter().find(|(other, _)| *other == id);
-        found.map_or("", |(_, letters)| letters)
+        found.map_or("", |(_, labels)| labels)
     }
 
     /// Returns true if the network is partitioned after event `at`.
     #[must_use]
-    pub fn is_cut(&self, at: EventId) -> bool {
+    pub fn is_partitioned(&self, at: EventId) -> bool {
         let after = self.sides.partition_point(|sides| sides.event <= at);
         after.checked_sub(1).is_some_and(|index| !self.sides[index].sides.is_empty())
     }
 
     /// Returns the operation that was invoked or completed at `event`.
     #[must_use]
-    pub fn operation(&self, event: EventId) -> Option<&Recorded> {
-        let of = |other: &&Recorded| other.invoked == event || other.completed == Some(event);
-        self.operations.iter().find(of)
+    pub fn operation(&self, event: EventId) -> Option<&OperationRecord> {
+        let is_match =
+            |other: &&OperationRecord| other.invoked == event || other.completed == Some(event);
+        self.operations.iter().find(is_match)
     }
 }
 
 /// Assembles a [`Recording`] from the lines of a trace.
 #[derive(Debug)]
-pub(crate) struct Gathering {
+pub(crate) struct TraceAssembler {
     header: Header,
     lanes: Vec<Lane>,
-    events: Events,
-    nodes: Vec<Node>,
-    texts: Texts,
+    events: EventStore,
+    nodes: Vec<NodeHistory>,
+    texts: StringPool,
     sides: Vec<Sides>,
-    operations: Vec<Recorded>,
+    operations: Vec<OperationRecord>,
     outcome: Option<Outcome>,
 }
 
-impl Gathering {
-    pub(crate) fn new(header: Header) -> Gathering {
-        let zones = zones(&header);
+impl TraceAssembler {
+    pub(crate) fn new(header: Header) -> TraceAssembler {
+        let zones = zone_roster(&header);
         let lane = |(id, name): (NodeId, &String)| {
             let zone = zones.as_ref().and_then(|roster| roster.zone_of(id));
             let zone = zone.and_then(|zone| Some(zones.as_ref()?.zones()[zone].clone()));
@@ -320,13 +324,13 @@ impl Gathering {
         let clients = (0..).map(NodeId::client).zip(&header.clients);
         let nodes = (0..).map(NodeId::node).zip(&header.nodes);
         let lanes = clients.chain(nodes).map(lane).collect();
-        let nodes = vec![Node::default(); header.nodes.len()];
-        Gathering {
+        let nodes = vec![NodeHistory::default(); header.nodes.len()];
+        TraceAssembler {
             header,
             lanes,
-            events: Events::default(),
+            events: EventStore::default(),
             nodes,
-            texts: Texts::default(),
+            texts: StringPool::default(),
             sides: Vec::new(),
             operations: Vec::new(),
             outcome: None,
@@ -334,18 +338,18 @@ impl Gathering {
     }
 
     /// Adds the next line of the trace. Returns an error message if the line is invalid.
-    pub(crate) fn line(&mut self, line: Line) -> Result<(), String> {
+    pub(crate) fn push_line(&mut self, line: Line) -> Result<(), String> {
         if self.outcome.is_some() {
             return Err("nothing may follow the outcome".to_string());
         }
         match line {
             Line::Header(_) => return Err("a second header".to_string()),
-            Line::Event(event) => return self.event(&event),
-            Line::View(shown) => {
-                let node = self.nodes.get_mut(shown.node.index());
+            Line::Event(event) => return self.push_event(&event),
+            Line::View(record) => {
+                let node = self.nodes.get_mut(record.node.index());
                 let node =
-                    node.ok_or_else(|| format!("a view of {}, which is not a node", shown.node))?;
-                node.note(shown.event, &shown.view, &mut self.texts);
+                    node.ok_or_else(|| format!("a view of {}, which is not a node", record.node))?;
+                node.record_view(record.event, &record.view, &mut self.texts);
             }
             Line::Sides(sides) => self.sides.push(sides),
             Line::Operation(operation) => self.operations.push(operation),
@@ -354,27 +358,31 @@ impl Gathering {
         Ok(())
     }
 
-    fn event(&mut self, event: &Event) -> Result<(), String> {
-        let due = EventId(self.events.len() as u64 + 1);
-        if event.id != due {
-            return Err(format!("event {} where {due} was expected", event.id));
+    fn push_event(&mut self, event: &Event) -> Result<(), String> {
+        let expected = EventId(self.events.len() as u64 + 1);
+        if event.id != expected {
+            return Err(format!("event {} where {expected} was expected", event.id));
         }
         if event.cause >= event.id {
             return Err(format!("event {} is caused by {}, which is later", event.id, event.cause));
         }
-        if let Some(place) = event.place {
+        if let Some(participant) = event.place {
             let clients = self.header.clients.len();
-            let index = if place.is_client() { place.index() } else { clients + place.index() };
-            let inside = !place.is_client() || place.index() < clients;
+            let index = if participant.is_client() {
+                participant.index()
+            } else {
+                clients + participant.index()
+            };
+            let inside = !participant.is_client() || participant.index() < clients;
             if let Some(lane) = self.lanes.get_mut(index).filter(|_| inside) {
                 lane.events.push(event.id.0 as u32);
             }
-            let node = self.nodes.get_mut(place.index()).filter(|_| !place.is_client());
-            if let (Some(node), Some(status)) = (node, Status::after(event.kind)) {
-                node.status.note(event.id, status);
+            let node = self.nodes.get_mut(participant.index()).filter(|_| !participant.is_client());
+            if let (Some(node), Some(status)) = (node, NodeStatus::after_event(event.kind)) {
+                node.status.record_if_changed(event.id, status);
             }
         }
-        let text = event.text.as_deref().map(|text| self.texts.keep(text));
+        let text = event.text.as_deref().map(|text| self.texts.intern(text));
         self.events.push(event, text);
         Ok(())
     }
@@ -384,11 +392,11 @@ impl Gathering {
         if self.events.len() == 0 {
             return Err("it has no events".to_string());
         }
-        let (effect_starts, effects) = effects(&self.events);
-        let all = self.events.between(EventId(1), EventId(self.events.len() as u64));
-        let strikes = all.filter(|event| is_strike(event.kind));
+        let (effect_starts, effects) = build_effect_index(&self.events);
+        let all = self.events.range(EventId(1), EventId(self.events.len() as u64));
+        let fault_events = all.filter(|event| is_fault_event(event.kind));
         Ok(Recording {
-            strikes: strikes.map(|event| event.id).collect(),
+            fault_events: fault_events.map(|event| event.id).collect(),
             header: self.header,
             lanes: self.lanes,
             operations: self.operations,
@@ -404,10 +412,10 @@ impl Gathering {
 }
 
 /// Returns the roster that maps participants to zones, or `None` if the cluster has no zones.
-fn zones(header: &Header) -> Option<Roster> {
-    let letters =
-        |name: &String| name.trim_end_matches(|letter: char| letter.is_ascii_digit()).to_string();
-    let mut kinds: Vec<String> = header.nodes.iter().map(letters).collect();
+fn zone_roster(header: &Header) -> Option<Roster> {
+    let kind_from_name =
+        |name: &String| name.trim_end_matches(|ch: char| ch.is_ascii_digit()).to_string();
+    let mut kinds: Vec<String> = header.nodes.iter().map(kind_from_name).collect();
     kinds.dedup();
     let kinds: Vec<&str> = kinds.iter().map(String::as_str).collect();
     let roster = Roster::new(&header.plan.cluster, &kinds);
@@ -416,7 +424,7 @@ fn zones(header: &Header) -> Option<Roster> {
 
 /// Builds the index from causes to effects. Returns each event's start offset and the flat list of
 /// all effects.
-fn effects(events: &Events) -> (Vec<u32>, Vec<u32>) {
+fn build_effect_index(events: &EventStore) -> (Vec<u32>, Vec<u32>) {
     let mut starts = vec![0_u32; events.len() + 2];
     for cause in events.causes() {
         starts[cause as usize] += 1;
@@ -427,14 +435,14 @@ fn effects(events: &Events) -> (Vec<u32>, Vec<u32>) {
     // Fill the list in reverse, so that each offset ends up pointing at its event's first effect.
     let mut effects = vec![0_u32; events.len()];
     for (index, cause) in events.causes().enumerate().rev() {
-        let place = &mut starts[cause as usize];
-        *place -= 1;
-        effects[*place as usize] = index as u32 + 1;
+        let position = &mut starts[cause as usize];
+        *position -= 1;
+        effects[*position as usize] = index as u32 + 1;
     }
     (starts, effects)
 }
 
-fn is_strike(kind: EventKind) -> bool {
+fn is_fault_event(kind: EventKind) -> bool {
     matches!(
         kind,
         EventKind::Begin { .. }
@@ -450,20 +458,24 @@ fn is_strike(kind: EventKind) -> bool {
 
 /// Builds a [`Recording`] from a run while it executes.
 #[derive(Debug)]
-pub struct Taker {
+pub struct RecordingBuilder {
     /// Used only to track partition sides. Events and views go directly to the assembler.
     recorder: Recorder,
-    gathering: Gathering,
+    assembler: TraceAssembler,
     /// Reusable buffer for the view of the current event's node.
-    shown: View,
+    view_buffer: View,
 }
 
-impl Taker {
+impl RecordingBuilder {
     /// Creates a builder for a run of `plan`. `kinds` lists the protocol's node kinds.
     #[must_use]
-    pub fn new(plan: &Plan, kinds: &[&str]) -> Taker {
-        let gathering = Gathering::new(Header::new(plan, kinds));
-        Taker { recorder: Recorder::new(usize::MAX), gathering, shown: View::default() }
+    pub fn new(plan: &Plan, kinds: &[&str]) -> RecordingBuilder {
+        let assembler = TraceAssembler::new(Header::new(plan, kinds));
+        RecordingBuilder {
+            recorder: Recorder::new(usize::MAX),
+            assembler,
+            view_buffer: View::default(),
+        }
     }
 
     /// Returns the finished recording, with the history and outcome from `report`.
@@ -471,26 +483,28 @@ impl Taker {
     /// # Errors
     /// Returns an error if the run had no events.
     pub fn finish(mut self, report: Report) -> Result<Recording, String> {
-        self.gathering.operations = report.history;
-        self.gathering.outcome = Some(report.outcome);
-        self.gathering.finish()
+        self.assembler.operations = report.history;
+        self.assembler.outcome = Some(report.outcome);
+        self.assembler.finish()
     }
 }
 
-impl Reader for Taker {
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        let readable = "a live run produces a valid trace";
-        self.gathering.event(event).expect(readable);
-        self.recorder.sides(event, scene);
+impl Reader for RecordingBuilder {
+    fn event(&mut self, event: &Event, scene: &dyn RunState) {
+        let expectation = "a live run produces a valid trace";
+        self.assembler.push_event(event).expect(expectation);
+        self.recorder.record_sides(event, scene);
         for line in self.recorder.lines.drain(..) {
-            self.gathering.line(line).expect(readable);
+            self.assembler.push_line(line).expect(expectation);
         }
-        let Some(place) = event.place.filter(|place| !place.is_client()) else { return };
-        let Gathering { nodes, texts, .. } = &mut self.gathering;
-        if let Some(node) = nodes.get_mut(place.index())
-            && scene.show(place, &mut self.shown)
+        let Some(participant) = event.place.filter(|participant| !participant.is_client()) else {
+            return;
+        };
+        let TraceAssembler { nodes, texts, .. } = &mut self.assembler;
+        if let Some(node) = nodes.get_mut(participant.index())
+            && scene.show(participant, &mut self.view_buffer)
         {
-            node.note(event.id, &self.shown, texts);
+            node.record_view(event.id, &self.view_buffer, texts);
         }
     }
 }

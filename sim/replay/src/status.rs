@@ -4,7 +4,7 @@ use squall_engine::event::EventKind;
 
 /// Whether a node is up, paused or down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Status {
+pub enum NodeStatus {
     /// The node is running.
     Up,
     /// The node is paused.
@@ -13,15 +13,15 @@ pub enum Status {
     Down,
 }
 
-impl Status {
+impl NodeStatus {
     /// Returns a node's status after an event of the given kind, or `None` if the event does not
     /// affect the status.
     #[must_use]
-    pub fn after(kind: EventKind) -> Option<Status> {
+    pub fn after_event(kind: EventKind) -> Option<NodeStatus> {
         match kind {
-            EventKind::Start { .. } | EventKind::Resume => Some(Status::Up),
-            EventKind::Crash => Some(Status::Down),
-            EventKind::Pause => Some(Status::Paused),
+            EventKind::Start { .. } | EventKind::Resume => Some(NodeStatus::Up),
+            EventKind::Crash => Some(NodeStatus::Down),
+            EventKind::Pause => Some(NodeStatus::Paused),
             EventKind::Deliver { .. }
             | EventKind::Timer
             | EventKind::Synced

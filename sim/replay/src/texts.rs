@@ -9,68 +9,69 @@ use std::hash::Hasher;
 use std::num::NonZeroU32;
 
 /// Number of slots in the deduplication cache.
-const RECENT: usize = 1 << 10;
+const CACHE_SLOTS: usize = 1 << 10;
 
 /// The id of a pooled string, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Text(NonZeroU32);
+pub(crate) struct StringId(NonZeroU32);
 
 #[derive(Debug)]
-pub(crate) struct Texts {
-    all: String,
+pub(crate) struct StringPool {
+    buffer: String,
     /// The start offset of each string, followed by the end of the buffer.
     starts: Vec<usize>,
     /// Direct-mapped cache of recently added strings, indexed by hash.
-    recent: Vec<Option<Text>>,
+    recent: Vec<Option<StringId>>,
 }
 
-impl Default for Texts {
-    fn default() -> Texts {
-        Texts { all: String::new(), starts: vec![0], recent: vec![None; RECENT] }
+impl Default for StringPool {
+    fn default() -> StringPool {
+        StringPool { buffer: String::new(), starts: vec![0], recent: vec![None; CACHE_SLOTS] }
     }
 }
 
-impl Texts {
-    pub(crate) fn keep(&mut self, text: &str) -> Text {
+impl StringPool {
+    pub(crate) fn intern(&mut self, text: &str) -> StringId {
         let mut hasher = FixedHasher::new();
         hasher.write(text.as_bytes());
-        let place = hasher.finish() as usize % RECENT;
-        if let Some(known) = self.recent[place].filter(|known| self.get(*known) == text) {
-            return known;
+        let slot = hasher.finish() as usize % CACHE_SLOTS;
+        if let Some(cached) = self.recent[slot].filter(|cached| self.get(*cached) == text) {
+            return cached;
         }
         let number = u32::try_from(self.starts.len()).ok().and_then(NonZeroU32::new);
-        let new = Text(number.expect("string ids fit in a u32"));
-        self.all.push_str(text);
-        self.starts.push(self.all.len());
-        self.recent[place] = Some(new);
+        let new = StringId(number.expect("string ids fit in a u32"));
+        self.buffer.push_str(text);
+        self.starts.push(self.buffer.len());
+        self.recent[slot] = Some(new);
         new
     }
 
-    pub(crate) fn get(&self, text: Text) -> &str {
-        let number = text.0.get() as usize;
-        &self.all[self.starts[number - 1]..self.starts[number]]
+    pub(crate) fn get(&self, id: StringId) -> &str {
+        let number = id.0.get() as usize;
+        &self.buffer[self.starts[number - 1]..self.starts[number]]
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{RECENT, Texts};
+    use super::{CACHE_SLOTS, StringPool};
 
     #[test]
-    fn a_text_comes_out_as_it_went_in() {
-        let mut texts = Texts::default();
-        let said = |number: usize| "é ".repeat(number % 7) + &(number / 3).to_string();
-        let kept: Vec<_> = (0..10 * RECENT).map(|number| texts.keep(&said(number))).collect();
-        for (number, text) in kept.into_iter().enumerate() {
-            assert_eq!(texts.get(text), said(number));
+    fn interned_strings_round_trip() {
+        let mut pool = StringPool::default();
+        let make_string = |number: usize| "é ".repeat(number % 7) + &(number / 3).to_string();
+        let ids: Vec<_> =
+            (0..10 * CACHE_SLOTS).map(|number| pool.intern(&make_string(number))).collect();
+        for (number, id) in ids.into_iter().enumerate() {
+            assert_eq!(pool.get(id), make_string(number));
         }
     }
 
     #[test]
-    fn what_was_just_said_is_not_kept_again() {
-        let mut texts = Texts::default();
-        let first = texts.keep("synced");
-        texts.keep("AppendReply");
-        assert_eq!((texts.keep("synced"), texts.all.as_str()), (first, "syncedAppendReply"));
+    fn recent_strings_are_deduplicated() {
+        let mut pool = StringPool::default();
+        let first = pool.intern("synced");
+        pool.intern("AppendReply");
+        assert_eq!((pool.intern("synced"), pool.buffer.as_str()), (first, "syncedAppendReply"));
     }
 }

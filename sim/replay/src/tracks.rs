@@ -3,24 +3,24 @@
 //! Invariant: a track stores only changes, in event order, so memory use is proportional to the
 //! number of changes. The value at an event is the last value recorded at or before that event.
 
-use crate::status::Status;
-use crate::texts::{Text, Texts};
+use crate::status::NodeStatus;
+use crate::texts::{StringId, StringPool};
 use squall_engine::ids::EventId;
 use squall_engine::view::View;
 
 /// The successive values of one field, each paired with the id of the event that set it.
 #[derive(Clone, Debug)]
-pub(crate) struct Track<T>(Vec<(u32, T)>);
+pub(crate) struct ValueTrack<T>(Vec<(u32, T)>);
 
-impl<T> Default for Track<T> {
+impl<T> Default for ValueTrack<T> {
     fn default() -> Self {
-        Track(Vec::new())
+        ValueTrack(Vec::new())
     }
 }
 
-impl<T: PartialEq> Track<T> {
+impl<T: PartialEq> ValueTrack<T> {
     /// Records `value` if it differs from the previous value.
-    pub(crate) fn note(&mut self, event: EventId, value: T) {
+    pub(crate) fn record_if_changed(&mut self, event: EventId, value: T) {
         if self.0.last().is_none_or(|(_, last)| *last != value) {
             self.0.push((event.0 as u32, value));
         }
@@ -32,18 +32,18 @@ impl<T: PartialEq> Track<T> {
     }
 
     /// Returns the value immediately after `event`.
-    pub(crate) fn at(&self, event: EventId) -> Option<&T> {
-        let after = self.after(event);
-        after.checked_sub(1).map(|index| &self.0[index].1)
+    pub(crate) fn value_at(&self, event: EventId) -> Option<&T> {
+        let count = self.count_changes_up_to(event);
+        count.checked_sub(1).map(|index| &self.0[index].1)
     }
 
     /// Returns the first change after `event`.
-    pub(crate) fn next(&self, event: EventId) -> Option<EventId> {
-        self.0.get(self.after(event)).map(|(at, _)| EventId(u64::from(*at)))
+    pub(crate) fn next_change(&self, event: EventId) -> Option<EventId> {
+        self.0.get(self.count_changes_up_to(event)).map(|(at, _)| EventId(u64::from(*at)))
     }
 
     /// Returns the last change before `event`.
-    pub(crate) fn previous(&self, event: EventId) -> Option<EventId> {
+    pub(crate) fn previous_change(&self, event: EventId) -> Option<EventId> {
         let before = self.0.partition_point(|(at, _)| u64::from(*at) < event.0);
         before.checked_sub(1).map(|index| EventId(u64::from(self.0[index].0)))
     }
@@ -53,66 +53,67 @@ impl<T: PartialEq> Track<T> {
     }
 
     /// Returns the number of changes at or before `event`.
-    fn after(&self, event: EventId) -> usize {
+    fn count_changes_up_to(&self, event: EventId) -> usize {
         self.0.partition_point(|(at, _)| u64::from(*at) <= event.0)
     }
 }
 
 /// The name and value history of a view field. The value is `None` while the field is absent from
 /// the view.
-pub(crate) type Field = (Box<str>, Track<Option<Text>>);
+pub(crate) type FieldTrack = (Box<str>, ValueTrack<Option<StringId>>);
 
 /// The status, role and field history of one node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Node {
-    pub(crate) status: Track<Status>,
-    pub(crate) role: Track<Box<str>>,
-    pub(crate) fields: Vec<Field>,
+pub(crate) struct NodeHistory {
+    pub(crate) status: ValueTrack<NodeStatus>,
+    pub(crate) role: ValueTrack<Box<str>>,
+    pub(crate) fields: Vec<FieldTrack>,
 }
 
-impl Node {
+impl NodeHistory {
     /// Records the node's view after `event`. Most values are unchanged, so each is compared before
     /// anything is allocated.
-    pub(crate) fn note(&mut self, event: EventId, view: &View, texts: &mut Texts) {
+    pub(crate) fn record_view(&mut self, event: EventId, view: &View, texts: &mut StringPool) {
         if self.role.last().is_none_or(|role| **role != *view.shown_role()) {
-            self.role.note(event, view.shown_role().into());
+            self.role.record_if_changed(event, view.shown_role().into());
         }
-        let mut shown = 0;
+        let mut field_count = 0;
         for (name, value) in view.fields() {
             // Fast path: fields usually appear in the same order in every view.
-            let expected = self.fields.get(shown).is_some_and(|(known, _)| **known == *name);
-            let at = if expected { shown } else { self.place(name) };
+            let expected =
+                self.fields.get(field_count).is_some_and(|(field_name, _)| **field_name == *name);
+            let at = if expected { field_count } else { self.find_or_add_field(name) };
             let track = &mut self.fields[at].1;
             let last = track.last().copied().flatten();
             if last.is_none_or(|last| texts.get(last) != value) {
-                track.note(event, Some(texts.keep(value)));
+                track.record_if_changed(event, Some(texts.intern(value)));
             }
-            shown += 1;
+            field_count += 1;
         }
-        if shown == self.fields.len() {
+        if field_count == self.fields.len() {
             return;
         }
         for (name, track) in &mut self.fields {
             if view.fields().all(|(field, _)| *field != **name) {
-                track.note(event, None);
+                track.record_if_changed(event, None);
             }
         }
     }
 
     /// Returns the names of the fields that changed at `event`, including `role`.
-    pub(crate) fn changed(&self, event: EventId) -> impl Iterator<Item = &str> {
+    pub(crate) fn changed_fields(&self, event: EventId) -> impl Iterator<Item = &str> {
         let before = EventId(event.0.saturating_sub(1));
-        let role = (self.role.next(before) == Some(event)).then_some("role");
+        let role = (self.role.next_change(before) == Some(event)).then_some("role");
         let fields = self.fields.iter();
-        let fields = fields.filter(move |(_, track)| track.next(before) == Some(event));
+        let fields = fields.filter(move |(_, track)| track.next_change(before) == Some(event));
         role.into_iter().chain(fields.map(|(name, _)| name.as_ref()))
     }
 
     /// Returns the index of the named field, adding the field if it is new.
-    fn place(&mut self, name: &str) -> usize {
-        let known = self.fields.iter().position(|(known, _)| **known == *name);
-        known.unwrap_or_else(|| {
-            self.fields.push((name.into(), Track::default()));
+    fn find_or_add_field(&mut self, name: &str) -> usize {
+        let field_name = self.fields.iter().position(|(field_name, _)| **field_name == *name);
+        field_name.unwrap_or_else(|| {
+            self.fields.push((name.into(), ValueTrack::default()));
             self.fields.len() - 1
         })
     }

@@ -4,7 +4,7 @@
 use crate::keys::Key;
 
 /// The keys that are written by name in angle brackets.
-const NAMED: [(&str, Key); 15] = [
+const NAMED_KEYS: [(&str, Key); 15] = [
     ("Esc", Key::Escape),
     ("Enter", Key::Enter),
     ("Tab", Key::Tab),
@@ -26,44 +26,44 @@ const NAMED: [(&str, Key); 15] = [
 ///
 /// # Errors
 /// Returns an error if a name between `<` and `>` is not a known key.
-pub fn keys(text: &str) -> Result<Vec<Key>, String> {
+pub fn parse_keys(text: &str) -> Result<Vec<Key>, String> {
     let mut keys = Vec::new();
     let mut rest = text;
-    while let Some(letter) = rest.chars().next() {
+    while let Some(ch) = rest.chars().next() {
         let Some((name, after)) = rest.strip_prefix('<').and_then(|rest| rest.split_once('>'))
         else {
-            keys.push(Key::Char(letter));
-            rest = &rest[letter.len_utf8()..];
+            keys.push(Key::Char(ch));
+            rest = &rest[ch.len_utf8()..];
             continue;
         };
-        keys.push(named(name)?);
+        keys.push(parse_key_name(name)?);
         rest = after;
     }
     Ok(keys)
 }
 
-fn named(name: &str) -> Result<Key, String> {
+fn parse_key_name(name: &str) -> Result<Key, String> {
     let mut control = name.strip_prefix("C-").into_iter().flat_map(str::chars);
-    if let (Some(letter), None) = (control.next(), control.next()) {
-        return Ok(Key::Ctrl(letter));
+    if let (Some(ch), None) = (control.next(), control.next()) {
+        return Ok(Key::Ctrl(ch));
     }
-    let known = NAMED.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
+    let known = NAMED_KEYS.iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
     known.map(|(_, key)| *key).ok_or_else(|| {
-        let names: Vec<&str> = NAMED.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = NAMED_KEYS.iter().map(|(name, _)| *name).collect();
         format!("no key named <{name}>; the keys are C-x and {}", names.join(" "))
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::keys;
+    use super::parse_keys;
     use crate::keys::Key::{Char, Ctrl, Enter};
 
     #[test]
-    fn keys_have_letters_and_names() {
-        let read = keys("5j<enter><C-d><lt>é");
-        assert_eq!(read, Ok(vec![Char('5'), Char('j'), Enter, Ctrl('d'), Char('<'), Char('é')]));
-        assert_eq!(keys("a < b").map(|keys| keys.len()), Ok(5));
-        assert!(keys("<F13>").is_err_and(|told| told.starts_with("no key named <F13>")));
+    fn parses_characters_and_named_keys() {
+        let parsed = parse_keys("5j<enter><C-d><lt>é");
+        assert_eq!(parsed, Ok(vec![Char('5'), Char('j'), Enter, Ctrl('d'), Char('<'), Char('é')]));
+        assert_eq!(parse_keys("a < b").map(|keys| keys.len()), Ok(5));
+        assert!(parse_keys("<F13>").is_err_and(|error| error.starts_with("no key named <F13>")));
     }
 }

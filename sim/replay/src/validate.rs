@@ -10,7 +10,7 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Roster;
 use squall_engine::scenario::validate::PARTICIPANTS_MAX;
 use squall_engine::sim::{Progress, Stats};
-use squall_engine::trace::{Header, Line, Recorded};
+use squall_engine::trace::{Header, Line, OperationRecord};
 use std::fmt::Display;
 
 /// The longest duration that a scenario can specify, in nanoseconds.
@@ -41,7 +41,7 @@ impl Validator {
         let participants = u64::from(roster.node_count()) + u64::from(roster.client_count());
         let expected = format_args!("at most {PARTICIPANTS_MAX} nodes and clients");
         ensure(participants <= PARTICIPANTS_MAX, "plan.cluster", expected, participants)?;
-        ensure(roster.founder_count() > 0, "plan.cluster", "at least one node", "none")?;
+        ensure(roster.initial_member_count() > 0, "plan.cluster", "at least one node", "none")?;
         for (key, names, count) in [
             ("nodes", &header.nodes, roster.node_count()),
             ("clients", &header.clients, roster.client_count()),
@@ -65,32 +65,35 @@ impl Validator {
     }
 
     /// Validates the next line. The error message states the expected and the actual value.
-    pub(crate) fn check(&mut self, line: &Line) -> Result<(), String> {
+    pub(crate) fn check_line(&mut self, line: &Line) -> Result<(), String> {
         match line {
-            // `Gathering` rejects a second header, so no check is needed here.
+            // `TraceAssembler` rejects a second header, so no check is needed here.
             Line::Header(_) => Ok(()),
-            Line::Event(event) => self.event(event),
-            Line::View(shown) => {
-                self.is_last_event("view.event", shown.event)?;
-                self.node("view.node", shown.node)
+            Line::Event(event) => self.check_event(event),
+            Line::View(record) => {
+                self.check_is_last_event("view.event", record.event)?;
+                self.check_node("view.node", record.node)
             }
             Line::Sides(sides) => {
-                self.is_last_event("sides.event", sides.event)?;
-                sides.sides.iter().try_for_each(|(id, _)| self.participant("sides.sides", *id))
+                self.check_is_last_event("sides.event", sides.event)?;
+                sides
+                    .sides
+                    .iter()
+                    .try_for_each(|(id, _)| self.check_participant("sides.sides", *id))
             }
-            Line::Operation(operation) => self.operation(operation),
-            Line::Outcome(outcome) => self.outcome(outcome),
+            Line::Operation(operation) => self.check_operation(operation),
+            Line::Outcome(outcome) => self.check_outcome(outcome),
         }
     }
 
-    fn event(&mut self, event: &Event) -> Result<(), String> {
+    fn check_event(&mut self, event: &Event) -> Result<(), String> {
         let next = EventId(self.last_event.0 + 1);
         ensure(event.id == next, "event.id", next, event.id)?;
-        self.past_event("event.cause", event.cause)?;
-        time_between("event.at", event.at, self.now.as_nanos(), TIME_MAX)?;
+        self.check_event_exists("event.cause", event.cause)?;
+        check_time_in_range("event.at", event.at, self.now.as_nanos(), TIME_MAX)?;
         (self.last_event, self.now) = (event.id, event.at);
 
-        let place = || event.place.ok_or("event.place: expected a participant, found null");
+        let participant = || event.place.ok_or("event.place: expected a participant, found null");
         match event.kind {
             EventKind::Start { .. }
             | EventKind::Timer
@@ -99,38 +102,38 @@ impl Validator {
             | EventKind::Idle
             | EventKind::Crash
             | EventKind::Pause
-            | EventKind::Resume => return self.node("event.place", place()?),
+            | EventKind::Resume => return self.check_node("event.place", participant()?),
             EventKind::Begin { fault }
             | EventKind::Turn { fault }
             | EventKind::End { fault }
             | EventKind::Skip { fault } => {
-                self.fault("event.kind.fault", fault)?;
-                return no_place(event);
+                self.check_fault_index("event.kind.fault", fault)?;
+                return check_no_participant(event);
             }
-            EventKind::Calm => return no_place(event),
+            EventKind::Calm => return check_no_participant(event),
             EventKind::Deliver { from, sent } => {
-                self.participant("event.kind.from", from)?;
-                time_between("event.kind.sent", sent, 0, event.at.as_nanos())?;
+                self.check_participant("event.kind.from", from)?;
+                check_time_in_range("event.kind.sent", sent, 0, event.at.as_nanos())?;
             }
             EventKind::Lost { from, to, .. } => {
-                self.participant("event.kind.from", from)?;
-                self.participant("event.kind.to", to)?;
+                self.check_participant("event.kind.from", from)?;
+                self.check_participant("event.kind.to", to)?;
             }
-            EventKind::Session { peer, .. } => self.participant("event.kind.peer", peer)?,
-            EventKind::Resend { to } => self.participant("event.kind.to", to)?,
+            EventKind::Session { peer, .. } => self.check_participant("event.kind.peer", peer)?,
+            EventKind::Resend { to } => self.check_participant("event.kind.to", to)?,
             EventKind::Invoke | EventKind::TimedOut | EventKind::Retry | EventKind::Operate => {}
         }
-        self.participant("event.place", place()?)
+        self.check_participant("event.place", participant()?)
     }
 
-    fn operation(&mut self, operation: &Recorded) -> Result<(), String> {
+    fn check_operation(&mut self, operation: &OperationRecord) -> Result<(), String> {
         let process = &operation.process;
         let numbers = process.strip_prefix('c').unwrap_or_default();
         let is_process = numbers.splitn(2, '.').all(|number| number.parse::<u32>().is_ok());
         ensure(is_process, "operation.process", "`c1` or `c1.2`", format_args!("`{process}`"))?;
         check_name("operation.process", process)?;
         let earliest = self.last_invoked.unwrap_or(EventId(1));
-        self.event_from("operation.invoked", operation.invoked, earliest)?;
+        self.check_event_in_range("operation.invoked", operation.invoked, earliest)?;
         self.last_invoked = Some(operation.invoked);
         let ended = operation.ended.as_str();
         let Some(completed) = operation.completed else {
@@ -139,71 +142,81 @@ impl Validator {
         };
         let is_complete = matches!(ended, "ok" | "failed");
         ensure(is_complete, "operation.ended", "`ok` or `failed`", format_args!("`{ended}`"))?;
-        self.event_from("operation.completed", completed, operation.invoked)
+        self.check_event_in_range("operation.completed", completed, operation.invoked)
     }
 
-    fn outcome(&self, outcome: &Outcome) -> Result<(), String> {
+    fn check_outcome(&self, outcome: &Outcome) -> Result<(), String> {
         // A run that was aborted by a panic outside a handler reports an event count of 0.
         let is_counted = outcome.events == self.last_event.0 || outcome.events == 0;
         let expected = format_args!("{}, the number of events above", self.last_event.0);
         ensure(is_counted, "outcome.events", expected, outcome.events)?;
-        time_between("outcome.simulated", outcome.simulated, 0, TIME_MAX)?;
+        check_time_in_range("outcome.simulated", outcome.simulated, 0, TIME_MAX)?;
         if let Ending::Violated(violation) = &outcome.ending {
-            self.past_event("outcome.ending.violated.event", violation.event)?;
+            self.check_event_exists("outcome.ending.violated.event", violation.event)?;
             for witness in &violation.witnesses {
-                self.past_event("outcome.ending.violated.witnesses", *witness)?;
+                self.check_event_exists("outcome.ending.violated.witnesses", *witness)?;
             }
         }
-        for standing in &outcome.standings {
-            if let Progress::Reached(event) = standing.progress {
-                self.past_event("outcome.standings.progress", event)?;
+        for property in &outcome.standings {
+            if let Progress::Reached(event) = property.progress {
+                self.check_event_exists("outcome.standings.progress", event)?;
             }
         }
-        for strike in &outcome.strikes {
-            self.fault("outcome.strikes.number", strike.number)?;
-            self.past_event("outcome.strikes.event", strike.event)?;
-            if let Some(until) = strike.until {
-                time_between("outcome.strikes.until", until, strike.at.as_nanos(), u64::MAX)?;
+        for injection in &outcome.strikes {
+            self.check_fault_index("outcome.strikes.number", injection.number)?;
+            self.check_event_exists("outcome.strikes.event", injection.event)?;
+            if let Some(until) = injection.until {
+                check_time_in_range(
+                    "outcome.strikes.until",
+                    until,
+                    injection.at.as_nanos(),
+                    u64::MAX,
+                )?;
             }
         }
         check_stats(&outcome.stats)
     }
 
-    fn node(&self, key: &str, id: NodeId) -> Result<(), String> {
+    fn check_node(&self, key: &str, id: NodeId) -> Result<(), String> {
         let exists = !id.is_client() && id.index() < self.nodes;
         ensure(exists, key, format_args!("a node from 0 to {}", self.nodes - 1), id.raw())
     }
 
-    fn participant(&self, key: &str, id: NodeId) -> Result<(), String> {
+    fn check_participant(&self, key: &str, id: NodeId) -> Result<(), String> {
         if !id.is_client() {
-            return self.node(key, id);
+            return self.check_node(key, id);
         }
         // The operator's id directly follows the last client's id.
         let (first, last) = (NodeId::client(0).raw(), NodeId::client(self.clients as u32).raw());
         ensure(id.raw() <= last, key, format_args!("a client from {first} to {last}"), id.raw())
     }
 
-    fn fault(&self, key: &str, index: u32) -> Result<(), String> {
+    fn check_fault_index(&self, key: &str, index: u32) -> Result<(), String> {
         let expected = format_args!("the index of one of the plan's {} faults", self.faults);
         ensure((index as usize) < self.faults, key, expected, index)
     }
 
-    fn is_last_event(&self, key: &str, id: EventId) -> Result<(), String> {
+    fn check_is_last_event(&self, key: &str, id: EventId) -> Result<(), String> {
         let expected = format_args!("{}, the last event above", self.last_event);
         ensure(id == self.last_event, key, expected, id)
     }
 
-    fn past_event(&self, key: &str, id: EventId) -> Result<(), String> {
-        self.event_from(key, id, EventId::BEGINNING)
+    fn check_event_exists(&self, key: &str, id: EventId) -> Result<(), String> {
+        self.check_event_in_range(key, id, EventId::BEGINNING)
     }
 
-    fn event_from(&self, key: &str, id: EventId, earliest: EventId) -> Result<(), String> {
+    fn check_event_in_range(
+        &self,
+        key: &str,
+        id: EventId,
+        earliest: EventId,
+    ) -> Result<(), String> {
         let expected = format_args!("an event from {earliest} to {}", self.last_event);
         ensure(earliest <= id && id <= self.last_event, key, expected, id)
     }
 }
 
-fn no_place(event: &Event) -> Result<(), String> {
+fn check_no_participant(event: &Event) -> Result<(), String> {
     ensure(event.place.is_none(), "event.place", "null", "a participant")
 }
 
@@ -214,7 +227,12 @@ fn check_name(key: &str, name: &str) -> Result<(), String> {
 
 fn check_stats(stats: &Stats) -> Result<(), String> {
     for phase in &stats.phases {
-        time_between("outcome.stats.phases.until", phase.until, phase.from.as_nanos(), u64::MAX)?;
+        check_time_in_range(
+            "outcome.stats.phases.until",
+            phase.until,
+            phase.from.as_nanos(),
+            u64::MAX,
+        )?;
     }
     let series = &stats.over_time;
     let windows = series.called.len();
@@ -227,13 +245,13 @@ fn check_stats(stats: &Stats) -> Result<(), String> {
         let key = format_args!("outcome.stats.over_time.{name}");
         let expected = format_args!("{windows} windows, as in `called`");
         ensure(counts.len() == windows, key, expected, counts.len())?;
-        let most = counts.iter().max().copied().unwrap_or(0);
-        ensure(most <= COUNT_MAX, key, format_args!("counts up to {COUNT_MAX}"), most)?;
+        let max_count = counts.iter().max().copied().unwrap_or(0);
+        ensure(max_count <= COUNT_MAX, key, format_args!("counts up to {COUNT_MAX}"), max_count)?;
     }
     Ok(())
 }
 
-fn time_between(key: &str, time: Time, earliest: u64, latest: u64) -> Result<(), String> {
+fn check_time_in_range(key: &str, time: Time, earliest: u64, latest: u64) -> Result<(), String> {
     let nanos = time.as_nanos();
     let expected = format_args!("a time from {earliest} to {latest} ns");
     ensure((earliest..=latest).contains(&nanos), key, expected, nanos)

@@ -1,10 +1,10 @@
 //! The state of the replay viewer: cursor position, selected panel, filters and display settings.
 
-use crate::causality::{Cone, Cones};
+use crate::causality::{CausalCones, CausalOrder};
 use crate::findings::Findings;
 use crate::query::Query;
 use crate::recording::Recording;
-use crate::story::story;
+use crate::story::build_story;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ impl Panel {
 
     /// Returns the panel's abbreviated name, for small screens.
     #[must_use]
-    pub fn short(self) -> &'static str {
+    pub fn short_name(self) -> &'static str {
         match self {
             Panel::Invariants => "Inv",
             Panel::History => "Hist",
@@ -57,7 +57,7 @@ impl Panel {
 
     /// Returns the help text that describes the panel and its keys.
     #[must_use]
-    pub fn about(self) -> &'static [&'static str] {
+    pub fn help_text(self) -> &'static [&'static str] {
         match self {
             Panel::State => &[
                 "the state of every node after the current event, and what changed since an",
@@ -87,7 +87,7 @@ impl Panel {
 
 /// A filter that selects events by their causal relation to a reference event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keep {
+pub enum CausalFilter {
     /// Shows the causal past of the reference event.
     Past,
     /// Shows the causal future of the reference event.
@@ -98,22 +98,22 @@ pub enum Keep {
     Concurrent,
 }
 
-impl Keep {
+impl CausalFilter {
     /// Returns the filter's display name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Keep::Past => "past",
-            Keep::Future => "future",
-            Keep::Both => "past and future",
-            Keep::Concurrent => "concurrent",
+            CausalFilter::Past => "past",
+            CausalFilter::Future => "future",
+            CausalFilter::Both => "past and future",
+            CausalFilter::Concurrent => "concurrent",
         }
     }
 }
 
 /// The earlier event against which the state panel computes its diff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Base {
+pub enum DiffBase {
     /// The event immediately before the cursor.
     Previous,
     /// The previous event on the same lane.
@@ -126,7 +126,7 @@ pub enum Base {
 
 /// The kind of input that the viewer is prompting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asks {
+pub enum Prompt {
     /// Prompts for an event, time, bookmark or lane to jump to.
     Goto,
     /// Prompts for a search query.
@@ -149,7 +149,7 @@ pub enum Asks {
 
 /// A file format that the viewer can export to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Export {
+pub enum ScreenExport {
     /// The screen as plain text.
     Text,
     /// The screen as an SVG image.
@@ -160,7 +160,7 @@ pub enum Export {
 
 /// How participants are grouped into lanes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Group {
+pub enum LaneGrouping {
     /// One lane per participant.
     #[default]
     Each,
@@ -184,7 +184,7 @@ pub struct View {
     /// The active search query.
     pub search: Option<Query>,
     /// The active causal filter and its reference event.
-    pub keep: Option<(Keep, EventId)>,
+    pub keep: Option<(CausalFilter, EventId)>,
     /// Whether only the story events are shown.
     pub story: bool,
     /// The analysis of the violation, if a runner has computed it.
@@ -192,9 +192,9 @@ pub struct View {
     /// For a what-if run, a description of how it differs from its parent run.
     pub what_if: Option<String>,
     /// How participants are grouped into lanes.
-    pub group: Group,
+    pub group: LaneGrouping,
     /// The base event for the state panel's diff.
-    pub base: Base,
+    pub base: DiffBase,
     /// Whether the state panel shows unchanged fields.
     pub unchanged: bool,
     /// The selected field, or `None` if the role is selected.
@@ -206,7 +206,7 @@ pub struct View {
     /// The jump history, with the most recent position last.
     pub back: Vec<EventId>,
     /// The open prompt and the text typed so far.
-    pub input: Option<(Asks, String)>,
+    pub input: Option<(Prompt, String)>,
     /// The repeat count typed before a key, or 0 if there is none.
     pub count: u64,
     /// The panel to select if the digit just typed does not start a repeat count.
@@ -237,13 +237,15 @@ impl View {
     /// Creates the initial view, with the cursor on the violation or, if there is none, on the
     /// first event.
     #[must_use]
-    pub fn open(recording: &Recording, command: &str) -> View {
+    pub fn new(recording: &Recording, command: &str) -> View {
         let at = recording.violation().map(|violation| violation.event);
-        let named = recording.violation().is_some_and(|found| !found.witnesses.is_empty());
-        let named = if named { "V events it names · " } else { "" };
-        let words = format!("this is the violation · {named}h its cause · s story · ? help");
+        let has_witnesses =
+            recording.violation().is_some_and(|violation| !violation.witnesses.is_empty());
+        let witness_hint = if has_witnesses { "V events it names · " } else { "" };
+        let greeting =
+            format!("this is the violation · {witness_hint}h its cause · s story · ? help");
         let mut view = View {
-            cursor: at.unwrap_or(EventId(1)).max(EventId(1)).min(recording.last()),
+            cursor: at.unwrap_or(EventId(1)).max(EventId(1)).min(recording.last_event_id()),
             // For a failed run, start with the panel that explains the violation.
             panel: if at.is_some() { Panel::Invariants } else { Panel::State },
             alone: false,
@@ -253,8 +255,8 @@ impl View {
             story: false,
             findings: None,
             what_if: None,
-            group: Group::Each,
-            base: Base::Lane,
+            group: LaneGrouping::Each,
+            base: DiffBase::Lane,
             unchanged: true,
             field: None,
             marks: BTreeMap::new(),
@@ -270,46 +272,50 @@ impl View {
             spaced: false,
             playing: 0,
             speed: 1,
-            remark: at.map(|_| words),
+            remark: at.map(|_| greeting),
             command: command.to_string(),
             rows: Rc::default(),
         };
-        view.choose(recording);
+        view.rebuild_rows(recording);
         view
     }
 
     /// Returns true if a query filter, a causal filter or story mode is hiding events.
     #[must_use]
-    pub fn hides(&self) -> bool {
+    pub fn is_filtered(&self) -> bool {
         self.filter.is_some() || self.keep.is_some() || self.story
     }
 
     /// Recomputes the visible rows from the active filters.
-    pub fn choose(&mut self, recording: &Recording) {
-        let told = match &self.findings {
-            Some(findings) => with_cause(recording, findings.story()),
-            None => story(recording),
+    pub fn rebuild_rows(&mut self, recording: &Recording) {
+        let story_events = match &self.findings {
+            Some(findings) => add_violation_cause(recording, findings.story_events()),
+            None => build_story(recording),
         };
-        let (first, last) = (EventId(1), recording.last());
-        let cones = self.keep.map(|(keep, at)| (keep, Cones::of(recording, at, first, last)));
-        let wanted = |event: &Event| {
-            let inside =
-                cones.as_ref().is_none_or(|(keep, cones)| match (keep, cones.stands(event.id)) {
-                    (_, Cone::Here) => true,
-                    (Keep::Past, cone) => cone == Cone::Before,
-                    (Keep::Future, cone) => cone == Cone::After,
-                    (Keep::Both, cone) => cone != Cone::Concurrent,
-                    (Keep::Concurrent, cone) => cone == Cone::Concurrent,
-                });
-            let story = !self.story || told.binary_search(&event.id).is_ok();
+        let (first, last) = (EventId(1), recording.last_event_id());
+        let cones =
+            self.keep.map(|(keep, at)| (keep, CausalCones::new(recording, at, first, last)));
+        let is_visible = |event: &Event| {
+            let inside = cones.as_ref().is_none_or(|(keep, cones)| {
+                match (keep, cones.causal_order(event.id)) {
+                    (_, CausalOrder::Here) => true,
+                    (CausalFilter::Past, cone) => cone == CausalOrder::Before,
+                    (CausalFilter::Future, cone) => cone == CausalOrder::After,
+                    (CausalFilter::Both, cone) => cone != CausalOrder::Concurrent,
+                    (CausalFilter::Concurrent, cone) => cone == CausalOrder::Concurrent,
+                }
+            });
+            let story = !self.story || story_events.binary_search(&event.id).is_ok();
             let filter = self.filter.as_ref();
-            let kept = match filter {
-                Some(filter) => filter.wants(recording, event),
-                None => event.kind != EventKind::Idle || told.binary_search(&event.id).is_ok(),
+            let passes_filter = match filter {
+                Some(filter) => filter.matches(recording, event),
+                None => {
+                    event.kind != EventKind::Idle || story_events.binary_search(&event.id).is_ok()
+                }
             };
-            inside && story && kept
+            inside && story && passes_filter
         };
-        let rows = recording.events().filter(wanted).map(|event| event.id);
+        let rows = recording.events().filter(is_visible).map(|event| event.id);
         let rows: Vec<EventId> = rows.collect();
         self.rows = Rc::new(rows);
     }
@@ -317,14 +323,14 @@ impl View {
     /// Returns the row index of the cursor, or of the next visible event if the cursor's event is
     /// hidden.
     #[must_use]
-    pub fn row(&self) -> usize {
+    pub fn cursor_row(&self) -> usize {
         self.rows.partition_point(|row| *row < self.cursor)
     }
 
     /// Returns the node whose fields are displayed: the current event's node, or the sender if a
     /// client received the message.
     #[must_use]
-    pub fn node(&self, recording: &Recording) -> Option<usize> {
+    pub fn selected_node(&self, recording: &Recording) -> Option<usize> {
         let event = recording.event(self.cursor)?;
         let from = match event.kind {
             EventKind::Deliver { from, .. } => Some(from),
@@ -341,26 +347,29 @@ impl View {
     pub fn base_event(&self, recording: &Recording) -> EventId {
         let before = EventId(self.cursor.0.saturating_sub(1));
         match self.base {
-            Base::Previous => before,
-            Base::Lane => {
-                let lane = match self.node(recording) {
+            DiffBase::Previous => before,
+            DiffBase::Lane => {
+                let lane = match self.selected_node(recording) {
                     Some(node) => Some(recording.header.clients.len() + node),
-                    None => recording.event(self.cursor).and_then(|event| recording.lane(&event)),
+                    None => {
+                        recording.event(self.cursor).and_then(|event| recording.event_lane(&event))
+                    }
                 };
-                let earlier = lane.and_then(|lane| recording.lane_before(lane, self.cursor));
+                let earlier = lane.and_then(|lane| recording.previous_on_lane(lane, self.cursor));
                 earlier.unwrap_or(before)
             }
-            Base::Mark => self.mark.unwrap_or(before),
-            Base::Start => EventId(1),
+            DiffBase::Mark => self.mark.unwrap_or(before),
+            DiffBase::Start => EventId(1),
         }
     }
 }
 
 /// Adds the violation's direct cause to the story, even if that event changed no state.
-fn with_cause(recording: &Recording, mut told: Vec<EventId>) -> Vec<EventId> {
+fn add_violation_cause(recording: &Recording, mut story_events: Vec<EventId>) -> Vec<EventId> {
     let event = recording.violation().and_then(|violation| recording.event(violation.event));
-    told.extend(event.map(|event| event.cause).filter(|cause| *cause != EventId::BEGINNING));
-    told.sort();
-    told.dedup();
-    told
+    story_events
+        .extend(event.map(|event| event.cause).filter(|cause| *cause != EventId::BEGINNING));
+    story_events.sort();
+    story_events.dedup();
+    story_events
 }

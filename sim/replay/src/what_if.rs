@@ -12,7 +12,7 @@ use squall_engine::units::Span;
 
 /// A change to apply at one event in a what-if run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Change {
+pub enum WhatIfChange {
     /// Drops the event's message.
     Drop,
     /// Delays the event's message by the given duration. A lost message is delivered after that
@@ -26,7 +26,7 @@ pub enum Change {
 
 /// The result of rerunning a plan with a what-if change.
 #[derive(Debug)]
-pub struct Tried {
+pub struct WhatIfRun {
     /// The recording of the modified run.
     pub recording: Recording,
     /// A description of the change.
@@ -46,8 +46,8 @@ pub trait Runner {
         &mut self,
         recording: &Recording,
         at: EventId,
-        change: &Change,
-    ) -> Result<Tried, String>;
+        change: &WhatIfChange,
+    ) -> Result<WhatIfRun, String>;
 
     /// Determines which parts of the run are necessary for its violation.
     ///
@@ -60,12 +60,12 @@ pub trait Runner {
     ///
     /// # Errors
     /// Returns an error message if the file cannot be written.
-    fn save(&mut self, recording: &Recording, at: EventId) -> Result<Saved, String>;
+    fn save(&mut self, recording: &Recording, at: EventId) -> Result<SavedPlan, String>;
 }
 
 /// A plan that has been saved to a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Saved {
+pub struct SavedPlan {
     /// The path of the saved file.
     pub path: String,
     /// The shell command that replays the saved plan.
@@ -73,7 +73,7 @@ pub struct Saved {
 }
 
 /// Returns the what-if changes available at an event, as pairs of key and label.
-pub(crate) fn choices(recording: &Recording, at: EventId) -> Vec<(char, String)> {
+pub(crate) fn available_changes(recording: &Recording, at: EventId) -> Vec<(char, String)> {
     let Some(event) = recording.event(at) else { return Vec::new() };
     let mut choices = Vec::new();
     match event.kind {
@@ -84,7 +84,7 @@ pub(crate) fn choices(recording: &Recording, at: EventId) -> Vec<(char, String)>
         EventKind::Lost { .. } => choices.push(('l', "let it arrive".to_string())),
         _ => {}
     }
-    if let Some(node) = node(recording, at) {
+    if let Some(node) = crash_target(recording, at) {
         choices.push(('c', format!("crash {}", recording.name(node))));
     }
     choices.push(('r', "randomize what follows".to_string()));
@@ -93,7 +93,7 @@ pub(crate) fn choices(recording: &Recording, at: EventId) -> Vec<(char, String)>
 
 /// Returns the node that a what-if crash would target: the event's node, or the sender if the
 /// message was addressed to a client.
-pub(crate) fn node(recording: &Recording, at: EventId) -> Option<NodeId> {
+pub(crate) fn crash_target(recording: &Recording, at: EventId) -> Option<NodeId> {
     let event = recording.event(at)?;
     let from = match event.kind {
         EventKind::Deliver { from, .. } | EventKind::Lost { from, .. } => Some(from),
@@ -105,12 +105,16 @@ pub(crate) fn node(recording: &Recording, at: EventId) -> Option<NodeId> {
 
 /// Formats the message shown when an action needs protocol code but only a trace is open. `command`
 /// opens the same run with the protocol available.
-pub(crate) fn needs_binary(recording: &Recording, command: Option<&str>, at: EventId) -> String {
+pub(crate) fn format_no_runner_message(
+    recording: &Recording,
+    command: Option<&str>,
+    at: EventId,
+) -> String {
     let header = &recording.header;
-    let what = match command {
+    let suggestion = match command {
         Some(command) => format!("{command} --at {}", at.0),
         None => "replay its repro or scenario".to_string(),
     };
     let (version, protocol) = (&header.squall, &header.plan.scenario.protocol);
-    format!("a trace cannot run code; with squall {version} and protocol {protocol}: {what}")
+    format!("a trace cannot run code; with squall {version} and protocol {protocol}: {suggestion}")
 }

@@ -5,7 +5,7 @@
 mod service;
 
 use cpu_time::ThreadTime;
-use service::{WithStates, WithTasks};
+use service::{AsyncService, StateMachineService};
 use squall::Check;
 use squall::prelude::*;
 
@@ -17,14 +17,14 @@ const STEADY: &str = scenario! {
     [checks] consistency = "none"
 };
 /// Number of measurements for each version. Each measurement runs all of `SEEDS`.
-const TURNS: usize = 9;
+const ROUNDS: usize = 9;
 const SEEDS: std::ops::Range<u64> = 0..20;
 
 fn main() {
     let (mut tasks, mut states) = (Vec::new(), Vec::new());
-    for _ in 0..TURNS {
-        tasks.push(turn(squall::check::<WithTasks>()));
-        states.push(turn(squall::check::<WithStates>()));
+    for _ in 0..ROUNDS {
+        tasks.push(measure_ns_per_event(squall::check::<AsyncService>()));
+        states.push(measure_ns_per_event(squall::check::<StateMachineService>()));
     }
     let (tasks, states) = (median(tasks), median(states));
     println!("tasks          {tasks:.0} ns per event");
@@ -33,14 +33,14 @@ fn main() {
 }
 
 /// Runs all seeds and returns the mean CPU time per event, in nanoseconds.
-fn turn(check: Check) -> f64 {
+fn measure_ns_per_event(check: Check) -> f64 {
     let runs = check.scenario(STEADY).seeds(SEEDS).outcomes();
-    let begun = ThreadTime::now();
+    let start = ThreadTime::now();
     let events: u64 = runs.map(|(_, outcome)| outcome.events).sum();
-    begun.elapsed().as_nanos() as f64 / events as f64
+    start.elapsed().as_nanos() as f64 / events as f64
 }
 
-fn median(mut turns: Vec<f64>) -> f64 {
-    turns.sort_by(f64::total_cmp);
-    turns[turns.len() / 2]
+fn median(mut samples: Vec<f64>) -> f64 {
+    samples.sort_by(f64::total_cmp);
+    samples[samples.len() / 2]
 }

@@ -33,17 +33,17 @@ impl Node for Replica {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match message {
             Message::Ask(request) => {
-                let answer = match *request.operation() {
+                let response = match *request.operation() {
                     RegisterOp::Read => RegisterAnswer::Value(self.value),
                     RegisterOp::Write(value) => {
-                        self.set(cx, value);
+                        self.store_value(cx, value);
                         cx.broadcast(Message::Copy(value));
                         RegisterAnswer::Ok
                     }
                 };
-                cx.send(from, Message::Tell(request.reply(answer)));
+                cx.send(from, Message::Tell(request.reply(response)));
             }
-            Message::Copy(value) => self.set(cx, value),
+            Message::Copy(value) => self.store_value(cx, value),
             Message::Tell(_) => {}
         }
     }
@@ -54,7 +54,7 @@ impl Node for Replica {
 }
 
 impl Replica {
-    fn set(&mut self, cx: &mut Context<'_, Self>, value: u64) {
+    fn store_value(&mut self, cx: &mut Context<'_, Self>, value: u64) {
         self.value = value;
         cx.disk().slot("value").write(&value);
         cx.disk().sync();

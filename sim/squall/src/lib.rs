@@ -44,6 +44,7 @@ extern crate self as squall;
 
 mod by_debug;
 mod check;
+mod compat;
 pub mod example;
 pub mod guide;
 pub mod models;

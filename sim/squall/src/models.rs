@@ -71,11 +71,14 @@ pub use squall_check::txn::{Level, TxnOp};
 pub use squall_check::{
     AuditedBank, AuditedBankAnswer, AuditedBankOp, Balance, Bank, BankAnswer, BankOp, CasRegister,
     CasRegisterAnswer, CasRegisterOp, Cell, Container, ContainerAnswer, ContainerOp, Counter,
-    CounterAnswer, CounterOp, Discipline, Draws, Epoch, Fifo, Generate, Greatest, GrowingSet,
-    GrowingSetAnswer, GrowingSetOp, Held, Id, Key, Kind, Kv, KvAnswer, KvOp, Lease, LeaseAnswer,
-    LeaseOp, Lifo, List, ListAppend, Lock, LockAnswer, LockOp, Log, LogAnswer, LogOp, Model,
-    MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, PriorityQueue, Queue, Register,
-    RegisterAnswer, RegisterOp, RegisterTxn, Semaphore, Set, SetAnswer, SetOp, Single, Stack,
-    TextKv, TextKvAnswer, TextKvOp, Transact, TransactAnswer, TransactOp, TransactStep, UniqueIds,
-    Whole,
+    CounterAnswer, CounterOp, Discipline, Epoch, Fifo, Generate, Greatest, GrowingSet,
+    GrowingSetAnswer, GrowingSetOp, Id, Key, Kind, Kv, KvAnswer, KvOp, Lease, LeaseAnswer, LeaseOp,
+    Lifo, List, ListAppend, Lock, LockAnswer, LockOp, LockState, Log, LogAnswer, LogOp, Model,
+    MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, OperationSource, PriorityQueue,
+    Queue, Register, RegisterAnswer, RegisterOp, RegisterTxn, Semaphore, Set, SetAnswer, SetOp,
+    Single, Stack, TextKv, TextKvAnswer, TextKvOp, Transact, TransactAnswer, TransactOp,
+    TransactStep, UniqueIds, Whole,
 };
+
+#[doc(hidden)]
+pub use crate::compat::models::*;

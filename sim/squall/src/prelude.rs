@@ -9,16 +9,16 @@ pub use serde::{Deserialize, Serialize};
 pub use squall_check::txn::Level;
 pub use squall_check::{
     Bank, BankAnswer, BankOp, CasRegister, CasRegisterAnswer, CasRegisterOp, ContainerAnswer,
-    ContainerOp, Counter, CounterAnswer, CounterOp, Draws, Generate, Id, Key, Kind, Kv, KvAnswer,
-    KvOp, Model, MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, Process, Queue,
-    Register, RegisterAnswer, RegisterOp, TextKv, TextKvAnswer, TextKvOp, UniqueIds,
+    ContainerOp, Counter, CounterAnswer, CounterOp, Generate, Id, Key, Kind, Kv, KvAnswer, KvOp,
+    Model, MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, OperationSource, Process,
+    Queue, Register, RegisterAnswer, RegisterOp, TextKv, TextKvAnswer, TextKvOp, UniqueIds,
 };
-pub use squall_engine::derived::{Derived, Formula};
+pub use squall_engine::derived::{DerivedMeasure, Formula};
 pub use squall_engine::disk::{Disk, DiskAccess, DiskError, Ticket};
 pub use squall_engine::ids::{EventId, LocalTime, NodeId, Time, WallTime};
 pub use squall_engine::latency::LatencyTable;
-pub use squall_engine::monitor::{Breach, Gauge, HistoryOf, Moment, World, at_rest};
-pub use squall_engine::network::{Envelope, Fate, Loss, NetworkModel};
+pub use squall_engine::monitor::{Gauge, HistoryOf, Moment, PropertyFailure, World, at_rest};
+pub use squall_engine::network::{DeliveryDecision, Envelope, Loss, NetworkModel};
 pub use squall_engine::node::{Never, Session};
 pub use squall_engine::protocol::{
     Boot, Change, Cluster, ConfigError, Links, Measure, NoClients, Reconfigured, Reply, ReplyOf,
@@ -27,9 +27,12 @@ pub use squall_engine::protocol::{
 pub use squall_engine::scenario::bound::Unit;
 pub use squall_engine::scenario::fault::Unsynced;
 pub use squall_engine::scenario::tables::{Consistency, Isolation, Latency, Nodes};
-pub use squall_engine::stream::{Stream, hashed};
+pub use squall_engine::stream::{Stream, philox_hash};
 pub use squall_engine::units::{Ratio, Span, SpanRange};
 pub use squall_engine::view::View;
+
+#[doc(hidden)]
+pub use crate::compat::prelude::*;
 
 /// This example node sends a heartbeat every 50 ms and detects when it has received none for a
 /// second:

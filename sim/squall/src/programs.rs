@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Starts building a test of a scenario with [real programs](crate::guide::programs). The test
-/// invokes the `squall` executable, which must be installed.
+/// Starts building a test of a scenario with [real programs](crate::print_guide::programs). The
+/// test invokes the `squall` executable, which must be installed.
 ///
 /// ```no_run
 /// #[test]
@@ -35,13 +35,13 @@ impl Programs {
     }
 
     /// Overrides a scenario key, such as `cluster.nodes.server=5`.
-    pub fn set(mut self, change: impl Into<String>) -> Programs {
-        self.sets.push(change.into());
+    pub fn set(mut self, assignment: impl Into<String>) -> Programs {
+        self.sets.push(assignment.into());
         self
     }
 
     /// Uses the `squall` executable at the given path instead of the installed one.
-    pub fn by(self, squall: impl Into<PathBuf>) -> Programs {
+    pub fn with_executable(self, squall: impl Into<PathBuf>) -> Programs {
         Programs { squall: squall.into(), ..self }
     }
 
@@ -50,8 +50,8 @@ impl Programs {
     /// # Panics
     /// Panics with the command's output if a seed fails or the programs cannot be run.
     pub fn holds(&self) {
-        let (code, said) = self.run();
-        assert!(code == Some(0), "{}\n{said}", self.scenario.display());
+        let (code, output) = self.run_squall();
+        assert!(code == Some(0), "{}\n{output}", self.scenario.display());
     }
 
     /// Asserts that at least one seed violates `property`.
@@ -60,23 +60,24 @@ impl Programs {
     /// Panics with the command's output if no seed violates `property` or the programs cannot be
     /// run.
     pub fn finds(&self, property: &str) {
-        let (code, said) = self.run();
-        let is_found = code == Some(1) && said.contains(&format!("{property} at #"));
-        assert!(is_found, "{}: {property} was not violated\n{said}", self.scenario.display());
+        let (code, output) = self.run_squall();
+        let is_found = code == Some(1) && output.contains(&format!("{property} at #"));
+        assert!(is_found, "{}: {property} was not violated\n{output}", self.scenario.display());
     }
 
-    fn run(&self) -> (Option<i32>, String) {
+    fn run_squall(&self) -> (Option<i32>, String) {
         let mut command = Command::new(&self.squall);
         command.arg("run").arg(&self.scenario);
         command.args(["--seeds", &format!("{}..{}", self.seeds.start, self.seeds.end)]);
         for set in &self.sets {
             command.args(["--set", set]);
         }
-        let ran = command.output().unwrap_or_else(|error| {
+        let result = command.output().unwrap_or_else(|error| {
             let squall = self.squall.display();
             panic!("cannot start `{squall}`: {error}; install it with `cargo install`")
         });
-        let said = String::from_utf8_lossy(&ran.stdout) + String::from_utf8_lossy(&ran.stderr);
-        (ran.status.code(), said.into_owned())
+        let output =
+            String::from_utf8_lossy(&result.stdout) + String::from_utf8_lossy(&result.stderr);
+        (result.status.code(), output.into_owned())
     }
 }

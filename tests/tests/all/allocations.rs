@@ -6,31 +6,31 @@
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Document;
 use squall::engine::sim::Sim;
-use squall::engine::subject::{Of, Planner};
+use squall::engine::subject::{Planner, ProtocolSubject};
 use squall::prelude::*;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 /// Wraps the system allocator and counts allocations.
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 thread_local! {
     static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
 }
 
-fn count() {
+fn count_allocation() {
     // The thread-local counter may already be destroyed if the thread is exiting.
     let _ = ALLOCATIONS.try_with(|allocations| allocations.set(allocations.get() + 1));
 }
 
 #[expect(unsafe_code, reason = "`GlobalAlloc` is an unsafe trait; this impl delegates to `System`")]
 // SAFETY: every call is forwarded unchanged to `System`, which upholds the contract.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count();
+        count_allocation();
         // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { System.alloc(layout) }
     }
@@ -41,20 +41,20 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        count();
+        count_allocation();
         // SAFETY: the caller upholds the contract of `realloc`.
         unsafe { System.realloc(pointer, layout, size) }
     }
 }
 
 /// A protocol whose nodes forward each message to a random node and set a timer.
-struct Flood;
+struct FloodProtocol;
 
-struct Hand {
+struct ForwardingNode {
     nodes: u64,
 }
 
-impl Node for Hand {
+impl Node for ForwardingNode {
     type Message = u64;
     type Timer = ();
 
@@ -71,14 +71,14 @@ impl Node for Hand {
     }
 }
 
-impl Protocol for Flood {
+impl Protocol for FloodProtocol {
     type Config = ();
-    type Node = Hand;
+    type Node = ForwardingNode;
     type Model = NoClients;
     const NAME: &'static str = "flood";
 
-    fn node((): &(), boot: Boot) -> Hand {
-        Hand { nodes: boot.peers().len() as u64 + 1 }
+    fn node((): &(), boot: Boot) -> ForwardingNode {
+        ForwardingNode { nodes: boot.peers().len() as u64 + 1 }
     }
 
     fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, u64) {
@@ -90,7 +90,7 @@ impl Protocol for Flood {
     }
 }
 
-fn plan(nodes: u32) -> Plan {
+fn flood_plan(nodes: u32) -> Plan {
     let text = format!(
         "[scenario]
         duration = '1000s'
@@ -100,14 +100,14 @@ fn plan(nodes: u32) -> Plan {
         events = 1_000_000_000"
     );
     let document = Document::parse_in_test("flood", &text, "flood").expect("valid TOML");
-    let subject = Of::<Flood>::new();
+    let subject = ProtocolSubject::<FloodProtocol>::new();
     let planner = Planner::new(&subject, document).expect("a valid scenario");
     planner.plan(1).expect("a valid plan")
 }
 
 #[test]
-fn a_delivery_allocates_nothing() {
-    let mut sim = Sim::<Flood>::new(plan(100), ());
+fn message_delivery_does_not_allocate() {
+    let mut sim = Sim::<FloodProtocol>::new(flood_plan(100), ());
     // Warm up until the queue and the buffers reach their steady-state size.
     sim.run_until(Time::ZERO + Span::secs(15));
     let (delivered, before) = (sim.stats().delivered, ALLOCATIONS.get());
@@ -118,9 +118,9 @@ fn a_delivery_allocates_nothing() {
 }
 
 #[test]
-fn a_run_uses_the_memory_of_the_one_before() {
+fn run_reuses_buffers_of_previous_run() {
     let allocations = || {
-        let mut sim = Sim::<Flood>::new(plan(100), ());
+        let mut sim = Sim::<FloodProtocol>::new(flood_plan(100), ());
         let before = ALLOCATIONS.get();
         sim.run_until(Time::ZERO + Span::millis(100));
         ALLOCATIONS.get() - before

@@ -1,33 +1,33 @@
 //! Checks which crates a user of squall has to compile.
 
-use squall_tests::workspace::{cargo_prints, read};
+use squall_tests::workspace::{cargo_stdout, read};
 
 /// Crates that only the command line needs, and that protocol tests must not compile.
-const COMMAND_LINE: [&str; 4] = ["clap", "ratatui", "crossterm", "squall-cli"];
+const CLI_CRATES: [&str; 4] = ["clap", "ratatui", "crossterm", "squall-cli"];
 
-fn packages(features: &[&str]) -> Vec<String> {
+fn dependency_names(features: &[&str]) -> Vec<String> {
     let arguments = ["tree", "-p", "squall", "-e", "normal", "--prefix", "none", "--locked"];
-    let printed = cargo_prints(&[&arguments, features].concat());
+    let printed = cargo_stdout(&[&arguments, features].concat());
     printed.lines().filter_map(|line| line.split(' ').next()).map(str::to_string).collect()
 }
 
 #[test]
-fn tests_compile_nothing_of_the_command_line() {
-    let packages = packages(&[]);
+fn default_features_exclude_cli_crates() {
+    let packages = dependency_names(&[]);
     assert!(packages.iter().any(|name| name == "squall-engine"), "{packages:?}");
-    let needless: Vec<&String> =
-        packages.iter().filter(|name| COMMAND_LINE.contains(&name.as_str())).collect();
-    assert_eq!(needless, Vec::<&String>::new());
+    let unwanted: Vec<&String> =
+        packages.iter().filter(|name| CLI_CRATES.contains(&name.as_str())).collect();
+    assert_eq!(unwanted, Vec::<&String>::new());
 }
 
 #[test]
-fn the_feature_brings_the_command_line() {
-    let packages = packages(&["--features", "cli"]);
+fn cli_feature_pulls_in_clap() {
+    let packages = dependency_names(&["--features", "cli"]);
     assert!(packages.iter().any(|name| name == "clap"), "{packages:?}");
 }
 
 #[test]
-fn who_only_tests_locks_no_crate_of_the_command_line() {
+fn downstream_lockfile_contains_no_cli_crates() {
     let lock = read("tests/outside/Cargo.lock");
     for name in ["clap", "ratatui", "crossterm", "squall-cli", "squall-protocols"] {
         assert!(!lock.contains(&format!("name = \"{name}\"")), "{name} is locked");

@@ -1,6 +1,9 @@
 //! End-to-end tests, built as one binary with one module per topic.
 
-#![allow(clippy::disallowed_methods, reason = "these tests use the host to show that it cannot affect a run")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these tests use the host to show that it cannot affect a run"
+)]
 
 mod allocations;
 mod cli;
@@ -8,4 +11,5 @@ mod dependencies;
 mod determinism;
 mod golden;
 mod regressions;
+mod released_api;
 mod tidy;

@@ -13,63 +13,65 @@ const COLUMNS_MAX: usize = 100;
 const FUNCTION_LINES_MAX: usize = 70;
 
 /// Applies `rule` to every file whose name ends with `suffix`, and asserts that it reports nothing.
-fn check(ending: &str, rule: impl Fn(&str, &str) -> Vec<String>) {
+fn check_files(suffix: &str, rule: impl Fn(&str, &str) -> Vec<String>) {
     let files = files();
-    let texts = files.iter().filter(|path| path.ends_with(ending));
+    let texts = files.iter().filter(|path| path.ends_with(suffix));
     let offenders: Vec<String> = texts.flat_map(|path| rule(path, &read(path))).collect();
     assert!(offenders.is_empty(), "{} offenders:\n{}", offenders.len(), offenders.join("\n"));
 }
 
 #[test]
-fn lines_are_short() {
-    check(".rs", |path, text| {
-        let lines = text::written(text).into_iter();
+fn lines_fit_column_limit() {
+    check_files(".rs", |path, text| {
+        let lines = text::code_lines(text).into_iter();
         let long = lines.filter(|(_, line)| line.chars().count() > COLUMNS_MAX);
         long.map(|(number, _)| format!("{path}:{number}: over {COLUMNS_MAX} columns")).collect()
     });
 }
 
 #[test]
-fn functions_are_short() {
-    check(".rs", |path, text| {
-        let functions = text::functions(text).into_iter();
+fn functions_fit_length_limit() {
+    check_files(".rs", |path, text| {
+        let functions = text::find_functions(text).into_iter();
         let long = functions.filter(|function| function.lines > FUNCTION_LINES_MAX);
-        let told = |text::Function { name, line, lines }: text::Function| {
+        let describe = |text::FunctionInfo { name, line, lines }: text::FunctionInfo| {
             format!("{path}:{line}: {name} has {lines} lines; the limit is {FUNCTION_LINES_MAX}")
         };
-        long.map(told).collect()
+        long.map(describe).collect()
     });
 }
 
 #[test]
-fn modules_say_what_they_are() {
-    check(".rs", |path, text| {
-        let silent = !text.starts_with("//!");
-        silent.then(|| format!("{path}: does not begin with //!")).into_iter().collect()
+fn every_file_starts_with_module_doc() {
+    check_files(".rs", |path, text| {
+        let is_undocumented = !text.starts_with("//!");
+        is_undocumented.then(|| format!("{path}: does not begin with //!")).into_iter().collect()
     });
 }
 
 #[test]
-fn nothing_is_left_undone() {
-    let words = ["todo!", "unimplemented!", "dbg!"].map(|word| format!("{word}("));
-    check(".rs", |path, text| text::holding(path, text, &words));
-    let words = [concat!("#[", "ignore"), concat!("FIX", "ME"), concat!("TO", "DO")];
-    check(".rs", |path, text| text::holding(path, text, &words.map(str::to_string)));
+fn no_placeholder_or_debug_markers_remain() {
+    let patterns = ["todo!", "unimplemented!", "dbg!"].map(|name| format!("{name}("));
+    check_files(".rs", |path, text| text::find_occurrences(path, text, &patterns));
+    let patterns = [concat!("#[", "ignore"), concat!("FIX", "ME"), concat!("TO", "DO")];
+    check_files(".rs", |path, text| {
+        text::find_occurrences(path, text, &patterns.map(str::to_string))
+    });
 }
 
 #[test]
-fn nothing_outside_the_project_is_named() {
-    let words = [concat!("../", "shared"), concat!("/wo", "rk/"), concat!(".lib", "rary")];
-    let words = words.map(str::to_string);
-    for ending in [".rs", ".toml", ".md", ".yml", ".txt", "run"] {
-        check(ending, |path, text| text::holding(path, text, &words));
+fn no_file_mentions_paths_outside_project() {
+    let patterns = [concat!("../", "shared"), concat!("/wo", "rk/"), concat!(".lib", "rary")];
+    let patterns = patterns.map(str::to_string);
+    for suffix in [".rs", ".toml", ".md", ".yml", ".txt", "run"] {
+        check_files(suffix, |path, text| text::find_occurrences(path, text, &patterns));
     }
 }
 
 #[test]
 fn every_file_ends_with_one_newline() {
-    for ending in [".rs", ".toml", ".md"] {
-        check(ending, |path, text| {
+    for suffix in [".rs", ".toml", ".md"] {
+        check_files(suffix, |path, text| {
             let ends = text.ends_with('\n') && !text.ends_with("\n\n");
             (!ends).then(|| format!("{path}: does not end with one newline")).into_iter().collect()
         });

@@ -1,8 +1,8 @@
 //! Tests that build crates outside the workspace with a separate cargo process, as a protocol
 //! author would.
 //!
-//! These tests recompile squall, so they only run on request: `cargo test -p squall-tests
-//! --features outside --test outside`.
+//! These tests recompile squall, so they only run on request:
+//! `cargo test -p squall-tests --features outside --test outside`.
 
 mod tutorial;
 
@@ -10,31 +10,31 @@ use squall_tests::workspace::{cargo_in, root};
 use std::path::Path;
 
 /// The workspace crates that an external crate compiles.
-const OURS: [&str; 6] =
+const SQUALL_CRATES: [&str; 6] =
     ["squall", "squall-check", "squall-cli", "squall-engine", "squall-explore", "squall-replay"];
 
 /// Runs cargo in the directory of an external crate and returns its stdout and stderr. The squall
 /// crates are compiled once for all external crates, without optimisation, which is much faster
 /// because these tests run few seeds.
-fn cargo_outside(arguments: &[&str], folder: &Path) -> String {
+fn run_external_cargo(arguments: &[&str], dir: &Path) -> String {
     let profile = |name: &str| {
         let package = format!("profile.dev.package.{name}");
         let debug = format!("{package}.debug=false");
         ["--config".to_string(), format!("{package}.opt-level=0"), "--config".to_string(), debug]
     };
-    let profiles: Vec<String> = OURS.iter().flat_map(|name| profile(name)).collect();
+    let profiles: Vec<String> = SQUALL_CRATES.iter().flat_map(|name| profile(name)).collect();
     let profiles: Vec<&str> = profiles.iter().map(String::as_str).collect();
     let (command, rest) = arguments.split_first().expect("a cargo subcommand");
     let arguments = [&[*command, "--offline"], profiles.as_slice(), rest].concat();
-    let output = cargo_in(folder, &arguments);
+    let output = cargo_in(dir, &arguments);
     let (out, err) = (&output.stdout, &output.stderr);
     let success = if output.status.success() { "" } else { "cargo did not succeed\n" };
     format!("{}{success}{}", String::from_utf8_lossy(out), String::from_utf8_lossy(err))
 }
 
 #[test]
-fn a_crate_outside_the_workspace_tests_its_protocol() {
-    let printed = cargo_outside(&["test", "--locked"], &root().join("tests/outside"));
+fn external_crate_builds_and_passes_its_tests() {
+    let printed = run_external_cargo(&["test", "--locked"], &root().join("tests/outside"));
     let stale = "if its lock file is out of date: cargo update --workspace --manifest-path \
                  tests/outside/Cargo.toml";
     assert!(!printed.contains("cargo did not succeed"), "{printed}\n{stale}");

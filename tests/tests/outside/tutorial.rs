@@ -3,7 +3,7 @@
 //! Commands, file edits and expected output all come from the tutorial page. In expected output,
 //! `…` is a wildcard.
 
-use crate::cargo_outside;
+use crate::run_external_cargo;
 use squall::{Catalogue, Console, run_command};
 use squall_tests::workspace::{read, root};
 use std::ffi::OsString;
@@ -15,33 +15,33 @@ use std::time::Duration;
 const PAGE: &str = "sim/squall/guide/first-protocol.md";
 
 #[test]
-fn the_tutorial_does_what_it_says() {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("tutorial");
-    let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("scratch directory can be created");
-    let mut reader = Follower { here: folder, ..Follower::default() };
+fn tutorial_commands_produce_documented_output() {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("tutorial");
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).expect("scratch directory can be created");
+    let mut runner = TutorialRunner { cwd: dir, ..TutorialRunner::default() };
     let page = read(PAGE);
-    for block in blocks(&page) {
-        reader.follow(&block);
+    for block in parse_code_blocks(&page) {
+        runner.execute_block(&block);
     }
-    assert_eq!((reader.commands, reader.edits), (8, 6), "the tutorial's steps have changed");
-    reader.types_what_is_printed();
+    assert_eq!((runner.commands, runner.edits), (8, 6), "the tutorial's steps have changed");
+    runner.check_rerun_command();
 }
 
 /// A fenced code block and the last non-empty line before it.
-struct Block<'a> {
+struct CodeBlock<'a> {
     before: &'a str,
     info: &'a str,
     lines: Vec<&'a str>,
 }
 
-fn blocks(page: &str) -> Vec<Block<'_>> {
+fn parse_code_blocks(page: &str) -> Vec<CodeBlock<'_>> {
     let (mut blocks, mut before, mut lines) = (Vec::new(), "", page.lines());
     while let Some(line) = lines.next() {
         match line.strip_prefix("```") {
             Some(info) => {
                 let lines = lines.by_ref().take_while(|line| *line != "```").collect();
-                blocks.push(Block { before, info, lines });
+                blocks.push(CodeBlock { before, info, lines });
             }
             None if line.is_empty() => {}
             None => before = line,
@@ -52,98 +52,101 @@ fn blocks(page: &str) -> Vec<Block<'_>> {
 
 /// Executes the tutorial's commands and file edits.
 #[derive(Default)]
-struct Follower {
-    here: PathBuf,
+struct TutorialRunner {
+    cwd: PathBuf,
     /// The file and old text of a pending replacement, whose new text is in the next block.
-    old: Option<(PathBuf, String)>,
+    pending_replacement: Option<(PathBuf, String)>,
     commands: usize,
     edits: usize,
 }
 
-impl Follower {
-    fn follow(&mut self, block: &Block<'_>) {
+impl TutorialRunner {
+    fn execute_block(&mut self, block: &CodeBlock<'_>) {
         match block.info {
-            "text" => self.type_in(&block.lines),
-            "rust,ignore" => self.write(block),
+            "text" => self.run_commands(&block.lines),
+            "rust,ignore" => self.apply_edit(block),
             other => panic!("{PAGE}: unsupported block type `{other}`"),
         }
     }
 
     /// Writes, appends to or edits a file, as instructed by the line before the block.
-    fn write(&mut self, block: &Block<'_>) {
+    fn apply_edit(&mut self, block: &CodeBlock<'_>) {
         let text = block.lines.join("\n");
         if block.before == "with" {
-            let (path, old) = self.old.take().expect("`replace` comes before `with`");
-            let whole = fs::read_to_string(&path).expect("file exists");
-            assert_eq!(whole.matches(&old).count(), 1, "{PAGE}: {old}");
+            let (path, old) =
+                self.pending_replacement.take().expect("`replace` comes before `with`");
+            let contents = fs::read_to_string(&path).expect("file exists");
+            assert_eq!(contents.matches(&old).count(), 1, "{PAGE}: {old}");
             self.edits += 1;
-            return fs::write(path, whole.replace(&old, &text)).expect("file is writable");
+            return fs::write(path, contents.replace(&old, &text)).expect("file is writable");
         }
-        let told = block.before.strip_prefix("In `").and_then(|rest| rest.split_once('`'));
-        let (path, what) = told.unwrap_or_else(|| panic!("{PAGE}: expected a file name in: {}", block.before));
-        let path = self.here.join(path);
-        match what {
+        let instruction = block.before.strip_prefix("In `").and_then(|rest| rest.split_once('`'));
+        let (path, action) = instruction
+            .unwrap_or_else(|| panic!("{PAGE}: expected a file name in: {}", block.before));
+        let path = self.cwd.join(path);
+        match action {
             ":" => fs::write(path, text + "\n").expect("file is writable"),
             ", add" => {
-                let whole = fs::read_to_string(&path).expect("file exists");
-                fs::write(path, format!("{whole}\n{text}\n")).expect("file is writable");
+                let contents = fs::read_to_string(&path).expect("file exists");
+                fs::write(path, format!("{contents}\n{text}\n")).expect("file is writable");
             }
-            ", replace" => return self.old = Some((path, text)),
+            ", replace" => return self.pending_replacement = Some((path, text)),
             other => panic!("{PAGE}: unknown instruction `{other}`"),
         }
         self.edits += 1;
     }
 
     /// Runs each command in a block and checks that it prints the lines that follow it.
-    fn type_in(&mut self, lines: &[&str]) {
+    fn run_commands(&mut self, lines: &[&str]) {
         let mut rest = lines;
         while let Some((command, after)) = rest.split_first() {
             let command = command.strip_prefix("$ ").expect("a block begins with a command");
             let end = after.iter().position(|line| line.starts_with("$ ")).unwrap_or(after.len());
-            let (wanted, next) = after.split_at(end);
-            let printed = self.run(command);
+            let (expected, next) = after.split_at(end);
+            let printed = self.execute_command(command);
             assert!(
-                fits(wanted, &printed.lines().map(str::trim_end).collect::<Vec<_>>()),
+                output_matches(expected, &printed.lines().map(str::trim_end).collect::<Vec<_>>()),
                 "{PAGE}: `{command}` printed\n{printed}\nexpected\n{}",
-                wanted.join("\n")
+                expected.join("\n")
             );
             (rest, self.commands) = (next, self.commands + 1);
         }
     }
 
     /// Checks that the rerun command printed by the generated crate works unmodified.
-    fn types_what_is_printed(&mut self) {
+    fn check_rerun_command(&mut self) {
         let run = "cargo run --features cli -- run crashes --seed 1 --set limits.events=100";
-        let printed = self.run(run);
-        let again = printed.lines().find_map(|line| line.strip_prefix("again   "));
-        let again = again.unwrap_or_else(|| panic!("no command is printed:\n{printed}"));
-        let twice = self.run(again);
-        assert!(twice.contains("OUT OF STEPS"), "`{again}` prints\n{twice}");
+        let printed = self.execute_command(run);
+        let rerun_command = printed.lines().find_map(|line| line.strip_prefix("again   "));
+        let rerun_command =
+            rerun_command.unwrap_or_else(|| panic!("no command is printed:\n{printed}"));
+        let rerun_output = self.execute_command(rerun_command);
+        assert!(rerun_output.contains("OUT OF STEPS"), "`{rerun_command}` prints\n{rerun_output}");
     }
 
-    fn run(&mut self, command: &str) -> String {
-        let words: Vec<&str> = command.split(' ').collect();
-        match words.as_slice() {
-            ["cd", folder] => {
-                self.here.push(folder);
+    fn execute_command(&mut self, command: &str) -> String {
+        let argv: Vec<&str> = command.split(' ').collect();
+        match argv.as_slice() {
+            ["cd", dir] => {
+                self.cwd.push(dir);
                 // Use the workspace's lock file, or cargo would have to look up dependency
                 // versions.
-                let lock = self.here.join("Cargo.lock");
+                let lock = self.cwd.join("Cargo.lock");
                 fs::copy(root().join("Cargo.lock"), lock).expect("copy succeeds");
                 String::new()
             }
             ["squall", "new", name] => {
-                let path = self.here.join(name).display().to_string();
-                new_crate(&path).replace(&path, name)
+                let path = self.cwd.join(name).display().to_string();
+                run_squall_new(&path).replace(&path, name)
             }
-            ["cargo", arguments @ ..] => cargo_outside(arguments, &self.here),
+            ["cargo", arguments @ ..] => run_external_cargo(arguments, &self.cwd),
             other => panic!("{PAGE}: unsupported command {other:?}"),
         }
     }
 }
 
 /// Runs `squall new` and returns its stdout.
-fn new_crate(path: &str) -> String {
+fn run_squall_new(path: &str) -> String {
     let mut out = Vec::new();
     let mut console = Console {
         input: &mut std::io::empty(),
@@ -166,18 +169,22 @@ fn new_crate(path: &str) -> String {
 
 /// Returns true if `lines` match `expected`. A line with only `…` matches any number of lines, and
 /// `…` within a line matches any substring.
-fn fits(wanted: &[&str], lines: &[&str]) -> bool {
-    match (wanted.split_first(), lines.split_first()) {
+fn output_matches(expected: &[&str], lines: &[&str]) -> bool {
+    match (expected.split_first(), lines.split_first()) {
         (None, None) => true,
-        (None, Some((line, rest))) => line.is_empty() && fits(wanted, rest),
-        (Some((&"…", after)), None) => fits(after, lines),
-        (Some((&"…", after)), Some((_, rest))) => fits(after, lines) || fits(wanted, rest),
-        (Some((want, after)), Some((line, rest))) => line_fits(want, line) && fits(after, rest),
+        (None, Some((line, rest))) => line.is_empty() && output_matches(expected, rest),
+        (Some((&"…", after)), None) => output_matches(after, lines),
+        (Some((&"…", after)), Some((_, rest))) => {
+            output_matches(after, lines) || output_matches(expected, rest)
+        }
+        (Some((want, after)), Some((line, rest))) => {
+            line_matches(want, line) && output_matches(after, rest)
+        }
         (Some(_), None) => false,
     }
 }
 
-fn line_fits(want: &str, line: &str) -> bool {
+fn line_matches(want: &str, line: &str) -> bool {
     let mut parts = want.trim_end().split('…');
     let first = parts.next().unwrap_or_default();
     let Some(mut rest) = line.strip_prefix(first) else { return false };
@@ -193,10 +200,10 @@ fn line_fits(want: &str, line: &str) -> bool {
 }
 
 #[test]
-fn an_ellipsis_stands_for_what_comes_there() {
-    assert!(fits(&["a", "…", "b … d", "…"], &["a", "x", "y", "b c d", "e"]));
-    assert!(fits(&["a", "…"], &["a"]));
-    assert!(!fits(&["a", "b"], &["a", "c"]));
-    assert!(!fits(&["a … b"], &["a b"]));
-    assert!(!fits(&["a"], &["a", "b"]));
+fn ellipsis_matches_any_lines_or_substring() {
+    assert!(output_matches(&["a", "…", "b … d", "…"], &["a", "x", "y", "b c d", "e"]));
+    assert!(output_matches(&["a", "…"], &["a"]));
+    assert!(!output_matches(&["a", "b"], &["a", "c"]));
+    assert!(!output_matches(&["a … b"], &["a b"]));
+    assert!(!output_matches(&["a"], &["a", "b"]));
 }

@@ -4,28 +4,28 @@
 //! The choice depends only on the key and on which backends are usable.
 
 /// Number of points on the hash ring per unit of weight.
-const POINTS: u32 = 160;
+const POINTS_PER_WEIGHT: u32 = 160;
 /// The number of times `ip_hash` rehashes before it gives up.
-const TRIES: u32 = 20;
+const MAX_REHASHES: u32 = 20;
 
 /// Returns the backend for an address, or `None` if 20 rehashes find no usable backend.
 ///
 /// Nginx hashes the first three octets of an address (`ngx_http_upstream_ip_hash_module.c`).
-pub(crate) fn by_address(
+pub(crate) fn choose_by_ip_hash(
     octets: [u8; 3],
     weights: &[u32],
     usable: impl Fn(usize) -> bool,
 ) -> Option<usize> {
     let total: u32 = weights.iter().sum();
     let mut hash: u32 = 89;
-    for _ in 0..=TRIES {
+    for _ in 0..=MAX_REHASHES {
         for octet in octets {
             hash = (hash * 113 + u32::from(octet)) % 6271;
         }
-        let mut at = hash % total.max(1);
-        let found = weights.iter().position(|weight| match at.checked_sub(*weight) {
+        let mut offset = hash % total.max(1);
+        let found = weights.iter().position(|weight| match offset.checked_sub(*weight) {
             Some(rest) => {
-                at = rest;
+                offset = rest;
                 false
             }
             None => true,
@@ -38,7 +38,7 @@ pub(crate) fn by_address(
 }
 
 /// Returns the first three octets of a client's address. Each client has its own /24 network.
-pub(crate) fn octets(client: u32) -> [u8; 3] {
+pub(crate) fn client_octets(client: u32) -> [u8; 3] {
     [10, (client >> 8) as u8, client as u8]
 }
 
@@ -55,11 +55,11 @@ impl Ring {
             // hash.
             let mut base = name.clone().into_bytes();
             base.push(0);
-            let mut before = 0u32;
-            for _ in 0..POINTS * weight {
-                let bytes = [base.as_slice(), &before.to_le_bytes()].concat();
-                before = crc32(&bytes);
-                points.push((before, index));
+            let mut previous = 0u32;
+            for _ in 0..POINTS_PER_WEIGHT * weight {
+                let bytes = [base.as_slice(), &previous.to_le_bytes()].concat();
+                previous = crc32(&bytes);
+                points.push((previous, index));
             }
         }
         points.sort();
@@ -68,7 +68,7 @@ impl Ring {
     }
 
     /// Returns the first usable backend at or after the key's position on the ring.
-    pub(crate) fn at(&self, key: u32, usable: impl Fn(usize) -> bool) -> Option<usize> {
+    pub(crate) fn find_backend(&self, key: u32, usable: impl Fn(usize) -> bool) -> Option<usize> {
         let hash = crc32(key.to_string().as_bytes());
         let first = self.0.partition_point(|(point, _)| *point < hash);
         let (before, after) = self.0.split_at(first);
@@ -93,28 +93,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checksum_is_the_known_one() {
+    fn crc32_matches_standard_check_value() {
         assert_eq!(crc32(b"123456789"), 0xCBF4_3926);
     }
 
     #[test]
-    fn clients_of_one_network_have_one_backend_and_an_unusable_one_is_passed_over() {
+    fn ip_hash_skips_unusable_backend() {
         let weights = [1, 1, 1];
         for client in 0..500 {
-            let first = by_address(octets(client), &weights, |_| true).expect("all are usable");
-            let again = by_address(octets(client), &weights, |index| index != first);
+            let first = choose_by_ip_hash(client_octets(client), &weights, |_| true)
+                .expect("all are usable");
+            let again = choose_by_ip_hash(client_octets(client), &weights, |index| index != first);
             assert!(again.is_some_and(|again| again != first), "client {client}");
         }
     }
 
     #[test]
-    fn a_backend_that_leaves_moves_its_own_keys_alone() {
+    fn removing_backend_remaps_only_its_keys() {
         let names: Vec<String> = (1..=8).map(|number| format!("backend{number}")).collect();
         let ring = Ring::new(&names, &[1; 8]);
         let mut moved = 0;
         for key in 0..4_000 {
-            let before = ring.at(key, |_| true).expect("all are usable");
-            let after = ring.at(key, |index| index != 3).expect("seven are usable");
+            let before = ring.find_backend(key, |_| true).expect("all are usable");
+            let after = ring.find_backend(key, |index| index != 3).expect("seven are usable");
             assert!(before == 3 || before == after, "key {key}");
             moved += u32::from(before == 3);
         }

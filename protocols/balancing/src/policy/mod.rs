@@ -7,7 +7,7 @@ mod tests;
 
 use super::config::{Bug, Config, Policy};
 use hash::Ring;
-use round_robin::{Fixed, Smooth, UNIT};
+use round_robin::{SmoothRoundRobin, StaticRoundRobin, WEIGHT_SCALE};
 use squall::engine::stream::Stream;
 
 /// The current state of a backend, as input to a balancing policy.
@@ -23,7 +23,7 @@ pub(super) struct Candidate {
 
 /// The request attributes that a policy can route by.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
+pub(super) struct RequestInfo {
     pub(super) key: u32,
     /// The id of the client that sent the request.
     pub(super) client: u32,
@@ -31,29 +31,30 @@ pub(super) struct Wanted {
 
 /// A balancing policy and its state.
 #[derive(Debug)]
-pub(super) struct Chooser {
+pub(super) struct BackendPicker {
     policy: Policy,
     weights: Vec<u32>,
-    smooth: Smooth,
-    fixed: Fixed,
+    smooth: SmoothRoundRobin,
+    fixed: StaticRoundRobin,
     ring: Option<Ring>,
     /// The maximum load of a backend as a percentage of the mean load, or 0 for no bound.
-    factor: u32,
+    balance_factor: u32,
     bug: Bug,
 }
 
-impl Chooser {
+impl BackendPicker {
     /// Creates the configured policy for backends with the given names and weights.
-    pub(super) fn new(config: &Config, names: &[String], weights: &[u32]) -> Chooser {
+    pub(super) fn new(config: &Config, names: &[String], weights: &[u32]) -> BackendPicker {
         let ring = config.policy == Policy::ConsistentHash;
-        let units: Vec<i64> = weights.iter().map(|weight| i64::from(*weight) * UNIT).collect();
-        Chooser {
+        let units: Vec<i64> =
+            weights.iter().map(|weight| i64::from(*weight) * WEIGHT_SCALE).collect();
+        BackendPicker {
             policy: config.policy,
             weights: weights.to_vec(),
-            smooth: Smooth::new(&units),
-            fixed: Fixed::new(weights),
+            smooth: SmoothRoundRobin::new(&units),
+            fixed: StaticRoundRobin::new(weights),
             ring: ring.then(|| Ring::new(names, weights)),
-            factor: config.hash_balance_factor,
+            balance_factor: config.hash_balance_factor,
             bug: config.bug,
         }
     }
@@ -61,80 +62,88 @@ impl Chooser {
     /// Chooses a backend for a request. Returns `None` if no suitable backend is usable.
     pub(super) fn choose(
         &mut self,
-        all: &[Candidate],
-        wanted: Wanted,
+        candidates: &[Candidate],
+        request: RequestInfo,
         random: &mut Stream,
     ) -> Option<usize> {
-        let usable = |index: usize| all[index].usable;
+        let usable = |index: usize| candidates[index].usable;
         match self.policy {
-            Policy::RoundRobin => self.round_robin(all, |_| true),
+            Policy::RoundRobin => self.choose_round_robin(candidates, |_| true),
             Policy::StaticRoundRobin => self.fixed.next(usable),
-            Policy::LeastConnections => self.least(all),
-            Policy::PowerOfTwo => power_of_two(all, random),
+            Policy::LeastConnections => self.choose_least_loaded(candidates),
+            Policy::PowerOfTwo => power_of_two_choices(candidates, random),
             Policy::IpHash => {
-                let octets = hash::octets(wanted.client);
-                let found = hash::by_address(octets, &self.weights, usable);
-                found.or_else(|| self.round_robin(all, |_| true))
+                let octets = hash::client_octets(request.client);
+                let found = hash::choose_by_ip_hash(octets, &self.weights, usable);
+                found.or_else(|| self.choose_round_robin(candidates, |_| true))
             }
             Policy::ConsistentHash => {
                 let ring = self.ring.as_ref().expect("this policy has a ring");
-                let most = match self.bug {
+                let max_load = match self.bug {
                     Bug::IgnoresLoadBound => None,
-                    _ => bound(self.factor, all),
+                    _ => load_bound(self.balance_factor, candidates),
                 };
-                let has_room = |index: usize| most.is_none_or(|most| all[index].load < most);
-                ring.at(wanted.key, |index| usable(index) && has_room(index))
+                let has_capacity = |index: usize| {
+                    max_load.is_none_or(|max_load| candidates[index].load < max_load)
+                };
+                ring.find_backend(request.key, |index| usable(index) && has_capacity(index))
             }
             Policy::Shard => {
-                let index = wanted.key as usize % all.len().max(1);
+                let index = request.key as usize % candidates.len().max(1);
                 usable(index).then_some(index)
             }
         }
     }
 
     /// Reduces a backend's round-robin weight after a failure.
-    pub(super) fn failed(&mut self, index: usize, max_fails: u32) {
-        self.smooth.failed(index, i64::from(self.weights[index]) * UNIT, max_fails);
+    pub(super) fn record_failure(&mut self, index: usize, max_fails: u32) {
+        self.smooth.record_failure(index, i64::from(self.weights[index]) * WEIGHT_SCALE, max_fails);
     }
 
-    fn round_robin(&mut self, all: &[Candidate], of: impl Fn(usize) -> bool) -> Option<usize> {
-        let weight = |(index, one): (usize, &Candidate)| {
-            (one.usable && one.weight > 0 && of(index)).then_some(one.weight)
+    fn choose_round_robin(
+        &mut self,
+        candidates: &[Candidate],
+        is_eligible: impl Fn(usize) -> bool,
+    ) -> Option<usize> {
+        let weight = |(index, candidate): (usize, &Candidate)| {
+            (candidate.usable && candidate.weight > 0 && is_eligible(index))
+                .then_some(candidate.weight)
         };
-        let weights: Vec<Option<i64>> = all.iter().enumerate().map(weight).collect();
+        let weights: Vec<Option<i64>> = candidates.iter().enumerate().map(weight).collect();
         self.smooth.next(&weights)
     }
 
     /// Chooses the backend with the lowest load relative to its weight, breaking ties by round
     /// robin.
-    fn least(&mut self, all: &[Candidate]) -> Option<usize> {
-        let usable = |one: &&Candidate| one.usable && one.weight > 0;
-        let best = all
+    fn choose_least_loaded(&mut self, candidates: &[Candidate]) -> Option<usize> {
+        let usable = |candidate: &&Candidate| candidate.usable && candidate.weight > 0;
+        let best = candidates
             .iter()
             .filter(usable)
             .min_by(|a, b| (i64::from(a.load) * b.weight).cmp(&(i64::from(b.load) * a.weight)))?;
-        let as_good = |index: usize| {
-            i64::from(all[index].load) * best.weight == i64::from(best.load) * all[index].weight
+        let is_tied = |index: usize| {
+            i64::from(candidates[index].load) * best.weight
+                == i64::from(best.load) * candidates[index].weight
         };
-        self.round_robin(all, as_good)
+        self.choose_round_robin(candidates, is_tied)
     }
 }
 
 /// Samples two distinct backends at random and returns the one with the lower load relative to its
 /// weight.
-fn power_of_two(all: &[Candidate], random: &mut Stream) -> Option<usize> {
-    let usable = |index: &usize| all[*index].usable && all[*index].weight > 0;
-    let mut left: Vec<usize> = (0..all.len()).filter(usable).collect();
-    if left.is_empty() {
+fn power_of_two_choices(candidates: &[Candidate], random: &mut Stream) -> Option<usize> {
+    let usable = |index: &usize| candidates[*index].usable && candidates[*index].weight > 0;
+    let mut remaining: Vec<usize> = (0..candidates.len()).filter(usable).collect();
+    if remaining.is_empty() {
         return None;
     }
-    let first = left.remove(random.below(left.len() as u64) as usize);
-    if left.is_empty() {
+    let first = remaining.remove(random.below(remaining.len() as u64) as usize);
+    if remaining.is_empty() {
         return Some(first);
     }
-    let second = left.remove(random.below(left.len() as u64) as usize);
-    let heavier = i64::from(all[first].load) * all[second].weight
-        > i64::from(all[second].load) * all[first].weight;
+    let second = remaining.remove(random.below(remaining.len() as u64) as usize);
+    let heavier = i64::from(candidates[first].load) * candidates[second].weight
+        > i64::from(candidates[second].load) * candidates[first].weight;
     Some(if heavier { second } else { first })
 }
 
@@ -143,12 +152,13 @@ fn power_of_two(all: &[Candidate], random: &mut Stream) -> Option<usize> {
 ///
 /// This is HAProxy's `hash-balance-factor`, based on Mirrokni, Thorup and Zadimoghaddam
 /// ("Consistent Hashing with Bounded Loads", SODA 2018).
-pub(super) fn bound(factor: u32, all: &[Candidate]) -> Option<u32> {
-    let usable = all.iter().filter(|one| one.usable);
-    let (count, load) =
-        usable.fold((0u64, 0u64), |(count, load), one| (count + 1, load + u64::from(one.load)));
-    if factor == 0 || count == 0 {
+pub(super) fn load_bound(balance_factor: u32, candidates: &[Candidate]) -> Option<u32> {
+    let usable = candidates.iter().filter(|candidate| candidate.usable);
+    let (count, load) = usable.fold((0u64, 0u64), |(count, load), candidate| {
+        (count + 1, load + u64::from(candidate.load))
+    });
+    if balance_factor == 0 || count == 0 {
         return None;
     }
-    u32::try_from(((load + 1) * u64::from(factor)).div_ceil(count * 100)).ok()
+    u32::try_from(((load + 1) * u64::from(balance_factor)).div_ceil(count * 100)).ok()
 }

@@ -4,19 +4,19 @@
 //! every choice.
 
 /// The fixed-point scale of weights, which allows fractional weights during slow start.
-pub(crate) const UNIT: i64 = 100;
+pub(crate) const WEIGHT_SCALE: i64 = 100;
 
 /// The current and effective weight of each backend in smooth weighted round robin.
 #[derive(Clone, Debug)]
-pub(crate) struct Smooth {
+pub(crate) struct SmoothRoundRobin {
     current: Vec<i64>,
     effective: Vec<i64>,
 }
 
-impl Smooth {
+impl SmoothRoundRobin {
     /// Creates the state for backends with the given weights, in hundredths.
-    pub(crate) fn new(weights: &[i64]) -> Smooth {
-        Smooth { current: vec![0; weights.len()], effective: weights.to_vec() }
+    pub(crate) fn new(weights: &[i64]) -> SmoothRoundRobin {
+        SmoothRoundRobin { current: vec![0; weights.len()], effective: weights.to_vec() }
     }
 
     /// Chooses the next backend, skipping entries whose weight is `None`. Each call restores one
@@ -30,7 +30,7 @@ impl Smooth {
             *effective = (*effective).min(*weight);
             self.current[index] += *effective;
             total += *effective;
-            *effective = (*effective + UNIT).min(*weight);
+            *effective = (*effective + WEIGHT_SCALE).min(*weight);
             if best.is_none_or(|best| self.current[index] > self.current[best]) {
                 best = Some(index);
             }
@@ -41,7 +41,7 @@ impl Smooth {
     }
 
     /// Reduces a backend's effective weight by `weight / max_fails`.
-    pub(crate) fn failed(&mut self, index: usize, weight: i64, max_fails: u32) {
+    pub(crate) fn record_failure(&mut self, index: usize, weight: i64, max_fails: u32) {
         if max_fails > 0 {
             let lost = weight / i64::from(max_fails);
             self.effective[index] = (self.effective[index] - lost).max(0);
@@ -51,19 +51,19 @@ impl Smooth {
 
 /// Weighted round robin over a precomputed order of backends.
 #[derive(Clone, Debug)]
-pub(crate) struct Fixed {
+pub(crate) struct StaticRoundRobin {
     order: Vec<usize>,
     next: usize,
 }
 
-impl Fixed {
-    pub(crate) fn new(weights: &[u32]) -> Fixed {
-        let most = weights.iter().max().copied().unwrap_or(0);
+impl StaticRoundRobin {
+    pub(crate) fn new(weights: &[u32]) -> StaticRoundRobin {
+        let max_weight = weights.iter().max().copied().unwrap_or(0);
         let round = |turn: u32| {
             let has = move |(_, weight): &(usize, &u32)| **weight > turn;
             weights.iter().enumerate().filter(has).map(|(index, _)| index)
         };
-        Fixed { order: (0..most).flat_map(round).collect(), next: 0 }
+        StaticRoundRobin { order: (0..max_weight).flat_map(round).collect(), next: 0 }
     }
 
     /// Returns the next usable backend in the order.

@@ -7,17 +7,17 @@ mod entries;
 mod states;
 
 use super::log::{Index, Log, Position, Term};
-use entries::{Disks, Leaders, Logs};
+use entries::{CommitDurability, LeaderCompleteness, LogMatching};
 use squall::prelude::*;
-use states::Machines;
+use states::StateMachineSafety;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-type Verdict = Result<(), Breach>;
+type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a, P> = &'a dyn World<P>;
 
 /// The server state that the monitors inspect. Both Raft implementations provide it.
-pub(super) trait Server: Node {
+pub(super) trait ObservedServer: Node {
     /// Returns the current term.
     fn term(&self) -> Term;
     /// Returns the candidate that the server voted for in the current term.
@@ -37,95 +37,96 @@ pub(super) trait Server: Node {
 }
 
 /// A protocol whose nodes are Raft servers.
-pub(super) trait Servers: Protocol<Node: Server> {}
+pub(super) trait RaftProtocol: Protocol<Node: ObservedServer> {}
 
-impl<P: Protocol<Node: Server>> Servers for P {}
+impl<P: Protocol<Node: ObservedServer>> RaftProtocol for P {}
 
 /// A cheap summary that changes whenever the monitored state changes. The log's bounds and
 /// truncation count are enough, because entries are never modified in place.
 #[derive(PartialEq)]
-struct Glance {
+struct ServerSummary {
     term: Term,
     vote: Option<NodeId>,
     is_leader: bool,
     commit: Index,
     applied: Index,
     log: [Position; 2],
-    cuts: u64,
+    truncations: u64,
 }
 
-impl Glance {
-    fn of<P: Servers>(server: &P::Node) -> Glance {
+impl ServerSummary {
+    fn new<P: RaftProtocol>(server: &P::Node) -> ServerSummary {
         let log = server.log();
-        Glance {
+        ServerSummary {
             term: server.term(),
             vote: server.vote(),
             is_leader: server.is_leader(),
             commit: server.commit(),
             applied: server.applied(),
             log: [log.base(), log.last()],
-            cuts: log.cuts().0,
+            truncations: log.truncations().0,
         }
     }
 }
 
 /// Returns all properties of Raft.
-pub(super) fn properties<P: Servers>() -> Properties<P> {
-    let (mut elections, mut logs) = (Elections::default(), Logs::default());
-    let (mut leaders, mut machines) = (Leaders::default(), Machines::default());
-    let (mut terms, mut commits) = (Terms::default(), Commits::default());
-    let (mut disks, mut changes, mut calm) =
-        (Disks::default(), Changes::default(), Calm::default());
+pub(super) fn properties<P: RaftProtocol>() -> Properties<P> {
+    let (mut elections, mut logs) = (ElectionSafety::default(), LogMatching::default());
+    let (mut leaders, mut machines) =
+        (LeaderCompleteness::default(), StateMachineSafety::default());
+    let (mut terms, mut commits) = (MonotonicTerm::default(), MonotonicCommit::default());
+    let (mut disks, mut changes, mut all_applied) =
+        (CommitDurability::default(), LeaderChange::default(), AllApplied::default());
     Properties::none()
-        .looking_at(Glance::of::<P>)
+        .skip_unchanged(ServerSummary::new::<P>)
         .always(
             "election-safety",
             "At most one leader is elected in a term (dissertation figure 3.2, §3.4).",
-            move |world, moment| elections.watch(world, moment),
+            move |world, moment| elections.observe(world, moment),
         )
         .always(
             "log-matching",
             "Entries with the same index and term are equal, as are all before them (figure 3.2, \
              §3.5).",
-            move |world, moment| logs.watch(world, moment),
+            move |world, moment| logs.observe(world, moment),
         )
         .always(
             "leader-completeness",
             "A committed entry is in the log of every later leader (figure 3.2, §3.6).",
-            move |world, moment| leaders.watch(world, moment),
+            move |world, moment| leaders.observe(world, moment),
         )
         .always(
             "state-machine-safety",
             "No two servers apply different entries at the same index, or reach different states \
              with the same entries (figure 3.2, §3.6.3).",
-            move |world, moment| machines.watch(world, moment),
+            move |world, moment| machines.observe(world, moment),
         )
         .always(
             "monotonic-term",
             "A server's term never decreases, not even across a restart (§3.3, §3.8).",
-            move |world, moment| terms.watch(world, moment),
+            move |world, moment| terms.observe(world, moment),
         )
         .always(
             "monotonic-commit",
             "A server's commit index never decreases, except across a restart (figure 3.1).",
-            move |world, moment| commits.watch(world, moment),
+            move |world, moment| commits.observe(world, moment),
         )
         .always(
             "durable-on-majority",
             "Committed entries remain on a majority of disks after any crash (§3.8).",
-            move |world, moment| disks.watch(world, moment),
+            move |world, moment| disks.observe(world, moment),
         )
         .sometimes(
             "leader-change",
             "A term has a different leader than the one before it.",
-            move |world, moment| changes.watch(world, moment),
+            move |world, moment| changes.observe(world, moment),
         )
         .eventually(
             "all-applied",
             "Every running server applies all entries that any server has applied (§3.6.3).",
-            move |world, moment| calm.watch(world, moment),
+            move |world, moment| all_applied.observe(world, moment),
         )
-        .hindered_by(|world| behind(world))
+        .explain_failure(|world| describe_lag(world))
 }
 
 /// A table with one value per server, which grows on demand.
@@ -133,8 +134,8 @@ pub(super) fn properties<P: Servers>() -> Properties<P> {
 struct PerNode<T>(Vec<T>);
 
 impl<T: Default> PerNode<T> {
-    fn of(&mut self, id: NodeId) -> &mut T {
-        place(&mut self.0, id.index())
+    fn get_mut(&mut self, id: NodeId) -> &mut T {
+        get_or_grow(&mut self.0, id.index())
     }
 
     fn get(&self, id: NodeId) -> T
@@ -155,14 +156,14 @@ impl<T> Default for PerIndex<T> {
 }
 
 impl<T> PerIndex<T> {
-    fn of(&mut self, index: Index) -> &mut Option<T> {
-        place(&mut self.0, index.count() as usize)
+    fn get_mut(&mut self, index: Index) -> &mut Option<T> {
+        get_or_grow(&mut self.0, index.count() as usize)
     }
 }
 
 /// Returns the element at index `at`, growing the list with default values if necessary.
 #[inline]
-fn place<T: Default>(list: &mut Vec<T>, at: usize) -> &mut T {
+fn get_or_grow<T: Default>(list: &mut Vec<T>, at: usize) -> &mut T {
     #[cold]
     fn grow<T: Default>(list: &mut Vec<T>, at: usize) {
         list.resize_with(at + 1, T::default);
@@ -175,56 +176,58 @@ fn place<T: Default>(list: &mut Vec<T>, at: usize) -> &mut T {
 
 /// Checks that each term has at most one leader. Votes are recorded to explain a violation.
 #[derive(Default)]
-struct Elections {
+struct ElectionSafety {
     leaders: BTreeMap<Term, (NodeId, EventId)>,
     /// The most recently observed leader.
-    seen: Option<(Term, NodeId)>,
-    votes: PerNode<Vec<Vote>>,
+    last_leader: Option<(Term, NodeId)>,
+    votes: PerNode<Vec<ObservedVote>>,
 }
 
 /// A vote, and the event at which it was first observed.
 #[derive(Clone, Copy)]
-struct Vote {
+struct ObservedVote {
     term: Term,
     candidate: NodeId,
     event: EventId,
 }
 
-impl Elections {
-    fn watch<P: Servers>(&mut self, world: Cluster<'_, P>, moment: Moment) -> Verdict {
-        let Some((id, replica)) = moment.rested(world) else { return Ok(()) };
+impl ElectionSafety {
+    fn observe<P: RaftProtocol>(&mut self, world: Cluster<'_, P>, moment: Moment) -> Verdict {
+        let Some((id, replica)) = moment.node_at_rest(world) else { return Ok(()) };
         let (term, event) = (replica.term(), world.event());
         if let Some(candidate) = replica.vote() {
-            let votes = self.votes.of(id);
+            let votes = self.votes.get_mut(id);
             if votes.last().is_none_or(|last| (last.term, last.candidate) != (term, candidate)) {
-                votes.push(Vote { term, candidate, event });
+                votes.push(ObservedVote { term, candidate, event });
             }
         }
-        if !replica.is_leader() || self.seen == Some((term, id)) {
+        if !replica.is_leader() || self.last_leader == Some((term, id)) {
             return Ok(());
         }
         let (first, since) = *self.leaders.entry(term).or_insert((id, event));
-        self.seen = Some((term, first));
+        self.last_leader = Some((term, first));
         if first == id {
             return Ok(());
         }
         let both = format!("{} and {} both led term {term}", world.name(first), world.name(id));
-        let Some((voter, one, other)) = self.voted_twice(term, (first, id)) else {
-            return Err(Breach::new("two-leaders", format!("{both}.")).witnessed([since]));
+        let Some((voter, one, other)) = self.find_double_vote(term, (first, id)) else {
+            return Err(
+                PropertyFailure::new("two-leaders", format!("{both}.")).with_witnesses([since])
+            );
         };
         let voter = world.name(voter);
-        let sentence =
+        let message =
             format!("{both}: {voter} voted for the first at {one} and for the second at {other}.");
-        Err(Breach::new("two-leaders", sentence).witnessed([one, since, other]))
+        Err(PropertyFailure::new("two-leaders", message).with_witnesses([one, since, other]))
     }
 
     /// Finds a server that voted for both candidates in `term`, and the events of the two votes.
-    fn voted_twice(
+    fn find_double_vote(
         &self,
         term: Term,
         (first, second): (NodeId, NodeId),
     ) -> Option<(NodeId, EventId, EventId)> {
-        let at = |votes: &[Vote], candidate| {
+        let at = |votes: &[ObservedVote], candidate| {
             let vote = votes.iter().find(|vote| (vote.term, vote.candidate) == (term, candidate));
             vote.map(|vote| vote.event)
         };
@@ -237,51 +240,52 @@ impl Elections {
 
 /// Checks that terms never decrease. Stores each server's last observed term and its event.
 #[derive(Default)]
-struct Terms(PerNode<(Term, EventId)>);
+struct MonotonicTerm(PerNode<(Term, EventId)>);
 
-impl Terms {
-    fn watch<P: Servers>(&mut self, world: Cluster<'_, P>, moment: Moment) -> Verdict {
-        let Some((id, replica)) = moment.rested(world) else { return Ok(()) };
+impl MonotonicTerm {
+    fn observe<P: RaftProtocol>(&mut self, world: Cluster<'_, P>, moment: Moment) -> Verdict {
+        let Some((id, replica)) = moment.node_at_rest(world) else { return Ok(()) };
         let term = replica.term();
-        let (before, seen) = std::mem::replace(self.0.of(id), (term, world.event()));
+        let (before, previous_event) = std::mem::replace(self.0.get_mut(id), (term, world.event()));
         if term >= before {
             return Ok(());
         }
-        let sentence = format!("{} went from term {before} back to term {term}.", world.name(id));
-        Err(Breach::new("term-went-back", sentence).witnessed([seen]))
+        let message = format!("{} went from term {before} back to term {term}.", world.name(id));
+        Err(PropertyFailure::new("term-went-back", message).with_witnesses([previous_event]))
     }
 }
 
 /// Checks that commit indices never decrease, except across a restart. Stores each server's last
 /// observed commit index and its event.
 #[derive(Default)]
-struct Commits(PerNode<(Index, EventId)>);
+struct MonotonicCommit(PerNode<(Index, EventId)>);
 
-impl Commits {
-    fn watch<P: Servers>(&mut self, world: Cluster<'_, P>, moment: Moment) -> Verdict {
+impl MonotonicCommit {
+    fn observe<P: RaftProtocol>(&mut self, world: Cluster<'_, P>, moment: Moment) -> Verdict {
         if let Moment::Down(id) = moment {
-            *self.0.of(id) = (Index::ZERO, world.event());
+            *self.0.get_mut(id) = (Index::ZERO, world.event());
         }
-        let Some((id, replica)) = moment.rested(world) else { return Ok(()) };
+        let Some((id, replica)) = moment.node_at_rest(world) else { return Ok(()) };
         let commit = replica.commit();
-        let (before, seen) = std::mem::replace(self.0.of(id), (commit, world.event()));
+        let (before, previous_event) =
+            std::mem::replace(self.0.get_mut(id), (commit, world.event()));
         if commit >= before {
             return Ok(());
         }
         let (name, term) = (world.name(id), replica.term());
-        let sentence =
+        let message =
             format!("{name}'s commit index went from {before} back to {commit} in term {term}.");
-        Err(Breach::new("commit-went-back", sentence).witnessed([seen]))
+        Err(PropertyFailure::new("commit-went-back", message).with_witnesses([previous_event]))
     }
 }
 
 /// Detects a change of leader. Stores the latest term that had a leader, and that leader.
 #[derive(Default)]
-struct Changes(Option<(Term, NodeId)>);
+struct LeaderChange(Option<(Term, NodeId)>);
 
-impl Changes {
-    fn watch<P: Servers>(&mut self, world: Cluster<'_, P>, moment: Moment) -> bool {
-        let Some((id, replica)) = moment.rested(world) else { return false };
+impl LeaderChange {
+    fn observe<P: RaftProtocol>(&mut self, world: Cluster<'_, P>, moment: Moment) -> bool {
+        let Some((id, replica)) = moment.node_at_rest(world) else { return false };
         let term = replica.term();
         if !replica.is_leader() || self.0.is_some_and(|(latest, _)| latest >= term) {
             return false;
@@ -301,8 +305,8 @@ struct Members {
 
 impl Members {
     /// Updates the members from a server's state. Returns true if they changed.
-    fn learn(&mut self, replica: &impl Server) -> bool {
-        if replica.commit() < self.commit || self.knows(replica) {
+    fn update(&mut self, replica: &impl ObservedServer) -> bool {
+        if replica.commit() < self.commit || self.is_up_to_date(replica) {
             return false;
         }
         self.commit = replica.commit();
@@ -315,13 +319,13 @@ impl Members {
         changed
     }
 
-    fn knows(&self, replica: &impl Server) -> bool {
+    fn is_up_to_date(&self, replica: &impl ObservedServer) -> bool {
         replica.commit() == self.commit && replica.latest_members() == self.next
     }
 }
 
 /// Describes the gap between the lowest and the highest applied index.
-fn behind<P: Servers>(world: Cluster<'_, P>) -> String {
+fn describe_lag<P: RaftProtocol>(world: Cluster<'_, P>) -> String {
     let furthest = at_rest(world).max_by_key(|(_, replica)| replica.applied());
     let Some((ahead, leading)) = furthest else { return "no server is idle".to_string() };
     let members = leading.members();
@@ -329,13 +333,17 @@ fn behind<P: Servers>(world: Cluster<'_, P>) -> String {
     let (behind, lagging) =
         members.min_by_key(|(_, replica)| replica.applied()).unwrap_or((ahead, leading));
     let (most, least) = (leading.applied(), lagging.applied());
-    format!("{} has applied up to index {least}, {} up to {most}", world.name(behind), world.name(ahead))
+    format!(
+        "{} has applied up to index {least}, {} up to {most}",
+        world.name(behind),
+        world.name(ahead)
+    )
 }
 
 /// Checks that every running member reaches a goal index, which then advances to the highest
 /// applied index. A goal is needed because under load the applied indices may never be equal.
 #[derive(Default)]
-struct Calm {
+struct AllApplied {
     members: Members,
     goal: Index,
     furthest: Index,
@@ -345,18 +353,18 @@ struct Calm {
     behind: usize,
 }
 
-impl Calm {
-    fn watch<P: Servers>(&mut self, world: Cluster<'_, P>, moment: Moment) -> bool {
+impl AllApplied {
+    fn observe<P: RaftProtocol>(&mut self, world: Cluster<'_, P>, moment: Moment) -> bool {
         let (id, replica) = match moment {
             Moment::Rest(id) => (id, world.node(id)),
             Moment::Down(id) => (id, None),
             Moment::Mark(..) => return false,
         };
-        if replica.is_some_and(|replica| self.members.learn(replica)) {
+        if replica.is_some_and(|replica| self.members.update(replica)) {
             self.behind = self.count_behind();
         }
-        let now = replica.map(Server::applied);
-        let before = std::mem::replace(self.applied.of(id), now);
+        let now = replica.map(ObservedServer::applied);
+        let before = std::mem::replace(self.applied.get_mut(id), now);
         if now != before {
             self.furthest = self.furthest.max(now.unwrap_or_default());
             let member = self.members.nodes.contains(&id);
@@ -386,9 +394,9 @@ mod tests {
     use crate::{Config, Raft, Replica};
 
     /// A cluster with a single idle server.
-    struct Alone(Replica);
+    struct SingleServer(Replica);
 
-    impl World<Raft> for Alone {
+    impl World<Raft> for SingleServer {
         fn time(&self) -> Time {
             Time::ZERO
         }
@@ -416,18 +424,19 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_index_may_go_back_over_a_restart_alone() {
+    fn commit_index_may_decrease_only_across_restart() {
         let id = NodeId::node(0);
-        let mut world = Alone(Replica::alone(id));
-        let mut commits = Commits::default();
+        let mut world = SingleServer(Replica::without_peers(id));
+        let mut commits = MonotonicCommit::default();
         world.0.commit = Index::ZERO + 7;
-        assert_eq!(commits.watch(&world, Moment::Rest(id)), Ok(()));
-        assert_eq!(commits.watch(&world, Moment::Down(id)), Ok(()));
+        assert_eq!(commits.observe(&world, Moment::Rest(id)), Ok(()));
+        assert_eq!(commits.observe(&world, Moment::Down(id)), Ok(()));
         world.0.commit = Index::ZERO + 5;
-        assert_eq!(commits.watch(&world, Moment::Rest(id)), Ok(()));
+        assert_eq!(commits.observe(&world, Moment::Rest(id)), Ok(()));
         world.0.commit = Index::ZERO + 4;
-        let breach = commits.watch(&world, Moment::Rest(id)).expect_err("the commit index decreased");
-        assert_eq!(breach.reason, "commit-went-back");
-        assert_eq!(breach.sentence, "n1's commit index went from 5 back to 4 in term 0.");
+        let failure =
+            commits.observe(&world, Moment::Rest(id)).expect_err("the commit index decreased");
+        assert_eq!(failure.reason, "commit-went-back");
+        assert_eq!(failure.sentence, "n1's commit index went from 5 back to 4 in term 0.");
     }
 }

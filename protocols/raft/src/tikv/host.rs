@@ -5,12 +5,12 @@
 //! other roles send afterwards, and committed entries are applied once, in order.
 
 use super::packet::Message;
-use super::shelf::{Shelf, bytes_of, decoded, index, node, number};
-use super::{settings, tick};
+use super::shelf::{StorageAdapter, decode_entry, to_bytes, to_index, to_node_id, to_peer_id};
+use super::{library_config, tick_interval};
 use crate::config::{Config, Reads};
 use crate::log::{Command, Index, Log, Position, Term};
-use crate::machine::{self, Machine};
-use crate::monitors::Server;
+use crate::machine::{self, StateMachine};
+use crate::monitors::ObservedServer;
 use crate::service::Service;
 use crate::snapshot::Snapshot;
 use crate::storage::Storage;
@@ -33,20 +33,20 @@ pub struct Host {
     id: NodeId,
     config: Config,
     /// The storage, until `on_start` moves it into `raw`.
-    shelf: Option<Shelf>,
-    raw: Option<RawNode<Shelf>>,
-    machine: Machine,
+    store: Option<StorageAdapter>,
+    raw: Option<RawNode<StorageAdapter>>,
+    machine: StateMachine,
     applied: Index,
     /// The seed from which election timeouts are derived.
-    drawn: u64,
+    timeout_seed: u64,
     role: StateRole,
     /// Clients waiting for a command to be applied, keyed by session and sequence number.
     writes: BTreeMap<(Process, u64), (NodeId, Request<Kv>)>,
     /// Reads waiting for their read index, keyed by read id.
-    asked: BTreeMap<u64, (NodeId, Request<Kv>)>,
+    pending_reads: BTreeMap<u64, (NodeId, Request<Kv>)>,
     /// Reads waiting for their read index to be applied.
     reads: Vec<(Index, NodeId, Request<Kv>)>,
-    reads_asked: u64,
+    last_read_id: u64,
 }
 
 impl fmt::Debug for Host {
@@ -60,53 +60,53 @@ impl fmt::Debug for Host {
 
 impl Host {
     pub(super) fn new(config: &Config, boot: &Boot) -> Host {
-        let mut founders: Vec<NodeId> = boot.peers().chain([boot.id]).collect();
-        founders.sort_unstable();
-        let storage = Storage::new(config, founders.clone()).of(boot);
+        let mut initial_members: Vec<NodeId> = boot.peers().chain([boot.id]).collect();
+        initial_members.sort_unstable();
+        let storage = Storage::new(config, initial_members.clone()).with_boot(boot);
         Host {
             id: boot.id,
             config: config.clone(),
-            shelf: Some(Shelf { storage, founders }),
+            store: Some(StorageAdapter { storage, initial_members }),
             raw: None,
-            machine: Machine::default(),
+            machine: StateMachine::default(),
             applied: Index::ZERO,
-            drawn: 0,
+            timeout_seed: 0,
             role: StateRole::Follower,
             writes: BTreeMap::new(),
-            asked: BTreeMap::new(),
+            pending_reads: BTreeMap::new(),
             reads: Vec::new(),
-            reads_asked: 0,
+            last_read_id: 0,
         }
     }
 
-    fn raw(&self) -> &RawNode<Shelf> {
+    fn raw_node(&self) -> &RawNode<StorageAdapter> {
         self.raw.as_ref().expect("a server that has booted runs the library")
     }
 
-    fn raw_mut(&mut self) -> &mut RawNode<Shelf> {
+    fn raw_node_mut(&mut self) -> &mut RawNode<StorageAdapter> {
         self.raw.as_mut().expect("a server that has booted runs the library")
     }
 
     fn storage(&mut self) -> &mut Storage {
-        &mut self.raw_mut().mut_store().storage
+        &mut self.raw_node_mut().mut_store().storage
     }
 
     /// Calls the library, then overwrites its randomized election timeout with a deterministic one.
-    fn call<R>(&mut self, work: impl FnOnce(&mut RawNode<Shelf>) -> R) -> R {
-        let (config, drawn) = (&self.config, self.drawn);
+    fn with_raw_node<R>(&mut self, work: impl FnOnce(&mut RawNode<StorageAdapter>) -> R) -> R {
+        let (config, timeout_seed) = (&self.config, self.timeout_seed);
         let raw = self.raw.as_mut().expect("a server that has booted runs the library");
-        let done = work(raw);
-        let bounds = settings(config, 1, 0);
-        let (least, most) = (bounds.min_election_tick, bounds.max_election_tick);
+        let result = work(raw);
+        let bounds = library_config(config, 1, 0);
+        let (min, max) = (bounds.min_election_tick, bounds.max_election_tick);
         let (term, role) = (raw.raft.term, raw.raft.state as u32);
-        let words = hashed([term as u32, (term >> 32) as u32, role, 0], drawn);
-        let timeout = least + words[0] as usize % (most - least);
+        let bits = philox_hash([term as u32, (term >> 32) as u32, role, 0], timeout_seed);
+        let timeout = min + bits[0] as usize % (max - min);
         raw.raft.set_randomized_election_timeout(timeout);
-        done
+        result
     }
 
     fn leader(&self) -> Option<NodeId> {
-        node(self.raw().raft.leader_id).filter(|leader| *leader != self.id)
+        to_node_id(self.raw_node().raft.leader_id).filter(|leader| *leader != self.id)
     }
 
     fn on_request(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Kv>) {
@@ -115,72 +115,72 @@ impl Host {
         }
         let read = matches!(request.operation(), KvOp::Read { .. });
         if read && self.config.reads != Reads::Log {
-            self.reads_asked += 1;
-            let name = self.reads_asked;
-            self.asked.insert(name, (client, request));
-            return self.call(|raw| raw.read_index(name.to_be_bytes().to_vec()));
+            self.last_read_id += 1;
+            let read_id = self.last_read_id;
+            self.pending_reads.insert(read_id, (client, request));
+            return self.with_raw_node(|raw| raw.read_index(read_id.to_be_bytes().to_vec()));
         }
         let (session, number, operation) = (request.process, request.number, *request.operation());
-        let command = bytes_of(&Command::Operate { session, number, operation });
+        let command = to_bytes(&Command::Operate { session, number, operation });
         self.writes.insert((session, number), (client, request));
         // The library rejects proposals while too many are in flight. The client then retries.
-        let _ = self.call(|raw| raw.propose(Vec::new(), command));
+        let _ = self.with_raw_node(|raw| raw.propose(Vec::new(), command));
     }
 
     /// Processes the library's `Ready` batches until none is left.
-    fn settle(&mut self, cx: &mut Cx<'_>) {
-        while self.raw().has_ready() {
-            let mut ready = self.call(RawNode::ready);
-            self.post(cx, ready.take_messages());
+    fn process_ready(&mut self, cx: &mut Cx<'_>) {
+        while self.raw_node().has_ready() {
+            let mut ready = self.with_raw_node(RawNode::ready);
+            self.send_messages(cx, ready.take_messages());
             if !ready.snapshot().is_empty() {
-                self.install(cx, ready.snapshot());
+                self.install_snapshot(cx, ready.snapshot());
             }
             for read in ready.take_read_states() {
-                self.may_read(&read);
+                self.on_read_state(&read);
             }
-            self.apply(cx, ready.take_committed_entries());
-            self.keep(cx, ready.take_entries(), ready.hs());
+            self.apply_entries(cx, ready.take_committed_entries());
+            self.persist(cx, ready.take_entries(), ready.hs());
             self.storage().flush(cx);
-            self.post(cx, ready.take_persisted_messages());
-            let mut light = self.call(|raw| raw.advance(ready));
-            self.post(cx, light.take_messages());
-            self.apply(cx, light.take_committed_entries());
-            self.call(RawNode::advance_apply);
+            self.send_messages(cx, ready.take_persisted_messages());
+            let mut light = self.with_raw_node(|raw| raw.advance(ready));
+            self.send_messages(cx, light.take_messages());
+            self.apply_entries(cx, light.take_committed_entries());
+            self.with_raw_node(RawNode::advance_apply);
         }
         self.serve_reads(cx);
-        self.change_role(cx);
-        self.watch_log(cx);
+        self.handle_role_change(cx);
+        self.maybe_take_snapshot(cx);
     }
 
-    fn post(&mut self, cx: &mut Cx<'_>, messages: Vec<eraftpb::Message>) {
+    fn send_messages(&mut self, cx: &mut Cx<'_>, messages: Vec<eraftpb::Message>) {
         for message in messages {
-            if let Some(to) = node(message.to) {
-                cx.send(to, Message::of(&message));
+            if let Some(to) = to_node_id(message.to) {
+                cx.send(to, Message::encode(&message));
             }
         }
     }
 
     /// Persists the term, the vote and `entries`, overwriting any existing entries at those
     /// indices.
-    fn keep(&mut self, cx: &mut Cx<'_>, entries: Vec<eraftpb::Entry>, hard: Option<&HardState>) {
+    fn persist(&mut self, cx: &mut Cx<'_>, entries: Vec<eraftpb::Entry>, hard: Option<&HardState>) {
         let storage = self.storage();
         if let Some(first) = entries.first()
-            && index(first.index) <= storage.log().last().index
+            && to_index(first.index) <= storage.log().last().index
         {
-            storage.cut(cx, index(first.index));
+            storage.truncate(cx, to_index(first.index));
             cx.mark("log-truncated");
         }
-        entries.iter().for_each(|entry| storage.append(cx, decoded(entry)));
+        entries.iter().for_each(|entry| storage.append(cx, decode_entry(entry)));
         let Some(hard) = hard else { return };
-        let (term, vote) = (Term::of(hard.term), node(hard.vote));
+        let (term, vote) = (Term::new(hard.term), to_node_id(hard.vote));
         if term > storage.term() {
-            storage.enter(cx, term, vote);
+            storage.enter_term(cx, term, vote);
         } else if let Some(vote) = vote {
-            storage.cast(cx, vote);
+            storage.cast_vote(cx, vote);
         }
     }
 
-    fn install(&mut self, cx: &mut Cx<'_>, snapshot: &eraftpb::Snapshot) {
+    fn install_snapshot(&mut self, cx: &mut Cx<'_>, snapshot: &eraftpb::Snapshot) {
         let snapshot: Snapshot =
             postcard::from_bytes(&snapshot.data).expect("a snapshot is what its sender made it");
         self.machine = snapshot.machine.clone();
@@ -189,48 +189,48 @@ impl Host {
         cx.mark("snapshot-installed");
     }
 
-    fn apply(&mut self, cx: &mut Cx<'_>, entries: Vec<eraftpb::Entry>) {
+    fn apply_entries(&mut self, cx: &mut Cx<'_>, entries: Vec<eraftpb::Entry>) {
         for entry in &entries {
-            self.applied = index(entry.index);
-            let command = decoded(entry).command;
+            self.applied = to_index(entry.index);
+            let command = decode_entry(entry).command;
             let applied = self.machine.apply(&command, true);
             let Command::Operate { session, number, .. } = command else { continue };
             let waiting = self.writes.remove(&(session, number));
-            let answer = match applied {
-                machine::Applied::Done(answer) => answer,
-                machine::Applied::Again(answer) => {
+            let result = match applied {
+                machine::ApplyResult::Done(result) => result,
+                machine::ApplyResult::Again(result) => {
                     cx.mark("duplicate-suppressed");
-                    answer
+                    result
                 }
-                machine::Applied::Nothing => continue,
+                machine::ApplyResult::Nothing => continue,
             };
             if let Some((client, request)) = waiting {
-                cx.send(client, Message::Reply(request.reply(answer)));
+                cx.send(client, Message::Reply(request.reply(result)));
             }
         }
     }
 
-    fn may_read(&mut self, read: &raft::ReadState) {
-        let Ok(name) = read.request_ctx.as_slice().try_into().map(u64::from_be_bytes) else {
+    fn on_read_state(&mut self, read: &raft::ReadState) {
+        let Ok(read_id) = read.request_ctx.as_slice().try_into().map(u64::from_be_bytes) else {
             return;
         };
-        if let Some((client, request)) = self.asked.remove(&name) {
-            self.reads.push((index(read.index), client, request));
+        if let Some((client, request)) = self.pending_reads.remove(&read_id) {
+            self.reads.push((to_index(read.index), client, request));
         }
     }
 
     fn serve_reads(&mut self, cx: &mut Cx<'_>) {
         let applied = self.applied;
         for (_, client, request) in self.reads.extract_if(.., |(at, ..)| *at <= applied) {
-            let answer = self.machine.service.read(request.operation());
+            let result = self.machine.service.read(request.operation());
             cx.mark("read-index");
-            cx.send(client, Message::Reply(request.reply(answer)));
+            cx.send(client, Message::Reply(request.reply(result)));
         }
     }
 
     /// Detects role changes. When the leader steps down, its waiting clients are redirected.
-    fn change_role(&mut self, cx: &mut Cx<'_>) {
-        let now = self.raw().raft.state;
+    fn handle_role_change(&mut self, cx: &mut Cx<'_>) {
+        let now = self.raw_node().raft.state;
         let before = std::mem::replace(&mut self.role, now);
         match (before == StateRole::Leader, self.is_leader()) {
             (false, true) => cx.mark("leader-elected"),
@@ -238,8 +238,8 @@ impl Host {
                 cx.mark("leader-stepped-down");
                 let leader = self.leader();
                 let writes = std::mem::take(&mut self.writes).into_values();
-                let asked = std::mem::take(&mut self.asked).into_values();
-                for (client, request) in writes.chain(asked) {
+                let pending_reads = std::mem::take(&mut self.pending_reads).into_values();
+                for (client, request) in writes.chain(pending_reads) {
                     cx.send(client, Message::Reply(request.redirect(leader)));
                 }
             }
@@ -248,23 +248,24 @@ impl Host {
     }
 
     /// Takes a snapshot once enough entries have been applied since the last one.
-    fn watch_log(&mut self, cx: &mut Cx<'_>) {
-        let (applied, held) = (self.applied, self.raw().store().storage.snapshot().last.index);
-        if applied.count() - held.count() < self.config.snapshot_every.get() {
+    fn maybe_take_snapshot(&mut self, cx: &mut Cx<'_>) {
+        let (applied, snapshot_index) =
+            (self.applied, self.raw_node().store().storage.snapshot().last.index);
+        if applied.count() - snapshot_index.count() < self.config.snapshot_every.get() {
             return;
         }
         let last: Position = self.log().position(applied);
-        let members = self.raw().store().founders.clone();
+        let members = self.raw_node().store().initial_members.clone();
         let snapshot = Snapshot { last, machine: self.machine.clone(), members };
         self.storage().compact(cx, Rc::new(snapshot));
         cx.mark("snapshot-taken");
     }
 
-    fn handle(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
+    fn on_packet(&mut self, cx: &mut Cx<'_>, bytes: &[u8]) {
         // Ignore corrupted messages and messages from unknown peers.
-        if let Some(message) = Message::decoded(bytes) {
-            let _ = self.call(|raw| raw.step(message));
-            self.settle(cx);
+        if let Some(message) = Message::decode(bytes) {
+            let _ = self.with_raw_node(|raw| raw.step(message));
+            self.process_ready(cx);
         }
     }
 }
@@ -274,19 +275,19 @@ impl Node for Host {
     type Timer = Tick;
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.drawn = cx.random().long();
-        let mut shelf = self.shelf.take().expect("a server boots once");
-        shelf.storage.load(cx);
-        let snapshot = shelf.storage.snapshot().clone();
+        self.timeout_seed = cx.random().next_u64();
+        let mut store = self.store.take().expect("a server boots once");
+        store.storage.load(cx);
+        let snapshot = store.storage.snapshot().clone();
         self.machine = snapshot.machine.clone();
         self.applied = snapshot.last.index;
-        let settings = settings(&self.config, number(self.id), self.applied.count());
+        let settings = library_config(&self.config, to_peer_id(self.id), self.applied.count());
         let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let raw = RawNode::new(&settings, shelf, &logger);
+        let raw = RawNode::new(&settings, store, &logger);
         self.raw = Some(raw.expect("a configuration that was checked is one"));
-        self.call(|_| ());
-        self.settle(cx);
-        let first = cx.random_span(SpanRange::new(Span::ZERO, tick(&self.config)));
+        self.with_raw_node(|_| ());
+        self.process_ready(cx);
+        let first = cx.random_span(SpanRange::new(Span::ZERO, tick_interval(&self.config)));
         cx.set_timer(Tick, first);
     }
 
@@ -294,26 +295,26 @@ impl Node for Host {
         match message {
             Message::Request(request) => {
                 self.on_request(cx, from, request);
-                self.settle(cx);
+                self.process_ready(cx);
             }
-            Message::Packet(bytes) => self.handle(cx, &bytes),
+            Message::Packet(bytes) => self.on_packet(cx, &bytes),
             Message::Reply(_) => {}
         }
     }
 
     fn on_timer(&mut self, cx: &mut Cx<'_>, Tick: Tick) {
-        cx.set_timer(Tick, tick(&self.config));
-        self.call(RawNode::tick);
-        self.settle(cx);
+        cx.set_timer(Tick, tick_interval(&self.config));
+        self.with_raw_node(RawNode::tick);
+        self.process_ready(cx);
     }
 
     fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
         if session == Session::Down && !peer.is_client() {
-            self.call(|raw| {
-                raw.report_unreachable(number(peer));
-                raw.report_snapshot(number(peer), SnapshotStatus::Failure);
+            self.with_raw_node(|raw| {
+                raw.report_unreachable(to_peer_id(peer));
+                raw.report_snapshot(to_peer_id(peer), SnapshotStatus::Failure);
             });
-            self.settle(cx);
+            self.process_ready(cx);
         }
     }
 
@@ -343,25 +344,25 @@ impl Node for Host {
     }
 }
 
-impl Server for Host {
+impl ObservedServer for Host {
     fn term(&self) -> Term {
-        Term::of(self.raw().raft.term)
+        Term::new(self.raw_node().raft.term)
     }
 
     fn vote(&self) -> Option<NodeId> {
-        node(self.raw().raft.vote)
+        to_node_id(self.raw_node().raft.vote)
     }
 
     fn is_leader(&self) -> bool {
-        self.raw().raft.state == StateRole::Leader
+        self.raw_node().raft.state == StateRole::Leader
     }
 
     fn log(&self) -> &Log {
-        self.raw().store().storage.log()
+        self.raw_node().store().storage.log()
     }
 
     fn commit(&self) -> Index {
-        index(self.raw().raft.raft_log.committed)
+        to_index(self.raw_node().raft.raft_log.committed)
     }
 
     fn applied(&self) -> Index {
@@ -369,11 +370,11 @@ impl Server for Host {
     }
 
     fn members(&self) -> Cow<'_, [NodeId]> {
-        Cow::Borrowed(&self.raw().store().founders)
+        Cow::Borrowed(&self.raw_node().store().initial_members)
     }
 
     fn latest_members(&self) -> &[NodeId] {
-        &self.raw().store().founders
+        &self.raw_node().store().initial_members
     }
 
     fn fingerprint(&self) -> u64 {

@@ -18,11 +18,11 @@ pub use packet::Message;
 use super::config::{Applied, Bug, Config, LogWrites, Reads};
 use super::{Raft, monitors};
 use raft::ReadOnlyOption;
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 
 /// The number of library ticks per heartbeat interval.
-const TICKS: usize = 5;
+const TICKS_PER_HEARTBEAT: usize = 5;
 
 /// Raft as implemented by TiKV's `raft` crate.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub struct TikvRaft;
 /// Returns the type-erased protocol, so that its simulator is compiled here and not in the caller.
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
-    const { &Of::<TikvRaft>::new() }
+    const { &ProtocolSubject::<TikvRaft>::new() }
 }
 
 impl Protocol for TikvRaft {
@@ -53,18 +53,18 @@ impl Protocol for TikvRaft {
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()?;
-        let refused = |key, message| Err(ConfigError::new(key, message));
+        config.validate()?;
+        let invalid = |key, message| Err(ConfigError::new(key, message));
         if config.bug != Bug::None {
-            return refused("bug", "must be \"none\": only `raft` has planted bugs");
+            return invalid("bug", "must be \"none\": only `raft` has planted bugs");
         }
         if config.applied != Applied::Memory {
-            return refused("applied", "must be \"memory\" with `tikv-raft`");
+            return invalid("applied", "must be \"memory\" with `tikv-raft`");
         }
         if config.log_writes != LogWrites::Blocking {
-            return refused("log_writes", "must be \"blocking\" with `tikv-raft`");
+            return invalid("log_writes", "must be \"blocking\" with `tikv-raft`");
         }
-        settings(config, 1, 0).validate().map_err(|error| {
+        library_config(config, 1, 0).validate().map_err(|error| {
             ConfigError::new("election_timeout", format!("rejected by the library: {error}"))
         })
     }
@@ -86,17 +86,17 @@ impl Protocol for TikvRaft {
 }
 
 /// Converts the scenario's configuration to the library's.
-fn settings(config: &Config, id: u64, applied: u64) -> raft::Config {
-    let tick = tick(config).as_nanos().max(1);
+fn library_config(config: &Config, id: u64, applied: u64) -> raft::Config {
+    let tick = tick_interval(config).as_nanos().max(1);
     let ticks = |span: Span| (span.as_nanos() / tick) as usize;
-    let least = ticks(config.election_timeout.low).max(1);
+    let min_ticks = ticks(config.election_timeout.low).max(1);
     raft::Config {
         id,
         applied,
-        heartbeat_tick: TICKS,
-        election_tick: least,
-        min_election_tick: least,
-        max_election_tick: ticks(config.election_timeout.high).max(least + 1),
+        heartbeat_tick: TICKS_PER_HEARTBEAT,
+        election_tick: min_ticks,
+        min_election_tick: min_ticks,
+        max_election_tick: ticks(config.election_timeout.high).max(min_ticks + 1),
         max_size_per_msg: u64::MAX,
         check_quorum: true,
         pre_vote: true,
@@ -108,6 +108,6 @@ fn settings(config: &Config, id: u64, applied: u64) -> raft::Config {
     }
 }
 
-fn tick(config: &Config) -> Span {
-    config.heartbeat / TICKS as u64
+fn tick_interval(config: &Config) -> Span {
+    config.heartbeat / TICKS_PER_HEARTBEAT as u64
 }

@@ -21,12 +21,12 @@ pub enum Message {
 }
 
 impl Message {
-    pub(super) fn of(message: &eraftpb::Message) -> Message {
+    pub(super) fn encode(message: &eraftpb::Message) -> Message {
         Message::Packet(message.write_to_bytes().expect("a message can be encoded").into())
     }
 
     /// Decodes a library message. Returns `None` if the bytes are corrupted.
-    pub(super) fn decoded(bytes: &[u8]) -> Option<eraftpb::Message> {
+    pub(super) fn decode(bytes: &[u8]) -> Option<eraftpb::Message> {
         eraftpb::Message::parse_from_bytes(bytes).ok()
     }
 
@@ -36,7 +36,7 @@ impl Message {
             Message::Request(_) => "Request".to_string(),
             Message::Reply(_) => "Reply".to_string(),
             Message::Packet(bytes) => {
-                Message::decoded(bytes).as_ref().map_or("Garbage".into(), kind)
+                Message::decode(bytes).as_ref().map_or("Garbage".into(), message_type_name)
             }
         }
     }
@@ -49,14 +49,14 @@ impl fmt::Debug for Message {
                 write!(f, "Request {}#{} {}", request.process, request.number, request.operation())
             }
             Message::Reply(reply) => write!(f, "Reply {}#{} {reply}", reply.process, reply.number),
-            Message::Packet(bytes) => match Message::decoded(bytes) {
+            Message::Packet(bytes) => match Message::decode(bytes) {
                 None => f.write_str("Garbage"),
-                Some(said) => {
-                    write!(f, "{} term {}", kind(&said), said.term)?;
-                    match (said.entries.len(), said.reject) {
+                Some(message) => {
+                    write!(f, "{} term {}", message_type_name(&message), message.term)?;
+                    match (message.entries.len(), message.reject) {
                         (0, true) => f.write_str(", refused"),
                         (0, false) => Ok(()),
-                        (entries, _) => write!(f, ", {entries} after {}", said.index),
+                        (entries, _) => write!(f, ", {entries} after {}", message.index),
                     }
                 }
             },
@@ -64,7 +64,7 @@ impl fmt::Debug for Message {
     }
 }
 
-fn kind(message: &eraftpb::Message) -> String {
+fn message_type_name(message: &eraftpb::Message) -> String {
     match (message.get_msg_type(), message.entries.is_empty()) {
         (MessageType::MsgAppend, false) => "AppendEntries".to_string(),
         (kind, _) => format!("{kind:?}").trim_start_matches("Msg").to_string(),

@@ -8,32 +8,32 @@ mod votes;
 mod watching;
 
 use super::config::Config;
-use super::message::{Epoch, Hello, Message, Opinion, Vote};
+use super::message::{DownReply, Epoch, Hello, Message, Vote};
 use super::{REDIS, SENTINEL, Timer};
 use failover::Failover;
 use squall::prelude::*;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use watching::Watched;
+use watching::MonitoredInstance;
 
 pub(super) type Cx<'a> = Context<'a, Sentinel>;
 
 /// The range of the tick interval. Each interval is random, so that Sentinels do not synchronise.
-const TICK: (Span, Span) = (Span::millis(50), Span::millis(100));
+const TICK_INTERVAL: (Span, Span) = (Span::millis(50), Span::millis(100));
 /// The interval between hello messages.
-const HELLO: Span = Span::secs(2);
+const HELLO_PERIOD: Span = Span::secs(2);
 /// The interval between queries to other Sentinels about whether the primary is down.
-const ASK: Span = Span::secs(1);
+const ASK_PERIOD: Span = Span::secs(1);
 /// A longer gap between ticks, or a backward clock jump, triggers TILT mode.
 const TILT_TRIGGER: Span = Span::secs(2);
 /// The duration of TILT mode.
-const TILT: Span = Span::secs(30);
+const TILT_PERIOD: Span = Span::secs(30);
 /// The file that stores the persistent state.
-const STATE: &str = "sentinel.conf";
+const STATE_FILE: &str = "sentinel.conf";
 
 /// The Sentinel state that must survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Durable {
+struct PersistentState {
     epoch: Epoch,
     primary: NodeId,
     config_epoch: Epoch,
@@ -44,21 +44,21 @@ struct Durable {
 #[derive(Debug)]
 pub struct Sentinel {
     config: Config,
-    durable: Durable,
+    durable: PersistentState,
     /// The monitored servers and the other Sentinels.
-    watched: BTreeMap<NodeId, Watched>,
+    instances: BTreeMap<NodeId, MonitoredInstance>,
     /// The latest reply from each Sentinel about whether the primary is down, with its arrival
     /// time.
-    opinions: BTreeMap<NodeId, (WallTime, Opinion)>,
+    down_replies: BTreeMap<NodeId, (WallTime, DownReply)>,
     objectively_down: bool,
     failover: Option<Failover>,
     /// The start time of the last failover attempt that this Sentinel led or voted for.
     attempted_at: Option<WallTime>,
     hello_at: Option<WallTime>,
-    asked_at: Option<WallTime>,
+    last_query_at: Option<WallTime>,
     ticked_at: Option<WallTime>,
     /// The time at which TILT mode started, if it is active.
-    tilt: Option<WallTime>,
+    tilt_since: Option<WallTime>,
 }
 
 impl Sentinel {
@@ -66,45 +66,47 @@ impl Sentinel {
         let (epoch, primary) = (Epoch::default(), NodeId::node(0));
         Sentinel {
             config: config.clone(),
-            durable: Durable { epoch, primary, config_epoch: epoch, vote: None },
-            watched: BTreeMap::new(),
-            opinions: BTreeMap::new(),
+            durable: PersistentState { epoch, primary, config_epoch: epoch, vote: None },
+            instances: BTreeMap::new(),
+            down_replies: BTreeMap::new(),
             objectively_down: false,
             failover: None,
             attempted_at: None,
             hello_at: None,
-            asked_at: None,
+            last_query_at: None,
             ticked_at: None,
-            tilt: None,
+            tilt_since: None,
         }
     }
 
     /// Returns the configuration epoch and the primary of that configuration.
     pub(super) fn configuration(&self) -> (Epoch, NodeId) {
-        let promoted = self.failover.as_ref().and_then(Failover::promoted_now);
+        let promoted = self.failover.as_ref().and_then(Failover::promoted_replica);
         (self.durable.config_epoch, promoted.unwrap_or(self.durable.primary))
     }
 
     /// Returns the epoch, selected replica and link-down limit of the failover that this Sentinel
     /// leads, if any.
-    pub(super) fn leads(&self) -> Option<(Epoch, Option<NodeId>, Span)> {
-        self.failover.as_ref().and_then(Failover::led)
+    pub(super) fn leader_state(&self) -> Option<(Epoch, Option<NodeId>, Span)> {
+        self.failover.as_ref().and_then(Failover::leader_state)
     }
 
     fn is_primary_down(&self) -> bool {
-        self.watched.get(&self.durable.primary).is_some_and(|one| one.down_since.is_some())
+        self.instances
+            .get(&self.durable.primary)
+            .is_some_and(|instance| instance.down_since.is_some())
     }
 
     fn persist(&mut self, cx: &mut Cx<'_>) {
         // During a failover, save the promoted replica as the primary, like
         // `rewriteConfigSentinelOption`.
         let (_, primary) = self.configuration();
-        cx.disk().slot(STATE).write(&Durable { primary, ..self.durable });
+        cx.disk().slot(STATE_FILE).write(&PersistentState { primary, ..self.durable });
         cx.disk().sync();
     }
 
     /// Adopts and persists `epoch` if it is higher than the current epoch.
-    fn learn_epoch(&mut self, cx: &mut Cx<'_>, epoch: Epoch) {
+    fn update_epoch(&mut self, cx: &mut Cx<'_>, epoch: Epoch) {
         if epoch > self.durable.epoch {
             self.durable.epoch = epoch;
             self.persist(cx);
@@ -112,55 +114,55 @@ impl Sentinel {
     }
 
     fn tick(&mut self, cx: &mut Cx<'_>) {
-        let wait = cx.random_span(SpanRange::new(TICK.0, TICK.1));
+        let wait = cx.random_span(SpanRange::new(TICK_INTERVAL.0, TICK_INTERVAL.1));
         cx.set_timer(Timer::Tick, wait);
         let now = cx.wall_clock();
         let before = self.ticked_at.replace(now);
         if before.is_some_and(|before| now < before || now.since(before) > TILT_TRIGGER) {
             cx.mark("tilt");
-            self.tilt = Some(now);
+            self.tilt_since = Some(now);
         }
-        self.speak(cx, now);
-        match self.tilt {
-            Some(since) if now.since(since) < TILT => return,
-            Some(_) | None => self.tilt = None,
+        self.send_periodic_commands(cx, now);
+        match self.tilt_since {
+            Some(since) if now.since(since) < TILT_PERIOD => return,
+            Some(_) | None => self.tilt_since = None,
         }
-        self.judge(cx, now);
-        if self.begin_failover(cx, now) {
-            self.ask_others(cx, now);
+        self.detect_failures(cx, now);
+        if self.try_start_failover(cx, now) {
+            self.query_other_sentinels(cx, now);
         }
-        self.go_on(cx, now);
-        if self.asked_at.is_none_or(|asked| now.since(asked) >= ASK) {
-            self.ask_others(cx, now);
+        self.advance_failover(cx, now);
+        if self.last_query_at.is_none_or(|at| now.since(at) >= ASK_PERIOD) {
+            self.query_other_sentinels(cx, now);
         }
     }
 
     /// Sends the PING, INFO and hello messages that are due.
-    fn speak(&mut self, cx: &mut Cx<'_>, now: WallTime) {
-        let ping_period = self.config.down_after.min(watching::PING);
-        let pressing = self.objectively_down || self.failover.is_some();
+    fn send_periodic_commands(&mut self, cx: &mut Cx<'_>, now: WallTime) {
+        let ping_period = self.config.down_after.min(watching::PING_PERIOD);
+        let urgent = self.objectively_down || self.failover.is_some();
         let primary = self.durable.primary;
-        for (node, watched) in &mut self.watched {
-            if watched.is_ping_due(now, ping_period) {
-                watched.pinged(now);
+        for (node, instance) in &mut self.instances {
+            if instance.is_ping_due(now, ping_period) {
+                instance.record_ping(now);
                 cx.send(*node, Message::Ping);
             }
-            let often = *node != primary && (pressing || watched.is_link_down());
-            if watched.is_info_due(now, often) {
+            let often = *node != primary && (urgent || instance.is_link_down());
+            if instance.poll_info_due(now, often) {
                 cx.send(*node, Message::AskInfo);
             }
         }
-        if self.hello_at.is_none_or(|at| now.since(at) >= HELLO) {
-            self.publish(cx, now);
+        if self.hello_at.is_none_or(|at| now.since(at) >= HELLO_PERIOD) {
+            self.publish_hello(cx, now);
         }
     }
 
-    fn publish(&mut self, cx: &mut Cx<'_>, now: WallTime) {
+    fn publish_hello(&mut self, cx: &mut Cx<'_>, now: WallTime) {
         self.hello_at = Some(now);
         let (config_epoch, primary) = self.configuration();
         let epoch = self.durable.epoch;
         let hello = Hello { sentinel: cx.id(), epoch, primary, config_epoch };
-        for node in self.watched.keys() {
+        for node in self.instances.keys() {
             cx.send(*node, Message::Hello(hello));
         }
     }
@@ -169,13 +171,13 @@ impl Sentinel {
         if hello.sentinel == cx.id() {
             return;
         }
-        self.learn_epoch(cx, hello.epoch);
+        self.update_epoch(cx, hello.epoch);
         if hello.config_epoch > self.durable.config_epoch {
             self.durable.config_epoch = hello.config_epoch;
             if hello.primary == self.durable.primary {
                 self.persist(cx);
             } else {
-                self.switch(cx, hello.primary);
+                self.switch_primary(cx, hello.primary);
             }
         }
     }
@@ -183,15 +185,15 @@ impl Sentinel {
     /// Switches to a new primary and resets the state of all servers (`sentinelResetMaster`). The
     /// last attempt is forgotten too, so a failure of the new primary starts a failover
     /// immediately.
-    fn switch(&mut self, cx: &mut Cx<'_>, primary: NodeId) {
+    fn switch_primary(&mut self, cx: &mut Cx<'_>, primary: NodeId) {
         cx.mark("switched");
         self.durable.primary = primary;
         (self.failover, self.attempted_at) = (None, None);
         self.persist(cx);
         self.objectively_down = false;
-        self.opinions.clear();
+        self.down_replies.clear();
         for server in cx.members(REDIS).to_vec() {
-            self.watched.insert(server, Watched::default());
+            self.instances.insert(server, MonitoredInstance::default());
         }
     }
 }
@@ -204,11 +206,14 @@ impl Node for Sentinel {
         let servers = cx.members(REDIS).to_vec();
         let first = servers.first().copied().unwrap_or(NodeId::node(0));
         self.durable.primary = first;
-        self.durable = cx.disk().slot(STATE).read().unwrap_or(self.durable);
+        self.durable = cx.disk().slot(STATE_FILE).read().unwrap_or(self.durable);
         let others = cx.members(SENTINEL).iter().copied().filter(|other| *other != cx.id());
         let others: Vec<NodeId> = others.collect();
-        self.watched =
-            servers.into_iter().chain(others).map(|id| (id, Watched::default())).collect();
+        self.instances = servers
+            .into_iter()
+            .chain(others)
+            .map(|id| (id, MonitoredInstance::default()))
+            .collect();
         self.tick(cx);
     }
 
@@ -221,16 +226,16 @@ impl Node for Sentinel {
             }
             Message::Ping => cx.send(from, Message::Pong),
             Message::Pong => {
-                if let Some(watched) = self.watched.get_mut(&from) {
-                    watched.answered(now);
+                if let Some(instance) = self.instances.get_mut(&from) {
+                    instance.record_pong(now);
                 }
             }
             Message::Info(info) => self.on_info(cx, from, info, now),
             Message::Hello(hello) => self.on_hello(cx, hello),
-            Message::AskDown(inquiry) => self.on_inquiry(cx, from, inquiry, now),
-            Message::Down(opinion) => {
-                if opinion.primary == self.durable.primary {
-                    self.opinions.insert(from, (now, opinion));
+            Message::AskDown(query) => self.on_down_query(cx, from, query, now),
+            Message::Down(reply) => {
+                if reply.primary == self.durable.primary {
+                    self.down_replies.insert(from, (now, reply));
                 }
             }
             Message::Tell(_)
@@ -249,15 +254,15 @@ impl Node for Sentinel {
     }
 
     fn view(&self, view: &mut View) {
-        if self.leads().is_some() {
+        if self.leader_state().is_some() {
             view.role("leader");
         }
         view.field("epoch", self.durable.epoch);
         let (config_epoch, primary) = self.configuration();
         view.field("primary", format_args!("{primary} by {config_epoch}"));
-        let state = match (self.tilt, &self.failover) {
+        let state = match (self.tilt_since, &self.failover) {
             (Some(_), _) => "tilt",
-            (None, Some(failover)) => failover.words(),
+            (None, Some(failover)) => failover.stage_description(),
             (None, None) if self.objectively_down => "objectively down",
             (None, None) if self.is_primary_down() => "subjectively down",
             (None, None) => "up",

@@ -4,76 +4,76 @@ mod calls;
 mod discovery;
 mod theory;
 
-use crate::trial::{check_bug, scenario};
+use crate::trial::{assert_finds_bug, scenario};
 use squall_protocols::balancing::Balancing;
 
 #[test]
-fn a_surge_is_over_when_it_is_over() {
+fn goodput_recovers_after_load_surge() {
     scenario::<Balancing>("retry-storm").seeds(0..1).holds();
 }
 
 #[test]
-fn a_dead_or_stalled_backend_costs_what_it_does_with_nginx_and_haproxy() {
+fn backend_failure_impact_matches_nginx_and_haproxy() {
     scenario::<Balancing>("dead-backend").seeds(0..5).holds();
     scenario::<Balancing>("stalled-backend").seeds(0..5).holds();
 }
 
 #[test]
-fn it_survives_everything() {
+fn properties_hold_under_all_faults() {
     scenario::<Balancing>("everything").seeds(0..20).holds();
 }
 
 #[test]
-fn three_tiers_keep_what_two_promise() {
+fn properties_hold_with_three_tiers() {
     scenario::<Balancing>("three-tiers").seeds(0..20).holds();
 }
 
 #[test]
-fn finds_a_queue_that_outlives_its_backend() {
-    check_bug::<Balancing>("keeps-queue", 0, "out-left-alone/misplaced");
+fn finds_queued_requests_sent_to_failed_backend() {
+    assert_finds_bug::<Balancing>("keeps-queue", 0, "out-left-alone/misplaced");
 }
 
 #[test]
 fn finds_retries_without_budget() {
-    check_bug::<Balancing>("retry-storm", 0, "goodput/out-of-bounds");
+    assert_finds_bug::<Balancing>("retry-storm", 0, "goodput/out-of-bounds");
 }
 
 #[test]
-fn finds_errors_that_look_healthy() {
-    check_bug::<Balancing>("errors-look-healthy", 0, "error-ratio/out-of-bounds");
+fn finds_failing_backend_treated_as_healthy() {
+    assert_finds_bug::<Balancing>("errors-look-healthy", 0, "error-ratio/out-of-bounds");
 }
 
 #[test]
-fn finds_no_slow_start() {
-    check_bug::<Balancing>("no-slow-start", 0, "latency/out-of-bounds");
+fn finds_missing_slow_start() {
+    assert_finds_bug::<Balancing>("no-slow-start", 0, "latency/out-of-bounds");
 }
 
 #[test]
-fn finds_no_hysteresis() {
-    check_bug::<Balancing>("no-hysteresis", 0, "state-changes/out-of-bounds");
+fn finds_missing_health_check_hysteresis() {
+    assert_finds_bug::<Balancing>("no-hysteresis", 0, "state-changes/out-of-bounds");
 }
 
 #[test]
-fn finds_resent_posts() {
-    check_bug::<Balancing>("resends-posts", 0, "at-most-once/done-twice");
+fn finds_duplicate_post_requests() {
+    assert_finds_bug::<Balancing>("resends-posts", 0, "at-most-once/done-twice");
 }
 
 #[test]
-fn finds_ejections_without_limit() {
-    check_bug::<Balancing>("ejects-without-limit", 0, "ejection-limit/too-many");
+fn finds_unlimited_backend_ejections() {
+    assert_finds_bug::<Balancing>("ejects-without-limit", 0, "ejection-limit/too-many");
 }
 
 #[test]
-fn finds_one_breaker_for_all() {
-    check_bug::<Balancing>("one-breaker", 0, "own-breaker/healthy-refused");
+fn finds_circuit_breaker_shared_by_all_backends() {
+    assert_finds_bug::<Balancing>("one-breaker", 0, "own-breaker/healthy-refused");
 }
 
 #[test]
-fn finds_a_half_open_breaker_that_lets_all_through() {
-    check_bug::<Balancing>("half-open-lets-all-through", 0, "probe-alone/several");
+fn finds_half_open_breaker_admitting_all_requests() {
+    assert_finds_bug::<Balancing>("half-open-lets-all-through", 0, "probe-alone/several");
 }
 
 #[test]
-fn finds_a_load_bound_that_is_ignored() {
-    check_bug::<Balancing>("ignores-load-bound", 0, "load-bound/exceeded");
+fn finds_ignored_load_bound() {
+    assert_finds_bug::<Balancing>("ignores-load-bound", 0, "load-bound/exceeded");
 }

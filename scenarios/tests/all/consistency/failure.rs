@@ -2,47 +2,55 @@
 //! every suggested command works.
 
 use super::shell::{Output, Shell};
-use super::{Scenario, export, text};
+use super::{Scenario, export, json_string};
 use serde_json::Value;
 
 const SHRUNK: &str = "shrunk run.json";
 
 /// Shrinks, explains, reports and exports a failing run. `run` is the JSON object for `seed`, which
 /// must have the violation that the scenario expects.
-pub(super) fn check(shell: &Shell, scenario: &Scenario, seed: &str, run: &Value) {
-    let signature = text(&run["violation"]["signature"]);
-    let property = text(&run["violation"]["property"]);
+pub(super) fn assert_commands_report_violation(
+    shell: &Shell,
+    scenario: &Scenario,
+    seed: &str,
+    run: &Value,
+) {
+    let signature = json_string(&run["violation"]["signature"]);
+    let property = json_string(&run["violation"]["property"]);
     // The time limit only affects how much progress these commands make. The assertions hold
     // wherever they stop.
-    let limit = if scenario.starts_programs() { "--for 20s" } else { "--for 3s" };
+    let limit = if scenario.runs_real_programs() { "--for 20s" } else { "--for 3s" };
 
-    let verdict = shell.paste(&text(&run["again"])).success().printing(&property);
-    let shrink = format!("{} {limit} --jobs 1 --out '{SHRUNK}'", verdict.command("smaller"));
-    let shrink = shell.paste(&shrink).success().printing(&signature);
+    let verdict =
+        shell.run_line(&json_string(&run["again"])).assert_success().assert_prints(&property);
+    let shrink =
+        format!("{} {limit} --jobs 1 --out '{SHRUNK}'", verdict.suggested_command("smaller"));
+    let shrink = shell.run_line(&shrink).assert_success().assert_prints(&signature);
 
-    let rerun = shell.paste(&format!("{} --json", shrink.command("again"))).success();
+    let rerun =
+        shell.run_line(&format!("{} --json", shrink.suggested_command("again"))).assert_success();
     assert!(!rerun.stderr.contains("no longer"), "{rerun}");
-    let small = rerun.object("run");
+    let small = rerun.find_object("run");
     assert_eq!(small["violation"]["signature"], signature, "{rerun}");
     assert_eq!(small["digest"], shell.read_json(SHRUNK)["digest"], "{rerun}");
     assert!(small["events"].as_u64() <= run["events"].as_u64(), "seed {seed} grew: {shrink}");
-    check_settings(
+    assert_shrink_preserves_settings(
         &shell.read_json(SHRUNK)["plan"],
         &shell.read_json("pinned run.json")["plan"],
         &shrink,
     );
 
-    let explain = format!("{} {limit} --jobs 1", shrink.command("why"));
-    let explain = shell.paste(&explain).success().printing(&signature);
+    let explain = format!("{} {limit} --jobs 1", shrink.suggested_command("why"));
+    let explain = shell.run_line(&explain).assert_success().assert_prints(&signature);
     let report = format!("\"$SQUALL\" report '{SHRUNK}' --html report.html {limit} --jobs 1");
-    shell.paste(&report).success();
+    shell.run_line(&report).assert_success();
     assert!(shell.read("report.html").contains(&property), "the report does not name {property}");
-    export::check(shell, scenario, SHRUNK, &small);
+    export::assert_export_preserves_verdict(shell, scenario, SHRUNK, &small);
 
-    let small_verdict = shell.paste(shrink.command("again")).success();
+    let small_verdict = shell.run_line(shrink.suggested_command("again")).assert_success();
     let mut commands: Vec<(&str, &str)> = [&verdict, &shrink, &explain, &small_verdict]
         .into_iter()
-        .flat_map(Output::commands)
+        .flat_map(Output::suggested_commands)
         .collect();
     commands.sort_unstable();
     commands.dedup();
@@ -52,13 +60,13 @@ pub(super) fn check(shell: &Shell, scenario: &Scenario, seed: &str, run: &Value)
             "smaller" | "why" => "--for 1ms",
             _ => "",
         };
-        shell.paste(&format!("{command} {options}")).success().printing(&property);
+        shell.run_line(&format!("{command} {options}")).assert_success().assert_prints(&property);
     }
 }
 
 /// Asserts that shrinking leaves the checks, limits and disk settings unchanged, and reports every
 /// `[config]` key that it changes.
-fn check_settings(shrunk: &Value, original: &Value, shrink: &Output) {
+fn assert_shrink_preserves_settings(shrunk: &Value, original: &Value, shrink: &Output) {
     for table in ["checks", "limits", "disk"] {
         assert_eq!(shrunk[table], original[table], "[{table}] changed: {shrink}");
     }

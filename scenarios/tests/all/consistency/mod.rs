@@ -18,14 +18,14 @@ use std::panic::catch_unwind;
 use std::sync::Mutex;
 
 /// By default, one in every `SAMPLE_STRIDE` scenarios is tested.
-const SLICE: usize = 16;
+const SAMPLE_STRIDE: usize = 16;
 
 /// Real-program scenarios covered by this suite. The remaining ones require additional server
 /// binaries.
 const PROGRAMS: [&str; 3] = ["programs/etcd", "programs/redis", "programs/own-client"];
 
 /// Exclusive upper bounds of the seed batches that are searched for an expected violation.
-const BATCHES: [u64; 8] = [1, 2, 4, 8, 32, 128, 1_024, 8_192];
+const SEED_BATCH_ENDS: [u64; 8] = [1, 2, 4, 8, 32, 128, 1_024, 8_192];
 
 struct Scenario {
     name: String,
@@ -34,68 +34,71 @@ struct Scenario {
 }
 
 impl Scenario {
-    fn starts_programs(&self) -> bool {
+    fn runs_real_programs(&self) -> bool {
         self.name.starts_with("programs/")
     }
 }
 
-fn scenarios() -> Vec<Scenario> {
+fn selected_scenarios() -> Vec<Scenario> {
     let pattern = std::env::var("SQUALL_CONSISTENCY").ok();
     let mut arguments = vec!["list", "--json"];
     arguments.extend(pattern.as_deref().filter(|pattern| *pattern != "all"));
-    let listed = Shell::new("list").squall(&arguments).success().objects();
+    let listed = Shell::new("list").run_squall(&arguments).assert_success().json_objects();
     let scenario = |object: &Value| Scenario {
-        name: text(&object["name"]),
-        protocol: text(&object["protocol"]),
+        name: json_string(&object["name"]),
+        protocol: json_string(&object["protocol"]),
         expects_violation: !object["expected"].is_null(),
     };
     let all = listed.iter().map(scenario);
     if pattern.is_some() {
-        all.filter(|it| !it.starts_programs() || PROGRAMS.contains(&it.name.as_str())).collect()
+        all.filter(|it| !it.runs_real_programs() || PROGRAMS.contains(&it.name.as_str())).collect()
     } else {
-        all.filter(|it| !it.starts_programs()).step_by(SLICE).collect()
+        all.filter(|it| !it.runs_real_programs()).step_by(SAMPLE_STRIDE).collect()
     }
 }
 
-fn text(value: &Value) -> String {
+fn json_string(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("expected a string, found {value}")).to_string()
 }
 
 /// Returns the first seed that triggers the scenario's expected violation.
-fn failing_seed(shell: &Shell, name: &str) -> String {
+fn find_failing_seed(shell: &Shell, name: &str) -> String {
     let mut first = 0;
-    for end in BATCHES {
-        let runs = shell.squall(&["run", name, "--seeds", &format!("{first}..{end}"), "--json"]);
-        let runs = runs.objects();
+    for end in SEED_BATCH_ENDS {
+        let runs =
+            shell.run_squall(&["run", name, "--seeds", &format!("{first}..{end}"), "--json"]);
+        let runs = runs.json_objects();
         if let Some(run) = runs.iter().find(|run| run["outcome"] == "violated") {
-            return text(&run["seed"]);
+            return json_string(&run["seed"]);
         }
         first = end;
     }
     panic!("none of {first} seeds shows the expected violation");
 }
 
-fn check(scenario: &Scenario) {
+fn assert_commands_agree(scenario: &Scenario) {
     let shell = Shell::new(&scenario.name);
     let name = scenario.name.as_str();
-    let seed = if scenario.expects_violation { failing_seed(&shell, name) } else { "42".into() };
-    let run = agreement::check(&shell, scenario, &seed);
+    let seed =
+        if scenario.expects_violation { find_failing_seed(&shell, name) } else { "42".into() };
+    let run = agreement::assert_run_modes_agree(&shell, scenario, &seed);
     assert_eq!(run["exit"], 0, "seed {seed} does not have the expected outcome: {run}");
-    export::check(&shell, scenario, agreement::TRACE, &run);
+    export::assert_export_preserves_verdict(&shell, scenario, agreement::TRACE, &run);
     if scenario.expects_violation {
-        failure::check(&shell, scenario, &seed, &run);
+        failure::assert_commands_report_violation(&shell, scenario, &seed, &run);
     }
     assert_eq!(shell.temporary_files(), Vec::<String>::new());
 }
 
 #[test]
 fn all_commands_agree_on_every_scenario() {
-    let scenarios = scenarios();
+    let scenarios = selected_scenarios();
     assert!(!scenarios.is_empty(), "no scenario is selected");
     let queue = Mutex::new(scenarios.iter());
     let next = || queue.lock().expect("the lock is not poisoned").next();
     let work = || {
-        let fails = |scenario: &&Scenario| catch_unwind(|| check(scenario)).is_err();
+        let fails =
+            |scenario: &&Scenario| catch_unwind(|| assert_commands_agree(scenario)).is_err();
         std::iter::from_fn(next).filter(fails).map(|it| it.name.as_str()).collect::<Vec<_>>()
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);

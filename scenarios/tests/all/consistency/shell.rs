@@ -25,17 +25,17 @@ impl Shell {
         Shell { directory, binary }
     }
 
-    pub(super) fn squall(&self, arguments: &[&str]) -> Output {
-        self.output(Command::new(&self.binary).args(arguments), &arguments.join(" "))
+    pub(super) fn run_squall(&self, arguments: &[&str]) -> Output {
+        self.run_command(Command::new(&self.binary).args(arguments), &arguments.join(" "))
     }
 
     /// Runs `line` with `sh`, as if a user had pasted it. `$SQUALL` expands to the path of the
     /// binary.
-    pub(super) fn paste(&self, line: &str) -> Output {
-        self.output(Command::new("sh").args(["-c", line]).env("SQUALL", &self.binary), line)
+    pub(super) fn run_line(&self, line: &str) -> Output {
+        self.run_command(Command::new("sh").args(["-c", line]).env("SQUALL", &self.binary), line)
     }
 
-    fn output(&self, command: &mut Command, line: &str) -> Output {
+    fn run_command(&self, command: &mut Command, line: &str) -> Output {
         command.current_dir(&self.directory).env("TMPDIR", self.directory.join("tmp"));
         for variable in ["CARGO", "COLUMNS", "GITHUB_ACTIONS"] {
             command.env_remove(variable);
@@ -79,20 +79,20 @@ pub(super) struct Output {
 
 impl Output {
     #[track_caller]
-    pub(super) fn success(self) -> Output {
+    pub(super) fn assert_success(self) -> Output {
         assert_eq!(self.code, Some(0), "{self}");
         self
     }
 
     #[track_caller]
-    pub(super) fn printing(self, text: &str) -> Output {
+    pub(super) fn assert_prints(self, text: &str) -> Output {
         assert!(self.stdout.contains(text), "expected `{text}` from {self}");
         self
     }
 
     /// Parses standard output as JSON Lines.
     #[track_caller]
-    pub(super) fn objects(&self) -> Vec<Value> {
+    pub(super) fn json_objects(&self) -> Vec<Value> {
         let objects: Result<Vec<Value>, _> =
             self.stdout.lines().map(serde_json::from_str).collect();
         objects.unwrap_or_else(|error| panic!("{error}: {self}"))
@@ -100,20 +100,20 @@ impl Output {
 
     /// Returns the first JSON object whose `kind` field equals `kind`.
     #[track_caller]
-    pub(super) fn object(&self, kind: &str) -> Value {
-        let found = self.objects().into_iter().find(|object| object["kind"] == kind);
+    pub(super) fn find_object(&self, kind: &str) -> Value {
+        let found = self.json_objects().into_iter().find(|object| object["kind"] == kind);
         found.unwrap_or_else(|| panic!("no `{kind}` from {self}"))
     }
 
     /// Returns the label and command line of each follow-up command in the output.
-    pub(super) fn commands(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub(super) fn suggested_commands(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.stdout.lines().filter_map(|line| line.split_once(' '));
         lines.filter(|(label, _)| LABELS.contains(label)).map(|(label, line)| (label, line.trim()))
     }
 
     #[track_caller]
-    pub(super) fn command(&self, label: &str) -> &str {
-        let found = self.commands().find(|(other, _)| *other == label);
+    pub(super) fn suggested_command(&self, label: &str) -> &str {
+        let found = self.suggested_commands().find(|(other, _)| *other == label);
         found.unwrap_or_else(|| panic!("no `{label}` from {self}")).1
     }
 }
@@ -121,7 +121,7 @@ impl Output {
 impl std::fmt::Display for Output {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Output { command, code, stdout, stderr } = self;
-        let start = |text: &str| text.chars().take(3_000).collect::<String>();
-        write!(f, "{command}: exit {code:?}\n{}{}", start(stdout), start(stderr))
+        let truncate = |text: &str| text.chars().take(3_000).collect::<String>();
+        write!(f, "{command}: exit {code:?}\n{}{}", truncate(stdout), truncate(stderr))
     }
 }

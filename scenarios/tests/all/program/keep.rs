@@ -10,10 +10,10 @@ use std::process::{Command, Stdio};
 
 /// A scratch directory with a scenario, `it.toml`, whose only node writes to `data` and then runs a
 /// script.
-struct Folder(PathBuf);
+struct ScenarioDir(PathBuf);
 
-impl Folder {
-    fn new(name: &str, script: &str) -> Folder {
+impl ScenarioDir {
+    fn new(name: &str, script: &str) -> ScenarioDir {
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("keep-{name}"));
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(path.join("tmp")).expect("cannot create the scratch directory");
@@ -30,19 +30,19 @@ impl Folder {
             command = ['sh', '-c', 'echo written >data; echo began; sleep 1; {script}']"
         );
         fs::write(path.join("it.toml"), scenario).expect("cannot write the file");
-        Folder(path)
+        ScenarioDir(path)
     }
 
-    fn squall(&self, words: &str) -> Command {
+    fn squall_command(&self, arguments: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
-        command.args(words.split(' ')).current_dir(&self.0).env("TMPDIR", self.0.join("tmp"));
+        command.args(arguments.split(' ')).current_dir(&self.0).env("TMPDIR", self.0.join("tmp"));
         command
     }
 
     /// Runs a command, checks its exit code, and returns its standard output.
-    fn run(&self, words: &str, code: i32) -> String {
-        let output = self.squall(words).output().expect("squall starts");
-        assert_eq!(output.status.code(), Some(code), "{words}: {output:?}");
+    fn run(&self, arguments: &str, code: i32) -> String {
+        let output = self.squall_command(arguments).output().expect("squall starts");
+        assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
         self.assert_no_temporary_files();
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
@@ -57,45 +57,45 @@ impl Folder {
 }
 
 #[test]
-fn only_the_requested_run_writes_to_the_folder() {
-    let folder = Folder::new("reruns", "exit 2");
-    folder.run("run it.toml --seed 1 --check-determinism", 1);
-    assert_eq!(folder.read("kept/n1/data"), "written\n");
-    fs::write(folder.0.join("kept/n1/data"), "untouched").expect("cannot write the file");
-    folder.run("shrink it.toml --seed 1 --out small.json", 0);
-    folder.run("run small.json", 1);
-    folder.run("explain small.json", 0);
-    folder.run("sweep it.toml --seeds 2 --jobs 1", 1);
-    folder.run("run it.toml --seeds 2", 2);
-    folder.run("run small.json --keep other", 1);
-    assert_eq!(folder.read("kept/n1/data"), "untouched");
-    assert_eq!(folder.read("other/n1/data"), "written\n");
-    folder.run("run it.toml --seeds 1..2", 1);
-    assert_eq!(folder.read("kept/n1/data"), "written\n");
+fn only_requested_run_writes_to_keep_directory() {
+    let dir = ScenarioDir::new("reruns", "exit 2");
+    dir.run("run it.toml --seed 1 --check-determinism", 1);
+    assert_eq!(dir.read("kept/n1/data"), "written\n");
+    fs::write(dir.0.join("kept/n1/data"), "untouched").expect("cannot write the file");
+    dir.run("shrink it.toml --seed 1 --out small.json", 0);
+    dir.run("run small.json", 1);
+    dir.run("explain small.json", 0);
+    dir.run("sweep it.toml --seeds 2 --jobs 1", 1);
+    dir.run("run it.toml --seeds 2", 2);
+    dir.run("run small.json --keep other", 1);
+    assert_eq!(dir.read("kept/n1/data"), "untouched");
+    assert_eq!(dir.read("other/n1/data"), "written\n");
+    dir.run("run it.toml --seeds 1..2", 1);
+    assert_eq!(dir.read("kept/n1/data"), "written\n");
 }
 
 #[test]
-fn a_run_that_hangs_is_kept_with_its_events() {
-    let folder = Folder::new("hang", "while :; do :; done");
+fn hung_run_keeps_files_and_prints_events() {
+    let dir = ScenarioDir::new("hang", "while :; do :; done");
     // The tracer interrupts a spinning program after 2 s of CPU time, so the timeout is less than
     // half of that.
-    let events = folder.run("run it.toml --seed 1 --events --handler-timeout 900ms", 4);
+    let events = dir.run("run it.toml --seed 1 --events --handler-timeout 900ms", 4);
     assert!(events.contains("prints began"), "{events}");
-    assert_eq!(folder.read("kept/n1/data"), "written\n");
+    assert_eq!(dir.read("kept/n1/data"), "written\n");
 }
 
 #[test]
-fn a_run_that_is_interrupted_is_kept() {
-    let folder = Folder::new("interrupt", "while :; do :; done");
-    let mut command = folder.squall("run it.toml --seed 1");
+fn interrupted_run_keeps_files() {
+    let dir = ScenarioDir::new("interrupt", "while :; do :; done");
+    let mut command = dir.squall_command("run it.toml --seed 1");
     let mut run = command.process_group(0).stdout(Stdio::null()).spawn().expect("squall starts");
-    while !folder.read("kept/said.jsonl").contains("began") {
+    while !dir.read("kept/said.jsonl").contains("began") {
         assert_eq!(run.try_wait().expect("cannot poll squall"), None);
         std::thread::yield_now();
     }
     killpg(Pid::from_raw(run.id() as i32), Signal::SIGINT).expect("cannot signal squall");
     assert_eq!(run.wait().expect("squall exits").signal(), Some(Signal::SIGINT as i32));
-    assert_eq!(folder.read("kept/n1/data"), "written\n");
-    assert_eq!(folder.read("kept/printed/n1"), "began\n");
-    folder.assert_no_temporary_files();
+    assert_eq!(dir.read("kept/n1/data"), "written\n");
+    assert_eq!(dir.read("kept/printed/n1"), "began\n");
+    dir.assert_no_temporary_files();
 }

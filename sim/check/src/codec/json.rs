@@ -29,7 +29,7 @@ pub struct Encoded {
 type JsonHistory = History<Value, Value>;
 
 /// A built-in model of `squall check` that histories can be encoded for.
-struct Target {
+struct TargetModel {
     name: &'static str,
     /// Names of the equivalent Rust models, as returned by [`crate::model_name`].
     equivalent: &'static [&'static str],
@@ -37,38 +37,38 @@ struct Target {
     encode: fn(&JsonHistory) -> Option<Recording>,
 }
 
-const fn target(
+const fn target_model(
     name: &'static str,
     equivalent: &'static [&'static str],
     encode: fn(&JsonHistory) -> Option<Recording>,
-) -> Target {
-    Target { name, equivalent, initial: None, encode }
+) -> TargetModel {
+    TargetModel { name, equivalent, initial: None, encode }
 }
 
 /// The built-in models. A Rust model with no equivalent uses the first entry that can decode all
 /// its operations.
-const TARGETS: [Target; 18] = [
-    target("kv", &["Kv", "TextKv"], encode_keys),
-    Target {
+const TARGETS: [TargetModel; 18] = [
+    target_model("kv", &["Kv", "TextKv"], encode_kv),
+    TargetModel {
         initial: Some(0),
-        ..target("cas-register", &["Register", "CasRegister"], encode_register)
+        ..target_model("cas-register", &["Register", "CasRegister"], encode_register)
     },
-    target("set", &["Set"], encode_as::<Set>),
-    target("growing-set", &["GrowingSet"], encode_as::<GrowingSet>),
-    target("counter", &["Counter"], encode_as::<Counter>),
-    target("lock", &["Lock"], encode_as::<Lock>),
-    target("semaphore-2", &["Semaphore"], encode_as::<Lock>),
-    target("semaphore-3", &["Semaphore<3>"], encode_as::<Lock>),
-    target("lease", &["Lease"], encode_as::<Lease>),
-    target("queue", &["Queue"], encode_as::<Queue>),
-    target("stack", &["Stack"], encode_as::<Queue>),
-    target("priority-queue", &["PriorityQueue"], encode_as::<Queue>),
-    target("log", &["Log"], encode_as::<Log>),
-    target("list", &["GrowingList"], encode_as::<GrowingList>),
-    target("multi-register", &["MultiRegister"], encode_as::<MultiRegister>),
-    target("bank", &[], encode_as::<Bank<8, 10>>),
-    target("bank-8x10", &["Bank<8, 10>"], encode_as::<Bank<8, 10>>),
-    target("unique-ids", &["UniqueIds"], encode_as::<UniqueIds>),
+    target_model("set", &["Set"], encode_as::<Set>),
+    target_model("growing-set", &["GrowingSet"], encode_as::<GrowingSet>),
+    target_model("counter", &["Counter"], encode_as::<Counter>),
+    target_model("lock", &["Lock"], encode_as::<Lock>),
+    target_model("semaphore-2", &["Semaphore"], encode_as::<Lock>),
+    target_model("semaphore-3", &["Semaphore<3>"], encode_as::<Lock>),
+    target_model("lease", &["Lease"], encode_as::<Lease>),
+    target_model("queue", &["Queue"], encode_as::<Queue>),
+    target_model("stack", &["Stack"], encode_as::<Queue>),
+    target_model("priority-queue", &["PriorityQueue"], encode_as::<Queue>),
+    target_model("log", &["Log"], encode_as::<Log>),
+    target_model("list", &["GrowingList"], encode_as::<GrowingList>),
+    target_model("multi-register", &["MultiRegister"], encode_as::<MultiRegister>),
+    target_model("bank", &[], encode_as::<Bank<8, 10>>),
+    target_model("bank-8x10", &["Bank<8, 10>"], encode_as::<Bank<8, 10>>),
+    target_model("unique-ids", &["UniqueIds"], encode_as::<UniqueIds>),
 ];
 
 /// Encodes a history of the Rust model named `model`. Returns `None` if no built-in model of
@@ -89,15 +89,15 @@ pub fn encode_json(model: &str, history: &History<Value, Value>) -> Option<Encod
 
 /// Deserializes `value`, falling back to its only field that deserializes as `T`. Models often wrap
 /// the operations of another model, as in `{"kv": {"read": {"key": 0}}}`.
-fn unwrap<T: DeserializeOwned>(value: &Value) -> Option<T> {
+fn deserialize_nested<T: DeserializeOwned>(value: &Value) -> Option<T> {
     T::deserialize(value).ok().or_else(|| {
-        let mut inner = value.as_object()?.values().filter_map(unwrap);
+        let mut inner = value.as_object()?.values().filter_map(deserialize_nested);
         let first = inner.next()?;
         inner.next().is_none().then_some(first)
     })
 }
 
-fn convert<O, A>(
+fn convert_history<O, A>(
     history: &JsonHistory,
     operation: impl Fn(&Value) -> Option<O>,
     answer: impl Fn(&Value) -> Option<A>,
@@ -121,7 +121,7 @@ where
     M::Operation: DeserializeOwned,
     M::Answer: DeserializeOwned,
 {
-    Some(encode::<M>(&convert(history, unwrap, unwrap)?))
+    Some(encode::<M>(&convert_history(history, deserialize_nested, deserialize_nested)?))
 }
 
 /// Key-value store operations, with their common aliases.
@@ -160,32 +160,36 @@ enum KeyAnswer {
     Swapped(bool),
 }
 
-fn text(datum: &Datum) -> Option<Arc<str>> {
-    datum.held().map(Arc::from)
+fn datum_to_string(datum: &Datum) -> Option<Arc<str>> {
+    datum.to_register_value().map(Arc::from)
 }
 
-fn encode_keys(history: &JsonHistory) -> Option<Recording> {
+fn encode_kv(history: &JsonHistory) -> Option<Recording> {
     let operation = |json: &Value| {
-        Some(match unwrap(json)? {
-            KeyOp::Read { key } => TextKvOp::Get { key: text(&key)? },
-            KeyOp::Write { key, value } => TextKvOp::Put { key: text(&key)?, value: text(&value) },
-            KeyOp::Delete { key } => TextKvOp::Put { key: text(&key)?, value: None },
+        Some(match deserialize_nested(json)? {
+            KeyOp::Read { key } => TextKvOp::Get { key: datum_to_string(&key)? },
+            KeyOp::Write { key, value } => {
+                TextKvOp::Put { key: datum_to_string(&key)?, value: datum_to_string(&value) }
+            }
+            KeyOp::Delete { key } => TextKvOp::Put { key: datum_to_string(&key)?, value: None },
             KeyOp::Append { key, text: suffix } => {
-                TextKvOp::Append { key: text(&key)?, text: suffix }
+                TextKvOp::Append { key: datum_to_string(&key)?, text: suffix }
             }
-            KeyOp::Cas { key, expected, new } => {
-                TextKvOp::Cas { key: text(&key)?, expected: text(&expected), new: text(&new) }
-            }
+            KeyOp::Cas { key, expected, new } => TextKvOp::Cas {
+                key: datum_to_string(&key)?,
+                expected: datum_to_string(&expected),
+                new: datum_to_string(&new),
+            },
         })
     };
     let answer = |json: &Value| {
-        Some(match unwrap(json)? {
-            KeyAnswer::Value(value) => TextKvAnswer::Value(text(&value)),
+        Some(match deserialize_nested(json)? {
+            KeyAnswer::Value(value) => TextKvAnswer::Value(datum_to_string(&value)),
             KeyAnswer::Written => TextKvAnswer::Written,
             KeyAnswer::Swapped(swapped) => TextKvAnswer::Swapped(swapped),
         })
     };
-    Some(encode::<TextKv>(&convert(history, operation, answer)?))
+    Some(encode::<TextKv>(&convert_history(history, operation, answer)?))
 }
 
 /// Encodes a `CasRegister` or `Register` history. The operations and results of `Register` are a
@@ -194,7 +198,7 @@ fn encode_register(history: &JsonHistory) -> Option<Recording> {
     let text = |number: u64| Some(Arc::from(number.to_string()));
     let operation = |json: &Value| {
         let key = Arc::from("");
-        Some(match unwrap(json)? {
+        Some(match deserialize_nested(json)? {
             CasRegisterOp::Read => TextKvOp::Get { key },
             CasRegisterOp::Write(value) => TextKvOp::Put { key, value: text(value) },
             CasRegisterOp::Cas { expected, new } => {
@@ -203,12 +207,12 @@ fn encode_register(history: &JsonHistory) -> Option<Recording> {
         })
     };
     let answer = |json: &Value| {
-        Some(match unwrap(json)? {
+        Some(match deserialize_nested(json)? {
             CasRegisterAnswer::Value(value) => TextKvAnswer::Value(text(value)),
             CasRegisterAnswer::Ok => TextKvAnswer::Written,
             CasRegisterAnswer::Swapped => TextKvAnswer::Swapped(true),
             CasRegisterAnswer::Mismatch => TextKvAnswer::Swapped(false),
         })
     };
-    Some(encode::<TextKv>(&convert(history, operation, answer)?))
+    Some(encode::<TextKv>(&convert_history(history, operation, answer)?))
 }

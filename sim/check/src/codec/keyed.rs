@@ -1,7 +1,10 @@
 //! Codec for registers and key-value stores: `read` or `get`, `write` or `put`, `append`, `cas` and
 //! `delete`.
 
-use super::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown, wrong};
+use super::{
+    Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, field_error,
+    unknown_operation,
+};
 use crate::fixed::FixedMap;
 use crate::format::{Call, Datum, Outcome, Recording, Transcript};
 use crate::models::{TextKv, TextKvAnswer, TextKvOp};
@@ -14,56 +17,57 @@ impl Codec for TextKv {
     const HAS_KEYS: bool = true;
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
-        let key = call.key.as_ref().and_then(held).unwrap_or_default();
+        let key = call.key.as_ref().and_then(decode_value).unwrap_or_default();
         let written = |_: &Datum| Ok(TextKvAnswer::Written);
         let value = &call.value;
         Ok(Some(match call.function.as_str() {
             "read" | "get" | "r" => {
-                let read = |value: &Datum| Ok(TextKvAnswer::Value(held(value)));
-                (TextKvOp::Get { key }, complete(call, fail, None, read)?)
+                let read = |value: &Datum| Ok(TextKvAnswer::Value(decode_value(value)));
+                (TextKvOp::Get { key }, decode_completion(call, fail, None, read)?)
             }
             "write" | "put" | "set" | "w" => {
-                let operation = TextKvOp::Put { key, value: held(value) };
-                (operation, complete(call, fail, None, written)?)
+                let operation = TextKvOp::Put { key, value: decode_value(value) };
+                (operation, decode_completion(call, fail, None, written)?)
             }
             _ if is_delete(call) => {
-                (TextKvOp::Put { key, value: None }, complete(call, fail, None, written)?)
+                (TextKvOp::Put { key, value: None }, decode_completion(call, fail, None, written)?)
             }
             "append" => {
-                let text = held(value).unwrap_or_default();
-                (TextKvOp::Append { key, text }, complete(call, fail, None, written)?)
+                let text = decode_value(value).unwrap_or_default();
+                (TextKvOp::Append { key, text }, decode_completion(call, fail, None, written)?)
             }
             "cas" => {
                 let Some([expected, new]) = value.list() else {
-                    return wrong("value", format!("expected [from to], found {value}"));
+                    return field_error("value", format!("expected [from to], found {value}"));
                 };
-                let operation = TextKvOp::Cas { key, expected: held(expected), new: held(new) };
+                let operation =
+                    TextKvOp::Cas { key, expected: decode_value(expected), new: decode_value(new) };
                 let swapped =
                     |value: &Datum| Ok(TextKvAnswer::Swapped(*value != Datum::Bool(false)));
                 let refused = Some(TextKvAnswer::Swapped(false));
-                (operation, complete(call, fail, refused, swapped)?)
+                (operation, decode_completion(call, fail, refused, swapped)?)
             }
-            _ => return unknown(call, "read, write, append, cas, delete"),
+            _ => return unknown_operation(call, "read, write, append, cas, delete"),
         }))
     }
 
-    fn encode(operation: &TextKvOp, answer: Option<&TextKvAnswer>) -> Written {
+    fn encode(operation: &TextKvOp, answer: Option<&TextKvAnswer>) -> EncodedOperation {
         let key = operation.key();
         let key = (!key.is_empty()).then(|| Datum::Text(key.to_string()));
         let (function, value) = match operation {
             TextKvOp::Get { .. } => ("read", Datum::Nil),
-            TextKvOp::Put { value, .. } => ("write", datum(value)),
+            TextKvOp::Put { value, .. } => ("write", encode_value(value)),
             TextKvOp::Append { text, .. } => ("append", Datum::Text(text.to_string())),
             TextKvOp::Cas { expected, new, .. } => {
-                ("cas", Datum::List(vec![datum(expected), datum(new)]))
+                ("cas", Datum::List(vec![encode_value(expected), encode_value(new)]))
             }
         };
         let answer = match answer {
-            Some(TextKvAnswer::Value(value)) => datum(value),
+            Some(TextKvAnswer::Value(value)) => encode_value(value),
             Some(TextKvAnswer::Swapped(swapped)) => Datum::Bool(*swapped),
             Some(TextKvAnswer::Written) | None => value.clone(),
         };
-        Written { function, key, value, answer }
+        EncodedOperation { function, key, value, answer }
     }
 }
 
@@ -72,11 +76,11 @@ pub(crate) fn is_delete(call: &Call) -> bool {
 }
 
 /// Decodes a register value. Nil and the empty string both mean that the key was never written.
-fn held(datum: &Datum) -> Option<Arc<str>> {
-    datum.held().filter(|text| !text.is_empty()).map(Arc::from)
+fn decode_value(datum: &Datum) -> Option<Arc<str>> {
+    datum.to_register_value().filter(|text| !text.is_empty()).map(Arc::from)
 }
 
-fn datum(value: &Option<Arc<str>>) -> Datum {
+fn encode_value(value: &Option<Arc<str>>) -> Datum {
     match value {
         None => Datum::Nil,
         Some(text) => match text.parse() {
@@ -88,18 +92,18 @@ fn datum(value: &Option<Arc<str>>) -> Datum {
 
 /// Removes reads that returned nil after a possible write, because Knossos treats such a nil as an
 /// unknown value. Returns the number of calls removed.
-pub(crate) fn forget_unknown_reads(transcript: &mut Transcript) -> usize {
-    let is_unknown = unknown_reads(&transcript.recording);
-    let forgotten = is_unknown.iter().filter(|unknown| **unknown).count();
-    if forgotten > 0 {
+pub(crate) fn remove_unknown_reads(transcript: &mut Transcript) -> usize {
+    let is_unknown = find_unknown_reads(&transcript.recording);
+    let removed = is_unknown.iter().filter(|unknown| **unknown).count();
+    if removed > 0 {
         let mut is_unknown = is_unknown.into_iter();
         transcript.retain(|_| !is_unknown.next().unwrap_or_default());
     }
-    forgotten
+    removed
 }
 
 /// Returns, for each call, whether it read nil after a possible write to its key.
-fn unknown_reads(recording: &Recording) -> Vec<bool> {
+fn find_unknown_reads(recording: &Recording) -> Vec<bool> {
     let is_read = |call: &Call| matches!(call.function.as_str(), "read" | "get" | "r");
     let mut first_writes: FixedMap<Option<&Datum>, u64> = FixedMap::default();
     for call in recording.calls.iter().filter(|call| !is_read(call)) {
@@ -107,7 +111,7 @@ fn unknown_reads(recording: &Recording) -> Vec<bool> {
     }
     let is_unknown = |call: &Call| match call.outcome {
         Outcome::Ok { at, value: Datum::Nil } if is_read(call) => {
-            first_writes.get(&call.key.as_ref()).is_some_and(|&wrote| wrote < at)
+            first_writes.get(&call.key.as_ref()).is_some_and(|&first_write| first_write < at)
         }
         _ => false,
     };

@@ -7,7 +7,7 @@ use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 ///
 /// The argument of a read decides: it is either nil or `[key nil]`. If there are no reads, every
 /// argument must look like a pair.
-pub(crate) fn are_before_values(recording: &Recording) -> bool {
+pub(crate) fn has_keyed_values(recording: &Recording) -> bool {
     let mut is_read_by_key = false;
     for call in &recording.calls {
         match (&call.key, &call.value) {
@@ -18,10 +18,10 @@ pub(crate) fn are_before_values(recording: &Recording) -> bool {
             _ => {}
         }
     }
-    is_read_by_key || !recording.calls.is_empty() && recording.calls.iter().all(is_like_pair)
+    is_read_by_key || !recording.calls.is_empty() && recording.calls.iter().all(looks_like_pair)
 }
 
-fn is_like_pair(call: &Call) -> bool {
+fn looks_like_pair(call: &Call) -> bool {
     match (call.function.as_str(), call.value.list()) {
         ("cas", Some([_, Datum::List(_)] | [_, _, _])) => true,
         ("cas", _) => false,
@@ -30,19 +30,20 @@ fn is_like_pair(call: &Call) -> bool {
     }
 }
 
-/// Returns a copy of `call` with the key split off its value. A compare-and-set may be `[key [from
-/// to]]` or `[key from to]`.
-pub(crate) fn apart(call: &Call) -> Result<Call, FormatError> {
-    let Some((key, value)) = split(&call.value, &call.function) else {
+/// Returns a copy of `call` with the key split off its value. A compare-and-set may be
+/// `[key [from to]]` or `[key from to]`.
+pub(crate) fn extract_key(call: &Call) -> Result<Call, FormatError> {
+    let Some((key, value)) = split_key_value(&call.value, &call.function) else {
         let problem = format!("expected [key value], as in other entries, found {}", call.value);
-        return Err(FormatError::field(call.line, "value", problem));
+        return Err(FormatError::in_field(call.line, "value", problem));
     };
     let outcome = match &call.outcome {
-        Outcome::Ok { at, value: answer } => match split(answer, &call.function) {
-            Some((of, value)) if of == key => Outcome::Ok { at: *at, value },
+        Outcome::Ok { at, value: answer } => match split_key_value(answer, &call.function) {
+            Some((result_key, value)) if result_key == key => Outcome::Ok { at: *at, value },
             _ => {
-                let problem = format!("expected a result that starts with the key {key}, found {answer}");
-                return Err(FormatError::field(call.line, "value", problem));
+                let problem =
+                    format!("expected a result that starts with the key {key}, found {answer}");
+                return Err(FormatError::in_field(call.line, "value", problem));
             }
         },
         other => other.clone(),
@@ -50,7 +51,7 @@ pub(crate) fn apart(call: &Call) -> Result<Call, FormatError> {
     Ok(Call { key: Some(key), value, outcome, ..call.clone() })
 }
 
-fn split(value: &Datum, function: &str) -> Option<(Datum, Datum)> {
+fn split_key_value(value: &Datum, function: &str) -> Option<(Datum, Datum)> {
     match value.list()? {
         [key, value] => Some((key.clone(), value.clone())),
         [key, swap @ ..] if function == "cas" && swap.len() == 2 => {

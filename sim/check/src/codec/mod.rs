@@ -11,7 +11,7 @@ pub(crate) mod names;
 mod plain;
 
 pub use json::{Encoded, encode_json};
-pub(crate) use keyed::{forget_unknown_reads, is_delete};
+pub(crate) use keyed::{is_delete, remove_unknown_reads};
 
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 use crate::history::{Completion, History, Operation};
@@ -61,12 +61,12 @@ pub trait Codec: Model {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError>;
 
     /// Encodes `operation` as a function name, key, argument and result.
-    fn encode(operation: &Self::Operation, answer: Option<&Self::Answer>) -> Written;
+    fn encode(operation: &Self::Operation, answer: Option<&Self::Answer>) -> EncodedOperation;
 }
 
 /// An operation in the form that is written to a history file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct EncodedOperation {
     /// The name of the operation.
     pub function: &'static str,
     /// The key, if the operation has one.
@@ -86,12 +86,12 @@ pub fn decode<M: Codec>(
     fail: FailMeans,
 ) -> Result<History<M::Operation, M::Answer>, FormatError> {
     let mut history = History { operations: Vec::with_capacity(recording.calls.len()) };
-    let is_paired = M::HAS_KEYS && keys::are_before_values(recording);
+    let is_paired = M::HAS_KEYS && keys::has_keyed_values(recording);
     for call in &recording.calls {
-        let apart = if is_paired { Some(keys::apart(call)?) } else { None };
-        let call = apart.as_ref().unwrap_or(call);
+        let split_call = if is_paired { Some(keys::extract_key(call)?) } else { None };
+        let call = split_call.as_ref().unwrap_or(call);
         let decoded = M::decode(call, fail)
-            .map_err(|error| FormatError::field(call.line, error.field, error.problem))?;
+            .map_err(|error| FormatError::in_field(call.line, error.field, error.problem))?;
         let Some((operation, completion)) = decoded else { continue };
         let (process, invoked) = (call.process, call.invoked);
         history.operations.push(Operation { process, invoked, operation, completion });
@@ -103,9 +103,9 @@ pub fn decode<M: Codec>(
 #[must_use]
 pub fn encode<M: Codec>(history: &History<M::Operation, M::Answer>) -> Recording {
     let calls = (1..).zip(&history.operations).map(|(line, operation)| {
-        let written = M::encode(&operation.operation, operation.answer());
+        let encoded = M::encode(&operation.operation, operation.answer());
         let outcome = match operation.completion {
-            Completion::Ok { at, .. } => Outcome::Ok { at, value: written.answer },
+            Completion::Ok { at, .. } => Outcome::Ok { at, value: encoded.answer },
             Completion::Failed { at } => Outcome::Fail { at, value: Datum::Nil },
             Completion::Unknown => Outcome::Unknown,
         };
@@ -113,37 +113,40 @@ pub fn encode<M: Codec>(history: &History<M::Operation, M::Answer>) -> Recording
             line,
             process: operation.process,
             invoked: operation.invoked,
-            function: written.function.to_owned(),
-            key: written.key,
-            value: written.value,
+            function: encoded.function.to_owned(),
+            key: encoded.key,
+            value: encoded.value,
             outcome,
         }
     });
     Recording { calls: calls.collect() }
 }
 
-pub(crate) fn wrong<T>(field: &'static str, problem: impl Into<String>) -> Result<T, CodecError> {
+pub(crate) fn field_error<T>(
+    field: &'static str,
+    problem: impl Into<String>,
+) -> Result<T, CodecError> {
     Err(CodecError { field, problem: problem.into() })
 }
 
 /// Returns the error for an operation name that the model does not support.
-pub(crate) fn unknown<T>(call: &Call, known: &str) -> Result<T, CodecError> {
-    wrong("f", format!("unknown operation `{}`; expected one of {known}", call.function))
+pub(crate) fn unknown_operation<T>(call: &Call, supported: &str) -> Result<T, CodecError> {
+    field_error("f", format!("unknown operation `{}`; expected one of {supported}", call.function))
 }
 
 /// Decodes the completion of `call`, using `decode_result` for a successful result.
 ///
 /// All models interpret `fail` through this function. A failed call had no effect, unless `fail` is
 /// `Mismatch` and the model supplies `mismatch_result`.
-pub(crate) fn complete<A>(
+pub(crate) fn decode_completion<A>(
     call: &Call,
     fail: FailMeans,
-    refused: Option<A>,
-    read: impl FnOnce(&Datum) -> Result<A, CodecError>,
+    mismatch_result: Option<A>,
+    decode_result: impl FnOnce(&Datum) -> Result<A, CodecError>,
 ) -> Result<Completion<A>, CodecError> {
     Ok(match &call.outcome {
-        Outcome::Ok { at, value } => Completion::Ok { at: *at, answer: read(value)? },
-        Outcome::Fail { at, .. } => match (fail, refused) {
+        Outcome::Ok { at, value } => Completion::Ok { at: *at, answer: decode_result(value)? },
+        Outcome::Fail { at, .. } => match (fail, mismatch_result) {
             (FailMeans::Mismatch, Some(answer)) => Completion::Ok { at: *at, answer },
             _ => Completion::Failed { at: *at },
         },

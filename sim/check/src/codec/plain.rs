@@ -1,6 +1,9 @@
 //! Codecs for models whose values are numbers. Decoding an encoded operation yields the original.
 
-use super::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown, wrong};
+use super::{
+    Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, field_error,
+    unknown_operation,
+};
 use crate::format::{Call, Datum};
 use crate::models::{
     Bank, BankAnswer, BankOp, Container, ContainerAnswer, ContainerOp, Counter, CounterAnswer,
@@ -11,30 +14,30 @@ use crate::models::{
 };
 use std::collections::BTreeSet;
 
-fn number(datum: &Datum) -> Result<u64, CodecError> {
+fn decode_number(datum: &Datum) -> Result<u64, CodecError> {
     datum
         .number()
-        .map_or_else(|| wrong("value", format!("expected an integer, found {datum}")), Ok)
+        .map_or_else(|| field_error("value", format!("expected an integer, found {datum}")), Ok)
 }
 
-fn numbers<T: FromIterator<u64>>(datum: &Datum) -> Result<T, CodecError> {
+fn decode_numbers<T: FromIterator<u64>>(datum: &Datum) -> Result<T, CodecError> {
     match datum.list() {
-        Some(list) => list.iter().map(number).collect(),
-        None => wrong("value", format!("expected a list, found {datum}")),
+        Some(list) => list.iter().map(decode_number).collect(),
+        None => field_error("value", format!("expected a list, found {datum}")),
     }
 }
 
-fn plain(number: u64) -> Datum {
+fn encode_number(number: u64) -> Datum {
     i64::try_from(number).map_or_else(|_| Datum::Text(number.to_string()), Datum::Number)
 }
 
-fn list(numbers: impl IntoIterator<Item = u64>) -> Datum {
-    Datum::List(numbers.into_iter().map(plain).collect())
+fn encode_numbers(numbers: impl IntoIterator<Item = u64>) -> Datum {
+    Datum::List(numbers.into_iter().map(encode_number).collect())
 }
 
-fn written(function: &'static str, value: Datum, answer: Option<Datum>) -> Written {
+fn encode_unkeyed(function: &'static str, value: Datum, answer: Option<Datum>) -> EncodedOperation {
     let answer = answer.unwrap_or_else(|| value.clone());
-    Written { function, key: None, value, answer }
+    EncodedOperation { function, key: None, value, answer }
 }
 
 impl<D: Discipline> Codec for Container<D> {
@@ -45,27 +48,29 @@ impl<D: Discipline> Codec for Container<D> {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
             "put" | "enqueue" | "push" | "add" => (
-                ContainerOp::Put(number(&call.value)?),
-                complete(call, fail, None, |_| Ok(ContainerAnswer::Put))?,
+                ContainerOp::Put(decode_number(&call.value)?),
+                decode_completion(call, fail, None, |_| Ok(ContainerAnswer::Put))?,
             ),
             "take" | "dequeue" | "pop" => (
                 ContainerOp::Take,
-                complete(call, fail, Some(ContainerAnswer::Taken(None)), |value| match value {
-                    Datum::Nil => Ok(ContainerAnswer::Taken(None)),
-                    value => Ok(ContainerAnswer::Taken(Some(number(value)?))),
+                decode_completion(call, fail, Some(ContainerAnswer::Taken(None)), |value| {
+                    match value {
+                        Datum::Nil => Ok(ContainerAnswer::Taken(None)),
+                        value => Ok(ContainerAnswer::Taken(Some(decode_number(value)?))),
+                    }
                 })?,
             ),
-            _ => return unknown(call, "enqueue, dequeue, drain"),
+            _ => return unknown_operation(call, "enqueue, dequeue, drain"),
         }))
     }
 
-    fn encode(operation: &ContainerOp, answer: Option<&ContainerAnswer>) -> Written {
+    fn encode(operation: &ContainerOp, answer: Option<&ContainerAnswer>) -> EncodedOperation {
         match (operation, answer) {
-            (ContainerOp::Put(value), _) => written("put", plain(*value), None),
+            (ContainerOp::Put(value), _) => encode_unkeyed("put", encode_number(*value), None),
             (ContainerOp::Take, Some(ContainerAnswer::Taken(Some(value)))) => {
-                written("take", Datum::Nil, Some(plain(*value)))
+                encode_unkeyed("take", Datum::Nil, Some(encode_number(*value)))
             }
-            (ContainerOp::Take, _) => written("take", Datum::Nil, None),
+            (ContainerOp::Take, _) => encode_unkeyed("take", Datum::Nil, None),
         }
     }
 }
@@ -76,24 +81,24 @@ impl Codec for Set {
         "add, remove, contains (returns true or false); with read: set-final";
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
-        let element = number(&call.value)?;
+        let element = decode_number(&call.value)?;
         let operation = match call.function.as_str() {
             "add" => SetOp::Add(element),
             "remove" => SetOp::Remove(element),
             "contains" => SetOp::Contains(element),
-            _ => return unknown(call, "add, remove, contains"),
+            _ => return unknown_operation(call, "add, remove, contains"),
         };
-        let completion = complete(call, fail, None, |value| match value {
+        let completion = decode_completion(call, fail, None, |value| match value {
             Datum::Bool(was) => Ok(SetAnswer::Was(*was)),
             _ if matches!(operation, SetOp::Contains(_)) => {
-                wrong("value", format!("expected true or false, found {value}"))
+                field_error("value", format!("expected true or false, found {value}"))
             }
             _ => Ok(SetAnswer::Done),
         })?;
         Ok(Some((operation, completion)))
     }
 
-    fn encode(operation: &SetOp, answer: Option<&SetAnswer>) -> Written {
+    fn encode(operation: &SetOp, answer: Option<&SetAnswer>) -> EncodedOperation {
         let function = match operation {
             SetOp::Add(_) => "add",
             SetOp::Remove(_) => "remove",
@@ -103,7 +108,7 @@ impl Codec for Set {
             SetAnswer::Was(was) => Datum::Bool(*was),
             SetAnswer::Done => Datum::Nil,
         });
-        written(function, plain(operation.element()), answer)
+        encode_unkeyed(function, encode_number(operation.element()), answer)
     }
 }
 
@@ -114,28 +119,28 @@ impl Codec for GrowingSet {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
             "add" | "broadcast" => (
-                GrowingSetOp::Add(number(&call.value)?),
-                complete(call, fail, None, |_| Ok(GrowingSetAnswer::Added))?,
+                GrowingSetOp::Add(decode_number(&call.value)?),
+                decode_completion(call, fail, None, |_| Ok(GrowingSetAnswer::Added))?,
             ),
             "read" => (
                 GrowingSetOp::Read,
-                complete(call, fail, None, |value| match value {
+                decode_completion(call, fail, None, |value| match value {
                     // Clojure clients return nil for an empty collection.
                     Datum::Nil => Ok(GrowingSetAnswer::Members(BTreeSet::new())),
-                    _ => numbers(value).map(GrowingSetAnswer::Members),
+                    _ => decode_numbers(value).map(GrowingSetAnswer::Members),
                 })?,
             ),
-            _ => return unknown(call, "add, read"),
+            _ => return unknown_operation(call, "add, read"),
         }))
     }
 
-    fn encode(operation: &GrowingSetOp, answer: Option<&GrowingSetAnswer>) -> Written {
+    fn encode(operation: &GrowingSetOp, answer: Option<&GrowingSetAnswer>) -> EncodedOperation {
         match (operation, answer) {
-            (GrowingSetOp::Add(element), _) => written("add", plain(*element), None),
+            (GrowingSetOp::Add(element), _) => encode_unkeyed("add", encode_number(*element), None),
             (GrowingSetOp::Read, Some(GrowingSetAnswer::Members(members))) => {
-                written("read", Datum::Nil, Some(list(members.iter().copied())))
+                encode_unkeyed("read", Datum::Nil, Some(encode_numbers(members.iter().copied())))
             }
-            (GrowingSetOp::Read, _) => written("read", Datum::Nil, None),
+            (GrowingSetOp::Read, _) => encode_unkeyed("read", Datum::Nil, None),
         }
     }
 }
@@ -147,28 +152,30 @@ impl Codec for Counter {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let signed = |datum: &Datum| match datum {
             Datum::Number(number) => Ok(*number),
-            other => wrong("value", format!("expected an integer, found {other}")),
+            other => field_error("value", format!("expected an integer, found {other}")),
         };
         Ok(Some(match call.function.as_str() {
             "add" | "inc" | "increment" => (
                 CounterOp::Add(if call.value == Datum::Nil { 1 } else { signed(&call.value)? }),
-                complete(call, fail, None, |_| Ok(CounterAnswer::Added))?,
+                decode_completion(call, fail, None, |_| Ok(CounterAnswer::Added))?,
             ),
             "read" => (
                 CounterOp::Read,
-                complete(call, fail, None, |value| Ok(CounterAnswer::Value(signed(value)?)))?,
+                decode_completion(call, fail, None, |value| {
+                    Ok(CounterAnswer::Value(signed(value)?))
+                })?,
             ),
-            _ => return unknown(call, "add, increment, read"),
+            _ => return unknown_operation(call, "add, increment, read"),
         }))
     }
 
-    fn encode(operation: &CounterOp, answer: Option<&CounterAnswer>) -> Written {
+    fn encode(operation: &CounterOp, answer: Option<&CounterAnswer>) -> EncodedOperation {
         match (operation, answer) {
-            (CounterOp::Add(amount), _) => written("add", Datum::Number(*amount), None),
+            (CounterOp::Add(amount), _) => encode_unkeyed("add", Datum::Number(*amount), None),
             (CounterOp::Read, Some(CounterAnswer::Value(value))) => {
-                written("read", Datum::Nil, Some(Datum::Number(*value)))
+                encode_unkeyed("read", Datum::Nil, Some(Datum::Number(*value)))
             }
-            (CounterOp::Read, _) => written("read", Datum::Nil, None),
+            (CounterOp::Read, _) => encode_unkeyed("read", Datum::Nil, None),
         }
     }
 }
@@ -179,15 +186,16 @@ impl Codec for UniqueIds {
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         match call.function.as_str() {
-            "generate" | "next" => {
-                Ok(Some((NextId, complete(call, fail, None, |value| number(value).map(Id))?)))
-            }
-            _ => unknown(call, "generate"),
+            "generate" | "next" => Ok(Some((
+                NextId,
+                decode_completion(call, fail, None, |value| decode_number(value).map(Id))?,
+            ))),
+            _ => unknown_operation(call, "generate"),
         }
     }
 
-    fn encode(_: &NextId, answer: Option<&Id>) -> Written {
-        written("generate", Datum::Nil, answer.map(|id| plain(id.0)))
+    fn encode(_: &NextId, answer: Option<&Id>) -> EncodedOperation {
+        encode_unkeyed("generate", Datum::Nil, answer.map(|id| encode_number(id.0)))
     }
 }
 
@@ -198,26 +206,28 @@ impl Codec for Log {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
             "append" | "send" => (
-                LogOp::Append(number(&call.value)?),
-                complete(call, fail, None, |value| number(value).map(LogAnswer::At))?,
+                LogOp::Append(decode_number(&call.value)?),
+                decode_completion(call, fail, None, |value| {
+                    decode_number(value).map(LogAnswer::At)
+                })?,
             ),
             "read" | "poll" => {
-                let offset = if call.value == Datum::Nil { 0 } else { number(&call.value)? };
-                let read = |value: &Datum| Ok(LogAnswer::Entries(numbers(value)?));
-                (LogOp::Read(offset), complete(call, fail, None, read)?)
+                let offset = if call.value == Datum::Nil { 0 } else { decode_number(&call.value)? };
+                let read = |value: &Datum| Ok(LogAnswer::Entries(decode_numbers(value)?));
+                (LogOp::Read(offset), decode_completion(call, fail, None, read)?)
             }
-            _ => return unknown(call, "append, read"),
+            _ => return unknown_operation(call, "append, read"),
         }))
     }
 
-    fn encode(operation: &LogOp, answer: Option<&LogAnswer>) -> Written {
+    fn encode(operation: &LogOp, answer: Option<&LogAnswer>) -> EncodedOperation {
         let answer = answer.map(|answer| match answer {
-            LogAnswer::At(offset) => plain(*offset),
-            LogAnswer::Entries(entries) => list(entries.iter().copied()),
+            LogAnswer::At(offset) => encode_number(*offset),
+            LogAnswer::Entries(entries) => encode_numbers(entries.iter().copied()),
         });
         match operation {
-            LogOp::Append(entry) => written("append", plain(*entry), answer),
-            LogOp::Read(offset) => written("read", plain(*offset), answer),
+            LogOp::Append(entry) => encode_unkeyed("append", encode_number(*entry), answer),
+            LogOp::Read(offset) => encode_unkeyed("read", encode_number(*offset), answer),
         }
     }
 }
@@ -229,25 +239,29 @@ impl Codec for GrowingList {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let read = |value: &Datum| match value {
             Datum::Nil => Ok(GrowingListAnswer::Entries(Vec::new())),
-            _ => numbers(value).map(GrowingListAnswer::Entries),
+            _ => decode_numbers(value).map(GrowingListAnswer::Entries),
         };
         Ok(Some(match call.function.as_str() {
             "append" => (
-                GrowingListOp::Append(number(&call.value)?),
-                complete(call, fail, None, |_| Ok(GrowingListAnswer::Appended))?,
+                GrowingListOp::Append(decode_number(&call.value)?),
+                decode_completion(call, fail, None, |_| Ok(GrowingListAnswer::Appended))?,
             ),
-            "read" | "get" | "r" => (GrowingListOp::Read, complete(call, fail, None, read)?),
-            _ => return unknown(call, "append, read"),
+            "read" | "get" | "r" => {
+                (GrowingListOp::Read, decode_completion(call, fail, None, read)?)
+            }
+            _ => return unknown_operation(call, "append, read"),
         }))
     }
 
-    fn encode(operation: &GrowingListOp, answer: Option<&GrowingListAnswer>) -> Written {
+    fn encode(operation: &GrowingListOp, answer: Option<&GrowingListAnswer>) -> EncodedOperation {
         match (operation, answer) {
-            (GrowingListOp::Append(entry), _) => written("append", plain(*entry), None),
-            (GrowingListOp::Read, Some(GrowingListAnswer::Entries(entries))) => {
-                written("read", Datum::Nil, Some(list(entries.iter().copied())))
+            (GrowingListOp::Append(entry), _) => {
+                encode_unkeyed("append", encode_number(*entry), None)
             }
-            (GrowingListOp::Read, _) => written("read", Datum::Nil, None),
+            (GrowingListOp::Read, Some(GrowingListAnswer::Entries(entries))) => {
+                encode_unkeyed("read", Datum::Nil, Some(encode_numbers(entries.iter().copied())))
+            }
+            (GrowingListOp::Read, _) => encode_unkeyed("read", Datum::Nil, None),
         }
     }
 }
@@ -258,41 +272,41 @@ fn decode_lock(
 ) -> Result<(LockOp, crate::Completion<LockAnswer>), CodecError> {
     let owner = match &call.value {
         Datum::Nil => u64::from(call.process.client),
-        value => number(value)?,
+        value => decode_number(value)?,
     };
     Ok(match call.function.as_str() {
         "acquire" | "lock" => (
             LockOp::Acquire(owner),
-            complete(call, fail, Some(LockAnswer::Refused), |value| match value {
+            decode_completion(call, fail, Some(LockAnswer::Refused), |value| match value {
                 Datum::Bool(false) => Ok(LockAnswer::Refused),
                 Datum::List(pair) if pair.len() == 2 => {
-                    Ok(LockAnswer::Acquired(Some(number(&pair[1])?)))
+                    Ok(LockAnswer::Acquired(Some(decode_number(&pair[1])?)))
                 }
                 _ => Ok(LockAnswer::Acquired(None)),
             })?,
         ),
         "release" | "unlock" => (
             LockOp::Release(owner),
-            complete(call, fail, Some(LockAnswer::NotHeld), |value| match value {
+            decode_completion(call, fail, Some(LockAnswer::NotHeld), |value| match value {
                 Datum::Bool(false) => Ok(LockAnswer::NotHeld),
                 _ => Ok(LockAnswer::Released),
             })?,
         ),
-        _ => return unknown(call, "acquire, release"),
+        _ => return unknown_operation(call, "acquire, release"),
     })
 }
 
-fn encode_lock(operation: &LockOp, answer: Option<&LockAnswer>) -> Written {
+fn encode_lock(operation: &LockOp, answer: Option<&LockAnswer>) -> EncodedOperation {
     let (function, owner) = match operation {
         LockOp::Acquire(owner) => ("acquire", *owner),
         LockOp::Release(owner) => ("release", *owner),
     };
     let answer = answer.map(|answer| match answer {
-        LockAnswer::Acquired(Some(token)) => list([owner, *token]),
-        LockAnswer::Acquired(None) | LockAnswer::Released => plain(owner),
+        LockAnswer::Acquired(Some(token)) => encode_numbers([owner, *token]),
+        LockAnswer::Acquired(None) | LockAnswer::Released => encode_number(owner),
         LockAnswer::Refused | LockAnswer::NotHeld => Datum::Bool(false),
     });
-    written(function, plain(owner), answer)
+    encode_unkeyed(function, encode_number(owner), answer)
 }
 
 impl Codec for Lock {
@@ -303,12 +317,12 @@ impl Codec for Lock {
         decode_lock(call, fail).map(Some)
     }
 
-    fn encode(operation: &LockOp, answer: Option<&LockAnswer>) -> Written {
+    fn encode(operation: &LockOp, answer: Option<&LockAnswer>) -> EncodedOperation {
         encode_lock(operation, answer)
     }
 }
 
-impl<const ROOM: u32> Codec for Semaphore<ROOM> {
+impl<const PERMITS: u32> Codec for Semaphore<PERMITS> {
     const NAME: &'static str = "semaphore";
     const ABOUT: &'static str = "acquire, release; both return the owner or false";
 
@@ -316,7 +330,7 @@ impl<const ROOM: u32> Codec for Semaphore<ROOM> {
         decode_lock(call, fail).map(Some)
     }
 
-    fn encode(operation: &LockOp, answer: Option<&LockAnswer>) -> Written {
+    fn encode(operation: &LockOp, answer: Option<&LockAnswer>) -> EncodedOperation {
         encode_lock(operation, answer)
     }
 }
@@ -328,44 +342,49 @@ impl Codec for Lease {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let argument = match &call.value {
             Datum::Nil => u64::from(call.process.client),
-            value => number(value)?,
+            value => decode_number(value)?,
         };
         Ok(Some(match call.function.as_str() {
             "acquire" => (
                 LeaseOp::Acquire(argument),
-                complete(call, fail, Some(LeaseAnswer::Refused), |value| {
-                    number(value).map(LeaseAnswer::Granted)
+                decode_completion(call, fail, Some(LeaseAnswer::Refused), |value| {
+                    decode_number(value).map(LeaseAnswer::Granted)
                 })?,
             ),
             "use" => (
                 LeaseOp::Use(argument),
-                complete(call, fail, Some(LeaseAnswer::Expired), |value| match value.text() {
-                    Some("valid") => Ok(LeaseAnswer::Valid),
-                    Some("expired") => Ok(LeaseAnswer::Expired),
-                    Some("refused") => Ok(LeaseAnswer::Refused),
-                    _ => wrong("value", format!("expected valid, expired or refused, found {value}")),
+                decode_completion(call, fail, Some(LeaseAnswer::Expired), |value| {
+                    match value.text() {
+                        Some("valid") => Ok(LeaseAnswer::Valid),
+                        Some("expired") => Ok(LeaseAnswer::Expired),
+                        Some("refused") => Ok(LeaseAnswer::Refused),
+                        _ => field_error(
+                            "value",
+                            format!("expected valid, expired or refused, found {value}"),
+                        ),
+                    }
                 })?,
             ),
-            _ => return unknown(call, "acquire, use"),
+            _ => return unknown_operation(call, "acquire, use"),
         }))
     }
 
-    fn encode(operation: &LeaseOp, answer: Option<&LeaseAnswer>) -> Written {
+    fn encode(operation: &LeaseOp, answer: Option<&LeaseAnswer>) -> EncodedOperation {
         let answer = answer.map(|answer| match answer {
-            LeaseAnswer::Granted(epoch) => plain(*epoch),
+            LeaseAnswer::Granted(epoch) => encode_number(*epoch),
             LeaseAnswer::Refused => Datum::Text(String::from("refused")),
             LeaseAnswer::Valid => Datum::Text(String::from("valid")),
             LeaseAnswer::Expired => Datum::Text(String::from("expired")),
         });
         match operation {
-            LeaseOp::Acquire(owner) => written("acquire", plain(*owner), answer),
-            LeaseOp::Use(epoch) => written("use", plain(*epoch), answer),
+            LeaseOp::Acquire(owner) => encode_unkeyed("acquire", encode_number(*owner), answer),
+            LeaseOp::Use(epoch) => encode_unkeyed("use", encode_number(*epoch), answer),
         }
     }
 }
 
 /// Extracts the source account, destination account and amount from a list or a map.
-fn transfer(value: &Datum) -> Option<[&Datum; 3]> {
+fn parse_transfer(value: &Datum) -> Option<[&Datum; 3]> {
     match value.list() {
         Some([from, to, amount]) => Some([from, to, amount]),
         _ => Some([value.get("from")?, value.get("to")?, value.get("amount")?]),
@@ -373,14 +392,14 @@ fn transfer(value: &Datum) -> Option<[&Datum; 3]> {
 }
 
 /// Decodes account balances, in account order, from a list or a map keyed by account.
-fn balances(value: &Datum) -> Result<Vec<u64>, CodecError> {
+fn decode_balances(value: &Datum) -> Result<Vec<u64>, CodecError> {
     let balance = |datum: &Datum| match datum {
         // Pass negative balances through so that the model reports them.
         Datum::Number(number) => Ok(number.cast_unsigned()),
-        _ => number(datum),
+        _ => decode_number(datum),
     };
     let Datum::Map(pairs) = value else {
-        let Some(list) = value.list() else { return numbers(value) };
+        let Some(list) = value.list() else { return decode_numbers(value) };
         return list.iter().map(balance).collect();
     };
     let mut pairs: Vec<&(Datum, Datum)> = pairs.iter().collect();
@@ -395,42 +414,45 @@ impl<const ACCOUNTS: u32, const EACH: u64> Codec for Bank<ACCOUNTS, EACH> {
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         Ok(Some(match call.function.as_str() {
             "transfer" => {
-                let Some([from, to, amount]) = transfer(&call.value) else {
+                let Some([from, to, amount]) = parse_transfer(&call.value) else {
                     let problem =
                         format!("expected {{:from 0, :to 1, :amount 5}}, found {}", call.value);
-                    return wrong("value", problem);
+                    return field_error("value", problem);
                 };
                 let account = |datum: &Datum| {
-                    u32::try_from(number(datum)?)
-                        .or_else(|_| wrong("value", format!("{datum} is not a valid account")))
+                    u32::try_from(decode_number(datum)?).or_else(|_| {
+                        field_error("value", format!("{datum} is not a valid account"))
+                    })
                 };
                 let (from, to) = (account(from)?, account(to)?);
-                let operation = BankOp::Transfer { from, to, amount: number(amount)? };
+                let operation = BankOp::Transfer { from, to, amount: decode_number(amount)? };
                 let moved = |value: &Datum| match value {
                     Datum::Bool(false) => Ok(BankAnswer::Refused),
                     _ => Ok(BankAnswer::Moved),
                 };
-                (operation, complete(call, fail, Some(BankAnswer::Refused), moved)?)
+                (operation, decode_completion(call, fail, Some(BankAnswer::Refused), moved)?)
             }
             "read" => (
                 BankOp::Balances,
-                complete(call, fail, None, |value| Ok(BankAnswer::Balances(balances(value)?)))?,
+                decode_completion(call, fail, None, |value| {
+                    Ok(BankAnswer::Balances(decode_balances(value)?))
+                })?,
             ),
-            _ => return unknown(call, "transfer, read"),
+            _ => return unknown_operation(call, "transfer, read"),
         }))
     }
 
-    fn encode(operation: &BankOp, answer: Option<&BankAnswer>) -> Written {
+    fn encode(operation: &BankOp, answer: Option<&BankAnswer>) -> EncodedOperation {
         match (operation, answer) {
             (BankOp::Transfer { from, to, amount }, answer) => {
                 let refused = answer == Some(&BankAnswer::Refused);
-                let argument = list([u64::from(*from), u64::from(*to), *amount]);
-                written("transfer", argument, refused.then_some(Datum::Bool(false)))
+                let argument = encode_numbers([u64::from(*from), u64::from(*to), *amount]);
+                encode_unkeyed("transfer", argument, refused.then_some(Datum::Bool(false)))
             }
             (BankOp::Balances, Some(BankAnswer::Balances(balances))) => {
-                written("read", Datum::Nil, Some(list(balances.iter().copied())))
+                encode_unkeyed("read", Datum::Nil, Some(encode_numbers(balances.iter().copied())))
             }
-            (BankOp::Balances, _) => written("read", Datum::Nil, None),
+            (BankOp::Balances, _) => encode_unkeyed("read", Datum::Nil, None),
         }
     }
 }
@@ -441,12 +463,12 @@ impl Codec for MultiRegister {
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         let key = |datum: &Datum| {
-            u32::try_from(number(datum)?)
+            u32::try_from(decode_number(datum)?)
                 .map(Key)
-                .or_else(|_| wrong("value", format!("{datum} is not a valid key")))
+                .or_else(|_| field_error("value", format!("{datum} is not a valid key")))
         };
         let Some(list) = call.value.list() else {
-            return wrong("value", format!("expected a list, found {}", call.value));
+            return field_error("value", format!("expected a list, found {}", call.value));
         };
         Ok(Some(match call.function.as_str() {
             "read" => {
@@ -455,37 +477,45 @@ impl Codec for MultiRegister {
                     let values = value.list().unwrap_or_default().iter();
                     Ok(MultiRegisterAnswer::Values(values.map(Datum::number).collect()))
                 };
-                (MultiRegisterOp::Read(keys?), complete(call, fail, None, values)?)
+                (MultiRegisterOp::Read(keys?), decode_completion(call, fail, None, values)?)
             }
             "write" => {
                 let pairs: Result<Vec<(Key, u64)>, CodecError> = list
                     .iter()
                     .map(|pair| match pair.list() {
-                        Some([name, value]) => Ok((key(name)?, number(value)?)),
-                        _ => wrong("value", format!("expected [key value], found {pair}")),
+                        Some([name, value]) => Ok((key(name)?, decode_number(value)?)),
+                        _ => field_error("value", format!("expected [key value], found {pair}")),
                     })
                     .collect();
                 let done = |_: &Datum| Ok(MultiRegisterAnswer::Written);
-                (MultiRegisterOp::Write(pairs?), complete(call, fail, None, done)?)
+                (MultiRegisterOp::Write(pairs?), decode_completion(call, fail, None, done)?)
             }
-            _ => return unknown(call, "read, write"),
+            _ => return unknown_operation(call, "read, write"),
         }))
     }
 
-    fn encode(operation: &MultiRegisterOp, answer: Option<&MultiRegisterAnswer>) -> Written {
+    fn encode(
+        operation: &MultiRegisterOp,
+        answer: Option<&MultiRegisterAnswer>,
+    ) -> EncodedOperation {
         match operation {
             MultiRegisterOp::Read(keys) => {
                 let answer = answer.map(|answer| match answer {
-                    MultiRegisterAnswer::Values(values) => {
-                        Datum::List(values.iter().map(|v| v.map_or(Datum::Nil, plain)).collect())
-                    }
+                    MultiRegisterAnswer::Values(values) => Datum::List(
+                        values.iter().map(|v| v.map_or(Datum::Nil, encode_number)).collect(),
+                    ),
                     MultiRegisterAnswer::Written => Datum::Nil,
                 });
-                written("read", list(keys.iter().map(|key| u64::from(key.0))), answer)
+                encode_unkeyed(
+                    "read",
+                    encode_numbers(keys.iter().map(|key| u64::from(key.0))),
+                    answer,
+                )
             }
             MultiRegisterOp::Write(pairs) => {
-                let pairs = pairs.iter().map(|(key, value)| list([u64::from(key.0), *value]));
-                written("write", Datum::List(pairs.collect()), None)
+                let pairs =
+                    pairs.iter().map(|(key, value)| encode_numbers([u64::from(key.0), *value]));
+                encode_unkeyed("write", Datum::List(pairs.collect()), None)
             }
         }
     }

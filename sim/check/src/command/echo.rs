@@ -1,6 +1,8 @@
 //! Maelstrom's `echo` workload, in which every response must equal its request.
 
-use crate::codec::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown};
+use crate::codec::{
+    Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, unknown_operation,
+};
 use crate::format::{Call, Datum};
 use crate::model::Model;
 use std::fmt;
@@ -10,27 +12,27 @@ pub(super) struct Echo;
 
 /// The payload of an echo request or response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Words(Datum);
+pub(super) struct EchoPayload(Datum);
 
-impl fmt::Display for Words {
+impl fmt::Display for EchoPayload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.held().unwrap_or_else(|| String::from("nil")))
+        f.write_str(&self.0.to_register_value().unwrap_or_else(|| String::from("nil")))
     }
 }
 
 impl Model for Echo {
-    type Operation = Words;
-    type Answer = Words;
+    type Operation = EchoPayload;
+    type Answer = EchoPayload;
     type State = ();
 
     fn initial() {}
 
-    fn step((): &(), said: &Words, answer: Option<&Words>) -> Option<()> {
-        answer.is_none_or(|answer| answer == said).then_some(())
+    fn step((): &(), request: &EchoPayload, answer: Option<&EchoPayload>) -> Option<()> {
+        answer.is_none_or(|answer| answer == request).then_some(())
     }
 
-    fn refusal((): &(), said: &Words, _: &Words) -> Option<String> {
-        Some(format!("it had to be {said}"))
+    fn refusal((): &(), request: &EchoPayload, _: &EchoPayload) -> Option<String> {
+        Some(format!("it had to be {request}"))
     }
 }
 
@@ -40,15 +42,15 @@ impl Codec for Echo {
 
     fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
         if call.function != "echo" {
-            return unknown(call, "echo");
+            return unknown_operation(call, "echo");
         }
         // Maelstrom records the whole message body, not just the payload.
-        let answer = |value: &Datum| Ok(Words(value.get("echo").unwrap_or(value).clone()));
-        Ok(Some((Words(call.value.clone()), complete(call, fail, None, answer)?)))
+        let answer = |value: &Datum| Ok(EchoPayload(value.get("echo").unwrap_or(value).clone()));
+        Ok(Some((EchoPayload(call.value.clone()), decode_completion(call, fail, None, answer)?)))
     }
 
-    fn encode(said: &Words, answer: Option<&Words>) -> Written {
-        let (function, key, value) = ("echo", None, said.0.clone());
-        Written { function, key, answer: answer.unwrap_or(said).0.clone(), value }
+    fn encode(request: &EchoPayload, answer: Option<&EchoPayload>) -> EncodedOperation {
+        let (function, key, value) = ("echo", None, request.0.clone());
+        EncodedOperation { function, key, answer: answer.unwrap_or(request).0.clone(), value }
     }
 }

@@ -10,40 +10,42 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 
 /// A model that dynamically dispatches to the concrete model of each operation.
-pub(super) struct Erased;
+pub(super) struct ErasedModel;
 
 /// A type-erased operation.
 #[derive(Clone, Debug)]
-pub(super) struct Asked(Rc<dyn Question>);
+pub(super) struct ErasedOperation(Rc<dyn DynOperation>);
 
 /// A type-erased operation result.
 #[derive(Clone, Debug)]
-pub(super) struct Told(Rc<dyn Words>);
+pub(super) struct ErasedResult(Rc<dyn DynDisplay>);
 
 /// A type-erased model state other than the initial state.
 #[derive(Clone)]
-pub(super) struct Known(Rc<dyn Memory>);
+pub(super) struct SharedState(Rc<dyn DynState>);
 
 /// A type-erased model state. `None` stands for the initial state, which cannot be constructed
 /// until an operation identifies the concrete model.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct State(Option<Known>);
+pub(super) struct ErasedState(Option<SharedState>);
 
 /// Converts a history of model `M` to a type-erased history.
-pub(super) fn erased<M: Model>(history: &History<M::Operation, M::Answer>) -> History<Asked, Told>
+pub(super) fn erase_history<M: Model>(
+    history: &History<M::Operation, M::Answer>,
+) -> History<ErasedOperation, ErasedResult>
 where
     M::State: 'static,
 {
     let operations = history.operations.iter().map(|operation| Operation {
         process: operation.process,
         invoked: operation.invoked,
-        operation: Asked(Rc::new(Of::<M> {
+        operation: ErasedOperation(Rc::new(TypedOperation::<M> {
             operation: operation.operation.clone(),
             model: PhantomData,
         })),
         completion: match &operation.completion {
             Completion::Ok { at, answer } => {
-                Completion::Ok { at: *at, answer: Told(Rc::new(answer.clone())) }
+                Completion::Ok { at: *at, answer: ErasedResult(Rc::new(answer.clone())) }
             }
             Completion::Failed { at } => Completion::Failed { at: *at },
             Completion::Unknown => Completion::Unknown,
@@ -52,94 +54,105 @@ where
     History { operations: operations.collect() }
 }
 
-impl Model for Erased {
-    type Operation = Asked;
-    type Answer = Told;
-    type State = State;
+impl Model for ErasedModel {
+    type Operation = ErasedOperation;
+    type Answer = ErasedResult;
+    type State = ErasedState;
 
-    fn initial() -> State {
-        State(None)
+    fn initial() -> ErasedState {
+        ErasedState(None)
     }
 
-    fn step(state: &State, operation: &Asked, answer: Option<&Told>) -> Option<State> {
-        operation.0.step(state.0.as_ref(), answer).map(State)
+    fn step(
+        state: &ErasedState,
+        operation: &ErasedOperation,
+        answer: Option<&ErasedResult>,
+    ) -> Option<ErasedState> {
+        operation.0.step(state.0.as_ref(), answer).map(ErasedState)
     }
 
-    fn partition(operation: &Asked) -> u64 {
+    fn partition(operation: &ErasedOperation) -> u64 {
         operation.0.partition()
     }
 
-    fn partition_name(operation: &Asked) -> Option<String> {
+    fn partition_name(operation: &ErasedOperation) -> Option<String> {
         operation.0.partition_name()
     }
 
-    fn read_only(operation: &Asked, answer: &Told) -> bool {
+    fn read_only(operation: &ErasedOperation, answer: &ErasedResult) -> bool {
         operation.0.read_only(answer)
     }
 
-    fn access<'o>(operation: &'o Asked, answer: Option<&'o Told>) -> Access<'o> {
+    fn access<'o>(operation: &'o ErasedOperation, answer: Option<&'o ErasedResult>) -> Access<'o> {
         operation.0.access(answer)
     }
 
-    fn weight(state: &State) -> u64 {
+    fn weight(state: &ErasedState) -> u64 {
         state.0.as_ref().map_or(0, |state| state.0.weight())
     }
 
-    fn allows(state: &State, operation: &Asked, answer: &Told) -> bool {
+    fn allows(state: &ErasedState, operation: &ErasedOperation, answer: &ErasedResult) -> bool {
         operation.0.allows(state.0.as_ref(), answer)
     }
 
-    fn refusal(state: &State, operation: &Asked, answer: &Told) -> Option<String> {
+    fn refusal(
+        state: &ErasedState,
+        operation: &ErasedOperation,
+        answer: &ErasedResult,
+    ) -> Option<String> {
         operation.0.refusal(state.0.as_ref(), answer)
     }
 
-    fn growth<'o>(operation: &'o Asked, answer: Option<&'o Told>) -> Option<Growth<'o>> {
+    fn growth<'o>(
+        operation: &'o ErasedOperation,
+        answer: Option<&'o ErasedResult>,
+    ) -> Option<Growth<'o>> {
         operation.0.growth(answer)
     }
 
-    fn grows(operation: &Asked) -> bool {
+    fn grows(operation: &ErasedOperation) -> bool {
         operation.0.grows()
     }
 
-    fn feasible(state: &State, operation: &Asked, answer: &Told) -> bool {
+    fn feasible(state: &ErasedState, operation: &ErasedOperation, answer: &ErasedResult) -> bool {
         operation.0.feasible(state.0.as_ref(), answer)
     }
 }
 
 /// Object-safe equality and hashing.
-trait Value: Debug {
-    fn any(&self) -> &dyn Any;
-    fn is(&self, other: &dyn Any) -> bool;
-    fn feed(&self, hasher: &mut dyn Hasher);
+trait DynValue: Debug {
+    fn as_any(&self) -> &dyn Any;
+    fn dyn_eq(&self, other: &dyn Any) -> bool;
+    fn dyn_hash(&self, hasher: &mut dyn Hasher);
 }
 
-impl<T: Debug + Eq + Hash + 'static> Value for T {
-    fn any(&self) -> &dyn Any {
+impl<T: Debug + Eq + Hash + 'static> DynValue for T {
+    fn as_any(&self) -> &dyn Any {
         self
     }
 
-    fn is(&self, other: &dyn Any) -> bool {
+    fn dyn_eq(&self, other: &dyn Any) -> bool {
         other.downcast_ref::<T>() == Some(self)
     }
 
-    fn feed(&self, mut hasher: &mut dyn Hasher) {
+    fn dyn_hash(&self, mut hasher: &mut dyn Hasher) {
         self.hash(&mut hasher);
     }
 }
 
 /// A `DynValue` that also implements `Display`.
-trait Words: Value + Display {}
+trait DynDisplay: DynValue + Display {}
 
-impl<T: Value + Display> Words for T {}
+impl<T: DynValue + Display> DynDisplay for T {}
 
 /// Object-safe interface to the state of a concrete model.
-trait Memory: Value {
+trait DynState: DynValue {
     fn weight(&self) -> u64;
 }
 
-struct In<M: Model>(M::State);
+struct TypedState<M: Model>(M::State);
 
-impl<M: Model> Memory for In<M>
+impl<M: Model> DynState for TypedState<M>
 where
     M::State: 'static,
 {
@@ -149,49 +162,69 @@ where
 }
 
 /// Object-safe interface to an operation of a concrete model.
-trait Question: Words {
-    fn step(&self, state: Option<&Known>, answer: Option<&Told>) -> Option<Option<Known>>;
-    fn allows(&self, state: Option<&Known>, answer: &Told) -> bool;
-    fn feasible(&self, state: Option<&Known>, answer: &Told) -> bool;
-    fn refusal(&self, state: Option<&Known>, answer: &Told) -> Option<String>;
-    fn growth<'o>(&'o self, answer: Option<&'o Told>) -> Option<Growth<'o>>;
+trait DynOperation: DynDisplay {
+    fn step(
+        &self,
+        state: Option<&SharedState>,
+        answer: Option<&ErasedResult>,
+    ) -> Option<Option<SharedState>>;
+    fn allows(&self, state: Option<&SharedState>, answer: &ErasedResult) -> bool;
+    fn feasible(&self, state: Option<&SharedState>, answer: &ErasedResult) -> bool;
+    fn refusal(&self, state: Option<&SharedState>, answer: &ErasedResult) -> Option<String>;
+    fn growth<'o>(&'o self, answer: Option<&'o ErasedResult>) -> Option<Growth<'o>>;
     fn grows(&self) -> bool;
     fn partition(&self) -> u64;
     fn partition_name(&self) -> Option<String>;
-    fn read_only(&self, answer: &Told) -> bool;
-    fn access<'o>(&'o self, answer: Option<&'o Told>) -> Access<'o>;
+    fn read_only(&self, answer: &ErasedResult) -> bool;
+    fn access<'o>(&'o self, answer: Option<&'o ErasedResult>) -> Access<'o>;
 }
 
-struct Of<M: Model> {
+struct TypedOperation<M: Model> {
     operation: M::Operation,
     model: PhantomData<fn() -> M>,
 }
 
-impl<M: Model> Question for Of<M>
+impl<M: Model> DynOperation for TypedOperation<M>
 where
     M::State: 'static,
 {
-    fn step(&self, state: Option<&Known>, answer: Option<&Told>) -> Option<Option<Known>> {
-        let answer = answer.map(typed::<M>);
-        let first = M::initial();
-        let next = M::step(known::<M>(state, &first), &self.operation, answer)?;
-        Some((next != first).then(|| Known(Rc::new(In::<M>(next)))))
+    fn step(
+        &self,
+        state: Option<&SharedState>,
+        answer: Option<&ErasedResult>,
+    ) -> Option<Option<SharedState>> {
+        let answer = answer.map(downcast_result::<M>);
+        let initial = M::initial();
+        let next = M::step(downcast_state::<M>(state, &initial), &self.operation, answer)?;
+        Some((next != initial).then(|| SharedState(Rc::new(TypedState::<M>(next)))))
     }
 
-    fn allows(&self, state: Option<&Known>, answer: &Told) -> bool {
-        M::allows(known::<M>(state, &M::initial()), &self.operation, typed::<M>(answer))
+    fn allows(&self, state: Option<&SharedState>, answer: &ErasedResult) -> bool {
+        M::allows(
+            downcast_state::<M>(state, &M::initial()),
+            &self.operation,
+            downcast_result::<M>(answer),
+        )
     }
 
-    fn feasible(&self, state: Option<&Known>, answer: &Told) -> bool {
-        M::feasible(known::<M>(state, &M::initial()), &self.operation, typed::<M>(answer))
+    fn feasible(&self, state: Option<&SharedState>, answer: &ErasedResult) -> bool {
+        M::feasible(
+            downcast_state::<M>(state, &M::initial()),
+            &self.operation,
+            downcast_result::<M>(answer),
+        )
     }
 
-    fn refusal(&self, state: Option<&Known>, answer: &Told) -> Option<String> {
-        M::refusal(known::<M>(state, &M::initial()), &self.operation, typed::<M>(answer))
+    fn refusal(&self, state: Option<&SharedState>, answer: &ErasedResult) -> Option<String> {
+        M::refusal(
+            downcast_state::<M>(state, &M::initial()),
+            &self.operation,
+            downcast_result::<M>(answer),
+        )
     }
 
-    fn growth<'o>(&'o self, answer: Option<&'o Told>) -> Option<Growth<'o>> {
-        M::growth(&self.operation, answer.map(typed::<M>))
+    fn growth<'o>(&'o self, answer: Option<&'o ErasedResult>) -> Option<Growth<'o>> {
+        M::growth(&self.operation, answer.map(downcast_result::<M>))
     }
 
     fn grows(&self) -> bool {
@@ -206,78 +239,83 @@ where
         M::partition_name(&self.operation)
     }
 
-    fn read_only(&self, answer: &Told) -> bool {
-        M::read_only(&self.operation, typed::<M>(answer))
+    fn read_only(&self, answer: &ErasedResult) -> bool {
+        M::read_only(&self.operation, downcast_result::<M>(answer))
     }
 
-    fn access<'o>(&'o self, answer: Option<&'o Told>) -> Access<'o> {
-        M::access(&self.operation, answer.map(typed::<M>))
+    fn access<'o>(&'o self, answer: Option<&'o ErasedResult>) -> Access<'o> {
+        M::access(&self.operation, answer.map(downcast_result::<M>))
     }
 }
 
 /// Downcasts `state` to the state type of `M`, or returns `initial` if it is `None`.
-fn known<'s, M: Model>(state: Option<&'s Known>, first: &'s M::State) -> &'s M::State
+fn downcast_state<'s, M: Model>(
+    state: Option<&'s SharedState>,
+    initial: &'s M::State,
+) -> &'s M::State
 where
     M::State: 'static,
 {
-    let typed = |state: &'s Known| (*state.0).any().downcast_ref::<In<M>>();
-    state.map_or(first, |state| &typed(state).expect("the state belongs to the operation's model").0)
+    let downcast = |state: &'s SharedState| (*state.0).as_any().downcast_ref::<TypedState<M>>();
+    state.map_or(initial, |state| {
+        &downcast(state).expect("the state belongs to the operation's model").0
+    })
 }
 
-fn typed<M: Model>(answer: &Told) -> &M::Answer {
-    (*answer.0).any().downcast_ref().expect("the result belongs to the operation's model")
+fn downcast_result<M: Model>(answer: &ErasedResult) -> &M::Answer {
+    (*answer.0).as_any().downcast_ref().expect("the result belongs to the operation's model")
 }
 
-impl<M: Model> Debug for Of<M> {
+impl<M: Model> Debug for TypedOperation<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Debug::fmt(&self.operation, f)
     }
 }
 
-impl<M: Model> Display for Of<M> {
+impl<M: Model> Display for TypedOperation<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Display::fmt(&self.operation, f)
     }
 }
 
-impl<M: Model> PartialEq for Of<M> {
+impl<M: Model> PartialEq for TypedOperation<M> {
     fn eq(&self, other: &Self) -> bool {
         self.operation == other.operation
     }
 }
 
-impl<M: Model> Eq for Of<M> {}
+impl<M: Model> Eq for TypedOperation<M> {}
 
-impl<M: Model> Hash for Of<M> {
+impl<M: Model> Hash for TypedOperation<M> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.operation.hash(hasher);
     }
 }
 
-impl Debug for State {
+impl Debug for ErasedState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Some(known) => Debug::fmt(&known.0, f),
+            Some(state) => Debug::fmt(&state.0, f),
             None => f.write_str("the first"),
         }
     }
 }
 
-impl<M: Model> Debug for In<M> {
+impl<M: Model> Debug for TypedState<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Debug::fmt(&self.0, f)
     }
 }
 
-impl<M: Model> PartialEq for In<M> {
+impl<M: Model> PartialEq for TypedState<M> {
     fn eq(&self, other: &Self) -> bool {
         self.0 == other.0
     }
 }
 
-impl<M: Model> Eq for In<M> {}
+impl<M: Model> Eq for TypedState<M> {}
 
-impl<M: Model> Hash for In<M> {
+impl<M: Model> Hash for TypedState<M> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.0.hash(hasher);
     }
@@ -288,7 +326,7 @@ macro_rules! as_its_value {
     ($($name:ident)*) => {$(
         impl PartialEq for $name {
             fn eq(&self, other: &Self) -> bool {
-                self.0.is((*other.0).any())
+                self.0.dyn_eq((*other.0).as_any())
             }
         }
 
@@ -296,21 +334,21 @@ macro_rules! as_its_value {
 
         impl Hash for $name {
             fn hash<H: Hasher>(&self, hasher: &mut H) {
-                self.0.feed(hasher);
+                self.0.dyn_hash(hasher);
             }
         }
     )*};
 }
 
-as_its_value!(Asked Told Known);
+as_its_value!(ErasedOperation ErasedResult SharedState);
 
-impl Display for Asked {
+impl Display for ErasedOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Display::fmt(&self.0, f)
     }
 }
 
-impl Display for Told {
+impl Display for ErasedResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Display::fmt(&self.0, f)
     }

@@ -7,10 +7,10 @@ use crate::history::Process;
 
 /// Returns the writes that set registers to `initial`, which is either a map from keys to values or
 /// a single value for all keys.
-pub(super) fn writes(initial: &Datum, recording: &Recording) -> Vec<Call> {
+pub(super) fn setup_writes(initial: &Datum, recording: &Recording) -> Vec<Call> {
     let write = |key: Option<&Datum>, value: &Datum| Call {
         key: key.cloned(),
-        ..call("write", value.clone())
+        ..setup_call("write", value.clone())
     };
     if let Datum::Map(pairs) = initial {
         return pairs.iter().map(|(key, value)| write(Some(key), value)).collect();
@@ -44,7 +44,7 @@ pub(super) fn rebase_on_nil(initial: &Datum, recording: &mut Recording) -> Resul
             (call.function, call.value) = (String::from("write"), Datum::Nil);
         }
         match (call.function.as_str(), &mut call.value, &mut call.outcome) {
-            ("append", ..) => return Err(only_linearizable()),
+            ("append", ..) => return Err(unsupported_level_error()),
             ("cas", Datum::List(values), _) => values.iter_mut().for_each(rebase),
             ("read" | "get" | "r", _, Outcome::Ok { value, .. }) | (_, value, _) => rebase(value),
         }
@@ -52,20 +52,20 @@ pub(super) fn rebase_on_nil(initial: &Datum, recording: &mut Recording) -> Resul
     Ok(())
 }
 
-pub(super) fn only_linearizable() -> CheckError {
+pub(super) fn unsupported_level_error() -> CheckError {
     let problem = "--initial works with --level only for registers that are not appended to";
     CheckError::Option(String::from(problem))
 }
 
 /// Returns one `function` call per element of `initial`, or a single call if `initial` is not a
 /// list.
-pub(super) fn additions(initial: &Datum, function: &str) -> Vec<Call> {
+pub(super) fn setup_additions(initial: &Datum, function: &str) -> Vec<Call> {
     let items = initial.list().unwrap_or(std::slice::from_ref(initial));
-    items.iter().map(|item| call(function, item.clone())).collect()
+    items.iter().map(|item| setup_call(function, item.clone())).collect()
 }
 
 /// Returns a transaction that sets lists and registers to `initial`, a `{key value}` map.
-pub(super) fn transaction(initial: &Datum, has_lists: bool) -> Result<Call, CheckError> {
+pub(super) fn setup_transaction(initial: &Datum, has_lists: bool) -> Result<Call, CheckError> {
     let Datum::Map(pairs) = initial else {
         let problem =
             format!("--initial: expected a map such as {{x 1}} for transactions, found {initial}");
@@ -83,10 +83,10 @@ pub(super) fn transaction(initial: &Datum, has_lists: bool) -> Result<Call, Chec
     }
     let value = Datum::List(ops);
     let outcome = Outcome::Ok { at: 0, value: value.clone() };
-    Ok(Call { outcome, ..call("txn", value) })
+    Ok(Call { outcome, ..setup_call("txn", value) })
 }
 
-fn call(function: &str, value: Datum) -> Call {
+fn setup_call(function: &str, value: Datum) -> Call {
     Call {
         line: 0,
         process: Process { client: u32::MAX, lane: 1 },

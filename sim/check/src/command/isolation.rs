@@ -2,13 +2,13 @@
 //! check directly are decided from the verdicts for weaker and stronger levels.
 
 use crate::txn::AnomalyKind::{CausalViolation, G0, G1c, GNonadjacent, GSingle, LostUpdate};
-use crate::txn::Reach::{Data, Process, Realtime};
+use crate::txn::CycleScope::{Data, Process, Realtime};
 use crate::txn::{AnomalyKind, Level, LevelVerdict, Report};
 
 /// An isolation level that a history must satisfy.
 #[derive(Clone, Copy)]
-pub(super) enum Required {
-    Own(Level),
+pub(super) enum RequiredLevel {
+    Native(Level),
     Elle(&'static ElleModel),
 }
 
@@ -115,38 +115,44 @@ static ELLE_MODELS: [ElleModel; 12] = [
 ];
 
 /// Parses a comma-separated, case-insensitive list of level names, as accepted by elle-cli.
-pub(super) fn parse_levels(names: &str) -> Option<Vec<Required>> {
-    names.split(',').map(|name| Required::named(name.trim().trim_start_matches(':'))).collect()
+pub(super) fn parse_levels(names: &str) -> Option<Vec<RequiredLevel>> {
+    names
+        .split(',')
+        .map(|name| RequiredLevel::from_name(name.trim().trim_start_matches(':')))
+        .collect()
 }
 
-impl Required {
-    fn named(name: &str) -> Option<Required> {
-        let own = Level::named(&name.to_lowercase()).or(Level::named(&name.to_uppercase()));
-        let is_called =
+impl RequiredLevel {
+    fn from_name(name: &str) -> Option<RequiredLevel> {
+        let native =
+            Level::from_name(&name.to_lowercase()).or(Level::from_name(&name.to_uppercase()));
+        let has_name =
             |model: &&ElleModel| model.names.iter().any(|known| known.eq_ignore_ascii_case(name));
-        own.map(Required::Own).or(ELLE_MODELS.iter().find(is_called).map(Required::Elle))
+        native
+            .map(RequiredLevel::Native)
+            .or(ELLE_MODELS.iter().find(has_name).map(RequiredLevel::Elle))
     }
 
     pub(super) fn name(self) -> &'static str {
         match self {
-            Required::Own(level) => level.name(),
-            Required::Elle(model) => model.names[0],
+            RequiredLevel::Native(level) => level.name(),
+            RequiredLevel::Elle(model) => model.names[0],
         }
     }
 
     pub(super) fn verdict(self, report: &Report, is_traceable: bool) -> LevelVerdict {
         let model = match self {
-            Required::Own(level) => return report.at(level),
-            Required::Elle(model) => model,
+            RequiredLevel::Native(level) => return report.verdict_for(level),
+            RequiredLevel::Elle(model) => model,
         };
-        let holds = |level: &Level| report.at(*level) == LevelVerdict::Ok;
+        let holds = |level: &Level| report.verdict_for(*level) == LevelVerdict::Ok;
         if model.implied_by.iter().any(holds) {
             return LevelVerdict::Ok;
         }
         if report.anomalies.iter().any(|anomaly| model.forbids.contains(&anomaly.kind)) {
             return LevelVerdict::Violated;
         }
-        match report.at(model.implies) {
+        match report.verdict_for(model.implies) {
             LevelVerdict::Ok if !(model.is_defined_by_cycles && is_traceable) => {
                 LevelVerdict::Undecided
             }

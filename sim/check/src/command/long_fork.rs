@@ -1,66 +1,75 @@
 //! Jepsen's `long-fork` checker. Each key is written once, so two reads contradict each other if
 //! each sees a write that the other misses. Nothing else is checked.
 
-use super::telling::Telling;
-use super::{CheckError, CheckOptions, Judged, Said};
+use super::telling::Reporter;
+use super::{CheckError, CheckOptions, CheckResult, CheckVerdict};
 use crate::fixed::FixedMap;
 use crate::format::{Call, ClientNames, Datum, FormatError, Outcome, Recording};
-use crate::text::printable;
+use crate::text::escape_for_terminal;
 use serde_json::json;
 
 pub(super) const NAME: &str = "long-fork";
 
 /// A long fork: the first read observes key `x` but not `y`, and the second observes `y` but not
 /// `x`.
-struct Fork<'r> {
+struct LongFork<'r> {
     reads: [&'r Call; 2],
     x: &'r Datum,
     y: &'r Datum,
 }
 
-pub(super) fn check(
+pub(super) fn check_long_fork(
     recording: &Recording,
     clients: &ClientNames,
     options: &CheckOptions,
-    telling: &mut Telling<'_>,
-) -> Result<Judged, CheckError> {
+    reporter: &mut Reporter<'_>,
+) -> Result<CheckResult, CheckError> {
     if options.initial.is_some() || options.versions.is_some() {
         let problem = "--initial and --versions work with the model long-fork only with --level";
         return Err(CheckError::Option(problem.to_owned()));
     }
     require_single_writes(recording)?;
-    let answered = recording.calls.iter().filter(|call| reads(call).next().is_some()).count();
-    if answered == 0 {
-        return super::nothing_judged(recording, telling, "a completed read");
+    let completed =
+        recording.calls.iter().filter(|call| completed_reads(call).next().is_some()).count();
+    if completed == 0 {
+        return super::report_nothing_checked(recording, reporter, "a completed read");
     }
-    let sentence = find_fork(recording).map(|Fork { reads, x, y }| {
+    let message = find_fork(recording).map(|LongFork { reads, x, y }| {
         let [first, second] = reads.map(|read| {
             format!("{} (line {})", clients.restore(&read.process.to_string()), read.line)
         });
-        let sentence = format!(
+        let message = format!(
             "{first} saw the write of key {x} but not that of key {y}, and {second} saw the \
              opposite."
         );
-        printable(&sentence).into_owned()
+        escape_for_terminal(&message).into_owned()
     });
-    let (said, headline) = match &sentence {
-        Some(sentence) => (Said::Violated, format!("not consistent as {NAME}: {sentence}\n")),
-        None => (Said::Ok, format!("consistent as {NAME}\n")),
+    let (verdict, headline) = match &message {
+        Some(message) => (CheckVerdict::Violated, format!("not consistent as {NAME}: {message}\n")),
+        None => (CheckVerdict::Ok, format!("consistent as {NAME}\n")),
     };
-    telling.say(&headline)?;
+    reporter.emit(&headline)?;
     let proof = options.verify.then_some(super::operations::NO_PROOF);
     if let Some(proof) = proof {
-        telling.say(&format!("proof: {proof}\n"))?;
+        reporter.emit(&format!("proof: {proof}\n"))?;
     }
     let operations = recording.calls.len();
-    let data = json!({ "version": 1, "kind": "check", "verdict": said.name(), "model": NAME,
-        "promise": "consistent", "operations": operations, "sentence": sentence, "proof": proof });
-    let (read_as, text) = (telling.read_as.clone(), telling.text.clone());
-    Ok(Judged { said, read_as, operations, answered, text, data, page: None })
+    let data = json!({ "version": 1, "kind": "check", "verdict": verdict.name(), "model": NAME,
+        "promise": "consistent", "operations": operations, "sentence": message, "proof": proof });
+    let (read_as, text) = (reporter.read_as.clone(), reporter.text.clone());
+    Ok(CheckResult {
+        said: verdict,
+        read_as,
+        operations,
+        answered: completed,
+        text,
+        data,
+        page: None,
+    })
 }
 
 /// Returns the key and value of each micro-operation named `function`.
-fn steps<'r>(
+fn micro_ops<'r>(
     value: &'r Datum,
     function: &'static str,
 ) -> impl Iterator<Item = (&'r Datum, &'r Datum)> {
@@ -70,38 +79,39 @@ fn steps<'r>(
     })
 }
 
-fn reads(call: &Call) -> impl Iterator<Item = (&Datum, &Datum)> {
+fn completed_reads(call: &Call) -> impl Iterator<Item = (&Datum, &Datum)> {
     let answer = match &call.outcome {
         Outcome::Ok { value, .. } => Some(value),
         Outcome::Fail { .. } | Outcome::Unknown => None,
     };
-    answer.into_iter().flat_map(|value| steps(value, "r"))
+    answer.into_iter().flat_map(|value| micro_ops(value, "r"))
 }
 
 fn require_single_writes(recording: &Recording) -> Result<(), FormatError> {
     let mut lines: FixedMap<&Datum, u64> = FixedMap::default();
     for call in &recording.calls {
-        for (key, _) in steps(&call.value, "w") {
+        for (key, _) in micro_ops(&call.value, "w") {
             if let Some(first) = lines.insert(key, call.line) {
                 let problem = format!(
                     "key {key} is also written on line {first}, but long-fork needs one write per \
                      key; use --model rw-register"
                 );
-                return Err(FormatError::field(call.line, "value", problem));
+                return Err(FormatError::in_field(call.line, "value", problem));
             }
         }
     }
     Ok(())
 }
 
-fn find_fork(recording: &Recording) -> Option<Fork<'_>> {
+fn find_fork(recording: &Recording) -> Option<LongFork<'_>> {
     let mut readers: FixedMap<(&Datum, &Datum), &Call> = FixedMap::default();
     for call in &recording.calls {
-        let (missed, seen): (Vec<_>, Vec<_>) = reads(call).partition(|read| *read.1 == Datum::Nil);
+        let (missed, seen): (Vec<_>, Vec<_>) =
+            completed_reads(call).partition(|read| *read.1 == Datum::Nil);
         for &(seen, _) in &seen {
             for &(missed, _) in missed.iter().filter(|read| read.0 != seen) {
                 if let Some(&other) = readers.get(&(missed, seen)) {
-                    return Some(Fork { reads: [other, call], x: missed, y: seen });
+                    return Some(LongFork { reads: [other, call], x: missed, y: seen });
                 }
                 readers.entry((seen, missed)).or_insert(call);
             }

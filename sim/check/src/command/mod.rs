@@ -20,19 +20,22 @@ mod telling;
 mod transactions;
 
 pub use models::{MODELS, canonical_model};
-pub use promise::Promise;
+pub use promise::ConsistencyModel;
 pub use table::{Batch, check_files, check_table, read_table};
+
+#[doc(hidden)]
+pub use crate::compat::command::*;
 
 use crate::codec::FailMeans;
 use crate::format::{Datum, Format, FormatError, Outcome, Recording};
-use crate::page::page_of_words;
-use crate::txn::{Assume, Level};
+use crate::page::render_text_page;
+use crate::txn::{Assumptions, Level};
 use crate::verdict::{Budget, Verdict};
-use operations::{Case, Found};
-use select::judge;
+use operations::{CheckInput, Findings};
+use select::read_and_check;
 use serde_json::json;
 use std::io::{self, Read, Write};
-use telling::{Listener, Telling};
+use telling::{OutputStreams, Reporter};
 
 /// Options that control what is checked and how the result is reported.
 #[derive(Clone, Debug, Default)]
@@ -56,7 +59,7 @@ pub struct CheckOptions {
     /// The maximum error of each clock that produced timestamps, in the file's time unit.
     pub clock_error: f64,
     /// Assumptions about the version order of registers in transactions.
-    pub assume: Assume,
+    pub assume: Assumptions,
     /// The version order of registers in transactions, if known, as a map from each key to its
     /// values in installation order.
     pub versions: Option<Datum>,
@@ -82,14 +85,14 @@ pub enum NilMeans {
 }
 
 impl CheckOptions {
-    fn explains(&self) -> bool {
+    fn needs_explanation(&self) -> bool {
         !self.brief || self.verify || self.html
     }
 }
 
 /// The verdict of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Said {
+pub enum CheckVerdict {
     /// The history satisfies the consistency model.
     Ok,
     /// The history violates the consistency model.
@@ -98,22 +101,22 @@ pub enum Said {
     Undecided,
 }
 
-impl Said {
+impl CheckVerdict {
     /// Returns the process exit code for this verdict.
     #[must_use]
     pub fn exit_code(self) -> u8 {
         match self {
-            Said::Ok => 0,
-            Said::Violated => 1,
-            Said::Undecided => 4,
+            CheckVerdict::Ok => 0,
+            CheckVerdict::Violated => 1,
+            CheckVerdict::Undecided => 4,
         }
     }
 
     fn name(self) -> &'static str {
         match self {
-            Said::Ok => "ok",
-            Said::Violated => "violated",
-            Said::Undecided => "undecided",
+            CheckVerdict::Ok => "ok",
+            CheckVerdict::Violated => "violated",
+            CheckVerdict::Undecided => "undecided",
         }
     }
 }
@@ -149,9 +152,9 @@ impl std::fmt::Display for CheckError {
                 write!(f, "unknown model `{name}`; expected one of {}", names.join(", "))
             }
             CheckError::UnknownLevel { name, transactions } => {
-                let what = if *transactions { "transactions" } else { "operations" };
+                let noun = if *transactions { "transactions" } else { "operations" };
                 let names = if *transactions { LEVELS.as_slice() } else { ORDERS.as_slice() };
-                write!(f, "unknown level `{name}` for {what}; expected one of {}", names.join(", "))
+                write!(f, "unknown level `{name}` for {noun}; expected one of {}", names.join(", "))
             }
             CheckError::Nothing => {
                 f.write_str("the file has no operations, so there is nothing to check")
@@ -207,9 +210,9 @@ impl From<io::Error> for CheckError {
 
 /// The result of checking one history file.
 #[derive(Clone, Debug)]
-pub struct Judged {
+pub struct CheckResult {
     /// The verdict.
-    pub said: Said,
+    pub said: CheckVerdict,
     /// A description of how the file was parsed.
     pub read_as: String,
     /// The number of operations or transactions in the file.
@@ -225,12 +228,12 @@ pub struct Judged {
 }
 
 /// The names of all consistency models for non-transactional histories.
-pub const ORDERS: [&str; Promise::ALL.len()] = {
-    let mut names = [""; Promise::ALL.len()];
-    let mut at = 0;
-    while at < names.len() {
-        names[at] = Promise::ALL[at].0;
-        at += 1;
+pub const ORDERS: [&str; ConsistencyModel::ALL.len()] = {
+    let mut names = [""; ConsistencyModel::ALL.len()];
+    let mut index = 0;
+    while index < names.len() {
+        names[index] = ConsistencyModel::ALL[index].0;
+        index += 1;
     }
     names
 };
@@ -238,10 +241,10 @@ pub const ORDERS: [&str; Promise::ALL.len()] = {
 /// The names of all transaction isolation levels.
 pub const LEVELS: [&str; Level::ALL.len()] = {
     let mut names = [""; Level::ALL.len()];
-    let mut at = 0;
-    while at < names.len() {
-        names[at] = Level::ALL[at].name();
-        at += 1;
+    let mut index = 0;
+    while index < names.len() {
+        names[index] = Level::ALL[index].name();
+        index += 1;
     }
     names
 };
@@ -250,107 +253,128 @@ pub const LEVELS: [&str; Level::ALL.len()] = {
 /// consistency models, or a comma-separated list of isolation levels.
 #[must_use]
 pub fn is_level(name: &str) -> bool {
-    Promise::named(name).is_some() || isolation::parse_levels(name).is_some()
+    ConsistencyModel::from_name(name).is_some() || isolation::parse_levels(name).is_some()
 }
 
 /// Checks one history file and returns the result without printing it.
 ///
 /// # Errors
 /// Returns an error if the file cannot be read, or if the model or level is unknown.
-pub fn judge_file(source: impl Read, options: &CheckOptions) -> Result<Judged, CheckError> {
-    judge(source, options, &mut Telling::new(None))
+pub fn check_file(source: impl Read, options: &CheckOptions) -> Result<CheckResult, CheckError> {
+    read_and_check(source, options, &mut Reporter::new(None))
 }
 
 /// Checks the whole history, or each key separately if the model has no notion of keys.
-fn judge_by_model(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Judged, CheckError> {
-    let parts = if case.model.has_keys() { Vec::new() } else { case.transcript.by_key() };
-    if parts.len() < 2 {
-        let found = (case.model.judge)(case, telling)?;
-        return judged(case, found, telling);
+fn check_with_model(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<CheckResult, CheckError> {
+    let partitions =
+        if case.model.has_keys() { Vec::new() } else { case.transcript.group_by_key() };
+    if partitions.len() < 2 {
+        let findings = (case.model.check)(case, reporter)?;
+        return build_result(case, findings, reporter);
     }
-    let (mut worst, mut answered): (Option<Judged>, usize) = (None, 0);
-    for (key, transcript) in &parts {
-        let part = Case { transcript, key: Some(key), ..*case };
-        let found = (case.model.judge)(&part, telling)?;
-        answered += usize::from(found.verdict.is_some());
-        if found.verdict.as_ref().is_some_and(|verdict| verdict.order().is_some()) {
+    let (mut worst, mut completed): (Option<CheckResult>, usize) = (None, 0);
+    for (key, transcript) in &partitions {
+        let partition = CheckInput { transcript, key: Some(key), ..*case };
+        let findings = (case.model.check)(&partition, reporter)?;
+        completed += usize::from(findings.verdict.is_some());
+        if findings.verdict.as_ref().is_some_and(|verdict| verdict.order().is_some()) {
             continue;
         }
-        let is_violated = found.verdict.as_ref().is_some_and(|one| one.evidence().is_some());
+        let is_violated =
+            findings.verdict.as_ref().is_some_and(|verdict| verdict.evidence().is_some());
         if is_violated {
-            return judged(&part, found, telling);
+            return build_result(&partition, findings, reporter);
         }
-        if found.verdict.is_some() {
-            worst = Some(judged(&part, found, telling)?);
+        if findings.verdict.is_some() {
+            worst = Some(build_result(&partition, findings, reporter)?);
         }
     }
     if let Some(worst) = worst {
         return Ok(worst);
     }
     let recording = &case.transcript.recording;
-    if answered == 0 {
-        return nothing_judged(recording, telling, "completed");
+    if completed == 0 {
+        return report_nothing_checked(recording, reporter, "completed");
     }
-    let (promise, model) = (case.model.promised(case.promise), case.model.name);
-    telling.say(&format!("{promise} as {model}, each of {} keys checked separately\n", parts.len()))?;
+    let (consistency, model) = (case.model.property_name(case.consistency), case.model.name);
+    reporter.emit(&format!(
+        "{consistency} as {model}, each of {} keys checked separately\n",
+        partitions.len()
+    ))?;
     let operations = recording.calls.len();
     let data = json!({ "version": 1, "kind": "check", "verdict": "ok", "model": model,
-        "promise": promise, "keys": parts.len(), "operations": operations });
-    let (read_as, text) = (telling.read_as.clone(), telling.text.clone());
-    Ok(Judged { said: Said::Ok, read_as, operations, answered, text, data, page: None })
+        "promise": consistency, "keys": partitions.len(), "operations": operations });
+    let (read_as, text) = (reporter.read_as.clone(), reporter.text.clone());
+    Ok(CheckResult {
+        said: CheckVerdict::Ok,
+        read_as,
+        operations,
+        answered: completed,
+        text,
+        data,
+        page: None,
+    })
 }
 
-fn judged(case: &Case<'_>, found: Found, telling: &mut Telling<'_>) -> Result<Judged, CheckError> {
-    let said = match &found.verdict {
-        Some(Verdict::Ok(_)) => Said::Ok,
-        Some(Verdict::Violated(_)) => Said::Violated,
-        Some(Verdict::Undecided) => Said::Undecided,
-        None => return nothing_judged(&case.transcript.recording, telling, "completed"),
+fn build_result(
+    case: &CheckInput<'_>,
+    findings: Findings,
+    reporter: &mut Reporter<'_>,
+) -> Result<CheckResult, CheckError> {
+    let verdict = match &findings.verdict {
+        Some(Verdict::Ok(_)) => CheckVerdict::Ok,
+        Some(Verdict::Violated(_)) => CheckVerdict::Violated,
+        Some(Verdict::Undecided) => CheckVerdict::Undecided,
+        None => return report_nothing_checked(&case.transcript.recording, reporter, "completed"),
     };
-    let data = case.data(&found);
-    let (read_as, text) = (telling.read_as.clone(), telling.text.clone());
-    let Found { operations, page, .. } = found;
-    Ok(Judged { said, read_as, operations, answered: operations, text, data, page })
+    let data = case.to_json(&findings);
+    let (read_as, text) = (reporter.read_as.clone(), reporter.text.clone());
+    let Findings { operations, page, .. } = findings;
+    Ok(CheckResult { said: verdict, read_as, operations, answered: operations, text, data, page })
 }
 
 /// Reports that there is nothing to check, because no operation completed or no transaction
 /// committed. `required_state` names that condition in the message.
-fn nothing_judged(
+fn report_nothing_checked(
     recording: &Recording,
-    telling: &mut Telling<'_>,
-    answered: &str,
-) -> Result<Judged, CheckError> {
+    reporter: &mut Reporter<'_>,
+    required_state: &str,
+) -> Result<CheckResult, CheckError> {
     let operations = recording.calls.iter().filter(|call| call.line > 0).count();
     let failed = |outcome: &Outcome| matches!(outcome, Outcome::Fail { .. });
     let failed = recording.calls.iter().filter(|call| failed(&call.outcome)).count();
     let text = match operations {
         0 => String::from("nothing was checked: the file has no operations\n"),
         _ => format!(
-            "nothing was checked: none of {operations} was {answered} ({failed} failed, {} unknown)\n",
+            "nothing was checked: none of {operations} was {required_state} ({failed} failed, {} \
+             unknown)\n",
             operations - failed
         ),
     };
     if operations > 0 {
-        telling.say(&text)?;
+        reporter.emit(&text)?;
     }
     let data = json!({ "version": 1, "kind": "check", "verdict": "undecided",
         "sentence": text.trim_end(), "operations": operations });
-    let read_as = telling.read_as.clone();
-    let said = Said::Undecided;
-    Ok(Judged { said, read_as, operations, answered: 0, text, data, page: None })
+    let read_as = reporter.read_as.clone();
+    let verdict = CheckVerdict::Undecided;
+    Ok(CheckResult { said: verdict, read_as, operations, answered: 0, text, data, page: None })
 }
 
 /// Formats a count with a pluralised noun, such as `1 operation` or `2,000 operations`.
-fn counted(number: usize, what: &str) -> String {
-    format!("{} {what}{}", grouped(number), if number == 1 { "" } else { "s" })
+fn format_count(number: usize, noun: &str) -> String {
+    format!("{} {noun}{}", format_thousands(number), if number == 1 { "" } else { "s" })
 }
 
 /// Formats a number with thousands separators, such as `1,234,567`.
-fn grouped(number: usize) -> String {
+fn format_thousands(number: usize) -> String {
     let digits = number.to_string();
     let mut text = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
             text.push(',');
         }
         text.push(digit);
@@ -368,21 +392,21 @@ pub fn check(
     source: impl Read,
     options: &CheckOptions,
     out: &mut dyn Write,
-    words: &mut dyn Write,
+    diagnostics: &mut dyn Write,
     page: Option<&mut dyn Write>,
-) -> Result<Said, CheckError> {
+) -> Result<CheckVerdict, CheckError> {
     let options = CheckOptions { html: page.is_some(), ..options.clone() };
-    let listener = Listener { out, words, is_json: options.json };
-    let judged = judge(source, &options, &mut Telling::new(Some(listener)))?;
-    if judged.operations == 0 {
+    let streams = OutputStreams { out, diagnostics, is_json: options.json };
+    let result = read_and_check(source, &options, &mut Reporter::new(Some(streams)))?;
+    if result.operations == 0 {
         return Err(CheckError::Nothing);
     }
     if options.json {
-        writeln!(out, "{}", judged.data)?;
+        writeln!(out, "{}", result.data)?;
     }
     if let Some(page) = page {
-        let shown = judged.page.unwrap_or_else(|| page_of_words(judged.text.trim_end()));
-        page.write_all(shown.as_bytes())?;
+        let html = result.page.unwrap_or_else(|| render_text_page(result.text.trim_end()));
+        page.write_all(html.as_bytes())?;
     }
-    Ok(judged.said)
+    Ok(result.said)
 }

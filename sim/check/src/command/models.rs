@@ -5,12 +5,13 @@ use super::echo::Echo;
 use super::initial;
 use super::mutex::Mutex;
 use super::operations::{
-    Case, Found, banked, delivering, final_read, partitioned_logs, plain, surviving, swift,
+    CheckInput, Findings, check_bank_total, check_erased, check_kafka, check_set_final,
+    check_set_full, check_specialized, check_total_queue,
 };
-use super::telling::Telling;
-use super::{CheckError, Promise, drain};
-use crate::codec::names::{Named, Names};
-use crate::codec::{Codec, forget_unknown_reads, keys};
+use super::telling::Reporter;
+use super::{CheckError, ConsistencyModel, drain};
+use crate::codec::names::{InternMode, ValueNames};
+use crate::codec::{Codec, keys, remove_unknown_reads};
 use crate::format::{Call, Datum, FormatError, Outcome, Recording, Transcript};
 use crate::kafka::Kafka;
 use crate::models::{
@@ -23,22 +24,22 @@ use crate::models::{
 pub(super) struct FileModel {
     pub(super) name: &'static str,
     about: &'static str,
-    kind: Kind,
+    kind: ModelKind,
     /// The operation names used to infer this model. Empty if the model must be selected with
     /// `--model`.
     functions: &'static [&'static str],
-    pub(super) judge: fn(&Case<'_>, &mut Telling<'_>) -> Result<Found, CheckError>,
+    pub(super) check: fn(&CheckInput<'_>, &mut Reporter<'_>) -> Result<Findings, CheckError>,
 }
 
 /// The category of a model, which determines how its calls are normalised.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ModelKind {
     /// Keyed registers that hold arbitrary strings.
     Registers,
     /// A queue or stack, with the name of its insert operation.
     Container(&'static str),
     /// A queue with no ordering guarantee.
-    Deliveries,
+    UnorderedQueue,
     /// A collection of possibly non-numeric elements, with the name of its insert operation.
     Elements(&'static str),
     /// A generator of possibly non-numeric ids.
@@ -46,7 +47,7 @@ enum Kind {
     /// A model that only accepts numbers, with the name of its insert operation.
     Numbers(&'static str),
     /// A set whose elements must not be lost, but may become visible late.
-    Survivors,
+    DurableSet,
     /// Logs partitioned by key.
     Logs,
     /// Bank accounts with unknown initial balances.
@@ -55,16 +56,16 @@ enum Kind {
     Other,
 }
 
-type Judge = fn(&Case<'_>, &mut Telling<'_>) -> Result<Found, CheckError>;
+type CheckFn = fn(&CheckInput<'_>, &mut Reporter<'_>) -> Result<Findings, CheckError>;
 
-const fn model(
+const fn file_model(
     name: &'static str,
     about: &'static str,
-    kind: Kind,
+    kind: ModelKind,
     functions: &'static [&'static str],
-    judge: Judge,
+    check: CheckFn,
 ) -> FileModel {
-    FileModel { name, about, kind, functions, judge }
+    FileModel { name, about, kind, functions, check }
 }
 
 const REGISTER: &[&str] =
@@ -80,98 +81,158 @@ const KAFKA: &[&str] =
 /// All non-transactional models. If several match a file, inference picks the first, unless the
 /// results of reads identify another.
 const FILE_MODELS: [FileModel; 26] = [
-    model("kv", TextKv::ABOUT, Kind::Registers, REGISTER, swift::<TextKv, TextKv>),
-    model("register", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, TextKv>),
-    model("cas-register", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, TextKv>),
-    model("kv-whole", TextKv::ABOUT, Kind::Registers, &[], swift::<TextKv, Whole<TextKv>>),
-    model("multi-register", MultiRegister::ABOUT, Kind::Other, &[], plain::<MultiRegister>),
-    model("counter", Counter::ABOUT, Kind::Numbers("add"), COUNTER, plain::<Counter>),
-    model(
+    file_model(
+        "kv",
+        TextKv::ABOUT,
+        ModelKind::Registers,
+        REGISTER,
+        check_specialized::<TextKv, TextKv>,
+    ),
+    file_model(
+        "register",
+        TextKv::ABOUT,
+        ModelKind::Registers,
+        &[],
+        check_specialized::<TextKv, TextKv>,
+    ),
+    file_model(
+        "cas-register",
+        TextKv::ABOUT,
+        ModelKind::Registers,
+        &[],
+        check_specialized::<TextKv, TextKv>,
+    ),
+    file_model(
+        "kv-whole",
+        TextKv::ABOUT,
+        ModelKind::Registers,
+        &[],
+        check_specialized::<TextKv, Whole<TextKv>>,
+    ),
+    file_model(
+        "multi-register",
+        MultiRegister::ABOUT,
+        ModelKind::Other,
+        &[],
+        check_erased::<MultiRegister>,
+    ),
+    file_model(
+        "counter",
+        Counter::ABOUT,
+        ModelKind::Numbers("add"),
+        COUNTER,
+        check_erased::<Counter>,
+    ),
+    file_model(
         "set",
         Set::ABOUT,
-        Kind::Elements("add"),
+        ModelKind::Elements("add"),
         &["add", "remove", "contains"],
-        swift::<Set, Set>,
+        check_specialized::<Set, Set>,
     ),
-    model(
+    file_model(
         "growing-set",
         GrowingSet::ABOUT,
-        Kind::Elements("add"),
+        ModelKind::Elements("add"),
         &["add", "read"],
-        swift::<GrowingSet, GrowingSet>,
+        check_specialized::<GrowingSet, GrowingSet>,
     ),
-    model("set-final", SET_FINAL_ABOUT, Kind::Survivors, &[], final_read),
-    model("set-full", GrowingSet::ABOUT, Kind::Survivors, &["broadcast", "read"], surviving),
-    model(
+    file_model("set-final", SET_FINAL_ABOUT, ModelKind::DurableSet, &[], check_set_final),
+    file_model(
+        "set-full",
+        GrowingSet::ABOUT,
+        ModelKind::DurableSet,
+        &["broadcast", "read"],
+        check_set_full,
+    ),
+    file_model(
         "queue",
         Container::<Fifo>::ABOUT,
-        Kind::Container("enqueue"),
+        ModelKind::Container("enqueue"),
         &["enqueue", "dequeue", "drain"],
-        swift::<Container<Fifo>, Container<Fifo>>,
+        check_specialized::<Container<Fifo>, Container<Fifo>>,
     ),
-    model(
+    file_model(
         "total-queue",
         Container::<Fifo>::ABOUT,
-        Kind::Deliveries,
+        ModelKind::UnorderedQueue,
         &["enqueue", "dequeue", "drain"],
-        delivering,
+        check_total_queue,
     ),
-    model(
+    file_model(
         "stack",
         Container::<Lifo>::ABOUT,
-        Kind::Container("push"),
+        ModelKind::Container("push"),
         &["push", "pop"],
-        swift::<Container<Lifo>, Container<Lifo>>,
+        check_specialized::<Container<Lifo>, Container<Lifo>>,
     ),
-    model(
+    file_model(
         "priority-queue",
         Container::<Greatest>::ABOUT,
-        Kind::Numbers("enqueue"),
+        ModelKind::Numbers("enqueue"),
         &[],
-        swift::<Container<Greatest>, Container<Greatest>>,
+        check_specialized::<Container<Greatest>, Container<Greatest>>,
     ),
-    model(
+    file_model(
         "lock",
         Lock::ABOUT,
-        Kind::Elements("acquire"),
+        ModelKind::Elements("acquire"),
         &["acquire", "release", "lock", "unlock"],
-        plain::<Lock>,
+        check_erased::<Lock>,
     ),
-    model("mutex", Mutex::ABOUT, Kind::Elements("acquire"), &[], plain::<Mutex>),
-    model(
+    file_model("mutex", Mutex::ABOUT, ModelKind::Elements("acquire"), &[], check_erased::<Mutex>),
+    file_model(
         "semaphore-2",
         Semaphore::<2>::ABOUT,
-        Kind::Elements("acquire"),
+        ModelKind::Elements("acquire"),
         &[],
-        plain::<Semaphore<2>>,
+        check_erased::<Semaphore<2>>,
     ),
-    model(
+    file_model(
         "semaphore-3",
         Semaphore::<3>::ABOUT,
-        Kind::Elements("acquire"),
+        ModelKind::Elements("acquire"),
         &[],
-        plain::<Semaphore<3>>,
+        check_erased::<Semaphore<3>>,
     ),
-    model("log", Log::ABOUT, Kind::Elements("append"), &["append", "read"], swift::<Log, Log>),
-    model(
+    file_model(
+        "log",
+        Log::ABOUT,
+        ModelKind::Elements("append"),
+        &["append", "read"],
+        check_specialized::<Log, Log>,
+    ),
+    file_model(
         "list",
         GrowingList::ABOUT,
-        Kind::Elements("append"),
+        ModelKind::Elements("append"),
         &["append", "read", "get", "r"],
-        swift::<GrowingList, GrowingList>,
+        check_specialized::<GrowingList, GrowingList>,
     ),
-    model("kafka", Kafka::ABOUT, Kind::Logs, KAFKA, partitioned_logs),
-    model("lease", Lease::ABOUT, Kind::Other, &["acquire", "use"], plain::<Lease>),
-    model(
+    file_model("kafka", Kafka::ABOUT, ModelKind::Logs, KAFKA, check_kafka),
+    file_model("lease", Lease::ABOUT, ModelKind::Other, &["acquire", "use"], check_erased::<Lease>),
+    file_model(
         "unique-ids",
         UniqueIds::ABOUT,
-        Kind::Ids,
+        ModelKind::Ids,
         &["generate", "next"],
-        swift::<UniqueIds, UniqueIds>,
+        check_specialized::<UniqueIds, UniqueIds>,
     ),
-    model("echo", Echo::ABOUT, Kind::Other, &["echo"], plain::<Echo>),
-    model("bank", Bank::<0, 0>::ABOUT, Kind::Accounts, &["transfer", "read"], banked),
-    model("bank-8x10", Bank::<8, 10>::ABOUT, Kind::Other, &[], plain::<Bank<8, 10>>),
+    file_model("echo", Echo::ABOUT, ModelKind::Other, &["echo"], check_erased::<Echo>),
+    file_model(
+        "bank",
+        Bank::<0, 0>::ABOUT,
+        ModelKind::Accounts,
+        &["transfer", "read"],
+        check_bank_total,
+    ),
+    file_model(
+        "bank-8x10",
+        Bank::<8, 10>::ABOUT,
+        ModelKind::Other,
+        &[],
+        check_erased::<Bank<8, 10>>,
+    ),
 ];
 
 /// The transactional models, named as in elle-cli.
@@ -184,13 +245,13 @@ const TRANSACTION_MODELS: [(&str, &str); 3] = [
 /// The name of each model that `--model` accepts, with a summary of its operations.
 pub const MODELS: [(&str, &str); FILE_MODELS.len() + TRANSACTION_MODELS.len()] = {
     let mut models = [("", ""); FILE_MODELS.len() + TRANSACTION_MODELS.len()];
-    let mut at = 0;
-    while at < models.len() {
-        models[at] = match at.checked_sub(FILE_MODELS.len()) {
-            None => (FILE_MODELS[at].name, FILE_MODELS[at].about),
-            Some(at) => TRANSACTION_MODELS[at],
+    let mut index = 0;
+    while index < models.len() {
+        models[index] = match index.checked_sub(FILE_MODELS.len()) {
+            None => (FILE_MODELS[index].name, FILE_MODELS[index].about),
+            Some(index) => TRANSACTION_MODELS[index],
         };
-        at += 1;
+        index += 1;
     }
     models
 };
@@ -208,86 +269,92 @@ pub(super) fn is_transactional(name: &str) -> bool {
     TRANSACTION_MODELS.iter().any(|model| model.0 == name)
 }
 
-fn named(name: &str) -> Option<&'static FileModel> {
+fn find_model(name: &str) -> Option<&'static FileModel> {
     FILE_MODELS.iter().find(|model| model.name == name)
 }
 
 /// Returns the non-transactional model called `name`, or infers one if `name` is `None`.
-pub(super) fn select(
+pub(super) fn select_model(
     name: Option<&str>,
     recording: &Recording,
 ) -> Result<&'static FileModel, CheckError> {
-    let Some(name) = name else { return guess(recording) };
+    let Some(name) = name else { return infer_model(recording) };
     // Jepsen's `set` reads all elements at once, whereas squall's `set` queries one element.
     let is_jepsens_set =
         name == "set" && recording.calls.iter().any(|call| call.function == "read");
     let name = if is_jepsens_set { "set-final" } else { name };
-    named(name).ok_or_else(|| {
+    find_model(name).ok_or_else(|| {
         let problem = format!("the model {name} is for transactions, and this file has none");
         CheckError::Option(problem)
     })
 }
 
 /// Infers the model from the names and results of the recorded operations.
-fn guess(recording: &Recording) -> Result<&'static FileModel, CheckError> {
+fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> {
     let mut functions: Vec<&str> =
         recording.calls.iter().map(|call| call.function.as_str()).collect();
     functions.sort_unstable();
     functions.dedup();
     let has_all = |model: &&FileModel| functions.iter().all(|name| model.functions.contains(name));
-    let fitting: Vec<&'static FileModel> = FILE_MODELS.iter().filter(has_all).collect();
+    let candidates: Vec<&'static FileModel> = FILE_MODELS.iter().filter(has_all).collect();
     // Ignore the key of `[key value]` pairs, since it does not help to identify the model.
-    let is_paired = fitting.len() > 1 && keys::are_before_values(recording);
+    let is_paired = candidates.len() > 1 && keys::has_keyed_values(recording);
     let value = |datum| match Datum::list(datum) {
         Some([_, value]) if is_paired => value,
         _ => datum,
     };
     // Returns true if some read returned a matching value. With `has_offset`, only reads from an
     // offset count.
-    let is_read = |has_offset: bool, is_told: fn(&Datum) -> bool| {
+    let any_read_matches = |has_offset: bool, is_match: fn(&Datum) -> bool| {
         recording.calls.iter().any(|call| {
-            let Outcome::Ok { value: told, .. } = &call.outcome else { return false };
+            let Outcome::Ok { value: result, .. } = &call.outcome else { return false };
             let has_offset = !has_offset || value(&call.value).number().is_some();
-            matches!(&*call.function, "read" | "get" | "r") && has_offset && is_told(value(told))
+            matches!(&*call.function, "read" | "get" | "r") && has_offset && is_match(value(result))
         })
     };
-    let is_list = |told: &Datum| told.list().is_some();
+    let is_list = |result: &Datum| result.list().is_some();
     let first = recording.calls.first().map_or(0, |call| call.line);
-    match fitting[..] {
+    match candidates[..] {
         [] => {
             let problem = format!(
                 "cannot infer a model from the operations {}; specify one with --model",
                 functions.join(", ")
             );
-            Err(FormatError::field(first, "f", problem).into())
+            Err(FormatError::in_field(first, "f", problem).into())
         }
         // A bank history without transfers is recognised by reads that return a map of accounts.
         [.., bank]
-            if bank.name == "bank" && is_read(false, |told| matches!(told, Datum::Map(_))) =>
+            if bank.name == "bank"
+                && any_read_matches(false, |result| matches!(result, Datum::Map(_))) =>
         {
             Ok(bank)
         }
         // Strings, lists and logs all support append, but only logs are read from an offset.
-        [_, log, _] if log.name == "log" && is_read(true, is_list) => Ok(log),
+        [_, log, _] if log.name == "log" && any_read_matches(true, is_list) => Ok(log),
         [kv, .., list] if list.name == "list" && functions.contains(&"append") => {
-            Ok(if is_read(false, is_list) { list } else { kv })
+            Ok(if any_read_matches(false, is_list) { list } else { kv })
         }
-        [_] if functions.contains(&"append") && is_read(false, is_list) => {
-            let problem = "no model has lists that are both written and appended to; give the initial entries with --initial, or use --model kv if the values are strings";
-            Err(FormatError::field(first, "f", problem).into())
+        [_] if functions.contains(&"append") && any_read_matches(false, is_list) => {
+            let problem = "no model has lists that are both written and appended to; give the \
+                 initial entries with --initial, or use --model kv if the values are strings";
+            Err(FormatError::in_field(first, "f", problem).into())
         }
         // Counters and sets both use `add` and `read`, so the type of the read result decides.
         [counter, set, ..] if counter.name == "counter" => {
-            Ok(if is_read(false, |told| matches!(told, Datum::Number(_))) { counter } else { set })
+            Ok(if any_read_matches(false, |result| matches!(result, Datum::Number(_))) {
+                counter
+            } else {
+                set
+            })
         }
         [first, ..] => Ok(first),
     }
 }
 
 /// A transcript that has been normalised for a model.
-pub(super) struct Prepared {
+pub(super) struct PreparedTranscript {
     pub(super) transcript: Transcript,
-    pub(super) names: Names,
+    pub(super) names: ValueNames,
     /// Notes for the user about how the transcript was normalised.
     pub(super) notes: Vec<String>,
 }
@@ -295,31 +362,31 @@ pub(super) struct Prepared {
 impl FileModel {
     /// Returns the name of the checked property: the name of `consistency`, or "consistent" if the
     /// model has its own checker.
-    pub(super) fn promised(&self, promise: Promise) -> &'static str {
-        if self.has_own_promise() { "consistent" } else { promise.name() }
+    pub(super) fn property_name(&self, consistency: ConsistencyModel) -> &'static str {
+        if self.has_own_checker() { "consistent" } else { consistency.name() }
     }
 
     /// Returns true if the model has a dedicated checker that does not search for an operation
     /// order.
-    pub(super) fn has_own_promise(&self) -> bool {
-        use Kind::{Accounts, Deliveries, Logs, Survivors};
-        matches!(self.kind, Deliveries | Survivors | Logs | Accounts)
+    pub(super) fn has_own_checker(&self) -> bool {
+        use ModelKind::{Accounts, DurableSet, Logs, UnorderedQueue};
+        matches!(self.kind, UnorderedQueue | DurableSet | Logs | Accounts)
     }
 
     /// Returns another model with the same operations but a possibly different verdict.
-    pub(super) fn namesake(&self) -> Option<&'static FileModel> {
-        if self.name == "queue" { named("priority-queue") } else { None }
+    pub(super) fn ambiguous_alternative(&self) -> Option<&'static FileModel> {
+        if self.name == "queue" { find_model("priority-queue") } else { None }
     }
 
     /// Returns a more permissive model with the same operations, which is suggested if the history
     /// satisfies it.
-    pub(super) fn relaxed(&self) -> Option<&'static FileModel> {
-        if self.name == "lock" { named("mutex") } else { None }
+    pub(super) fn relaxed_model(&self) -> Option<&'static FileModel> {
+        if self.name == "lock" { find_model("mutex") } else { None }
     }
 
     /// Returns the reason for an undecided verdict, if this model has one other than an exhausted
     /// budget.
-    pub(super) fn undecided_because(&self) -> Option<&'static str> {
+    pub(super) fn undecided_reason(&self) -> Option<&'static str> {
         match self.name {
             "set-final" => Some("no read began after the last acknowledged add"),
             "set-full" => Some("no element was read after it had been added"),
@@ -329,101 +396,110 @@ impl FileModel {
 
     /// Returns a hint about a weaker guarantee that services commonly offer, with the option that
     /// checks it.
-    pub(super) fn weaker_promise(&self) -> Option<&'static str> {
+    pub(super) fn weaker_guarantee_hint(&self) -> Option<&'static str> {
         match self.name {
             "queue" => Some("nothing is lost, in any order: --model total-queue"),
-            "lock" | "mutex" => Some("at most two clients hold the lock at a time: --model semaphore-2"),
-            _ if self.may_converge() => Some("replicas eventually agree: --level converged"),
+            "lock" | "mutex" => {
+                Some("at most two clients hold the lock at a time: --model semaphore-2")
+            }
+            _ if self.is_often_eventually_consistent() => {
+                Some("replicas eventually agree: --level converged")
+            }
             _ => None,
         }
     }
 
     /// Returns true if services of this kind often guarantee only eventual convergence.
-    pub(super) fn may_converge(&self) -> bool {
+    pub(super) fn is_often_eventually_consistent(&self) -> bool {
         matches!(self.name, "counter" | "growing-set")
     }
 
     /// Returns true if the model supports `--initial`.
-    pub(super) fn has_beginning(&self) -> bool {
-        use Kind::{Container, Elements, Numbers, Registers};
+    pub(super) fn supports_initial_state(&self) -> bool {
+        use ModelKind::{Container, Elements, Numbers, Registers};
         matches!(self.kind, Registers | Container(_) | Elements(_) | Numbers(_))
     }
 
     /// Returns true if the model handles keys itself. Other models are checked separately for each
     /// key.
     pub(super) fn has_keys(&self) -> bool {
-        self.kind == Kind::Registers
+        self.kind == ModelKind::Registers
     }
 
     /// Normalises a transcript for this model. If `nil_is_unknown` is set, register reads that
     /// return nil after a write are dropped.
-    pub(super) fn prepare(
+    pub(super) fn prepare_transcript(
         &self,
         mut transcript: Transcript,
         nil_is_unknown: bool,
-    ) -> Result<Prepared, FormatError> {
-        let (mut names, mut notes) = (Names::default(), Vec::new());
-        if !matches!(self.kind, Kind::Logs | Kind::Other)
-            && keys::are_before_values(&transcript.recording)
+    ) -> Result<PreparedTranscript, FormatError> {
+        let (mut names, mut notes) = (ValueNames::default(), Vec::new());
+        if !matches!(self.kind, ModelKind::Logs | ModelKind::Other)
+            && keys::has_keyed_values(&transcript.recording)
         {
             for call in &mut transcript.recording.calls {
-                *call = keys::apart(call)?;
+                *call = keys::extract_key(call)?;
             }
         }
-        let named = match self.kind {
-            Kind::Registers => {
+        let mode = match self.kind {
+            ModelKind::Registers => {
                 let unknown =
-                    if nil_is_unknown { forget_unknown_reads(&mut transcript) } else { 0 };
+                    if nil_is_unknown { remove_unknown_reads(&mut transcript) } else { 0 };
                 if unknown > 0 {
                     let reads = if unknown == 1 { "1 read" } else { &format!("{unknown} reads") };
                     notes.push(format!(
-                        "{reads} of nil after a write treated as an unknown value, as in Knossos; use --nil absent if nil means no value"
+                        "{reads} of nil after a write treated as an unknown value, as in \
+                         Knossos; use --nil absent if nil means no value"
                     ));
                 }
-                Named::Nothing
+                InternMode::Nothing
             }
-            Kind::Container(_) | Kind::Deliveries => {
-                drain::read_empty(&mut transcript.recording.calls);
-                drain::expand(&mut transcript)?;
-                Named::Parts
+            ModelKind::Container(_) | ModelKind::UnorderedQueue => {
+                drain::normalize_empty_results(&mut transcript.recording.calls);
+                drain::expand_drains(&mut transcript)?;
+                InternMode::Elements
             }
-            Kind::Elements(_) | Kind::Survivors => Named::Parts,
-            Kind::Ids => Named::Whole,
-            Kind::Numbers(_) => {
-                drain::read_empty(&mut transcript.recording.calls);
-                drain::expand(&mut transcript)?;
-                Named::Nothing
+            ModelKind::Elements(_) | ModelKind::DurableSet => InternMode::Elements,
+            ModelKind::Ids => InternMode::Whole,
+            ModelKind::Numbers(_) => {
+                drain::normalize_empty_results(&mut transcript.recording.calls);
+                drain::expand_drains(&mut transcript)?;
+                InternMode::Nothing
             }
-            Kind::Logs | Kind::Accounts | Kind::Other => Named::Nothing,
+            ModelKind::Logs | ModelKind::Accounts | ModelKind::Other => InternMode::Nothing,
         };
         for call in &mut transcript.recording.calls {
-            names.replace(call, named);
+            names.intern_call(call, mode);
         }
-        Ok(Prepared { transcript, names, notes })
+        Ok(PreparedTranscript { transcript, names, notes })
     }
 
     /// Returns the operations that establish the state given by `--initial`.
-    pub(super) fn beginning(
+    pub(super) fn setup_calls(
         &self,
         initial: &Datum,
-        prepared: &mut Prepared,
+        prepared: &mut PreparedTranscript,
     ) -> Result<Vec<Call>, CheckError> {
-        let (function, named) = match self.kind {
-            Kind::Registers => return Ok(initial::writes(initial, &prepared.transcript.recording)),
-            Kind::Container(function) | Kind::Elements(function) => (function, Named::Parts),
-            Kind::Numbers(function) => (function, Named::Nothing),
-            Kind::Deliveries
-            | Kind::Ids
-            | Kind::Survivors
-            | Kind::Logs
-            | Kind::Accounts
-            | Kind::Other => {
+        let (function, mode) = match self.kind {
+            ModelKind::Registers => {
+                return Ok(initial::setup_writes(initial, &prepared.transcript.recording));
+            }
+            ModelKind::Container(function) | ModelKind::Elements(function) => {
+                (function, InternMode::Elements)
+            }
+            ModelKind::Numbers(function) => (function, InternMode::Nothing),
+            ModelKind::UnorderedQueue
+            | ModelKind::Ids
+            | ModelKind::DurableSet
+            | ModelKind::Logs
+            | ModelKind::Accounts
+            | ModelKind::Other => {
                 let problem = format!("--initial does not work with the model {}", self.name);
                 return Err(CheckError::Option(problem));
             }
         };
-        let mut calls = initial::additions(initial, function);
-        calls.iter_mut().for_each(|call| prepared.names.replace(call, named));
+        let mut calls = initial::setup_additions(initial, function);
+        calls.iter_mut().for_each(|call| prepared.names.intern_call(call, mode));
         Ok(calls)
     }
 }

@@ -1,6 +1,8 @@
 //! Knossos' mutex: a lock without an owner, which any process may release.
 
-use crate::codec::{Codec, CodecError, Decoded, FailMeans, Written, complete, unknown};
+use crate::codec::{
+    Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, unknown_operation,
+};
 use crate::format::{Call, Datum};
 use crate::model::Model;
 use crate::models::{Lock, LockAnswer, LockOp};
@@ -79,9 +81,9 @@ impl Codec for Mutex {
         let (operation, refused) = match call.function.as_str() {
             "acquire" | "lock" => (MutexOp::Acquire, LockAnswer::Refused),
             "release" | "unlock" => (MutexOp::Release, LockAnswer::NotHeld),
-            _ => return unknown(call, "acquire, release"),
+            _ => return unknown_operation(call, "acquire, release"),
         };
-        let completion = complete(call, fail, Some(refused), |value| {
+        let completion = decode_completion(call, fail, Some(refused), |value| {
             Ok(match (operation, value.list()) {
                 _ if *value == Datum::Bool(false) => refused,
                 (MutexOp::Acquire, Some([_, token])) => LockAnswer::Acquired(token.number()),
@@ -92,7 +94,7 @@ impl Codec for Mutex {
         Ok(Some((operation, completion)))
     }
 
-    fn encode(operation: &MutexOp, answer: Option<&LockAnswer>) -> Written {
+    fn encode(operation: &MutexOp, answer: Option<&LockAnswer>) -> EncodedOperation {
         let operation = match operation {
             MutexOp::Acquire => LockOp::Acquire(0),
             MutexOp::Release => LockOp::Release(0),

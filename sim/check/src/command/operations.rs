@@ -1,355 +1,416 @@
 //! Checks a non-transactional history against a model and a consistency model, and formats the
 //! report.
 
-use super::erased::{Asked, Erased, Told, erased};
+use super::erased::{ErasedModel, ErasedOperation, ErasedResult, erase_history};
 use super::models::FileModel;
-use super::telling::Telling;
-use super::{CheckError, CheckOptions, Promise, Said, counted, grouped, judge_by_model};
-use crate::codec::names::Names;
+use super::telling::Reporter;
+use super::{
+    CheckError, CheckOptions, CheckVerdict, ConsistencyModel, check_with_model, format_count,
+    format_thousands,
+};
+use crate::codec::names::ValueNames;
 use crate::codec::{Codec, FailMeans, decode};
 use crate::delivery::Delivery;
 use crate::final_read::check_final_read;
-use crate::format::{Call, ClientNames, FormatError, Place, Recording, Transcript};
+use crate::format::{Call, ClientNames, FormatError, Recording, SourceLocation, Transcript};
 use crate::history::History;
-use crate::kafka::{Kafka, kafka};
+use crate::kafka::{Kafka, check_kafka_history};
 use crate::linear::{Explanation, Linearizability};
 use crate::model::{Growth, Model};
 use crate::models::{Bank, GrowingSet, Queue};
-use crate::page::{Speech, page_from};
-use crate::sentence::Moment;
+use crate::page::{PageFormatter, render_page_with};
+use crate::sentence::HistoryPoint;
 use crate::sequential::sequential;
-use crate::survival::{Outcome, survival};
-use crate::text::printable;
-use crate::totals::same_total;
+use crate::survival::{ElementOutcome, check_survival};
+use crate::text::escape_for_terminal;
+use crate::totals::check_total_balance;
 use crate::verdict::{Budget, Evidence, OperationIndex, Verdict};
 use crate::verify::{
-    Flaw, Weaker, verify_converged, verify_links, verify_order, verify_sequential,
-    verify_sequential_window, verify_weaker, verify_window,
+    Flaw, WeakConsistency, verify_convergence, verify_links, verify_order, verify_sequential,
+    verify_sequential_window, verify_weak_consistency, verify_window,
 };
-use crate::weaker::{causal, converged, converged_since, keeps, pram};
+use crate::weaker::{
+    check_causal, check_convergence, check_convergence_since, check_pram, check_session_guarantee,
+};
 use serde_json::{Value, json};
 
 /// A history of operations, with the model and options to check it against.
-pub(super) struct Case<'c> {
+pub(super) struct CheckInput<'c> {
     pub(super) transcript: &'c Transcript,
-    pub(super) names: &'c Names,
+    pub(super) names: &'c ValueNames,
     pub(super) clients: &'c ClientNames,
     pub(super) model: &'static FileModel,
-    pub(super) promise: Promise,
+    pub(super) consistency: ConsistencyModel,
     pub(super) fail: FailMeans,
     /// Operations that establish the initial state before the history starts.
-    pub(super) beginning: &'c [Call],
+    pub(super) setup: &'c [Call],
     /// The key of this subhistory, if the history was partitioned by key.
     pub(super) key: Option<&'c str>,
     /// The same history under another model that also matches its operations. Set only if the model
     /// was inferred.
-    pub(super) other: Option<&'c Case<'c>>,
+    pub(super) alternative: Option<&'c CheckInput<'c>>,
     /// The same history under a more permissive model, which is suggested if the history satisfies
     /// it.
-    pub(super) relaxed: Option<&'c Case<'c>>,
+    pub(super) relaxed: Option<&'c CheckInput<'c>>,
     /// The position from which reads must agree, if the file specifies one.
-    pub(super) settled: Option<u64>,
+    pub(super) converge_from: Option<u64>,
     pub(super) options: &'c CheckOptions,
 }
 
 /// The verdict and evidence from checking one history.
-pub(super) struct Found {
+pub(super) struct Findings {
     /// The verdict, or `None` if no operation completed.
     pub(super) verdict: Option<Verdict>,
     explanation: Option<Explanation>,
     proof: Option<String>,
     /// The operations of the counterexample, formatted for display.
-    window: Vec<Row>,
+    window: Vec<OperationRow>,
     pub(super) operations: usize,
     pub(super) page: Option<String>,
 }
 
 /// One operation of a counterexample, formatted for display.
-struct Row {
+struct OperationRow {
     process: String,
-    places: [Option<Place>; 2],
+    locations: [Option<SourceLocation>; 2],
     operation: String,
     answer: Option<String>,
 }
 
 /// Decodes the history with `C` and checks it against `M`. The linearizability checker is
 /// monomorphised for `M`, so use this for models that tend to have long histories.
-pub(super) fn swift<C, M>(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError>
+pub(super) fn check_specialized<C, M>(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<Findings, CheckError>
 where
     C: Codec,
     M: Model<Operation = C::Operation, Answer = C::Answer>,
     M::State: 'static,
 {
     let typed = |recording: &Recording| decode::<C>(recording, case.fail);
-    let erase = |recording: &Recording| Ok(erased::<M>(&typed(recording)?));
+    let erase = |recording: &Recording| Ok(erase_history::<M>(&typed(recording)?));
     let recording = &case.transcript.recording;
-    match case.promise {
-        Promise::Linearizable => {
-            let first = advance::<M>(&typed(&case.beginning())?);
-            case.linear::<M>(&typed(recording)?, first, &erase, telling)
+    match case.consistency {
+        ConsistencyModel::Linearizable => {
+            let initial = apply_setup::<M>(&typed(&case.setup_recording())?);
+            case.check_linearizable::<M>(&typed(recording)?, initial, &erase, reporter)
         }
-        _ => case.weaker(&erase(recording)?, telling),
+        _ => case.check_weaker_consistency(&erase(recording)?, reporter),
     }
 }
 
 /// Checks the history against `M` using the type-erased checkers.
-pub(super) fn plain<M: Codec>(
-    case: &Case<'_>,
-    telling: &mut Telling<'_>,
-) -> Result<Found, CheckError>
+pub(super) fn check_erased<M: Codec>(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<Findings, CheckError>
 where
     M::State: 'static,
 {
-    let erase = |recording: &Recording| Ok(erased::<M>(&decode::<M>(recording, case.fail)?));
+    let erase = |recording: &Recording| Ok(erase_history::<M>(&decode::<M>(recording, case.fail)?));
     let history = erase(&case.transcript.recording)?;
-    match case.promise {
-        Promise::Linearizable => {
-            let first = advance::<Erased>(&erase(&case.beginning())?);
-            case.linear::<Erased>(&history, first, &erase, telling)
+    match case.consistency {
+        ConsistencyModel::Linearizable => {
+            let initial = apply_setup::<ErasedModel>(&erase(&case.setup_recording())?);
+            case.check_linearizable::<ErasedModel>(&history, initial, &erase, reporter)
         }
-        _ => case.weaker(&history, telling),
+        _ => case.check_weaker_consistency(&history, reporter),
     }
 }
 
 /// Checks partitioned logs like the `kafka` workloads of Jepsen and Maelstrom.
-pub(super) fn partitioned_logs(
-    case: &Case<'_>,
-    telling: &mut Telling<'_>,
-) -> Result<Found, CheckError> {
+pub(super) fn check_kafka(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<Findings, CheckError> {
     let history = decode::<Kafka>(&case.transcript.recording, case.fail)?;
-    let report = kafka(&history);
-    let found = case.tell(&erased::<Kafka>(&history), report.verdict(), None, telling)?;
+    let report = check_kafka_history(&history);
+    let findings =
+        case.report_verdict(&erase_history::<Kafka>(&history), report.verdict(), None, reporter)?;
     if report.unseen > 0 {
-        let unseen = counted(report.unseen, "message");
-        telling
-            .say(&format!("{unseen} acknowledged but never polled, nor any later offset\n"))?;
+        let unseen = format_count(report.unseen, "message");
+        reporter
+            .emit(&format!("{unseen} acknowledged but never polled, nor any later offset\n"))?;
     }
-    Ok(found)
+    Ok(findings)
 }
 
 /// Checks that the total balance of all accounts stays constant.
-pub(super) fn banked(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
+pub(super) fn check_bank_total(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<Findings, CheckError> {
     let history = decode::<Bank<0, 0>>(&case.transcript.recording, case.fail)?;
-    case.tell(&erased::<Bank<0, 0>>(&history), same_total(&history), None, telling)
+    case.report_verdict(
+        &erase_history::<Bank<0, 0>>(&history),
+        check_total_balance(&history),
+        None,
+        reporter,
+    )
 }
 
 /// Checks that every enqueued element is dequeued, in any order.
-pub(super) fn delivering(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
+pub(super) fn check_total_queue(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<Findings, CheckError> {
     let history = decode::<Queue>(&case.transcript.recording, case.fail)?;
     let delivery = Delivery::new(&history);
-    let found = case.tell(&erased::<Queue>(&history), delivery.verdict(&history), None, telling)?;
+    let findings = case.report_verdict(
+        &erase_history::<Queue>(&history),
+        delivery.verdict(&history),
+        None,
+        reporter,
+    )?;
     if case.key.is_none() {
-        telling.say(&format!("{delivery}\n"))?;
+        reporter.emit(&format!("{delivery}\n"))?;
     }
-    Ok(found)
+    Ok(findings)
 }
 
 /// Checks that no set element is lost, and reports how many are stable, stale, lost or never read.
-pub(super) fn surviving(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
+pub(super) fn check_set_full(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<Findings, CheckError> {
     let history = decode::<GrowingSet>(&case.transcript.recording, case.fail)?;
-    let survival = survival::<GrowingSet>(&history).unwrap_or_default();
+    let survival = check_survival::<GrowingSet>(&history).unwrap_or_default();
     let verdict = survival.verdict::<GrowingSet>(&history);
-    let is_kept = verdict.order().is_some();
-    let found = case.tell(&erased::<GrowingSet>(&history), verdict, None, telling)?;
-    if is_kept && case.key.is_some() {
-        return Ok(found);
+    let is_ok = verdict.order().is_some();
+    let findings =
+        case.report_verdict(&erase_history::<GrowingSet>(&history), verdict, None, reporter)?;
+    if is_ok && case.key.is_some() {
+        return Ok(findings);
     }
-    let count = |outcome| grouped(survival.of(outcome).count());
-    telling.say(&format!(
+    let count = |outcome| format_thousands(survival.with_outcome(outcome).count());
+    reporter.emit(&format!(
         "{}: {} stable, {} of them seen late; {} lost, {} never read\n",
-        counted(survival.fates.len(), "element"),
-        count(Outcome::Stable),
-        grouped(survival.stale().count()),
-        count(Outcome::Lost),
-        count(Outcome::NeverRead)
+        format_count(survival.fates.len(), "element"),
+        count(ElementOutcome::Stable),
+        format_thousands(survival.stale().count()),
+        count(ElementOutcome::Lost),
+        count(ElementOutcome::NeverRead)
     ))?;
-    Ok(found)
+    Ok(findings)
 }
 
 /// Checks the last read of a set, like Jepsen's `set` checker.
-pub(super) fn final_read(case: &Case<'_>, telling: &mut Telling<'_>) -> Result<Found, CheckError> {
+pub(super) fn check_set_final(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<Findings, CheckError> {
     let history = decode::<GrowingSet>(&case.transcript.recording, case.fail)?;
     let proof = case.options.verify.then(|| NO_PROOF.to_owned());
-    case.tell(&erased::<GrowingSet>(&history), check_final_read(&history), proof, telling)
+    case.report_verdict(
+        &erase_history::<GrowingSet>(&history),
+        check_final_read(&history),
+        proof,
+        reporter,
+    )
 }
 
 /// A function that decodes a recording into a type-erased history.
-type Erase<'e> = dyn Fn(&Recording) -> Result<History<Asked, Told>, FormatError> + 'e;
+type DecodeErasedFn<'e> =
+    dyn Fn(&Recording) -> Result<History<ErasedOperation, ErasedResult>, FormatError> + 'e;
 
 /// Returns the state that results from applying `setup` to the model's initial state.
-fn advance<M: Model>(beginning: &History<M::Operation, M::Answer>) -> M::State {
-    let operations = beginning.operations.iter();
-    operations
-        .fold(M::initial(), |state, one| M::step(&state, &one.operation, None).unwrap_or(state))
+fn apply_setup<M: Model>(setup: &History<M::Operation, M::Answer>) -> M::State {
+    let operations = setup.operations.iter();
+    operations.fold(M::initial(), |state, operation| {
+        M::step(&state, &operation.operation, None).unwrap_or(state)
+    })
 }
 
-impl Case<'_> {
-    fn beginning(&self) -> Recording {
-        Recording { calls: self.beginning.to_vec() }
+impl CheckInput<'_> {
+    fn setup_recording(&self) -> Recording {
+        Recording { calls: self.setup.to_vec() }
     }
 
     /// Checks linearizability and reports the verdict, then searches for a minimal counterexample.
-    fn linear<M: Model>(
+    fn check_linearizable<M: Model>(
         &self,
         history: &History<M::Operation, M::Answer>,
-        first: M::State,
-        erase: &Erase<'_>,
-        telling: &mut Telling<'_>,
-    ) -> Result<Found, CheckError> {
+        initial: M::State,
+        erase: &DecodeErasedFn<'_>,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<Findings, CheckError> {
         let options = self.options;
         let operations = history.operations.len();
-        if history.answered() == 0 {
-            return Ok(Found::nothing(operations));
+        if history.completed_count() == 0 {
+            return Ok(Findings::without_verdict(operations));
         }
-        let is_first = first == M::initial();
-        let judge =
-            Linearizability::<M> { first, budget: options.budget, ..Linearizability::default() };
-        let verdict = judge.judge(history);
-        self.announce(&verdict, telling)?;
+        let is_default_initial = initial == M::initial();
+        let checker = Linearizability::<M> {
+            first: initial,
+            budget: options.budget,
+            ..Linearizability::default()
+        };
+        let verdict = checker.check(history);
+        self.report_headline(&verdict, reporter)?;
         let explanation = match &verdict {
-            Verdict::Violated(evidence) if options.explains() => judge.explain(history, evidence),
+            Verdict::Violated(evidence) if options.needs_explanation() => {
+                checker.explain(history, evidence)
+            }
             _ => None,
         };
         let proof = options.verify.then(|| match (&verdict, &explanation) {
             // The verifier always starts from the model's default initial state.
-            _ if !is_first => String::from("none: the verifier does not support --initial"),
-            (Verdict::Ok(order), _) => accepted(verify_order::<M>(history, order)),
-            (Verdict::Violated(_), Some(explanation)) => {
-                accepted(verify_window::<M>(history, &explanation.window, options.budget))
+            _ if !is_default_initial => {
+                String::from("none: the verifier does not support --initial")
             }
+            (Verdict::Ok(order), _) => format_verifier_result(verify_order::<M>(history, order)),
+            (Verdict::Violated(_), Some(explanation)) => format_verifier_result(
+                verify_window::<M>(history, &explanation.window, options.budget),
+            ),
             _ => NO_PROOF.to_owned(),
         });
         let page = match options.html {
             true => {
-                let first = advance::<Erased>(&erase(&self.beginning())?);
+                let initial = apply_setup::<ErasedModel>(&erase(&self.setup_recording())?);
                 let history = erase(&self.transcript.recording)?;
-                Some(self.page(&history, &verdict, explanation.as_ref(), &first))
+                Some(self.render_page(&history, &verdict, explanation.as_ref(), &initial))
             }
             false => None,
         };
-        let window = self.window::<M>(history, &verdict, explanation.as_ref());
-        let found = Found { verdict: Some(verdict), explanation, proof, window, operations, page };
-        telling.say(&self.details(&found))?;
-        Ok(found)
+        let window = self.counterexample_rows::<M>(history, &verdict, explanation.as_ref());
+        let findings =
+            Findings { verdict: Some(verdict), explanation, proof, window, operations, page };
+        reporter.emit(&self.format_details(&findings))?;
+        Ok(findings)
     }
 
     /// Checks a consistency model that is weaker than linearizability.
-    fn weaker(
+    fn check_weaker_consistency(
         &self,
-        history: &History<Asked, Told>,
-        telling: &mut Telling<'_>,
-    ) -> Result<Found, CheckError> {
+        history: &History<ErasedOperation, ErasedResult>,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<Findings, CheckError> {
         let options = self.options;
-        if !self.beginning.is_empty() {
-            return Err(super::initial::only_linearizable());
+        if !self.setup.is_empty() {
+            return Err(super::initial::unsupported_level_error());
         }
-        let verdict = match self.promise {
-            Promise::Linearizable | Promise::Sequential => {
-                sequential::<Erased>(history, options.budget)
+        let verdict = match self.consistency {
+            ConsistencyModel::Linearizable | ConsistencyModel::Sequential => {
+                sequential::<ErasedModel>(history, options.budget)
             }
-            Promise::Causal => causal::<Erased>(history),
-            Promise::Pram => pram::<Erased>(history),
-            Promise::Session(guarantee) => keeps::<Erased>(history, guarantee),
-            Promise::Converged => match self.settled {
-                Some(settled) => converged_since::<Erased>(history, settled),
-                None => converged::<Erased>(history),
+            ConsistencyModel::Causal => check_causal::<ErasedModel>(history),
+            ConsistencyModel::Pram => check_pram::<ErasedModel>(history),
+            ConsistencyModel::Session(guarantee) => {
+                check_session_guarantee::<ErasedModel>(history, guarantee)
+            }
+            ConsistencyModel::Converged => match self.converge_from {
+                Some(converge_from) => {
+                    check_convergence_since::<ErasedModel>(history, converge_from)
+                }
+                None => check_convergence::<ErasedModel>(history),
             },
         };
-        let proof = options.verify.then(|| match (self.promise, self.settled) {
+        let proof = options.verify.then(|| match (self.consistency, self.converge_from) {
             // The verifier assumes that every read after the last write has to agree.
-            (Promise::Converged, Some(_)) => NO_PROOF.to_owned(),
-            _ => prove(history, &verdict, self.promise),
+            (ConsistencyModel::Converged, Some(_)) => NO_PROOF.to_owned(),
+            _ => verify_verdict(history, &verdict, self.consistency),
         });
-        self.tell(history, verdict, proof, telling)
+        self.report_verdict(history, verdict, proof, reporter)
     }
 
     /// Reports a verdict and its evidence.
-    fn tell(
+    fn report_verdict(
         &self,
-        history: &History<Asked, Told>,
+        history: &History<ErasedOperation, ErasedResult>,
         verdict: Verdict,
         proof: Option<String>,
-        telling: &mut Telling<'_>,
-    ) -> Result<Found, CheckError> {
+        reporter: &mut Reporter<'_>,
+    ) -> Result<Findings, CheckError> {
         let (options, operations) = (self.options, history.operations.len());
-        if history.answered() == 0 {
-            return Ok(Found::nothing(operations));
+        if history.completed_count() == 0 {
+            return Ok(Findings::without_verdict(operations));
         }
-        self.announce(&verdict, telling)?;
-        let page = options.html.then(|| self.page(history, &verdict, None, &Erased::initial()));
-        let window = self.window::<Erased>(history, &verdict, None);
+        self.report_headline(&verdict, reporter)?;
+        let page = options
+            .html
+            .then(|| self.render_page(history, &verdict, None, &ErasedModel::initial()));
+        let window = self.counterexample_rows::<ErasedModel>(history, &verdict, None);
         let (verdict, explanation) = (Some(verdict), None);
-        let found = Found { verdict, explanation, proof, window, operations, page };
-        telling.say(&self.details(&found))?;
-        Ok(found)
+        let findings = Findings { verdict, explanation, proof, window, operations, page };
+        reporter.emit(&self.format_details(&findings))?;
+        Ok(findings)
     }
 
     /// Reports the verdict line. Returns an error instead if the model was inferred and the history
     /// satisfies only the alternative model.
-    fn announce(&self, verdict: &Verdict, telling: &mut Telling<'_>) -> Result<(), CheckError> {
-        if let (Verdict::Violated(_), Some(other)) = (verdict, self.other) {
-            let judged = judge_by_model(other, &mut Telling::new(None));
-            if judged.is_ok_and(|judged| judged.said == Said::Ok) {
+    fn report_headline(
+        &self,
+        verdict: &Verdict,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<(), CheckError> {
+        if let (Verdict::Violated(_), Some(alternative)) = (verdict, self.alternative) {
+            let result = check_with_model(alternative, &mut Reporter::new(None));
+            if result.is_ok_and(|result| result.said == CheckVerdict::Ok) {
                 let first = self.transcript.recording.calls.first().map_or(0, |call| call.line);
-                let (promise, model) = (self.model.promised(self.promise), self.model.name);
-                let other = other.model.name;
+                let (consistency, model) =
+                    (self.model.property_name(self.consistency), self.model.name);
+                let alternative = alternative.model.name;
                 let problem = format!(
-                    "these operations are not {promise} as {model}, but they are as {other}; choose one with --model {model} or --model {other}"
+                    "these operations are not {consistency} as {model}, but they are as \
+                     {alternative}; choose one with --model {model} or --model {alternative}"
                 );
-                return Err(FormatError::field(first, "f", problem).into());
+                return Err(FormatError::in_field(first, "f", problem).into());
             }
         }
-        telling.say(&self.headline(verdict))
+        reporter.emit(&self.format_headline(verdict))
     }
 
     /// Formats the verdict as a single line.
-    fn headline(&self, verdict: &Verdict) -> String {
-        let (promise, model) = (self.model.promised(self.promise), self.model.name);
-        let of = self.key.map_or_else(String::new, |key| format!(", key {key}"));
+    fn format_headline(&self, verdict: &Verdict) -> String {
+        let (consistency, model) = (self.model.property_name(self.consistency), self.model.name);
+        let key_suffix = self.key.map_or_else(String::new, |key| format!(", key {key}"));
         match verdict {
             Verdict::Ok(_) if self.key.is_some() => String::new(),
-            Verdict::Ok(_) => format!("{promise} as {model}\n"),
+            Verdict::Ok(_) => format!("{consistency} as {model}\n"),
             Verdict::Undecided => {
-                let steps = grouped(self.options.budget.0 as usize);
-                let budget = format!("{steps} steps were not enough; raise the limit with --budget");
-                let because = self.model.undecided_because().unwrap_or(&budget);
-                format!("undecided whether {promise} as {model}{of}: {because}\n")
+                let steps = format_thousands(self.options.budget.0 as usize);
+                let budget =
+                    format!("{steps} steps were not enough; raise the limit with --budget");
+                let reason = self.model.undecided_reason().unwrap_or(&budget);
+                format!("undecided whether {consistency} as {model}{key_suffix}: {reason}\n")
             }
             Verdict::Violated(evidence) => {
-                let (reason, sentence) = (evidence.reason, self.sentence(evidence));
-                format!("not {promise} as {model}{of}: {reason}: {sentence}\n")
+                let (reason, message) = (evidence.reason, self.describe_violation(evidence));
+                format!("not {consistency} as {model}{key_suffix}: {reason}: {message}\n")
             }
         }
     }
 
     /// Describes a violation using the file's line numbers and names.
-    fn sentence(&self, evidence: &Evidence) -> String {
-        let name = |moment: Moment| {
-            let place = self.places(moment.operation)[usize::from(moment.is_end)];
-            place.map_or_else(|| moment.to_string(), |place| format!("line {}", place.line))
+    fn describe_violation(&self, evidence: &Evidence) -> String {
+        let name = |moment: HistoryPoint| {
+            let location = self.operation_locations(moment.operation)[usize::from(moment.is_end)];
+            location
+                .map_or_else(|| moment.to_string(), |location| format!("line {}", location.line))
         };
-        self.spell(&joined_lines(&evidence.sentence_with(&name)))
+        self.restore_names(&merge_line_ranges(&evidence.message_with(&name)))
     }
 
     /// Restores the file's client names and values in `text`, and escapes control characters.
-    pub(super) fn spell(&self, words: &str) -> String {
-        printable(&self.clients.restore(&self.names.spell(words))).into_owned()
+    pub(super) fn restore_names(&self, text: &str) -> String {
+        escape_for_terminal(&self.clients.restore(&self.names.restore(text))).into_owned()
     }
 
     /// Returns the file locations of an operation's invocation and completion.
-    fn places(&self, operation: OperationIndex) -> [Option<Place>; 2] {
-        let places = self.transcript.places(operation.get());
-        places.map(|place| (place.line > 0).then_some(place))
+    fn operation_locations(&self, operation: OperationIndex) -> [Option<SourceLocation>; 2] {
+        let locations = self.transcript.locations(operation.get());
+        locations.map(|location| (location.line > 0).then_some(location))
     }
 
     /// Returns the operations of the minimised counterexample, or those in the evidence if it was
     /// not minimised.
-    fn window<M: Model>(
+    fn counterexample_rows<M: Model>(
         &self,
         history: &History<M::Operation, M::Answer>,
         verdict: &Verdict,
         explanation: Option<&Explanation>,
-    ) -> Vec<Row> {
+    ) -> Vec<OperationRow> {
         let Verdict::Violated(evidence) = verdict else { return Vec::new() };
         let mut window = explanation.map_or(&evidence.window, |it| &it.window).clone();
         // Include all additions, because a sum can be wrong even if no single addition is.
@@ -362,61 +423,63 @@ impl Case<'_> {
         window.dedup();
         let row = |&index: &OperationIndex| {
             let operation = &history.operations[index.get()];
-            Row {
-                process: self.spell(&operation.process.to_string()),
-                places: self.places(index),
-                operation: self.spell(&operation.operation.to_string()),
-                answer: operation.answer().map(|answer| self.spell(&answer.to_string())),
+            OperationRow {
+                process: self.restore_names(&operation.process.to_string()),
+                locations: self.operation_locations(index),
+                operation: self.restore_names(&operation.operation.to_string()),
+                answer: operation.answer().map(|answer| self.restore_names(&answer.to_string())),
             }
         };
         window.iter().map(row).collect()
     }
 
     /// Formats the evidence that is printed below the verdict line.
-    fn details(&self, found: &Found) -> String {
+    fn format_details(&self, findings: &Findings) -> String {
         let mut text = String::new();
-        if let Some(Verdict::Violated(_)) = &found.verdict {
-            let states = found.explanation.iter().flat_map(|explanation| &explanation.states);
+        if let Some(Verdict::Violated(_)) = &findings.verdict {
+            let states = findings.explanation.iter().flat_map(|explanation| &explanation.states);
             // Omit the unit state of stateless models.
-            let states = states.filter(|state| *state != "()").map(|state| self.state(state));
+            let states =
+                states.filter(|state| *state != "()").map(|state| self.format_state(state));
             let states: Vec<String> = states.collect();
             if !states.is_empty() {
                 text += &format!("possible states before: {}\n", states.join(" or "));
             }
-            text += match &found.explanation {
-                Some(explanation) if explanation.window.len() < found.window.len() => {
+            text += match &findings.explanation {
+                Some(explanation) if explanation.window.len() < findings.window.len() => {
                     "operations that show it:\n"
                 }
                 Some(explanation) if explanation.minimal => {
                     "operations with no valid order (minimal set):\n"
                 }
                 Some(_) => "operations with no valid order (minimisation stopped early):\n",
-                None if self.options.explains() && self.wants_one_order() => {
+                None if self.options.needs_explanation() && self.checks_linearizability() => {
                     "operations that show it (the search for more stopped early):\n"
                 }
                 None => "operations that show it:\n",
             };
-            text += &rows(&found.window);
-            text += &self.hint(found);
+            text += &format_rows(&findings.window);
+            text += &self.format_hint(findings);
         }
-        if let Some(proof) = &found.proof {
+        if let Some(proof) = &findings.proof {
             text += &format!("proof: {proof}\n");
         }
         text
     }
 
     /// Returns true if the check is for linearizability, which supports more detailed explanations.
-    fn wants_one_order(&self) -> bool {
-        self.promise == Promise::Linearizable && !self.model.has_own_promise()
+    fn checks_linearizability(&self) -> bool {
+        self.consistency == ConsistencyModel::Linearizable && !self.model.has_own_checker()
     }
 
     /// Suggests another option or model that the user may have intended.
-    fn hint(&self, found: &Found) -> String {
-        if !self.wants_one_order() {
+    fn format_hint(&self, findings: &Findings) -> String {
+        if !self.checks_linearizability() {
             return String::new();
         }
         if let Some(relaxed) = self.relaxed
-            && judge_by_model(relaxed, &mut Telling::new(None)).is_ok_and(|it| it.said == Said::Ok)
+            && check_with_model(relaxed, &mut Reporter::new(None))
+                .is_ok_and(|it| it.said == CheckVerdict::Ok)
         {
             let name = relaxed.model.name;
             return format!(
@@ -425,40 +488,45 @@ impl Case<'_> {
             );
         }
         // The result of a lone operation depends only on the initial state.
-        if found.window.len() == 1 && self.beginning.is_empty() && self.model.has_beginning() {
-            let hint = "if the value existed before the first operation, specify it with --initial\n";
+        if findings.window.len() == 1
+            && self.setup.is_empty()
+            && self.model.supports_initial_state()
+        {
+            let hint =
+                "if the value existed before the first operation, specify it with --initial\n";
             return String::from(hint);
         }
-        let weaker = self.model.weaker_promise();
+        let weaker = self.model.weaker_guarantee_hint();
         weaker.map_or_else(String::new, |it| format!("if the service only guarantees that {it}\n"))
     }
 
-    fn page(
+    fn render_page(
         &self,
-        history: &History<Asked, Told>,
+        history: &History<ErasedOperation, ErasedResult>,
         verdict: &Verdict,
         explanation: Option<&Explanation>,
-        first: &<Erased as Model>::State,
+        initial: &<ErasedModel as Model>::State,
     ) -> String {
-        let kept = format!("{} as {}", self.model.promised(self.promise), self.model.name);
+        let property =
+            format!("{} as {}", self.model.property_name(self.consistency), self.model.name);
         let title = match verdict {
-            Verdict::Ok(_) => kept,
-            Verdict::Violated(_) => format!("Not {kept}"),
-            Verdict::Undecided => format!("Undecided whether {kept}"),
+            Verdict::Ok(_) => property,
+            Verdict::Violated(_) => format!("Not {property}"),
+            Verdict::Undecided => format!("Undecided whether {property}"),
         };
-        let sentence = verdict.evidence().map(|evidence| self.sentence(evidence));
-        let speech = Speech {
+        let message = verdict.evidence().map(|evidence| self.describe_violation(evidence));
+        let speech = PageFormatter {
             title: &title,
-            sentence,
-            place: &|index| stretch(self.places(index)),
-            state: &|state| self.state(state),
-            spell: &|words| self.spell(words),
+            message,
+            location: &|index| format_location(self.operation_locations(index)),
+            format_state: &|state| self.format_state(state),
+            format_text: &|text| self.restore_names(text),
         };
-        page_from::<Erased>(history, verdict, explanation, first, &speech)
+        render_page_with::<ErasedModel>(history, verdict, explanation, initial, &speech)
     }
 
     /// Converts the `Debug` output of a state to a readable form.
-    fn state(&self, printed: &str) -> String {
+    fn format_state(&self, printed: &str) -> String {
         let pairs = printed.replace("(\"", "[\"").replace("\")", "\"]");
         let pairs: Option<Vec<(String, String)>> = serde_json::from_str(&pairs).ok();
         let pair = |(key, value): (String, String)| match key.is_empty() {
@@ -469,26 +537,26 @@ impl Case<'_> {
             Some(pairs) if pairs.is_empty() => String::from("empty"),
             Some(pairs) => pairs.into_iter().map(pair).collect::<Vec<String>>().join(", "),
             None if printed == "the first" => String::from("initial state"),
-            None => self.spell(printed),
+            None => self.restore_names(printed),
         }
     }
 
     /// Returns the report as JSON.
-    pub(super) fn data(&self, found: &Found) -> Value {
-        let verdict = found.verdict.as_ref();
+    pub(super) fn to_json(&self, findings: &Findings) -> Value {
+        let verdict = findings.verdict.as_ref();
         let evidence = verdict.and_then(Verdict::evidence);
-        let sentence = evidence.map(|evidence| self.sentence(evidence));
-        let mut shown = json!(evidence);
-        if let Some(sentence) = &sentence {
-            shown["sentence"] = json!(sentence);
+        let message = evidence.map(|evidence| self.describe_violation(evidence));
+        let mut evidence_json = json!(evidence);
+        if let Some(message) = &message {
+            evidence_json["sentence"] = json!(message);
         }
-        let refusals = shown.get_mut("refusals").and_then(Value::as_array_mut);
+        let refusals = evidence_json.get_mut("refusals").and_then(Value::as_array_mut);
         for refusal in refusals.into_iter().flatten() {
-            *refusal = json!(refusal.as_str().map(|words| self.spell(words)));
+            *refusal = json!(refusal.as_str().map(|text| self.restore_names(text)));
         }
-        let mut explanation = json!(found.explanation);
-        if let Some(found) = &found.explanation {
-            let states = found.states.iter().map(|state| self.spell(state));
+        let mut explanation = json!(findings.explanation);
+        if let Some(found) = &findings.explanation {
+            let states = found.states.iter().map(|state| self.restore_names(state));
             explanation["states"] = json!(states.collect::<Vec<String>>());
         }
         json!({
@@ -500,35 +568,35 @@ impl Case<'_> {
                 Some(Verdict::Undecided) | None => "undecided",
             },
             "model": self.model.name,
-            "promise": self.model.promised(self.promise),
+            "promise": self.model.property_name(self.consistency),
             "key": self.key,
-            "operations": found.operations,
+            "operations": findings.operations,
             "order": verdict.and_then(Verdict::order),
-            "evidence": shown,
-            "sentence": sentence,
+            "evidence": evidence_json,
+            "sentence": message,
             "explanation": explanation,
-            "window": found.window.iter().map(Row::data).collect::<Vec<Value>>(),
-            "proof": found.proof,
+            "window": findings.window.iter().map(OperationRow::to_json).collect::<Vec<Value>>(),
+            "proof": findings.proof,
         })
     }
 }
 
-impl Found {
-    fn nothing(operations: usize) -> Found {
+impl Findings {
+    fn without_verdict(operations: usize) -> Findings {
         let (verdict, explanation, proof, page) = (None, None, None, None);
-        Found { verdict, explanation, proof, window: Vec::new(), operations, page }
+        Findings { verdict, explanation, proof, window: Vec::new(), operations, page }
     }
 }
 
-impl Row {
-    fn data(&self) -> Value {
-        let places = |value: fn(&Place) -> Value| -> Vec<Value> {
-            self.places.iter().flatten().map(value).collect()
+impl OperationRow {
+    fn to_json(&self) -> Value {
+        let locations = |value: fn(&SourceLocation) -> Value| -> Vec<Value> {
+            self.locations.iter().flatten().map(value).collect()
         };
         json!({
             "process": self.process,
-            "lines": places(|place| json!(place.line)),
-            "index": places(|place| json!(place.index)),
+            "lines": locations(|location| json!(location.line)),
+            "index": locations(|location| json!(location.index)),
             "operation": self.operation,
             "answer": self.answer,
         })
@@ -536,14 +604,16 @@ impl Row {
 }
 
 /// Formats the lines and entry indices of an operation, such as `lines 5–6, index 4–5`.
-fn stretch([began, ended]: [Option<Place>; 2]) -> String {
-    let Some(began) = began else { return String::from("before the first line") };
-    let ended = ended.filter(|ended| *ended != began);
-    let lines = match ended {
-        Some(ended) if ended.line != began.line => format!("lines {}–{}", began.line, ended.line),
-        _ => format!("line {}", began.line),
+fn format_location([invocation, completion]: [Option<SourceLocation>; 2]) -> String {
+    let Some(invocation) = invocation else { return String::from("before the first line") };
+    let completion = completion.filter(|completion| *completion != invocation);
+    let lines = match completion {
+        Some(completion) if completion.line != invocation.line => {
+            format!("lines {}–{}", invocation.line, completion.line)
+        }
+        _ => format!("line {}", invocation.line),
     };
-    match (began.index, ended.and_then(|ended| ended.index)) {
+    match (invocation.index, completion.and_then(|completion| completion.index)) {
         (Some(from), Some(to)) => format!("{lines}, index {from}–{to}"),
         (Some(at), None) => format!("{lines}, index {at}"),
         (None, _) => lines,
@@ -551,10 +621,10 @@ fn stretch([began, ended]: [Option<Place>; 2]) -> String {
 }
 
 /// Merges line ranges in a message, so that `line 5–line 6` becomes `lines 5–6`.
-fn joined_lines(sentence: &str) -> String {
-    let mut text = String::with_capacity(sentence.len());
-    for (place, piece) in sentence.split("–line ").enumerate() {
-        if place > 0 {
+fn merge_line_ranges(message: &str) -> String {
+    let mut text = String::with_capacity(message.len());
+    for (index, piece) in message.split("–line ").enumerate() {
+        if index > 0 {
             if let Some(first) = text.rfind("line ") {
                 text.insert(first + "line".len(), 's');
             }
@@ -566,18 +636,20 @@ fn joined_lines(sentence: &str) -> String {
 }
 
 /// Formats operations as an aligned table, one per line.
-fn rows(window: &[Row]) -> String {
-    let places: Vec<String> = window.iter().map(|row| stretch(row.places)).collect();
+fn format_rows(window: &[OperationRow]) -> String {
+    let locations: Vec<String> = window.iter().map(|row| format_location(row.locations)).collect();
     let width = |texts: &mut dyn Iterator<Item = &String>| {
         texts.map(|text| text.chars().count()).max().unwrap_or(0)
     };
-    let first = width(&mut window.iter().map(|row| &row.process));
-    let second = width(&mut places.iter());
+    let process_width = width(&mut window.iter().map(|row| &row.process));
+    let location_width = width(&mut locations.iter());
     let mut text = String::new();
-    for (row, place) in window.iter().zip(&places) {
-        let Row { process, operation, answer, .. } = row;
+    for (row, location) in window.iter().zip(&locations) {
+        let OperationRow { process, operation, answer, .. } = row;
         let answer = answer.as_ref().map_or_else(String::new, |answer| format!(" → {answer}"));
-        text += &format!("  {process:<first$}  {place:<second$}  {operation}{answer}\n");
+        text += &format!(
+            "  {process:<process_width$}  {location:<location_width$}  {operation}{answer}\n"
+        );
     }
     text
 }
@@ -585,7 +657,7 @@ fn rows(window: &[Row]) -> String {
 /// The proof status reported when the verifier has nothing to check.
 pub(super) const NO_PROOF: &str = "nothing to verify";
 
-fn accepted(result: Result<(), Flaw>) -> String {
+fn format_verifier_result(result: Result<(), Flaw>) -> String {
     match result {
         Ok(()) => String::from("accepted"),
         Err(Flaw::Unknown) => String::from("undecided: verification exceeded the budget"),
@@ -594,27 +666,35 @@ fn accepted(result: Result<(), Flaw>) -> String {
 }
 
 /// Runs the verifier on the order or evidence in `verdict`, and describes the result.
-fn prove(history: &History<Asked, Told>, verdict: &Verdict, promise: Promise) -> String {
+fn verify_verdict(
+    history: &History<ErasedOperation, ErasedResult>,
+    verdict: &Verdict,
+    consistency: ConsistencyModel,
+) -> String {
     let links = |order| match verdict {
-        Verdict::Ok(found) => Some(verify_weaker::<Erased>(history, order, found)),
-        Verdict::Violated(evidence) => Some(verify_links::<Erased>(history, order, evidence)),
+        Verdict::Ok(found_order) => {
+            Some(verify_weak_consistency::<ErasedModel>(history, order, found_order))
+        }
+        Verdict::Violated(evidence) => Some(verify_links::<ErasedModel>(history, order, evidence)),
         Verdict::Undecided => None,
     };
-    let result = match (promise, verdict) {
-        (Promise::Causal, _) => links(Weaker::Causal),
-        (Promise::Pram, _) => links(Weaker::Pram),
-        (Promise::Session(guarantee), _) => links(Weaker::Session(guarantee)),
-        (Promise::Sequential, Verdict::Ok(order)) => {
-            Some(verify_sequential::<Erased>(history, order))
+    let result = match (consistency, verdict) {
+        (ConsistencyModel::Causal, _) => links(WeakConsistency::Causal),
+        (ConsistencyModel::Pram, _) => links(WeakConsistency::Pram),
+        (ConsistencyModel::Session(guarantee), _) => links(WeakConsistency::Session(guarantee)),
+        (ConsistencyModel::Sequential, Verdict::Ok(order)) => {
+            Some(verify_sequential::<ErasedModel>(history, order))
         }
-        (Promise::Sequential, Verdict::Violated(evidence)) if evidence.window.len() > 1 => {
+        (ConsistencyModel::Sequential, Verdict::Violated(evidence))
+            if evidence.window.len() > 1 =>
+        {
             let (window, budget) = (&evidence.window, Budget::default());
-            Some(verify_sequential_window::<Erased>(history, window, budget))
+            Some(verify_sequential_window::<ErasedModel>(history, window, budget))
         }
-        (Promise::Converged, Verdict::Ok(order)) => {
-            Some(verify_converged::<Erased>(history, order))
+        (ConsistencyModel::Converged, Verdict::Ok(order)) => {
+            Some(verify_convergence::<ErasedModel>(history, order))
         }
         _ => None,
     };
-    result.map_or_else(|| NO_PROOF.to_owned(), accepted)
+    result.map_or_else(|| NO_PROOF.to_owned(), format_verifier_result)
 }

@@ -4,7 +4,7 @@ use crate::weaker::Guarantee;
 
 /// A consistency model for non-transactional histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Promise {
+pub enum ConsistencyModel {
     /// Operations have a total order that is consistent with real time.
     #[default]
     Linearizable,
@@ -20,31 +20,34 @@ pub enum Promise {
     Converged,
 }
 
-impl Promise {
+impl ConsistencyModel {
     /// All consistency models, with their command-line names.
-    pub const ALL: [(&str, Promise); 9] = [
-        ("linearizable", Promise::Linearizable),
-        ("sequential", Promise::Sequential),
-        ("causal", Promise::Causal),
-        ("pram", Promise::Pram),
-        ("read-your-writes", Promise::Session(Guarantee::ReadYourWrites)),
-        ("monotonic-reads", Promise::Session(Guarantee::MonotonicReads)),
-        ("monotonic-writes", Promise::Session(Guarantee::MonotonicWrites)),
-        ("writes-follow-reads", Promise::Session(Guarantee::WritesFollowReads)),
-        ("converged", Promise::Converged),
+    pub const ALL: [(&str, ConsistencyModel); 9] = [
+        ("linearizable", ConsistencyModel::Linearizable),
+        ("sequential", ConsistencyModel::Sequential),
+        ("causal", ConsistencyModel::Causal),
+        ("pram", ConsistencyModel::Pram),
+        ("read-your-writes", ConsistencyModel::Session(Guarantee::ReadYourWrites)),
+        ("monotonic-reads", ConsistencyModel::Session(Guarantee::MonotonicReads)),
+        ("monotonic-writes", ConsistencyModel::Session(Guarantee::MonotonicWrites)),
+        ("writes-follow-reads", ConsistencyModel::Session(Guarantee::WritesFollowReads)),
+        ("converged", ConsistencyModel::Converged),
     ];
 
     /// Returns the name used on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
-        Promise::ALL.iter().find(|entry| entry.1 == self).map_or("linearizable", |entry| entry.0)
+        ConsistencyModel::ALL
+            .iter()
+            .find(|entry| entry.1 == self)
+            .map_or("linearizable", |entry| entry.0)
     }
 
     /// Parses a consistency model name as written on the command line or in a scenario.
     #[must_use]
-    pub fn named(name: &str) -> Option<Promise> {
+    pub fn from_name(name: &str) -> Option<ConsistencyModel> {
         let name = name.trim_start_matches(':').to_lowercase();
         let name = if name == "convergent" { "converged" } else { &name };
-        Promise::ALL.iter().find(|entry| entry.0 == name).map(|entry| entry.1)
+        ConsistencyModel::ALL.iter().find(|entry| entry.0 == name).map(|entry| entry.1)
     }
 }

@@ -1,55 +1,55 @@
 //! Reads a file and selects the model and the level to check it against.
 
-use super::isolation::{Required, parse_levels};
-use super::models::{self, FileModel, Prepared, canonical_model};
-use super::operations::Case;
-use super::telling::Telling;
+use super::isolation::{RequiredLevel, parse_levels};
+use super::models::{self, FileModel, PreparedTranscript, canonical_model};
+use super::operations::CheckInput;
+use super::telling::Reporter;
 use super::{
-    CheckError, CheckOptions, Judged, NilMeans, Promise, counted, grouped, initial, judge_by_model,
-    transactions,
+    CheckError, CheckOptions, CheckResult, ConsistencyModel, NilMeans, check_with_model,
+    format_count, format_thousands, initial, transactions,
 };
 use crate::codec::is_delete;
 use crate::format::{
-    Call, CheckSettings, ClientNames, Entry, Format, FormatError, Pairing, Transcript, read,
+    Call, CheckSettings, ClientNames, Entry, Format, FormatError, PairingMode, Transcript, read,
 };
 use crate::txn::Level;
 use crate::verdict::Budget;
 use std::io::Read;
 
 /// Metadata about a history file.
-struct Source<'s> {
+struct FileMetadata<'s> {
     format: Format,
     clients: &'s ClientNames,
     /// The `:index` from which reads must agree.
-    settled: Option<u64>,
+    converge_from: Option<u64>,
 }
 
-pub(super) fn judge(
+pub(super) fn read_and_check(
     file: impl Read,
     options: &CheckOptions,
-    telling: &mut Telling<'_>,
-) -> Result<Judged, CheckError> {
+    reporter: &mut Reporter<'_>,
+) -> Result<CheckResult, CheckError> {
     let mut entries = read(file, options.format)?;
     let first_is_transaction = entries.peek()?.map(is_transaction);
-    let options = &resolve(options, entries.settings())?;
+    let options = &resolve_options(options, entries.settings())?;
     let (model, level) = (options.model.as_deref(), options.level.as_deref());
     let is_transactional = model.is_some_and(models::is_transactional);
     let has_transactions = first_is_transaction.unwrap_or_else(|| {
-        is_transactional || level.is_some_and(|level| Promise::named(level).is_none())
+        is_transactional || level.is_some_and(|level| ConsistencyModel::from_name(level).is_none())
     });
     let by_level =
         has_transactions && (is_transactional || matches!(model, None | Some("multi-register")));
-    let pairing = if by_level { Pairing::Lenient } else { Pairing::Strict };
+    let pairing = if by_level { PairingMode::Lenient } else { PairingMode::Strict };
     let events = std::iter::from_fn(|| entries.next_event());
     let transcript = Transcript::new(events, pairing, options.clock_error);
-    let source = Source {
+    let metadata = FileMetadata {
         format: entries.format(),
         clients: entries.client_names(),
-        settled: entries.settings().and_then(|settings| settings.settled),
+        converge_from: entries.settings().and_then(|settings| settings.settled),
     };
     let transcript = transcript.map_err(|mut error| {
         if let FormatError::Line { problem, .. } = &mut error {
-            *problem = source.clients.restore(problem);
+            *problem = metadata.clients.restore(problem);
         }
         error
     })?;
@@ -57,24 +57,40 @@ pub(super) fn judge(
         let problem = "--clock-error needs a timestamp in every entry, such as `at` or `time`";
         return Err(CheckError::Option(String::from(problem)));
     }
-    telling.read_as = read_as(source.format, &transcript, by_level);
+    reporter.read_as = describe_input(metadata.format, &transcript, by_level);
     let unknown =
         |name: &str| CheckError::UnknownLevel { name: name.to_owned(), transactions: by_level };
     if !by_level {
-        let promise = level.map(|name| Promise::named(name).ok_or_else(|| unknown(name)));
-        return judge_operations(transcript, &source, promise.transpose()?, options, telling);
+        let consistency =
+            level.map(|name| ConsistencyModel::from_name(name).ok_or_else(|| unknown(name)));
+        return check_operations(
+            transcript,
+            &metadata,
+            consistency.transpose()?,
+            options,
+            reporter,
+        );
     }
     let required = match level {
         Some(name) => parse_levels(name).ok_or_else(|| unknown(name))?,
         // A multi-register history is linearizable if its transactions are strictly serializable.
-        None if model == Some("multi-register") => vec![Required::Own(Level::StrictSerializable)],
+        None if model == Some("multi-register") => {
+            vec![RequiredLevel::Native(Level::StrictSerializable)]
+        }
         None => Vec::new(),
     };
-    transactions::judge(transcript, source.format, source.clients, required, options, telling)
+    transactions::check_transactions(
+        transcript,
+        metadata.format,
+        metadata.clients,
+        required,
+        options,
+        reporter,
+    )
 }
 
 /// Fills in unset options from the file's settings and canonicalises the model name.
-fn resolve(
+fn resolve_options(
     options: &CheckOptions,
     settings: Option<&CheckSettings>,
 ) -> Result<CheckOptions, CheckError> {
@@ -105,74 +121,81 @@ fn is_transaction(entry: &Entry) -> bool {
 }
 
 /// Describes the file's format, its number of operations and how its entries were ordered.
-fn read_as(format: Format, transcript: &Transcript, by_level: bool) -> String {
-    let what = if by_level { "transaction" } else { "operation" };
-    let (all, pending) = (transcript.recording.calls.len(), transcript.recording.pending());
+fn describe_input(format: Format, transcript: &Transcript, by_level: bool) -> String {
+    let noun = if by_level { "transaction" } else { "operation" };
+    let (total, pending) = (transcript.recording.calls.len(), transcript.recording.pending());
     let order = match transcript.clock {
         Some(clock) => format!("ordered by `{clock}`"),
         None if format.has_realtime() => String::from("ordered by line"),
         None => String::from("ordered within sessions"),
     };
-    format!("read as {format}: {}, {} pending, {order}", counted(all, what), grouped(pending))
+    format!(
+        "read as {format}: {}, {} pending, {order}",
+        format_count(total, noun),
+        format_thousands(pending)
+    )
 }
 
-fn judge_operations(
+fn check_operations(
     transcript: Transcript,
-    source: &Source<'_>,
-    promise: Option<Promise>,
+    metadata: &FileMetadata<'_>,
+    consistency: Option<ConsistencyModel>,
     options: &CheckOptions,
-    telling: &mut Telling<'_>,
-) -> Result<Judged, CheckError> {
+    reporter: &mut Reporter<'_>,
+) -> Result<CheckResult, CheckError> {
     let calls = &transcript.recording.calls;
-    let model = models::select(options.model.as_deref(), &transcript.recording)?;
+    let model = models::select_model(options.model.as_deref(), &transcript.recording)?;
     // Knossos has no keys or deletions, so its interpretation of nil does not apply to histories
     // that use them.
-    let is_for_knossos = source.format.is_jepsens()
+    let is_for_knossos = metadata.format.is_jepsen()
         && !calls.iter().any(|call| call.key.is_some() || is_delete(call));
     let nil_is_unknown = options.nil.map_or(is_for_knossos, |nil| nil == NilMeans::Unknown);
-    let is_weaker = !matches!(promise, None | Some(Promise::Linearizable));
-    if model.has_own_promise() && is_weaker {
+    let is_weaker = !matches!(consistency, None | Some(ConsistencyModel::Linearizable));
+    if model.has_own_checker() && is_weaker {
         let problem = format!("--level does not work with the model {}", model.name);
         return Err(CheckError::Option(problem));
     }
-    let mut prepared = model.prepare(transcript, nil_is_unknown)?;
-    let beginning = apply_initial(model, is_weaker, options, &mut prepared)?;
+    let mut prepared = model.prepare_transcript(transcript, nil_is_unknown)?;
+    let setup = apply_initial(model, is_weaker, options, &mut prepared)?;
     for note in &prepared.notes {
-        telling.read_as += &format!("\n{note}");
+        reporter.read_as += &format!("\n{note}");
     }
     let has_final_reads = prepared.transcript.has_final_reads && options.initial.is_none();
-    let promise = match promise {
-        None if has_final_reads && model.may_converge() => {
-            telling.read_as += "\nonly the reads marked as final are checked; use --level linearizable to check all reads";
-            Promise::Converged
+    let consistency = match consistency {
+        None if has_final_reads && model.is_often_eventually_consistent() => {
+            reporter.read_as += "\nonly the reads marked as final are checked; use --level \
+                 linearizable to check all reads";
+            ConsistencyModel::Converged
         }
-        promise => promise.unwrap_or_default(),
+        consistency => consistency.unwrap_or_default(),
     };
-    let case = Case {
+    let case = CheckInput {
         transcript: &prepared.transcript,
         names: &prepared.names,
-        clients: source.clients,
+        clients: metadata.clients,
         model,
-        promise,
+        consistency,
         fail: options.fail.unwrap_or_default(),
-        beginning: &beginning,
+        setup: &setup,
         key: None,
-        other: None,
+        alternative: None,
         relaxed: None,
-        settled: source.settled.map(|index| prepared.transcript.position_of_index(index)),
+        converge_from: metadata
+            .converge_from
+            .map(|index| prepared.transcript.position_of_index(index)),
         options,
     };
-    let is_guessed = options.model.is_none() && prepared.names.is_empty();
+    let is_inferred = options.model.is_none() && prepared.names.is_empty();
     let brief = CheckOptions { brief: true, verify: false, html: false, ..options.clone() };
-    let namesake = if is_guessed { model.namesake() } else { None };
-    let other = namesake.map(|model| Case { model, options: &brief, ..case });
-    let relaxed = model.relaxed().map(|model| Case { model, options: &brief, ..case });
-    let case = Case { other: other.as_ref(), relaxed: relaxed.as_ref(), ..case };
-    let mut judged = judge_by_model(&case, telling);
-    if let Err(CheckError::Format(FormatError::Line { problem, .. })) = &mut judged {
-        *problem = case.spell(problem);
+    let alternative_model = if is_inferred { model.ambiguous_alternative() } else { None };
+    let alternative = alternative_model.map(|model| CheckInput { model, options: &brief, ..case });
+    let relaxed = model.relaxed_model().map(|model| CheckInput { model, options: &brief, ..case });
+    let case = CheckInput { alternative: alternative.as_ref(), relaxed: relaxed.as_ref(), ..case };
+    let mut result = check_with_model(&case, reporter);
+    if let Err(CheckError::Format(FormatError::Line { problem, .. })) = &mut result {
+        *problem = case.restore_names(problem);
     }
-    judged
+    result
 }
 
 /// Applies `--initial`, and returns the setup operations that must precede the history.
@@ -180,11 +203,11 @@ fn apply_initial(
     model: &FileModel,
     is_weaker: bool,
     options: &CheckOptions,
-    prepared: &mut Prepared,
+    prepared: &mut PreparedTranscript,
 ) -> Result<Vec<Call>, CheckError> {
     let Some(value) = &options.initial else { return Ok(Vec::new()) };
     if !(is_weaker && model.has_keys()) {
-        return model.beginning(value, prepared);
+        return model.setup_calls(value, prepared);
     }
     initial::rebase_on_nil(value, &mut prepared.transcript.recording)?;
     prepared.notes.push(format!("the initial value, {value}, is shown as nil"));

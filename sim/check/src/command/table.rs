@@ -2,9 +2,9 @@
 //!
 //! No file is skipped: each is either checked or reported as unreadable.
 
-use super::{CheckError, CheckOptions, Judged, NilMeans, Said, judge_file};
+use super::{CheckError, CheckOptions, CheckResult, CheckVerdict, NilMeans, check_file};
 use crate::codec::FailMeans;
-use crate::format::{FormatError, plain_text};
+use crate::format::{FormatError, decode_to_utf8};
 use crate::txn::Level;
 use serde_json::json;
 use std::io::{Read, Write};
@@ -19,26 +19,26 @@ pub struct Batch<'b> {
 }
 
 /// The expected verdict for one file, with the options to check it with.
-struct Row {
+struct Expectation {
     file: String,
     model: Option<String>,
     fail: Option<FailMeans>,
     nil: Option<NilMeans>,
     level: Option<String>,
-    expected: Said,
-    written: String,
+    expected: CheckVerdict,
+    expected_text: String,
 }
 
 /// Running totals and output stream of a batch check.
-struct Totals<'o> {
+struct BatchTotals<'o> {
     out: &'o mut dyn Write,
     json: bool,
-    all: usize,
+    total: usize,
     /// The number of files with a violation or, when comparing with a table, an unexpected verdict.
-    wrong: usize,
+    failures: usize,
     undecided: usize,
     unreadable: usize,
-    took: Duration,
+    elapsed: Duration,
 }
 
 /// Reads a verdict table, converting the encodings that spreadsheets use to UTF-8.
@@ -46,13 +46,13 @@ struct Totals<'o> {
 /// # Errors
 /// Returns an error if the source cannot be read or is not valid text.
 pub fn read_table(source: impl Read) -> Result<String, CheckError> {
-    let (_, mut source) = plain_text(Box::new(source))?;
+    let (_, mut source) = decode_to_utf8(Box::new(source))?;
     let mut bytes = Vec::new();
     source.read_to_end(&mut bytes).map_err(FormatError::Unreadable)?;
     String::from_utf8(bytes).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = valid.iter().filter(|byte| **byte == b'\n').count() as u64 + 1;
-        FormatError::line(line, "not UTF-8: save the table as UTF-8").into()
+        FormatError::at_line(line, "not UTF-8: save the table as UTF-8").into()
     })
 }
 
@@ -69,9 +69,9 @@ pub fn check_table(
     batch: &mut Batch<'_>,
     out: &mut dyn Write,
 ) -> Result<u8, CheckError> {
-    let rows = rows(table)?;
-    let mut totals = Totals::new(out, options.json);
-    for Row { file, model, fail, nil, level, expected, written } in rows {
+    let rows = parse_table(table)?;
+    let mut totals = BatchTotals::new(out, options.json);
+    for Expectation { file, model, fail, nil, level, expected, expected_text } in rows {
         let options = CheckOptions {
             model: model.or_else(|| options.model.clone()),
             fail: options.fail.or(fail),
@@ -79,30 +79,32 @@ pub fn check_table(
             level: level.or_else(|| options.level.clone()),
             ..options.clone()
         };
-        let Some((judged, took)) = totals.judge(&file, &options, batch)? else { continue };
+        let Some((result, elapsed)) = totals.check_and_count(&file, &options, batch)? else {
+            continue;
+        };
         // A history with no completed operations counts as valid.
-        let is_idle = judged.answered == 0 && expected == Said::Ok;
-        if judged.said == expected || is_idle {
+        let is_trivially_ok = result.answered == 0 && expected == CheckVerdict::Ok;
+        if result.said == expected || is_trivially_ok {
             continue;
         }
-        totals.wrong += 1;
-        totals.undecided += usize::from(judged.said == Said::Undecided);
-        let said = judged.said.name();
-        let text = format!("{file}: expected {written}, found {said} in {took:.1?}");
+        totals.failures += 1;
+        totals.undecided += usize::from(result.said == CheckVerdict::Undecided);
+        let verdict = result.said.name();
+        let text = format!("{file}: expected {expected_text}, found {verdict} in {elapsed:.1?}");
         let data = json!({ "kind": "mismatch", "file": file, "expected": expected.name(),
-            "verdict": said, "seconds": took.as_secs_f64() });
-        totals.tell(&text, data)?;
+            "verdict": verdict, "seconds": elapsed.as_secs_f64() });
+        totals.print_record(&text, data)?;
     }
-    let Totals { all, wrong, undecided, unreadable, took, .. } = totals;
-    let agreed = all - wrong - unreadable;
+    let BatchTotals { total, failures, undecided, unreadable, elapsed, .. } = totals;
+    let agreed = total - failures - unreadable;
     let text = format!(
-        "{all} verdicts: {agreed} as expected, {wrong} not ({undecided} undecided), \
-         {unreadable} unreadable, in {took:.1?}"
+        "{total} verdicts: {agreed} as expected, {failures} not ({undecided} undecided), \
+         {unreadable} unreadable, in {elapsed:.1?}"
     );
-    let data = json!({ "kind": "summary", "all": all, "as_expected": agreed, "mismatches": wrong,
-        "undecided": undecided, "unreadable": unreadable, "seconds": took.as_secs_f64() });
-    totals.tell(&text, data)?;
-    Ok(match (wrong, unreadable) {
+    let data = json!({ "kind": "summary", "all": total, "as_expected": agreed, "mismatches": failures,
+        "undecided": undecided, "unreadable": unreadable, "seconds": elapsed.as_secs_f64() });
+    totals.print_record(&text, data)?;
+    Ok(match (failures, unreadable) {
         (0, 0) => 0,
         (0, _) => 2,
         _ => 1,
@@ -122,27 +124,29 @@ pub fn check_files(
     batch: &mut Batch<'_>,
     out: &mut dyn Write,
 ) -> Result<u8, CheckError> {
-    let mut totals = Totals::new(out, options.json);
+    let mut totals = BatchTotals::new(out, options.json);
     for file in files {
-        let Some((judged, took)) = totals.judge(file, options, batch)? else { continue };
-        totals.wrong += usize::from(judged.said == Said::Violated);
-        totals.undecided += usize::from(judged.said == Said::Undecided);
-        let first = judged.text.lines().next().unwrap_or_default();
-        let text = format!("{file}: {first} in {took:.1?}");
-        let data = json!({ "kind": "file", "file": file, "verdict": judged.said.name(),
-            "seconds": took.as_secs_f64() });
-        totals.tell(&text, data)?;
+        let Some((result, elapsed)) = totals.check_and_count(file, options, batch)? else {
+            continue;
+        };
+        totals.failures += usize::from(result.said == CheckVerdict::Violated);
+        totals.undecided += usize::from(result.said == CheckVerdict::Undecided);
+        let first = result.text.lines().next().unwrap_or_default();
+        let text = format!("{file}: {first} in {elapsed:.1?}");
+        let data = json!({ "kind": "file", "file": file, "verdict": result.said.name(),
+            "seconds": elapsed.as_secs_f64() });
+        totals.print_record(&text, data)?;
     }
-    let Totals { all, wrong, undecided, unreadable, took, .. } = totals;
-    let kept = all - wrong - undecided - unreadable;
+    let BatchTotals { total, failures, undecided, unreadable, elapsed, .. } = totals;
+    let passed = total - failures - undecided - unreadable;
     let text = format!(
-        "{all} files: {kept} ok, {wrong} violated, {undecided} undecided, {unreadable} unreadable, \
-         in {took:.1?}"
+        "{total} files: {passed} ok, {failures} violated, {undecided} undecided, {unreadable} \
+         unreadable, in {elapsed:.1?}"
     );
-    let data = json!({ "kind": "summary", "all": all, "ok": kept, "violated": wrong,
-        "undecided": undecided, "unreadable": unreadable, "seconds": took.as_secs_f64() });
-    totals.tell(&text, data)?;
-    Ok(match (wrong, unreadable, undecided) {
+    let data = json!({ "kind": "summary", "all": total, "ok": passed, "violated": failures,
+        "undecided": undecided, "unreadable": unreadable, "seconds": elapsed.as_secs_f64() });
+    totals.print_record(&text, data)?;
+    Ok(match (failures, unreadable, undecided) {
         (0, 0, 0) => 0,
         (0, 0, _) => 4,
         (0, _, _) => 2,
@@ -150,42 +154,42 @@ pub fn check_files(
     })
 }
 
-impl<'o> Totals<'o> {
+impl<'o> BatchTotals<'o> {
     fn new(out: &'o mut dyn Write, json: bool) -> Self {
-        let took = Duration::ZERO;
-        Totals { out, json, all: 0, wrong: 0, undecided: 0, unreadable: 0, took }
+        let elapsed = Duration::ZERO;
+        BatchTotals { out, json, total: 0, failures: 0, undecided: 0, unreadable: 0, elapsed }
     }
 
     /// Checks one file and returns the result and elapsed time. If the file is unreadable, prints
     /// the error and returns `None`.
-    fn judge(
+    fn check_and_count(
         &mut self,
         file: &str,
         options: &CheckOptions,
         batch: &mut Batch<'_>,
-    ) -> Result<Option<(Judged, Duration)>, CheckError> {
+    ) -> Result<Option<(CheckResult, Duration)>, CheckError> {
         let options = CheckOptions { brief: true, ..options.clone() };
         let start = (batch.clock)();
-        let judged = match (batch.open)(file) {
-            Ok(source) => judge_file(source, &options),
+        let result = match (batch.open)(file) {
+            Ok(source) => check_file(source, &options),
             Err(error) => Err(FormatError::Unreadable(error).into()),
         };
-        let took = (batch.clock)().saturating_sub(start);
-        self.all += 1;
-        self.took += took;
-        match judged {
-            Ok(judged) => Ok(Some((judged, took))),
+        let elapsed = (batch.clock)().saturating_sub(start);
+        self.total += 1;
+        self.elapsed += elapsed;
+        match result {
+            Ok(result) => Ok(Some((result, elapsed))),
             Err(error) => {
                 self.unreadable += 1;
                 let problem = error.in_file(file);
                 let data = json!({ "kind": "unreadable", "file": file, "problem": problem });
-                self.tell(&problem, data)?;
+                self.print_record(&problem, data)?;
                 Ok(None)
             }
         }
     }
 
-    fn tell(&mut self, text: &str, mut data: serde_json::Value) -> Result<(), CheckError> {
+    fn print_record(&mut self, text: &str, mut data: serde_json::Value) -> Result<(), CheckError> {
         if self.json {
             data["version"] = json!(1);
             Ok(writeln!(self.out, "{data}")?)
@@ -196,15 +200,15 @@ impl<'o> Totals<'o> {
 }
 
 /// Accepted header names for each recognised column.
-const FILE: &[&str] = &["file", "filename", "path", "history"];
-const VERDICT: &[&str] = &["verdict", "valid", "valid?", "expected", "result"];
-const MODEL: &[&str] = &["model"];
-const LEVEL: &[&str] = &["level", "consistency_model", "consistency-model"];
+const FILE_COLUMN: &[&str] = &["file", "filename", "path", "history"];
+const VERDICT_COLUMN: &[&str] = &["verdict", "valid", "valid?", "expected", "result"];
+const MODEL_COLUMN: &[&str] = &["model"];
+const LEVEL_COLUMN: &[&str] = &["level", "consistency_model", "consistency-model"];
 
 /// Accepted spellings of each verdict, including the localised booleans that spreadsheets write.
-const WORDS: [(Said, &[&str]); 3] = [
+const VERDICT_SPELLINGS: [(CheckVerdict, &[&str]); 3] = [
     (
-        Said::Ok,
+        CheckVerdict::Ok,
         &[
             "ok",
             "true",
@@ -226,7 +230,7 @@ const WORDS: [(Said, &[&str]); 3] = [
         ],
     ),
     (
-        Said::Violated,
+        CheckVerdict::Violated,
         &[
             "violated",
             "false",
@@ -244,42 +248,48 @@ const WORDS: [(Said, &[&str]); 3] = [
             "onwaar",
         ],
     ),
-    (Said::Undecided, &["undecided", "unknown", ":unknown", "timeout"]),
+    (CheckVerdict::Undecided, &["undecided", "unknown", ":unknown", "timeout"]),
 ];
 
 /// Parses a verdict table. The header must have at least a file and a verdict column. A table
 /// without a header is read in AWDIT's format, `file,level,Consistent.`.
-fn rows(table: &str) -> Result<Vec<Row>, CheckError> {
+fn parse_table(table: &str) -> Result<Vec<Expectation>, CheckError> {
     // Choose the delimiter that yields the most recognised columns.
-    let (mut records, mut names) = (records_of(table, ',')?, None::<Vec<String>>);
-    for divider in [',', ';', '\t'] {
-        let mut divided = records_of(table, divider)?;
-        let Some(header) = divided.iter().position(|record| known(&record.fields) > 1) else {
+    let (mut records, mut names) = (split_records(table, ',')?, None::<Vec<String>>);
+    for delimiter in [',', ';', '\t'] {
+        let mut candidate = split_records(table, delimiter)?;
+        let Some(header) =
+            candidate.iter().position(|record| count_known_columns(&record.fields) > 1)
+        else {
             continue;
         };
         // Discard any title rows above the header.
-        let header = divided.drain(..=header).next_back().map(|header| header.fields);
-        if header.as_deref().map_or(0, known) > names.as_deref().map_or(0, known) {
-            (records, names) = (divided, header);
+        let header = candidate.drain(..=header).next_back().map(|header| header.fields);
+        if header.as_deref().map_or(0, count_known_columns)
+            > names.as_deref().map_or(0, count_known_columns)
+        {
+            (records, names) = (candidate, header);
         }
     }
-    let is_awdits = names.is_none();
+    let is_awdit = names.is_none();
     let names = names.unwrap_or_else(|| ["file", "level", "verdict"].map(str::to_owned).to_vec());
-    if column(&names, VERDICT).is_none() {
+    if find_column(&names, VERDICT_COLUMN).is_none() {
         let names = names.join(", ");
         let problem = format!("expected a `verdict` column, found only {names}");
-        return Err(FormatError::line(1, problem).into());
+        return Err(FormatError::at_line(1, problem).into());
     }
     if records.is_empty() {
-        return Err(FormatError::line(1, "the table lists no files").into());
+        return Err(FormatError::at_line(1, "the table lists no files").into());
     }
-    records.iter().map(|record| row(record, &names, is_awdits)).collect()
+    records.iter().map(|record| parse_row(record, &names, is_awdit)).collect()
 }
 
 /// Returns the number of recognised columns in a header, or 0 if it has no file column.
-fn known(names: &[String]) -> usize {
-    let known = [FILE, VERDICT, MODEL, LEVEL].iter().filter(|name| column(names, name).is_some());
-    if column(names, FILE).is_some() { known.count() } else { 0 }
+fn count_known_columns(names: &[String]) -> usize {
+    let known = [FILE_COLUMN, VERDICT_COLUMN, MODEL_COLUMN, LEVEL_COLUMN]
+        .iter()
+        .filter(|name| find_column(names, name).is_some());
+    if find_column(names, FILE_COLUMN).is_some() { known.count() } else { 0 }
 }
 
 /// The unparsed fields of one table row.
@@ -289,71 +299,77 @@ struct Record {
 }
 
 /// Returns the index of the first column whose name is in `wanted`.
-fn column(names: &[String], wanted: &[&str]) -> Option<usize> {
+fn find_column(names: &[String], wanted: &[&str]) -> Option<usize> {
     let is_wanted = |name: &String| wanted.contains(&name.to_lowercase().as_str());
     names.iter().position(is_wanted)
 }
 
 /// Splits a table into records at `delimiter`, skipping empty rows.
-fn records_of(table: &str, divider: char) -> Result<Vec<Record>, CheckError> {
+fn split_records(table: &str, delimiter: char) -> Result<Vec<Record>, CheckError> {
     let table = table.trim_start_matches('\u{feff}');
     let (mut records, mut fields, mut field) = (Vec::new(), Vec::new(), String::new());
-    let (mut line, mut began, mut is_quoted) = (1, 1, false);
-    let mut letters = table.chars().peekable();
-    while let Some(letter) = letters.next() {
-        match letter {
-            '"' if is_quoted && letters.peek() == Some(&'"') => field.extend(letters.next()),
+    let (mut line, mut start_line, mut is_quoted) = (1, 1, false);
+    let mut chars = table.chars().peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            '"' if is_quoted && chars.peek() == Some(&'"') => field.extend(chars.next()),
             '"' if is_quoted || field.trim().is_empty() => is_quoted = !is_quoted,
             _ if is_quoted => {
-                line += u64::from(letter == '\n');
-                field.push(letter);
+                line += u64::from(c == '\n');
+                field.push(c);
             }
             '\r' | '\n' => {
-                if letter == '\r' && letters.peek() == Some(&'\n') {
-                    letters.next();
+                if c == '\r' && chars.peek() == Some(&'\n') {
+                    chars.next();
                 }
                 fields.push(std::mem::take(&mut field).trim().to_owned());
-                records.push(Record { line: began, fields: std::mem::take(&mut fields) });
+                records.push(Record { line: start_line, fields: std::mem::take(&mut fields) });
                 line += 1;
-                began = line;
+                start_line = line;
             }
-            _ if letter == divider => fields.push(std::mem::take(&mut field).trim().to_owned()),
-            _ => field.push(letter),
+            _ if c == delimiter => fields.push(std::mem::take(&mut field).trim().to_owned()),
+            _ => field.push(c),
         }
     }
     if is_quoted {
-        return Err(FormatError::line(began, "a quote is opened and never closed").into());
+        return Err(FormatError::at_line(start_line, "a quote is opened and never closed").into());
     }
     fields.push(field.trim().to_owned());
-    records.push(Record { line: began, fields });
+    records.push(Record { line: start_line, fields });
     records.retain(|record| record.fields.iter().any(|field| !field.is_empty()));
     Ok(records)
 }
 
-fn row(record: &Record, names: &[String], is_awdits: bool) -> Result<Row, CheckError> {
+fn parse_row(record: &Record, names: &[String], is_awdit: bool) -> Result<Expectation, CheckError> {
     let line = record.line;
     let field = |wanted: &[&str]| {
-        let field = record.fields.get(column(names, wanted)?)?.as_str();
+        let field = record.fields.get(find_column(names, wanted)?)?.as_str();
         (!field.is_empty()).then_some(field)
     };
-    let error = |field, problem: &str| CheckError::from(FormatError::field(line, field, problem));
-    let Some(file) = field(FILE) else { return Err(error("file", "is missing")) };
-    let Some(written) = field(VERDICT) else { return Err(error("verdict", "is missing")) };
-    let word = written.trim_end_matches('.').to_lowercase();
-    let Some((expected, _)) = WORDS.iter().find(|(_, words)| words.contains(&word.as_str())) else {
-        let problem = format!("`{written}` is not a valid verdict; expected ok, violated or undecided");
+    let error =
+        |field, problem: &str| CheckError::from(FormatError::in_field(line, field, problem));
+    let Some(file) = field(FILE_COLUMN) else { return Err(error("file", "is missing")) };
+    let Some(expected_text) = field(VERDICT_COLUMN) else {
+        return Err(error("verdict", "is missing"));
+    };
+    let spelling = expected_text.trim_end_matches('.').to_lowercase();
+    let Some((expected, _)) =
+        VERDICT_SPELLINGS.iter().find(|(_, spellings)| spellings.contains(&spelling.as_str()))
+    else {
+        let problem =
+            format!("`{expected_text}` is not a valid verdict; expected ok, violated or undecided");
         return Err(error("verdict", &problem));
     };
-    let mut row = Row {
+    let mut row = Expectation {
         file: file.to_owned(),
         model: None,
         fail: None,
         nil: None,
         level: None,
         expected: *expected,
-        written: written.to_owned(),
+        expected_text: expected_text.to_owned(),
     };
-    match field(MODEL).map(str::to_lowercase).as_deref() {
+    match field(MODEL_COLUMN).map(str::to_lowercase).as_deref() {
         // In Porcupine's etcd model, a failed compare-and-set found a different value, and nil
         // means that the key is absent.
         Some("etcd-cas-register") => {
@@ -364,14 +380,14 @@ fn row(record: &Record, names: &[String], is_awdits: bool) -> Result<Row, CheckE
         Some("kv-nopartition") => row.model = Some(String::from("kv-whole")),
         other => row.model = other.map(str::to_owned),
     }
-    row.level = match field(LEVEL).map(str::to_lowercase).as_deref() {
+    row.level = match field(LEVEL_COLUMN).map(str::to_lowercase).as_deref() {
         None => None,
         // AWDIT uses the levels of Biswas and Enea, which include session order. Their read
         // committed also requires that a write, once observed, stays visible.
-        Some("read-committed") if is_awdits => {
+        Some("read-committed") if is_awdit => {
             Some(Level::StrongSessionMonotonicAtomicView.name().to_owned())
         }
-        Some("read-atomic") if is_awdits => Some(Level::StrongSessionReadAtomic.name().to_owned()),
+        Some("read-atomic") if is_awdit => Some(Level::StrongSessionReadAtomic.name().to_owned()),
         Some(name) if super::is_level(name) => Some(name.to_owned()),
         Some(name) => return Err(error("level", &format!("unknown level `{name}`"))),
     };
@@ -382,16 +398,16 @@ fn row(record: &Record, names: &[String], is_awdits: bool) -> Result<Row, CheckE
 mod tests {
     use super::*;
 
-    fn told(table: &str) -> Vec<(String, Said, Option<String>)> {
-        let rows = rows(table).unwrap_or_else(|error| panic!("{error}: {table}"));
+    fn parse_expectations(table: &str) -> Vec<(String, CheckVerdict, Option<String>)> {
+        let rows = parse_table(table).unwrap_or_else(|error| panic!("{error}: {table}"));
         rows.into_iter().map(|row| (row.file, row.expected, row.model)).collect()
     }
 
     #[test]
-    fn tables_are_read_as_spreadsheets_save_them() {
+    fn parse_table_accepts_spreadsheet_exports() {
         let want = vec![
-            (String::from("a, b.edn"), Said::Ok, Some(String::from("kv"))),
-            (String::from("c.edn"), Said::Violated, None),
+            (String::from("a, b.edn"), CheckVerdict::Ok, Some(String::from("kv"))),
+            (String::from("c.edn"), CheckVerdict::Violated, None),
         ];
         for table in [
             "file,verdict,model\n\"a, b.edn\",ok,kv\nc.edn,violated,\n",
@@ -399,12 +415,12 @@ mod tests {
             "file\tvalid\tmodel\ra, b.edn\tTRUE\tKV\rc.edn\tFALSE\t",
             "Results of May\n\nmodel,file,valid\nkv,\"a, b.edn\",yes\n,c.edn,no\n",
         ] {
-            assert_eq!(told(table), want, "{table}");
+            assert_eq!(parse_expectations(table), want, "{table}");
         }
     }
 
     #[test]
-    fn a_table_that_expects_nothing_is_refused() {
+    fn parse_table_rejects_empty_or_malformed_tables() {
         for (table, want) in [
             ("file,model\na,kv\n", "expected a `verdict` column, found only file, model"),
             ("file,verdict\n", "line 1: the table lists no files"),
@@ -413,7 +429,7 @@ mod tests {
             ("file,verdict\n\na,\n", "line 3: field `verdict`: is missing"),
             ("file,verdict\n\"a,ok\n", "line 2: a quote is opened and never closed"),
         ] {
-            let error = rows(table).err().expect(table).to_string();
+            let error = parse_table(table).err().expect(table).to_string();
             assert!(error.ends_with(want), "{error}");
         }
     }

@@ -14,25 +14,25 @@ const ABORTED: i64 = -1;
 
 /// Parser state for the transactions that have not been emitted yet.
 #[derive(Default)]
-pub(super) struct Sessions {
+pub(super) struct AwditParser {
     session: u32,
     /// The current transaction in the test format, which ends at the next separator line.
-    open: Option<Txn>,
+    current: Option<PendingTxn>,
     /// Transactions in Plume's format, whose lines may be interleaved.
-    scattered: Vec<Txn>,
-    places: FixedMap<(u32, i64), usize>,
+    plume_txns: Vec<PendingTxn>,
+    plume_indices: FixedMap<(u32, i64), usize>,
 }
 
-struct Txn {
+struct PendingTxn {
     line: u64,
     session: u32,
     kind: EntryKind,
     ops: Vec<Datum>,
 }
 
-impl Sessions {
+impl AwditParser {
     /// Parses one line. If the line ends a transaction, emits its invocation and completion.
-    pub(super) fn take(
+    pub(super) fn parse_line(
         &mut self,
         text: &str,
         line: u64,
@@ -40,7 +40,7 @@ impl Sessions {
     ) -> Result<(), FormatError> {
         let text = text.trim();
         if text.starts_with("---") || text.starts_with("===") {
-            events.extend(self.open.take().into_iter().flat_map(Txn::events));
+            events.extend(self.current.take().into_iter().flat_map(PendingTxn::into_events));
             self.session += u32::from(text.starts_with('='));
             return Ok(());
         }
@@ -48,65 +48,77 @@ impl Sessions {
             return Ok(());
         }
         if text.contains('(') {
-            return self.take_scattered(text, line);
+            return self.parse_plume_line(text, line);
         }
-        let mut words = text.split_whitespace();
-        let what = words.next().unwrap_or_default();
-        let (Some(key), Some(value)) = (words.next(), words.next()) else {
-            return Err(FormatError::line(line, "expected `r key value` or `w key value`"));
+        let mut tokens = text.split_whitespace();
+        let function = tokens.next().unwrap_or_default();
+        let (Some(key), Some(value)) = (tokens.next(), tokens.next()) else {
+            return Err(FormatError::at_line(line, "expected `r key value` or `w key value`"));
         };
-        let op = operation(what, key, value, line)?;
+        let op = parse_micro_op(function, key, value, line)?;
         let (session, kind) = (self.session, EntryKind::Ok);
-        let txn = self.open.get_or_insert(Txn { line, session, kind, ops: Vec::new() });
+        let txn = self.current.get_or_insert(PendingTxn { line, session, kind, ops: Vec::new() });
         txn.ops.push(op);
         Ok(())
     }
 
-    fn take_scattered(&mut self, text: &str, line: u64) -> Result<(), FormatError> {
-        let (what, rest) = text.split_once('(').unwrap_or((text, ""));
+    fn parse_plume_line(&mut self, text: &str, line: u64) -> Result<(), FormatError> {
+        let (function, rest) = text.split_once('(').unwrap_or((text, ""));
         let parts: Vec<&str> =
             rest.trim_end_matches([')', ';']).split(',').map(str::trim).collect();
-        let [key, value, session, number] = parts[..] else {
+        let [key, value, session, txn_id] = parts[..] else {
             let problem = "expected `w(key,value,session,transaction)`, or the same with r";
-            return Err(FormatError::line(line, problem));
+            return Err(FormatError::at_line(line, problem));
         };
-        let op = operation(what, key, value, line)?;
-        let (Ok(session), Ok(number)) = (session.parse(), number.parse::<i64>()) else {
-            let problem = format!("session `{session}` and transaction `{number}` must be numbers");
-            return Err(FormatError::line(line, problem));
+        let op = parse_micro_op(function, key, value, line)?;
+        let (Ok(session), Ok(txn_id)) = (session.parse(), txn_id.parse::<i64>()) else {
+            let problem = format!("session `{session}` and transaction `{txn_id}` must be numbers");
+            return Err(FormatError::at_line(line, problem));
         };
-        if number == ABORTED {
-            if what == "w" {
-                self.scattered.push(Txn { line, session, kind: EntryKind::Fail, ops: vec![op] });
+        if txn_id == ABORTED {
+            if function == "w" {
+                self.plume_txns.push(PendingTxn {
+                    line,
+                    session,
+                    kind: EntryKind::Fail,
+                    ops: vec![op],
+                });
             }
             return Ok(());
         }
-        let place = *self.places.entry((session, number)).or_insert_with(|| {
-            self.scattered.push(Txn { line, session, kind: EntryKind::Ok, ops: Vec::new() });
-            self.scattered.len() - 1
+        let index = *self.plume_indices.entry((session, txn_id)).or_insert_with(|| {
+            self.plume_txns.push(PendingTxn {
+                line,
+                session,
+                kind: EntryKind::Ok,
+                ops: Vec::new(),
+            });
+            self.plume_txns.len() - 1
         });
-        self.scattered[place].ops.push(op);
+        self.plume_txns[index].ops.push(op);
         Ok(())
     }
 
     /// Emits all remaining transactions at the end of the input.
-    pub(super) fn close(&mut self, events: &mut impl Extend<Event>) {
-        let scattered = std::mem::take(&mut self.scattered);
-        events.extend(self.open.take().into_iter().chain(scattered).flat_map(Txn::events));
+    pub(super) fn finish(&mut self, events: &mut impl Extend<Event>) {
+        let plume_txns = std::mem::take(&mut self.plume_txns);
+        events.extend(
+            self.current.take().into_iter().chain(plume_txns).flat_map(PendingTxn::into_events),
+        );
     }
 }
 
-fn operation(what: &str, key: &str, value: &str, line: u64) -> Result<Datum, FormatError> {
-    if what != "r" && what != "w" {
-        return Err(FormatError::line(line, format!("expected r or w, found `{what}`")));
+fn parse_micro_op(function: &str, key: &str, value: &str, line: u64) -> Result<Datum, FormatError> {
+    if function != "r" && function != "w" {
+        return Err(FormatError::at_line(line, format!("expected r or w, found `{function}`")));
     }
-    Ok(Datum::List([what, key, value].map(Datum::of_word).to_vec()))
+    Ok(Datum::List([function, key, value].map(Datum::from_token).to_vec()))
 }
 
-impl Txn {
-    fn events(self) -> [Event; 2] {
-        let Txn { line, session, kind, ops } = self;
-        let (process, value) = (Process::of_client(session), Datum::List(ops));
+impl PendingTxn {
+    fn into_events(self) -> [Event; 2] {
+        let PendingTxn { line, session, kind, ops } = self;
+        let (process, value) = (Process::for_client(session), Datum::List(ops));
         [EntryKind::Invoke, kind].map(|kind| {
             let (function, value) = (String::from("txn"), value.clone());
             Entry { line, process, kind, function, key: None, value }.into()

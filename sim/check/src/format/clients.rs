@@ -6,11 +6,11 @@
 use super::{Datum, FormatError, NEMESIS};
 use crate::fixed::Interner;
 use crate::history::Process;
-use crate::text::printable;
+use crate::text::escape_for_terminal;
 
 /// The id of the first named client. It is deliberately not a round number, so that data values
 /// rarely collide with it.
-const FIRST: u32 = 4_123_456_000;
+const FIRST_NAMED_ID: u32 = 4_123_456_000;
 
 /// The names of a file's clients, in order of first appearance.
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl ClientNames {
         let process = match datum {
             Datum::Nil => return Ok(None),
             Datum::Number(number @ 0..) => match u32::try_from(*number) {
-                Ok(client) if client < FIRST => Process::of_client(client),
+                Ok(client) if client < FIRST_NAMED_ID => Process::for_client(client),
                 _ => self.intern(&number.to_string()),
             },
             Datum::Text(name) | Datum::Word(name) if !name.trim().is_empty() => {
@@ -36,18 +36,18 @@ impl ClientNames {
                 if name.trim_start_matches(':').eq_ignore_ascii_case(NEMESIS) {
                     return Ok(None);
                 }
-                parse_lane(name).unwrap_or_else(|| self.intern(name))
+                parse_client_lane(name).unwrap_or_else(|| self.intern(name))
             }
             _ => {
                 let problem = format!("{datum} is not a client; write a number from 0, or a name");
-                return Err(FormatError::field(line, field, problem));
+                return Err(FormatError::in_field(line, field, problem));
             }
         };
         Ok(Some(process))
     }
 
     fn intern(&mut self, name: &str) -> Process {
-        Process::of_client(FIRST + self.0.intern(name.to_owned()))
+        Process::for_client(FIRST_NAMED_ID + self.0.intern(name.to_owned()))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -61,10 +61,10 @@ impl ClientNames {
         let mut rest = message;
         while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
             let end = start + rest[start..].bytes().take_while(u8::is_ascii_digit).count();
-            match self.name(&rest[start..end]) {
+            match self.lookup_name(&rest[start..end]) {
                 Some(name) => {
                     restored += rest[..start].strip_suffix('c').unwrap_or(&rest[..start]);
-                    restored += &printable(name);
+                    restored += &escape_for_terminal(name);
                 }
                 None => restored += &rest[..end],
             }
@@ -73,16 +73,16 @@ impl ClientNames {
         restored + rest
     }
 
-    fn name(&self, digits: &str) -> Option<&str> {
-        let id = digits.parse::<u32>().ok()?.checked_sub(FIRST)?;
+    fn lookup_name(&self, digits: &str) -> Option<&str> {
+        let id = digits.parse::<u32>().ok()?.checked_sub(FIRST_NAMED_ID)?;
         ((id as usize) < self.0.len()).then(|| self.0.get(id).as_str())
     }
 }
 
 /// Parses squall's client notation, `c1` or `c1.2`.
-fn parse_lane(name: &str) -> Option<Process> {
+fn parse_client_lane(name: &str) -> Option<Process> {
     let numbers = name.strip_prefix('c')?;
     let (client, lane) = numbers.split_once('.').unwrap_or((numbers, "1"));
-    let client = client.parse().ok().filter(|client| *client < FIRST)?;
+    let client = client.parse().ok().filter(|client| *client < FIRST_NAMED_ID)?;
     Some(Process { client, lane: lane.parse().ok().filter(|lane| *lane > 0)? })
 }

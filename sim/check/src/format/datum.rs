@@ -1,8 +1,8 @@
 //! The untyped values that appear in history files.
 
 use super::FormatError;
-use super::forms::first_form;
-use crate::text::quoted;
+use super::forms::parse_first_form;
+use crate::text::quote_string;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -45,23 +45,23 @@ impl Datum {
     /// # Errors
     /// Returns an error if `text` is neither valid EDN nor valid JSON.
     pub fn parse(text: &str) -> Result<Datum, FormatError> {
-        first_form(text, 1)
+        parse_first_form(text, 1)
     }
 
     /// Parses an unquoted token as nil, a boolean, a number or a symbol.
-    pub(super) fn of_word(word: &str) -> Datum {
-        match word {
+    pub(super) fn from_token(token: &str) -> Datum {
+        match token {
             "nil" | "null" => Datum::Nil,
             "true" => Datum::Bool(true),
             "false" => Datum::Bool(false),
-            _ => number(word).unwrap_or_else(|| Datum::Text(word.to_owned())),
+            _ => parse_number(token).unwrap_or_else(|| Datum::Text(token.to_owned())),
         }
     }
 
     /// Converts a string or keyword to a datum. The result is a number if `text` is exactly that
     /// number's canonical form.
-    pub(super) fn of_text(text: &str) -> Datum {
-        match number(text) {
+    pub(super) fn from_text(text: &str) -> Datum {
+        match parse_number(text) {
             Some(number) if number.to_string() == text => number,
             _ => Datum::Text(text.to_owned()),
         }
@@ -113,7 +113,7 @@ impl Datum {
 
     /// Converts the datum to the string that a register would store, or `None` for nil.
     #[must_use]
-    pub fn held(&self) -> Option<String> {
+    pub fn to_register_value(&self) -> Option<String> {
         match self {
             Datum::Nil => None,
             Datum::Text(text) | Datum::Word(text) => Some(text.clone()),
@@ -123,11 +123,11 @@ impl Datum {
     }
 }
 
-fn number(word: &str) -> Option<Datum> {
-    if !is_like_number(word) {
+fn parse_number(token: &str) -> Option<Datum> {
+    if !looks_like_number(token) {
         return None;
     }
-    let digits = word.trim_end_matches(['N', 'M']);
+    let digits = token.trim_end_matches(['N', 'M']);
     if let Ok(number) = digits.parse() {
         return Some(Datum::Number(number));
     }
@@ -137,14 +137,14 @@ fn number(word: &str) -> Option<Datum> {
     }
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     let number: f64 = digits.parse().ok().filter(|number: &f64| number.is_finite())?;
-    let is_whole = number.fract() == 0.0 && number.abs() < EXACT_MAX;
-    Some(if is_whole { Datum::Number(number as i64) } else { Datum::Word(number.to_string()) })
+    let is_integer = number.fract() == 0.0 && number.abs() < EXACT_MAX;
+    Some(if is_integer { Datum::Number(number as i64) } else { Datum::Word(number.to_string()) })
 }
 
 /// Returns true if `token` starts like a number, in which case EDN prints it without a leading
 /// colon.
-fn is_like_number(word: &str) -> bool {
-    let digits = word.strip_prefix(['-', '+']).unwrap_or(word);
+fn looks_like_number(token: &str) -> bool {
+    let digits = token.strip_prefix(['-', '+']).unwrap_or(token);
     digits.starts_with(|first: char| first.is_ascii_digit())
 }
 
@@ -160,22 +160,22 @@ impl fmt::Display for Datum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Datum::Nil => f.write_str("nil"),
-            Datum::Bool(truth) => write!(f, "{truth}"),
+            Datum::Bool(value) => write!(f, "{value}"),
             Datum::Number(number) => write!(f, "{number}"),
-            Datum::Text(text) => f.write_str(&quoted(text)),
-            Datum::Word(word) if is_like_number(word) => f.write_str(word),
-            Datum::Word(word) => write!(f, ":{word}"),
+            Datum::Text(text) => f.write_str(&quote_string(text)),
+            Datum::Word(token) if looks_like_number(token) => f.write_str(token),
+            Datum::Word(token) => write!(f, ":{token}"),
             Datum::List(list) => {
                 f.write_str("[")?;
-                for (place, item) in list.iter().enumerate() {
-                    write!(f, "{}{item}", if place > 0 { " " } else { "" })?;
+                for (index, item) in list.iter().enumerate() {
+                    write!(f, "{}{item}", if index > 0 { " " } else { "" })?;
                 }
                 f.write_str("]")
             }
             Datum::Map(pairs) => {
                 f.write_str("{")?;
-                for (place, (key, value)) in pairs.iter().enumerate() {
-                    write!(f, "{}{key} {value}", if place > 0 { ", " } else { "" })?;
+                for (index, (key, value)) in pairs.iter().enumerate() {
+                    write!(f, "{}{key} {value}", if index > 0 { ", " } else { "" })?;
                 }
                 f.write_str("}")
             }
@@ -188,17 +188,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_equal_as_numbers() {
-        let same = ["1", "1.0", "1N", "+1", "1e0", "1.00M"].map(Datum::of_word);
-        assert!(same.iter().all(|one| *one == Datum::Number(1)), "{same:?}");
-        assert_eq!(Datum::of_text("1"), Datum::Number(1));
-        assert_eq!(Datum::of_text("-7"), Datum::Number(-7));
-        assert_eq!(Datum::of_word("2.50"), Datum::of_text("2.5"));
+    fn equivalent_number_notations_parse_equal() {
+        let same = ["1", "1.0", "1N", "+1", "1e0", "1.00M"].map(Datum::from_token);
+        assert!(same.iter().all(|datum| *datum == Datum::Number(1)), "{same:?}");
+        assert_eq!(Datum::from_text("1"), Datum::Number(1));
+        assert_eq!(Datum::from_text("-7"), Datum::Number(-7));
+        assert_eq!(Datum::from_token("2.50"), Datum::from_text("2.5"));
         for text in ["01", "1.0", "1N", "+1", "1a", "-", ""] {
-            assert_eq!(Datum::of_text(text), Datum::Text(text.to_owned()));
+            assert_eq!(Datum::from_text(text), Datum::Text(text.to_owned()));
         }
-        let large = Datum::of_word("99999999999999999999999");
+        let large = Datum::from_token("99999999999999999999999");
         assert_eq!(large.to_string(), "99999999999999999999999");
-        assert_ne!(large, Datum::of_word("99999999999999999999998"));
+        assert_ne!(large, Datum::from_token("99999999999999999999998"));
     }
 }

@@ -52,7 +52,7 @@ impl Format {
 
     /// Returns the format with the given command-line name.
     #[must_use]
-    pub fn named(name: &str) -> Option<Format> {
+    pub fn from_name(name: &str) -> Option<Format> {
         Format::ALL.into_iter().find(|format| format.name() == name)
     }
 
@@ -63,14 +63,14 @@ impl Format {
     }
 
     /// Returns true if this is one of Jepsen's formats, to which Knossos' conventions apply.
-    pub(crate) fn is_jepsens(self) -> bool {
+    pub(crate) fn is_jepsen(self) -> bool {
         matches!(self, Format::Edn | Format::JepsenLog)
     }
 
     /// Detects the format of a file that starts with `text`.
     pub(super) fn detect(text: &str) -> Option<Format> {
-        let is_said = |line: &&str| !line.is_empty() && !line.starts_with(';');
-        let first = text.lines().map(str::trim).find(is_said)?;
+        let is_content = |line: &&str| !line.is_empty() && !line.starts_with(';');
+        let first = text.lines().map(str::trim).find(is_content)?;
         if first.starts_with(['{', '[', '(', '#']) && !log::is_entry(first) {
             let entry: String = text.chars().take(ENTRY_MAX).collect();
             let has = |name: &str| entry.contains(name);
@@ -83,14 +83,14 @@ impl Format {
                 false => Format::Edn,
             });
         }
-        let is_jepsens = |line: &str| log::is_entry(line) || log::is_logged_by_jepsen(line);
-        if text.lines().take(LINES_MAX).any(is_jepsens) {
+        let is_jepsen_line = |line: &str| log::is_entry(line) || log::is_logged_by_jepsen(line);
+        if text.lines().take(LINES_MAX).any(is_jepsen_line) {
             return Some(Format::JepsenLog);
         }
-        let word = first.split([' ', '\t', '(']).next()?;
-        let is_awdits =
-            ["r", "w"].contains(&word) || word.starts_with("---") || word.starts_with("===");
-        is_awdits.then_some(Format::Awdit)
+        let token = first.split([' ', '\t', '(']).next()?;
+        let is_awdit =
+            ["r", "w"].contains(&token) || token.starts_with("---") || token.starts_with("===");
+        is_awdit.then_some(Format::Awdit)
     }
 }
 

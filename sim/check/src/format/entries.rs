@@ -1,38 +1,38 @@
 //! Streams the entries of a history file without loading the whole file into memory.
 
-use super::event::{Askers, Event, Field, Fields};
+use super::event::{EntryFields, Event, Field, ProcessAllocator};
 use super::{CheckSettings, ClientNames, Entry, Format, FormatError, awdit, detect, forms, log};
 use flate2::bufread::MultiGzDecoder;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Cursor, Read};
 
 /// The number of bytes inspected to detect the file format.
-const HEAD: u64 = 1 << 16;
+const HEAD_BYTES: u64 = 1 << 16;
 
 /// The byte order marks that Windows editors prepend to UTF-8 and UTF-16 text.
-const UTF_8_MARK: &[u8] = b"\xef\xbb\xbf";
-const UTF_16_MARKS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
+const UTF_8_BOM: &[u8] = b"\xef\xbb\xbf";
+const UTF_16_BOMS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
 /// An iterator that lazily parses the entries of a history file.
 pub struct Entries<'s> {
     format: Format,
-    layout: Layout<'s>,
+    parser: FormatParser<'s>,
     /// Entries that have been parsed but not yet returned.
     ready: VecDeque<Event>,
     /// Assigns processes to entries that do not fully identify their own.
-    askers: Askers,
+    processes: ProcessAllocator,
     settings: Option<CheckSettings>,
     ended: bool,
 }
 
 /// The parser for each family of file formats.
-enum Layout<'s> {
+enum FormatParser<'s> {
     /// Jepsen's log format, with at most one entry per line.
-    Log(Lines<'s>),
+    Log(LineReader<'s>),
     /// AWDIT's formats, with several lines per transaction.
-    Awdit(Lines<'s>, awdit::Sessions),
+    Awdit(LineReader<'s>, awdit::AwditParser),
     /// EDN or JSON, where an entry may span several lines.
-    Forms(forms::Forms<Source<'s>>),
+    Forms(forms::EdnParser<Source<'s>>),
 }
 
 /// Opens a history, decompressing it if it is gzipped. If `format` is `None`, the format is
@@ -44,37 +44,37 @@ pub fn read<'s>(
     source: impl Read + 's,
     format: Option<Format>,
 ) -> Result<Entries<'s>, FormatError> {
-    let (head, source) = plain_text(Box::new(source))?;
+    let (head, source) = decode_to_utf8(Box::new(source))?;
     let head = String::from_utf8_lossy(&head);
     let format = match format {
         Some(format) => format,
         None if head.trim().is_empty() => Format::Squall,
         None => Format::detect(&head).ok_or(FormatError::Unrecognised)?,
     };
-    let lines = |source| Lines { source, line: 0, bytes: Vec::new() };
-    let layout = match format {
-        Format::JepsenLog => Layout::Log(lines(source)),
-        Format::Awdit => Layout::Awdit(lines(source), awdit::Sessions::default()),
+    let lines = |source| LineReader { source, line: 0, bytes: Vec::new() };
+    let parser = match format {
+        Format::JepsenLog => FormatParser::Log(lines(source)),
+        Format::Awdit => FormatParser::Awdit(lines(source), awdit::AwditParser::default()),
         Format::Squall | Format::Elle | Format::Edn | Format::PorcupineKv => {
-            Layout::Forms(forms::Forms::new(source, detect::is_json(&head)))
+            FormatParser::Forms(forms::EdnParser::new(source, detect::is_json(&head)))
         }
     };
-    let (ready, askers) = (VecDeque::new(), Askers::default());
-    Ok(Entries { format, layout, ready, askers, settings: None, ended: false })
+    let (ready, processes) = (VecDeque::new(), ProcessAllocator::default());
+    Ok(Entries { format, parser, ready, processes, settings: None, ended: false })
 }
 
 type Source<'s> = Box<dyn BufRead + 's>;
 
 /// Decodes `source` to UTF-8: decompresses gzip, strips a byte order mark and transcodes UTF-16.
 /// Returns the first bytes and a reader for the whole text.
-pub(crate) fn plain_text<'s>(
+pub(crate) fn decode_to_utf8<'s>(
     source: Box<dyn Read + 's>,
 ) -> Result<(Vec<u8>, Source<'s>), FormatError> {
-    let (mut head, mut source) = look_ahead(source)?;
+    let (mut head, mut source) = peek_head(source)?;
     if head.starts_with(&[0x1f, 0x8b]) {
-        (head, source) = look_ahead(Box::new(MultiGzDecoder::new(source)))?;
+        (head, source) = peek_head(Box::new(MultiGzDecoder::new(source)))?;
     }
-    if let Some(order) = UTF_16_MARKS.iter().position(|mark| head.starts_with(mark)) {
+    if let Some(order) = UTF_16_BOMS.iter().position(|bom| head.starts_with(bom)) {
         let mut bytes = Vec::new();
         source.read_to_end(&mut bytes).map_err(FormatError::Unreadable)?;
         let unit = |pair: &[u8]| {
@@ -84,28 +84,28 @@ pub(crate) fn plain_text<'s>(
         let units = bytes[2..].chunks_exact(2).map(unit);
         let text: Result<String, _> = char::decode_utf16(units).collect();
         let text =
-            text.map_err(|_| FormatError::line(1, "invalid UTF-16 text; save it as UTF-8"))?;
-        return look_ahead(Box::new(Cursor::new(text)));
+            text.map_err(|_| FormatError::at_line(1, "invalid UTF-16 text; save it as UTF-8"))?;
+        return peek_head(Box::new(Cursor::new(text)));
     }
-    if head.starts_with(UTF_8_MARK) {
-        source.consume(UTF_8_MARK.len());
-        head.drain(..UTF_8_MARK.len());
+    if head.starts_with(UTF_8_BOM) {
+        source.consume(UTF_8_BOM.len());
+        head.drain(..UTF_8_BOM.len());
     }
     // Some spreadsheets end lines with a bare carriage return, as on classic Mac OS.
     if head.contains(&b'\r') && !head.contains(&b'\n') {
         let mut bytes = Vec::new();
         source.read_to_end(&mut bytes).map_err(FormatError::Unreadable)?;
         bytes.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
-        return look_ahead(Box::new(Cursor::new(bytes)));
+        return peek_head(Box::new(Cursor::new(bytes)));
     }
     Ok((head, source))
 }
 
 /// Returns the first bytes of `source` and a reader that still yields all of it.
-fn look_ahead<'s>(source: Box<dyn Read + 's>) -> Result<(Vec<u8>, Source<'s>), FormatError> {
+fn peek_head<'s>(source: Box<dyn Read + 's>) -> Result<(Vec<u8>, Source<'s>), FormatError> {
     let (mut head, mut source) = (Vec::new(), source);
-    source.by_ref().take(HEAD).read_to_end(&mut head).map_err(FormatError::Unreadable)?;
-    let rest = BufReader::with_capacity(HEAD as usize, source);
+    source.by_ref().take(HEAD_BYTES).read_to_end(&mut head).map_err(FormatError::Unreadable)?;
+    let rest = BufReader::with_capacity(HEAD_BYTES as usize, source);
     Ok((head.clone(), Box::new(Cursor::new(head).chain(rest))))
 }
 
@@ -121,7 +121,7 @@ impl Entries<'_> {
     /// # Errors
     /// Returns an error if reading or parsing fails before the next entry.
     pub fn peek(&mut self) -> Result<Option<&Entry>, FormatError> {
-        self.fill()?;
+        self.fill_buffer()?;
         Ok(self.ready.front().map(|event| &event.entry))
     }
 
@@ -132,12 +132,12 @@ impl Entries<'_> {
 
     /// Returns the client names found in the entries read so far.
     pub(crate) fn client_names(&self) -> &ClientNames {
-        &self.askers.names
+        &self.processes.names
     }
 
     /// Returns the next entry along with its index and timestamp.
     pub(crate) fn next_event(&mut self) -> Option<Result<Event, FormatError>> {
-        if let Err(error) = self.fill() {
+        if let Err(error) = self.fill_buffer() {
             self.ended = true;
             return Some(Err(error));
         }
@@ -145,42 +145,43 @@ impl Entries<'_> {
     }
 
     /// Parses input until an entry is buffered or the file ends.
-    fn fill(&mut self) -> Result<(), FormatError> {
+    fn fill_buffer(&mut self) -> Result<(), FormatError> {
         while self.ready.is_empty() && !self.ended {
-            self.advance()?;
+            self.parse_next()?;
         }
         Ok(())
     }
 
     /// Parses the next line or top-level form.
-    fn advance(&mut self) -> Result<(), FormatError> {
+    fn parse_next(&mut self) -> Result<(), FormatError> {
         let ready = &mut self.ready;
-        match &mut self.layout {
-            Layout::Log(lines) => match lines.next()? {
-                Some((line, text)) => ready.extend(log::event(text, line)?),
+        match &mut self.parser {
+            FormatParser::Log(lines) => match lines.next()? {
+                Some((line, text)) => ready.extend(log::parse_log_line(text, line)?),
                 None => self.ended = true,
             },
-            Layout::Awdit(lines, sessions) => match lines.next()? {
-                Some((line, text)) => sessions.take(text, line, ready)?,
+            FormatParser::Awdit(lines, parser) => match lines.next()? {
+                Some((line, text)) => parser.parse_line(text, line, ready)?,
                 None => {
-                    sessions.close(ready);
+                    parser.finish(ready);
                     self.ended = true;
                 }
             },
-            Layout::Forms(forms) => {
-                let mut fields = Fields::default();
-                let Some(line) = forms.next(&mut fields)? else {
+            FormatParser::Forms(forms) => {
+                let mut fields = EntryFields::default();
+                let Some(line) = forms.next_entry(&mut fields)? else {
                     self.ended = true;
                     return Ok(());
                 };
                 if let Some(settings) = fields.take(Field::Settings) {
                     if self.settings.is_some() {
-                        let problem = "a second exported run begins here; check each run separately";
-                        return Err(FormatError::line(line, problem));
+                        let problem =
+                            "a second exported run begins here; check each run separately";
+                        return Err(FormatError::at_line(line, problem));
                     }
                     self.settings = Some(CheckSettings::parse(&settings, line)?);
                 }
-                fields.events(line, &mut self.askers, ready)?;
+                fields.push_events(line, &mut self.processes, ready)?;
             }
         }
         Ok(())
@@ -196,13 +197,13 @@ impl Iterator for Entries<'_> {
 }
 
 /// A line reader that tracks line numbers.
-struct Lines<'s> {
+struct LineReader<'s> {
     source: Source<'s>,
     line: u64,
     bytes: Vec<u8>,
 }
 
-impl Lines<'_> {
+impl LineReader<'_> {
     fn next(&mut self) -> Result<Option<(u64, &str)>, FormatError> {
         self.bytes.clear();
         let read = self.source.read_until(b'\n', &mut self.bytes);
@@ -211,7 +212,7 @@ impl Lines<'_> {
         }
         self.line += 1;
         let text = std::str::from_utf8(&self.bytes)
-            .map_err(|_| FormatError::line(self.line, "not UTF-8: save the file as UTF-8"))?;
+            .map_err(|_| FormatError::at_line(self.line, "not UTF-8: save the file as UTF-8"))?;
         Ok(Some((self.line, text.trim_end_matches(['\r', '\n']))))
     }
 }

@@ -51,7 +51,7 @@ pub(super) enum Field {
 }
 
 impl Field {
-    pub(super) fn named(name: &[u8]) -> Option<Field> {
+    pub(super) fn from_name(name: &[u8]) -> Option<Field> {
         Some(match name {
             b"process" => Field::Process,
             b"type" => Field::Type,
@@ -79,40 +79,40 @@ impl Field {
 
 /// Assigns processes to entries that do not fully identify their own.
 #[derive(Default)]
-pub(super) struct Askers {
+pub(super) struct ProcessAllocator {
     /// The number of processes allocated for entries without a `process` field.
-    strangers: u32,
+    anonymous_count: u32,
     /// The process allocated to the pending transaction that has no `process` field.
-    anonymous: Option<Process>,
+    pending_anonymous: Option<Process>,
     pub(super) names: ClientNames,
     /// The id, process and function name of each Porcupine call that has not returned. Concurrent
     /// calls from one client use separate lanes.
-    open: Vec<(i64, Process, String)>,
+    pending_calls: Vec<(i64, Process, String)>,
 }
 
-impl Askers {
-    fn stranger(&mut self) -> Process {
-        self.strangers += 1;
-        Process::of_client(self.strangers - 1)
+impl ProcessAllocator {
+    fn allocate_process(&mut self) -> Process {
+        self.anonymous_count += 1;
+        Process::for_client(self.anonymous_count - 1)
     }
 
     /// Returns the process for a transaction entry without a `process` field. A completion is
     /// matched with the preceding invocation. Returns `None` if two invocations overlap, because
     /// their completions would be ambiguous.
-    fn anonymous(&mut self, kind: EntryKind) -> Option<Process> {
-        match (kind, self.anonymous.take()) {
+    fn anonymous_process(&mut self, kind: EntryKind) -> Option<Process> {
+        match (kind, self.pending_anonymous.take()) {
             (EntryKind::Invoke, Some(_)) => None,
             (EntryKind::Invoke, None) => {
-                self.anonymous = Some(self.stranger());
-                self.anonymous
+                self.pending_anonymous = Some(self.allocate_process());
+                self.pending_anonymous
             }
-            (_, open) => open.or_else(|| Some(self.stranger())),
+            (_, open) => open.or_else(|| Some(self.allocate_process())),
         }
     }
 
     /// Returns the client's first lane that has no pending call.
-    fn free_lane(&self, mut process: Process) -> Process {
-        while self.open.iter().any(|(_, busy, _)| *busy == process) {
+    fn first_free_lane(&self, mut process: Process) -> Process {
+        while self.pending_calls.iter().any(|(_, busy, _)| *busy == process) {
             process.lane += 1;
         }
         process
@@ -121,9 +121,9 @@ impl Askers {
 
 /// The values of an entry's recognised fields.
 #[derive(Default)]
-pub(super) struct Fields([Option<Datum>; Field::Id as usize + 1]);
+pub(super) struct EntryFields([Option<Datum>; Field::Id as usize + 1]);
 
-impl Fields {
+impl EntryFields {
     pub(super) fn set(&mut self, field: Field, value: Datum) {
         self.0[field as usize] = Some(value);
     }
@@ -134,26 +134,26 @@ impl Fields {
 
     /// Appends the entry's events to `ready`. An entry from a non-client process yields no event,
     /// and a complete Porcupine operation yields both an invocation and a completion.
-    pub(super) fn events(
+    pub(super) fn push_events(
         &mut self,
         line: u64,
-        askers: &mut Askers,
+        processes: &mut ProcessAllocator,
         ready: &mut VecDeque<Event>,
     ) -> Result<(), FormatError> {
         if self.0[Field::Input as usize].is_some() && self.0[Field::Call as usize].is_some() {
-            let both = self.operation(line, askers)?;
-            ready.extend(both.into_iter().flatten());
+            let events = self.parse_porcupine_operation(line, processes)?;
+            ready.extend(events.into_iter().flatten());
             return Ok(());
         }
         if self.0[Field::Kind as usize].is_some() && self.0[Field::Id as usize].is_some() {
-            return self.half(line, askers).map(|half| ready.extend(half));
+            return self.parse_porcupine_event(line, processes).map(|event| ready.extend(event));
         }
         let kind = match self.take(Field::Type) {
-            Some(Datum::Text(word) | Datum::Word(word)) => kind(&word, line)?,
-            Some(other) => kind(&other.to_string(), line)?,
+            Some(Datum::Text(name) | Datum::Word(name)) => parse_entry_kind(&name, line)?,
+            Some(other) => parse_entry_kind(&other.to_string(), line)?,
             None => {
                 let problem = "is missing; write invoke, ok, fail or info";
-                return Err(FormatError::field(line, "type", problem));
+                return Err(FormatError::in_field(line, "type", problem));
             }
         };
         let (kind, value) = match self.take(Field::Answer) {
@@ -166,26 +166,26 @@ impl Fields {
             None | Some(Datum::Nil) if value.list().is_some() => String::from("txn"),
             None | Some(Datum::Nil) => {
                 let problem = "is missing; write the name of the operation, such as `read`";
-                return Err(FormatError::field(line, "f", problem));
+                return Err(FormatError::in_field(line, "f", problem));
             }
             Some(other) => {
                 let problem = format!("{other} is not a valid operation name");
-                return Err(FormatError::field(line, "f", problem));
+                return Err(FormatError::in_field(line, "f", problem));
             }
         };
         let missing = || {
-            FormatError::field(line, "process", "is missing; write the client's number or name")
+            FormatError::in_field(line, "process", "is missing; write the client's number or name")
         };
         let process = match self.take(Field::Session).or(self.take(Field::Process)) {
             // Elle may also omit the process of a transaction.
             None if is_transaction(&function, &value) => {
-                Some(askers.anonymous(kind).ok_or_else(missing)?)
+                Some(processes.anonymous_process(kind).ok_or_else(missing)?)
             }
             Some(Datum::Nil) if function == "txn" && kind != EntryKind::Invoke => {
-                Some(askers.stranger())
+                Some(processes.allocate_process())
             }
             None => return Err(missing()),
-            Some(process) => askers.names.resolve(&process, "process", line)?,
+            Some(process) => processes.names.resolve(&process, "process", line)?,
         };
         let Some(process) = process else { return Ok(()) };
         let key = self.take(Field::Key);
@@ -206,71 +206,79 @@ impl Fields {
 
     /// Parses a Porcupine `Operation`, which has an input, an output, a call time and a return
     /// time.
-    fn operation(
+    fn parse_porcupine_operation(
         &mut self,
         line: u64,
-        askers: &mut Askers,
+        processes: &mut ProcessAllocator,
     ) -> Result<[Option<Event>; 2], FormatError> {
         let mut field = |field| self.take(field).unwrap_or(Datum::Nil);
         let process = match field(Field::Client) {
-            Datum::Nil => Some(Process::of_client(0)),
-            client_id => askers.names.resolve(&client_id, "ClientId", line)?,
+            Datum::Nil => Some(Process::for_client(0)),
+            client_id => processes.names.resolve(&client_id, "ClientId", line)?,
         };
         let Some(process) = process else { return Ok([None, None]) };
         let (input, output) = (field(Field::Input), field(Field::Output));
         let (call, returned) = (field(Field::Call), field(Field::Return));
-        let function = asked_for(&input, "Input", line)?;
+        let function = porcupine_function(&input, "Input", line)?;
         let called = Instant::parse(&call, "Call", line)?;
-        let key = member(&input, "key").cloned();
-        let value = member(&input, "value").cloned().unwrap_or(Datum::Nil);
+        let key = get_ignore_case(&input, "key").cloned();
+        let value = get_ignore_case(&input, "value").cloned().unwrap_or(Datum::Nil);
         let event = |kind, value, instant| {
             let (function, key) = (function.clone(), key.clone());
             let entry = Entry { line, process, kind, function, key, value };
             Some(Event { entry, index: None, instant: Some(instant), is_final: false })
         };
-        let asked = event(EntryKind::Invoke, value, called);
+        let invocation = event(EntryKind::Invoke, value, called);
         if returned == Datum::Nil {
-            return Ok([asked, None]);
+            return Ok([invocation, None]);
         }
         let returned = Instant::parse(&returned, "Return", line)?;
-        Ok([asked, event(EntryKind::Ok, told(output), returned)])
+        Ok([invocation, event(EntryKind::Ok, porcupine_result(output), returned)])
     }
 
     /// Parses a Porcupine `Event`. `Kind` is false for a call and true for a return, and a call and
     /// its return share an `Id`.
-    fn half(&mut self, line: u64, askers: &mut Askers) -> Result<Option<Event>, FormatError> {
+    fn parse_porcupine_event(
+        &mut self,
+        line: u64,
+        processes: &mut ProcessAllocator,
+    ) -> Result<Option<Event>, FormatError> {
         let mut field = |field| self.take(field).unwrap_or(Datum::Nil);
         let Datum::Number(id) = field(Field::Id) else {
-            return Err(FormatError::field(line, "Id", "expected a numeric operation id"));
+            return Err(FormatError::in_field(line, "Id", "expected a numeric operation id"));
         };
-        let (value, open) = (field(Field::Value), askers.open.iter().position(|one| one.0 == id));
+        let (value, open) = (
+            field(Field::Value),
+            processes.pending_calls.iter().position(|pending| pending.0 == id),
+        );
         let entry = match (field(Field::Kind), open) {
             (Datum::Bool(false), None) => {
                 let process = match field(Field::Client) {
-                    Datum::Nil => Some(Process::of_client(0)),
-                    client_id => askers.names.resolve(&client_id, "ClientId", line)?,
+                    Datum::Nil => Some(Process::for_client(0)),
+                    client_id => processes.names.resolve(&client_id, "ClientId", line)?,
                 };
-                let Some(process) = process.map(|process| askers.free_lane(process)) else {
+                let Some(process) = process.map(|process| processes.first_free_lane(process))
+                else {
                     return Ok(None);
                 };
-                let function = asked_for(&value, "Value", line)?;
-                askers.open.push((id, process, function.clone()));
-                let key = member(&value, "key").cloned();
-                let value = member(&value, "value").cloned().unwrap_or(Datum::Nil);
+                let function = porcupine_function(&value, "Value", line)?;
+                processes.pending_calls.push((id, process, function.clone()));
+                let key = get_ignore_case(&value, "key").cloned();
+                let value = get_ignore_case(&value, "value").cloned().unwrap_or(Datum::Nil);
                 Entry { line, process, kind: EntryKind::Invoke, function, key, value }
             }
             (Datum::Bool(true), Some(open)) => {
-                let (_, process, function) = askers.open.swap_remove(open);
-                let (kind, value) = (EntryKind::Ok, told(value));
+                let (_, process, function) = processes.pending_calls.swap_remove(open);
+                let (kind, value) = (EntryKind::Ok, porcupine_result(value));
                 Entry { line, process, kind, function, key: None, value }
             }
             (Datum::Bool(is_return), _) => {
-                let did = if is_return { "returns without a call" } else { "is called twice" };
-                return Err(FormatError::field(line, "Id", format!("operation {id} {did}")));
+                let problem = if is_return { "returns without a call" } else { "is called twice" };
+                return Err(FormatError::in_field(line, "Id", format!("operation {id} {problem}")));
             }
             (kind, _) => {
                 let problem = format!("expected false (a call) or true (a return), found {kind}");
-                return Err(FormatError::field(line, "Kind", problem));
+                return Err(FormatError::in_field(line, "Kind", problem));
             }
         };
         Ok(Some(entry.into()))
@@ -284,24 +292,28 @@ fn is_transaction(function: &str, value: &Datum) -> bool {
 }
 
 /// Returns the operation name in a Porcupine input.
-fn asked_for(input: &Datum, field: &'static str, line: u64) -> Result<String, FormatError> {
-    member(input, "op").and_then(operation_name).ok_or_else(|| {
+fn porcupine_function(
+    input: &Datum,
+    field: &'static str,
+    line: u64,
+) -> Result<String, FormatError> {
+    get_ignore_case(input, "op").and_then(operation_name).ok_or_else(|| {
         let example = r#"{"Op": "put", "Key": "x", "Value": "a"}"#;
         let problem = format!("expected an operation such as {example}, found {input}");
-        FormatError::field(line, field, problem)
+        FormatError::in_field(line, field, problem)
     })
 }
 
 /// Returns the result value in a Porcupine output.
-fn told(output: Datum) -> Datum {
+fn porcupine_result(output: Datum) -> Datum {
     match output {
-        Datum::Map(_) => member(&output, "value").cloned().unwrap_or(Datum::Nil),
+        Datum::Map(_) => get_ignore_case(&output, "value").cloned().unwrap_or(Datum::Nil),
         answer => answer,
     }
 }
 
 /// Looks up `name` in a map, ignoring case because Go capitalises exported fields.
-fn member<'d>(map: &'d Datum, name: &str) -> Option<&'d Datum> {
+fn get_ignore_case<'d>(map: &'d Datum, name: &str) -> Option<&'d Datum> {
     let Datum::Map(pairs) = map else { return None };
     let is_named = |key: &Datum| key.text().is_some_and(|key| key.eq_ignore_ascii_case(name));
     pairs.iter().find(|pair| is_named(&pair.0)).map(|pair| &pair.1)
@@ -318,15 +330,15 @@ fn operation_name(op: &Datum) -> Option<String> {
     }
 }
 
-pub(super) fn kind(word: &str, line: u64) -> Result<EntryKind, FormatError> {
-    match word {
+pub(super) fn parse_entry_kind(name: &str, line: u64) -> Result<EntryKind, FormatError> {
+    match name {
         "invoke" => Ok(EntryKind::Invoke),
         "ok" => Ok(EntryKind::Ok),
         "fail" => Ok(EntryKind::Fail),
         "info" => Ok(EntryKind::Info),
         _ => {
-            let problem = format!("expected invoke, ok, fail or info, found `{word}`");
-            Err(FormatError::field(line, "type", problem))
+            let problem = format!("expected invoke, ok, fail or info, found `{name}`");
+            Err(FormatError::in_field(line, "type", problem))
         }
     }
 }

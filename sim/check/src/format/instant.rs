@@ -25,7 +25,7 @@ const BILLION: i128 = 1_000_000_000;
 
 impl Instant {
     /// Returns the instant that is `units` later, measured in the file's time unit.
-    pub(crate) fn after(self, units: f64) -> Instant {
+    pub(crate) fn add_units(self, units: f64) -> Instant {
         let billionths = self.billionths.saturating_add((units * BILLION as f64) as i128);
         Instant { billionths, ..self }
     }
@@ -46,18 +46,22 @@ impl Instant {
                 "{datum} is not a time; write a number, or an ISO 8601 timestamp such as \
                  2026-01-31T10:00:00.5Z"
             );
-            return Err(FormatError::field(line, field, problem));
+            return Err(FormatError::in_field(line, field, problem));
         };
         Ok(Instant { billionths, field, notation })
     }
 
-    /// Formats a message fragment stating that this instant precedes `later`, such as `5 is before
-    /// 7,` or `it is 2 s before`.
+    /// Formats a message fragment stating that this instant precedes `later`, such as
+    /// `5 is before 7,` or `it is 2 s before`.
     pub(super) fn describe_before(self, later: Instant) -> String {
         if self.notation == Notation::Number {
-            return format!("{} is before {},", units(self.billionths), units(later.billionths));
+            return format!(
+                "{} is before {},",
+                format_units(self.billionths),
+                format_units(later.billionths)
+            );
         }
-        format!("it is {} s before", units(later.billionths - self.billionths))
+        format!("it is {} s before", format_units(later.billionths - self.billionths))
     }
 }
 
@@ -71,7 +75,7 @@ fn parse_text(text: &str) -> Option<(i128, Notation)> {
     Some((parsed.nanos, notation))
 }
 
-fn units(billionths: i128) -> String {
+fn format_units(billionths: i128) -> String {
     match billionths % BILLION {
         0 => (billionths / BILLION).to_string(),
         _ => (billionths as f64 / BILLION as f64).to_string(),

@@ -1,8 +1,8 @@
 //! Parses the log lines that Jepsen writes to the console, `jepsen.log` and `history.txt`. Each
 //! entry has a process, type, function and value, separated by spaces or tabs.
 
-use super::event::{Event, kind};
-use super::forms::first_form;
+use super::event::{Event, parse_entry_kind};
+use super::forms::parse_first_form;
 use super::{Entry, FormatError};
 use crate::history::Process;
 
@@ -10,18 +10,18 @@ use crate::history::Process;
 const LOGGERS: [&str; 2] = ["jepsen.util", "jepsen.print"];
 
 /// Parses a log line. Returns `None` if the line is not an entry or its process is not a client.
-pub(super) fn event(text: &str, line: u64) -> Result<Option<Event>, FormatError> {
+pub(super) fn parse_log_line(text: &str, line: u64) -> Result<Option<Event>, FormatError> {
     let Some((process, rest)) = split_entry(text) else { return Ok(None) };
     let Ok(client) = process.parse() else { return Ok(None) };
-    let (word, rest) = next_word(rest);
-    let kind = kind(word.trim_start_matches(':'), line)?;
-    let (function, rest) = next_word(rest);
+    let (token, rest) = next_token(rest);
+    let kind = parse_entry_kind(token.trim_start_matches(':'), line)?;
+    let (function, rest) = next_token(rest);
     if function.is_empty() {
-        return Err(FormatError::line(line, "expected `process :type :f value`"));
+        return Err(FormatError::at_line(line, "expected `process :type :f value`"));
     }
-    let value = first_form(rest, line)?;
+    let value = parse_first_form(rest, line)?;
     let function = function.trim_start_matches(':').to_owned();
-    let process = Process::of_client(client);
+    let process = Process::for_client(client);
     Ok(Some(Entry { line, process, kind, function, key: None, value }.into()))
 }
 
@@ -44,12 +44,12 @@ fn split_entry(text: &str) -> Option<(&str, &str)> {
     // on the console.
     let entry = after_logger.map(|rest| rest.strip_prefix(':').unwrap_or(rest).trim_start());
     let entry = entry.map(|rest| rest.strip_prefix('-').unwrap_or(rest));
-    let (process, rest) = next_word(entry.unwrap_or(text));
+    let (process, rest) = next_token(entry.unwrap_or(text));
     let is_process = process.starts_with(|first: char| first == ':' || first.is_ascii_digit());
     (is_process && rest.trim_start().starts_with(':')).then_some((process, rest))
 }
 
-fn next_word(text: &str) -> (&str, &str) {
+fn next_token(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     text.split_at(text.find(char::is_whitespace).unwrap_or(text.len()))
 }

@@ -21,15 +21,15 @@ mod write;
 pub(crate) use clients::ClientNames;
 pub use datum::Datum;
 pub use detect::Format;
-pub(crate) use entries::plain_text;
+pub(crate) use entries::decode_to_utf8;
 pub use entries::{Entries, read};
 pub use pair::{Call, Outcome, Recording, pair};
-pub(crate) use pair::{Pairing, Place, Transcript};
+pub(crate) use pair::{PairingMode, SourceLocation, Transcript};
 pub use settings::CheckSettings;
 pub use write::{write_edn, write_edn_with_settings, write_json_lines};
 
 use crate::history::Process;
-use crate::text::printable;
+use crate::text::escape_for_terminal;
 use std::fmt;
 
 /// The name of Jepsen's fault-injecting process. Its entries are not client operations.
@@ -85,12 +85,20 @@ pub enum FormatError {
 }
 
 impl FormatError {
-    pub(crate) fn line(line: u64, problem: impl AsRef<str>) -> FormatError {
-        FormatError::Line { line, field: None, problem: printable(problem.as_ref()).into_owned() }
+    pub(crate) fn at_line(line: u64, problem: impl AsRef<str>) -> FormatError {
+        FormatError::Line {
+            line,
+            field: None,
+            problem: escape_for_terminal(problem.as_ref()).into_owned(),
+        }
     }
 
-    pub(crate) fn field(line: u64, field: &'static str, problem: impl AsRef<str>) -> FormatError {
-        let problem = printable(problem.as_ref()).into_owned();
+    pub(crate) fn in_field(
+        line: u64,
+        field: &'static str,
+        problem: impl AsRef<str>,
+    ) -> FormatError {
+        let problem = escape_for_terminal(problem.as_ref()).into_owned();
         FormatError::Line { line, field: Some(field), problem }
     }
 }

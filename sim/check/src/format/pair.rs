@@ -29,7 +29,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn at(&mut self) -> Option<&mut u64> {
+    pub(crate) fn completion_position_mut(&mut self) -> Option<&mut u64> {
         match self {
             Outcome::Ok { at, .. } | Outcome::Fail { at, .. } => Some(at),
             Outcome::Unknown => None,
@@ -81,12 +81,12 @@ pub fn pair(
     entries: impl IntoIterator<Item = Result<Entry, FormatError>>,
 ) -> Result<Recording, FormatError> {
     let events = entries.into_iter().map(|entry| entry.map(Event::from));
-    Transcript::new(events, Pairing::Strict, 0.0).map(|transcript| transcript.recording)
+    Transcript::new(events, PairingMode::Strict, 0.0).map(|transcript| transcript.recording)
 }
 
 /// How completions are matched with invocations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pairing {
+pub(crate) enum PairingMode {
     /// Every completion must match an invocation, and a process has at most one pending operation.
     Strict,
     /// Follows Elle: a completion without an invocation counts as both. If a process invokes an
@@ -100,7 +100,7 @@ pub(crate) struct Transcript {
     /// The calls. Positions number the entries in chronological order, starting at 1.
     pub(crate) recording: Recording,
     /// The source locations of each call's invocation and completion.
-    places: Vec<[Place; 2]>,
+    locations: Vec<[SourceLocation; 2]>,
     /// The name of the timestamp field that orders the entries, or `None` if line order is used.
     pub(crate) clock: Option<&'static str>,
     /// Whether some reads are marked as final reads, which must observe every write.
@@ -109,14 +109,14 @@ pub(crate) struct Transcript {
 
 /// The location of an entry in a history file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct SourceLocation {
     pub(crate) line: u64,
     /// The value of the entry's `index` field, if present.
     pub(crate) index: Option<i64>,
 }
 
 /// Formats the location as `line 4, index 3`.
-impl fmt::Display for Place {
+impl fmt::Display for SourceLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}", self.line)?;
         self.index.map_or(Ok(()), |index| write!(f, ", index {index}"))
@@ -124,22 +124,22 @@ impl fmt::Display for Place {
 }
 
 /// The data that is retained about an entry after it has been added to a call.
-struct Mark {
-    place: Place,
+struct EntryInfo {
+    location: SourceLocation,
     instant: Option<Instant>,
     is_invocation: bool,
 }
 
-struct Pairs {
-    pairing: Pairing,
+struct TranscriptBuilder {
+    pairing: PairingMode,
     calls: Vec<Call>,
     /// The 1-based entry numbers of each call's invocation and completion, or 0 for a missing
     /// entry.
     entries: Vec<[usize; 2]>,
-    marks: Vec<Mark>,
-    waiting: FixedMap<Process, usize>,
+    entry_infos: Vec<EntryInfo>,
+    pending_calls: FixedMap<Process, usize>,
     /// The entry number of each process's most recent completion.
-    returned: FixedMap<Process, usize>,
+    last_completions: FixedMap<Process, usize>,
     /// The first timestamp in the file, and its line number.
     first_instant: Option<(Instant, u64)>,
     has_final_reads: bool,
@@ -150,52 +150,54 @@ impl Transcript {
     /// operations that might have overlapped are treated as concurrent.
     pub(crate) fn new(
         events: impl Iterator<Item = Result<Event, FormatError>>,
-        pairing: Pairing,
+        pairing: PairingMode,
         clock_error: f64,
     ) -> Result<Transcript, FormatError> {
-        let mut pairs = Pairs {
+        let mut builder = TranscriptBuilder {
             pairing,
             calls: Vec::new(),
             entries: Vec::new(),
-            marks: Vec::new(),
-            waiting: FixedMap::default(),
-            returned: FixedMap::default(),
+            entry_infos: Vec::new(),
+            pending_calls: FixedMap::default(),
+            last_completions: FixedMap::default(),
             first_instant: None,
             has_final_reads: false,
         };
         for event in events {
-            pairs.add(event?)?;
+            builder.add_event(event?)?;
         }
-        Ok(pairs.finish(clock_error))
+        Ok(builder.finish(clock_error))
     }
 
     /// Returns the source locations of a call's invocation and completion.
-    pub(crate) fn places(&self, call: usize) -> [Place; 2] {
-        self.places[call]
+    pub(crate) fn locations(&self, call: usize) -> [SourceLocation; 2] {
+        self.locations[call]
     }
 
     /// Returns the position of the first call whose `index` field is at least `index`, or
     /// `u64::MAX` if there is no such call.
     pub(crate) fn position_of_index(&self, index: u64) -> u64 {
-        let is_reached = |place: &Place| place.index.is_some_and(|own| own.unsigned_abs() >= index);
-        let first = self.places.iter().position(|[began, _]| is_reached(began));
+        let is_reached = |location: &SourceLocation| {
+            location.index.is_some_and(|own| own.unsigned_abs() >= index)
+        };
+        let first = self.locations.iter().position(|[began, _]| is_reached(began));
         first.map_or(u64::MAX, |call| self.recording.calls[call].invoked)
     }
 
     /// Groups the calls by key, in order of each key's first appearance. Calls without a key are
     /// omitted.
-    pub(crate) fn by_key(&self) -> Vec<(String, Transcript)> {
+    pub(crate) fn group_by_key(&self) -> Vec<(String, Transcript)> {
         let mut numbers: FixedMap<&Datum, usize> = FixedMap::default();
         let mut parts: Vec<(String, Transcript)> = Vec::new();
-        for (call, places) in self.recording.calls.iter().zip(&self.places) {
+        for (call, locations) in self.recording.calls.iter().zip(&self.locations) {
             let Some(key) = &call.key else { continue };
             let number = *numbers.entry(key).or_insert_with(|| {
-                parts.push((key.held().unwrap_or_default(), Transcript::default()));
+                parts.push((key.to_register_value().unwrap_or_default(), Transcript::default()));
                 parts.len() - 1
             });
             let part = &mut parts[number].1;
             part.recording.calls.push(call.clone());
-            part.places.push(*places);
+            part.locations.push(*locations);
         }
         parts
     }
@@ -205,49 +207,54 @@ impl Transcript {
         let wanted: Vec<bool> = self.recording.calls.iter().map(&mut keep).collect();
         let mut calls = wanted.iter();
         self.recording.calls.retain(|_| calls.next() == Some(&true));
-        let mut places = wanted.iter();
-        self.places.retain(|_| places.next() == Some(&true));
+        let mut locations = wanted.iter();
+        self.locations.retain(|_| locations.next() == Some(&true));
     }
 
     /// Replaces each call with the calls that `change` returns for it.
     pub(crate) fn flat_map(&mut self, mut change: impl FnMut(Call) -> Vec<Call>) {
         let calls = std::mem::take(&mut self.recording.calls);
-        let places = std::mem::take(&mut self.places);
-        for (call, places) in calls.into_iter().zip(places) {
+        let locations = std::mem::take(&mut self.locations);
+        for (call, locations) in calls.into_iter().zip(locations) {
             let calls = change(call);
-            self.places.extend(calls.iter().map(|_| places));
+            self.locations.extend(calls.iter().map(|_| locations));
             self.recording.calls.extend(calls);
         }
     }
 }
 
-impl Pairs {
-    fn add(&mut self, event: Event) -> Result<(), FormatError> {
+impl TranscriptBuilder {
+    fn add_event(&mut self, event: Event) -> Result<(), FormatError> {
         let Event { entry, index, instant, is_final } = event;
         self.has_final_reads |= is_final;
         let Entry { line, process, kind, function, key, value } = entry;
-        let number = self.marks.len() + 1;
+        let number = self.entry_infos.len() + 1;
         let is_invocation = kind == EntryKind::Invoke;
-        let open = self.waiting.get(&process).copied();
+        let open = self.pending_calls.get(&process).copied();
         let call = match (is_invocation, open, self.pairing) {
-            (true, Some(before), Pairing::Strict) => {
+            (true, Some(before), PairingMode::Strict) => {
                 let before = self.calls[before].line;
                 let problem = format!(
-                    "{process} invokes an operation while line {before} is still pending; if that call never completed, write an `info` for it first"
+                    "{process} invokes an operation while line {before} is still pending; if \
+                     that call never completed, write an `info` for it first"
                 );
-                return Err(FormatError::field(line, "process", problem));
+                return Err(FormatError::in_field(line, "process", problem));
             }
-            (false, None, Pairing::Strict) if kind == EntryKind::Info => return Ok(()),
-            (false, None, Pairing::Strict) => {
+            (false, None, PairingMode::Strict) if kind == EntryKind::Info => return Ok(()),
+            (false, None, PairingMode::Strict) => {
                 let problem = format!("{process} has a completion without an invocation");
-                return Err(FormatError::field(line, "process", problem));
+                return Err(FormatError::in_field(line, "process", problem));
             }
             (false, Some(call), _) => call,
-            (true, ..) | (false, None, Pairing::Lenient) => self.calls.len(),
+            (true, ..) | (false, None, PairingMode::Lenient) => self.calls.len(),
         };
-        self.check_notation(instant, line)?;
-        self.check_instant(instant, is_invocation, process, call, line)?;
-        self.marks.push(Mark { place: Place { line, index }, instant, is_invocation });
+        self.check_time_notation(instant, line)?;
+        self.check_timestamp_order(instant, is_invocation, process, call, line)?;
+        self.entry_infos.push(EntryInfo {
+            location: SourceLocation { line, index },
+            instant,
+            is_invocation,
+        });
         let begin = |function, value| {
             let (invoked, outcome) = (number as u64, Outcome::Unknown);
             Call { line, process, invoked, function, key, value, outcome }
@@ -255,19 +262,20 @@ impl Pairs {
         if is_invocation {
             self.calls.push(begin(function, value));
             self.entries.push([number, 0]);
-            self.waiting.insert(process, call);
+            self.pending_calls.insert(process, call);
             return Ok(());
         }
         if call == self.calls.len() {
             self.calls.push(begin(function.clone(), value.clone()));
             self.entries.push([number, 0]);
         }
-        self.waiting.remove(&process);
-        self.returned.insert(process, number);
+        self.pending_calls.remove(&process);
+        self.last_completions.insert(process, number);
         self.entries[call][1] = number;
-        if self.calls[call].function != function && self.pairing == Pairing::Strict {
-            let problem = format!("`{function}` does not match the invoked `{}`", self.calls[call].function);
-            return Err(FormatError::field(line, "f", problem));
+        if self.calls[call].function != function && self.pairing == PairingMode::Strict {
+            let problem =
+                format!("`{function}` does not match the invoked `{}`", self.calls[call].function);
+            return Err(FormatError::in_field(line, "f", problem));
         }
         let at = number as u64;
         self.calls[call].outcome = match kind {
@@ -278,7 +286,11 @@ impl Pairs {
         Ok(())
     }
 
-    fn check_notation(&mut self, instant: Option<Instant>, line: u64) -> Result<(), FormatError> {
+    fn check_time_notation(
+        &mut self,
+        instant: Option<Instant>,
+        line: u64,
+    ) -> Result<(), FormatError> {
         let Some(now) = instant else { return Ok(()) };
         let (first, first_line) = *self.first_instant.get_or_insert((now, line));
         if now.notation == first.notation {
@@ -288,12 +300,12 @@ impl Pairs {
             "found {}, but line {first_line} has {}; use the same format for all times",
             now.notation, first.notation
         );
-        Err(FormatError::field(line, now.field, problem))
+        Err(FormatError::in_field(line, now.field, problem))
     }
 
     /// Checks that a completion is not earlier than its invocation, and that an invocation is not
     /// earlier than the same process's previous completion.
-    fn check_instant(
+    fn check_timestamp_order(
         &self,
         instant: Option<Instant>,
         is_invocation: bool,
@@ -302,60 +314,66 @@ impl Pairs {
         line: u64,
     ) -> Result<(), FormatError> {
         let before = match is_invocation {
-            true => self.returned.get(&process).copied().unwrap_or_default(),
+            true => self.last_completions.get(&process).copied().unwrap_or_default(),
             false => self.entries.get(call).map_or(0, |entries| entries[0]),
         };
         let Some(now) = instant else { return Ok(()) };
         // In Porcupine histories, one client may have several concurrent operations.
-        let is_apart = is_invocation && now.field == "Call";
-        let Some(mark) = before.checked_sub(1).and_then(|before| self.marks.get(before)) else {
+        let may_overlap = is_invocation && now.field == "Call";
+        let Some(info) = before.checked_sub(1).and_then(|before| self.entry_infos.get(before))
+        else {
             return Ok(());
         };
-        match mark.instant {
-            Some(then) if now < then && !is_apart => {
-                let did = if is_invocation { "completed a call" } else { "invoked the call" };
-                let before = mark.place.line;
-                let problem =
-                    format!("{} when {process} {did} (line {before})", now.describe_before(then));
-                Err(FormatError::field(line, now.field, problem))
+        match info.instant {
+            Some(then) if now < then && !may_overlap => {
+                let action = if is_invocation { "completed a call" } else { "invoked the call" };
+                let before = info.location.line;
+                let problem = format!(
+                    "{} when {process} {action} (line {before})",
+                    now.describe_before(then)
+                );
+                Err(FormatError::in_field(line, now.field, problem))
             }
             _ => Ok(()),
         }
     }
 
     fn finish(self, clock_error: f64) -> Transcript {
-        let Pairs { mut calls, entries, marks, has_final_reads, .. } = self;
-        let clock = clock(&marks);
+        let TranscriptBuilder { mut calls, entries, entry_infos, has_final_reads, .. } = self;
+        let clock = find_timestamp_field(&entry_infos);
         if clock.is_some()
-            && let Some(positions) = positions(&marks, clock_error)
+            && let Some(positions) = chronological_positions(&entry_infos, clock_error)
         {
             for call in &mut calls {
                 call.invoked = positions[call.invoked as usize - 1];
-                if let Some(at) = call.outcome.at() {
+                if let Some(at) = call.outcome.completion_position_mut() {
                     *at = positions[*at as usize - 1];
                 }
             }
         }
-        let place = |number: usize| match number.checked_sub(1) {
-            Some(number) => marks[number].place,
-            None => Place::default(),
+        let location_of = |number: usize| match number.checked_sub(1) {
+            Some(number) => entry_infos[number].location,
+            None => SourceLocation::default(),
         };
-        let mut places: Vec<_> = entries.into_iter().map(|entries| entries.map(place)).collect();
+        let mut locations: Vec<_> =
+            entries.into_iter().map(|entries| entries.map(location_of)).collect();
         if !calls.is_sorted_by_key(|call| call.invoked) {
-            let mut both: Vec<(Call, [Place; 2])> = calls.into_iter().zip(places).collect();
+            let mut both: Vec<(Call, [SourceLocation; 2])> =
+                calls.into_iter().zip(locations).collect();
             both.sort_by_key(|(call, _)| call.invoked);
-            (calls, places) = both.into_iter().unzip();
+            (calls, locations) = both.into_iter().unzip();
         }
-        Transcript { recording: Recording { calls }, places, clock, has_final_reads }
+        Transcript { recording: Recording { calls }, locations, clock, has_final_reads }
     }
 }
 
 /// Returns the name of the timestamp field, if every entry has a timestamp and the timestamps are
 /// not all equal.
-fn clock(marks: &[Mark]) -> Option<&'static str> {
-    let first = marks.first()?.instant?;
-    let is_known = marks.iter().all(|mark| mark.instant.is_some());
-    let is_running = marks.iter().any(|mark| mark.instant.is_some_and(|instant| instant != first));
+fn find_timestamp_field(entry_infos: &[EntryInfo]) -> Option<&'static str> {
+    let first = entry_infos.first()?.instant?;
+    let is_known = entry_infos.iter().all(|info| info.instant.is_some());
+    let is_running =
+        entry_infos.iter().any(|info| info.instant.is_some_and(|instant| instant != first));
     (is_known && is_running).then_some(first.field)
 }
 
@@ -364,28 +382,30 @@ fn clock(marks: &[Mark]) -> Option<&'static str> {
 ///
 /// As in Porcupine, an operation that ends at the same time as another begins overlaps it. The
 /// exception is a file with numbered entries, where the numbers give the observed order.
-fn positions(marks: &[Mark], clock_error: f64) -> Option<Vec<u64>> {
+fn chronological_positions(entry_infos: &[EntryInfo], clock_error: f64) -> Option<Vec<u64>> {
     let is_exact = clock_error <= 0.0;
-    if is_exact && marks.is_sorted_by(|one, two| one.instant < two.instant) {
+    if is_exact && entry_infos.is_sorted_by(|one, two| one.instant < two.instant) {
         return None;
     }
-    let mut order: Vec<usize> = (0..marks.len()).collect();
-    let index = |place: usize| marks[place].place.index;
-    order.sort_by_key(|&place| (marks[place].instant, index(place)));
+    let mut order: Vec<usize> = (0..entry_infos.len()).collect();
+    let index = |entry: usize| entry_infos[entry].location.index;
+    order.sort_by_key(|&entry| (entry_infos[entry].instant, index(entry)));
     let is_numbered =
         order.is_sorted_by(|&one, &two| index(one).is_some() && index(one) < index(two));
     if !is_exact || !is_numbered {
         // Both clocks may be off, in opposite directions, so delay each completion by twice the
         // clock error.
-        let instant = |mark: &Mark| match mark.is_invocation {
-            true => mark.instant,
-            false => mark.instant.map(|instant| instant.after(2.0 * clock_error)),
+        let instant = |info: &EntryInfo| match info.is_invocation {
+            true => info.instant,
+            false => info.instant.map(|instant| instant.add_units(2.0 * clock_error)),
         };
-        order.sort_by_key(|&place| (instant(&marks[place]), !marks[place].is_invocation, place));
+        order.sort_by_key(|&entry| {
+            (instant(&entry_infos[entry]), !entry_infos[entry].is_invocation, entry)
+        });
     }
-    let mut positions = vec![0; marks.len()];
-    for (position, place) in (1..).zip(order) {
-        positions[place] = position;
+    let mut positions = vec![0; entry_infos.len()];
+    for (position, entry) in (1..).zip(order) {
+        positions[entry] = position;
     }
     Some(positions)
 }

@@ -3,7 +3,7 @@
 use super::{Datum, FormatError};
 
 /// The name of the field that holds the settings. Jepsen, Knossos and Elle ignore unknown fields.
-pub(super) const FIELD: &str = "squall/check";
+pub(super) const SETTINGS_FIELD: &str = "squall/check";
 
 /// Defaults for the options of `squall check`, stored in a history. In a history with these
 /// settings, a read of nil means that the value was absent.
@@ -37,7 +37,7 @@ impl CheckSettings {
     }
 
     pub(super) fn parse(datum: &Datum, line: u64) -> Result<CheckSettings, FormatError> {
-        let error = |problem: String| FormatError::field(line, FIELD, problem);
+        let error = |problem: String| FormatError::in_field(line, SETTINGS_FIELD, problem);
         let Datum::Map(pairs) = datum else {
             return Err(error(format!("expected a map such as {{:model :kv}}, found {datum}")));
         };

@@ -13,14 +13,14 @@ pub(super) struct Timestamp {
 /// beyond nanoseconds is truncated.
 pub(super) fn parse(text: &str) -> Option<Timestamp> {
     let mut scanner = Scanner(text.trim());
-    let days = scanner.date()?;
-    if !scanner.skip(&['T', 't', ' ']) {
+    let days = scanner.parse_date()?;
+    if !scanner.skip_any_of(&['T', 't', ' ']) {
         return None;
     }
-    let seconds = scanner.time_of_day()?;
-    let fraction = scanner.fraction()?;
+    let seconds = scanner.parse_time_of_day()?;
+    let fraction = scanner.parse_fraction()?;
     let has_zone = !scanner.0.is_empty();
-    let offset = if has_zone { scanner.utc_offset()? } else { 0 };
+    let offset = if has_zone { scanner.parse_utc_offset()? } else { 0 };
     let seconds = days * 86_400 + seconds - offset;
     Some(Timestamp { nanos: i128::from(seconds) * 1_000_000_000 + i128::from(fraction), has_zone })
 }
@@ -29,13 +29,13 @@ pub(super) fn parse(text: &str) -> Option<Timestamp> {
 struct Scanner<'t>(&'t str);
 
 impl Scanner<'_> {
-    fn skip(&mut self, any_of: &[char]) -> bool {
+    fn skip_any_of(&mut self, any_of: &[char]) -> bool {
         let Some(rest) = self.0.strip_prefix(any_of) else { return false };
         self.0 = rest;
         true
     }
 
-    fn digits(&mut self, count: usize, max: i64) -> Option<i64> {
+    fn parse_digits(&mut self, count: usize, max: i64) -> Option<i64> {
         let (digits, rest) = self.0.split_at_checked(count)?;
         if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
@@ -45,12 +45,12 @@ impl Scanner<'_> {
     }
 
     /// Parses a date and returns the number of days since 1970-01-01.
-    fn date(&mut self) -> Option<i64> {
-        let year = self.digits(4, 9999)?;
-        self.skip(&['-', '/']);
-        let month = self.digits(2, 12)?;
-        self.skip(&['-', '/']);
-        let day = self.digits(2, 31)?;
+    fn parse_date(&mut self) -> Option<i64> {
+        let year = self.parse_digits(4, 9999)?;
+        self.skip_any_of(&['-', '/']);
+        let month = self.parse_digits(2, 12)?;
+        self.skip_any_of(&['-', '/']);
+        let day = self.parse_digits(2, 31)?;
         let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
         let lengths = [31, 28 + i64::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
         let month = usize::try_from(month - 1).ok()?;
@@ -64,21 +64,22 @@ impl Scanner<'_> {
 
     /// Parses a time of day and returns the seconds since midnight. The seconds field is optional
     /// because Java omits it when it is zero.
-    fn time_of_day(&mut self) -> Option<i64> {
-        let hour = self.digits(2, 23)?;
-        self.skip(&[':']);
-        let minute = self.digits(2, 59)?;
-        let has_seconds = self.skip(&[':']) || self.0.starts_with(|c: char| c.is_ascii_digit());
+    fn parse_time_of_day(&mut self) -> Option<i64> {
+        let hour = self.parse_digits(2, 23)?;
+        self.skip_any_of(&[':']);
+        let minute = self.parse_digits(2, 59)?;
+        let has_seconds =
+            self.skip_any_of(&[':']) || self.0.starts_with(|c: char| c.is_ascii_digit());
         if !has_seconds && self.0.starts_with(['.', ',']) {
             return None;
         }
-        let second = if has_seconds { self.digits(2, 60)? } else { 0 };
+        let second = if has_seconds { self.parse_digits(2, 60)? } else { 0 };
         Some(hour * 3600 + minute * 60 + second)
     }
 
     /// Parses optional fractional seconds and returns them as nanoseconds.
-    fn fraction(&mut self) -> Option<i64> {
-        if !self.skip(&['.', ',']) {
+    fn parse_fraction(&mut self) -> Option<i64> {
+        if !self.skip_any_of(&['.', ',']) {
             return Some(0);
         }
         let length = self.0.bytes().take_while(u8::is_ascii_digit).count();
@@ -90,18 +91,19 @@ impl Scanner<'_> {
 
     /// Parses a UTC offset and returns the seconds ahead of UTC. A zone name may follow a numeric
     /// offset. On its own, a name other than UTC or GMT is ambiguous and is rejected.
-    fn utc_offset(&mut self) -> Option<i64> {
-        self.skip(&[' ']);
+    fn parse_utc_offset(&mut self) -> Option<i64> {
+        self.skip_any_of(&[' ']);
         if matches!(self.0, "Z" | "z" | "UTC" | "GMT" | "Z[UTC]") {
             return Some(0);
         }
         let sign = if self.0.starts_with('-') { -1 } else { 1 };
-        if !self.skip(&['+', '-']) {
+        if !self.skip_any_of(&['+', '-']) {
             return None;
         }
-        let hours = self.digits(2, 23)?;
-        let has_minutes = self.skip(&[':']) || self.0.starts_with(|c: char| c.is_ascii_digit());
-        let minutes = if has_minutes { self.digits(2, 59)? } else { 0 };
+        let hours = self.parse_digits(2, 23)?;
+        let has_minutes =
+            self.skip_any_of(&[':']) || self.0.starts_with(|c: char| c.is_ascii_digit());
+        let minutes = if has_minutes { self.parse_digits(2, 59)? } else { 0 };
         let is_complete = self.0.is_empty() || self.0.starts_with([' ', '[']);
         is_complete.then_some(sign * (hours * 3600 + minutes * 60))
     }
@@ -127,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn spellings_of_one_instant_are_equal() {
+    fn equivalent_formats_parse_to_same_timestamp() {
         let expected = Timestamp { nanos: 1_767_261_601_250_000_000, has_zone: true };
         for text in [
             "2026-01-01T10:00:01.25Z",

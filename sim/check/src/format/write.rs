@@ -15,16 +15,16 @@ use std::io::{self, Write};
 /// # Errors
 /// Returns an error if writing to `out` fails.
 pub fn write_json_lines(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
-    for entry in entries(recording) {
+    for entry in sorted_entries(recording) {
         let mut line = Map::new();
         line.insert("at".into(), json!(entry.at));
         line.insert("process".into(), json!(entry.call.process.to_string()));
-        line.insert("type".into(), json!(name(entry.kind)));
+        line.insert("type".into(), json!(entry_kind_name(entry.kind)));
         line.insert("f".into(), json!(entry.call.function));
         if let Some(key) = &entry.call.key {
-            line.insert("key".into(), value(key));
+            line.insert("key".into(), datum_to_json(key));
         }
-        line.insert("value".into(), value(entry.value));
+        line.insert("value".into(), datum_to_json(entry.value));
         writeln!(out, "{}", Value::Object(line))?;
     }
     Ok(())
@@ -68,17 +68,18 @@ fn write_edn_entries(
     let number =
         |process: Process| u64::from(process.client) + 1_000_000 * u64::from(process.lane - 1);
     let mut numbers: FixedMap<Process, u64> = FixedMap::default();
-    let mut free = 1 + recording.calls.iter().map(|call| number(call.process)).max().unwrap_or(0);
-    for entry in entries(recording) {
+    let mut next_number =
+        1 + recording.calls.iter().map(|call| number(call.process)).max().unwrap_or(0);
+    for entry in sorted_entries(recording) {
         let process = entry.call.process;
         let current = numbers.entry(process).or_insert_with(|| number(process));
-        let is_failure = is_annotated && is_refusal(&entry);
+        let is_failure = is_annotated && is_unsuccessful_result(&entry);
         let (kind, value) = if is_failure {
             (EntryKind::Fail, &entry.call.value)
         } else {
             (entry.kind, entry.value)
         };
-        let kind = name(kind);
+        let kind = entry_kind_name(kind);
         write!(out, "{{:process {current}, :type :{kind}, :f :{}", entry.call.function)?;
         if let Some(key) = &entry.call.key {
             write!(out, ", :key {key}")?;
@@ -91,12 +92,12 @@ fn write_edn_entries(
             write!(out, ", :squall/client \"{process}\"")?;
         }
         if let Some(settings) = settings.take() {
-            write!(out, ", :{} {}", settings::FIELD, settings.to_datum())?;
+            write!(out, ", :{} {}", settings::SETTINGS_FIELD, settings.to_datum())?;
         }
         writeln!(out, "}}")?;
         if entry.kind == EntryKind::Info {
-            *current = free;
-            free += 1;
+            *current = next_number;
+            next_number += 1;
         }
     }
     Ok(())
@@ -104,21 +105,21 @@ fn write_edn_entries(
 
 /// Returns true if the result indicates that the operation had no effect. Knossos would treat such
 /// an `:ok` entry as a success.
-fn is_refusal(entry: &Line<'_>) -> bool {
-    let answer = entry.value.list().and_then(<[Datum]>::last).unwrap_or(entry.value);
+fn is_unsuccessful_result(entry: &OutputEntry<'_>) -> bool {
+    let result = entry.value.list().and_then(<[Datum]>::last).unwrap_or(entry.value);
     entry.kind == EntryKind::Ok
-        && *answer == Datum::Bool(false)
+        && *result == Datum::Bool(false)
         && matches!(entry.call.function.as_str(), "cas" | "acquire" | "release" | "transfer")
 }
 
-struct Line<'r> {
+struct OutputEntry<'r> {
     at: u64,
     call: &'r Call,
     kind: EntryKind,
     value: &'r Datum,
 }
 
-fn entries(recording: &Recording) -> Vec<Line<'_>> {
+fn sorted_entries(recording: &Recording) -> Vec<OutputEntry<'_>> {
     let mut taken: FixedMap<u64, ()> = FixedMap::default();
     for call in &recording.calls {
         taken.insert(call.invoked, ());
@@ -130,20 +131,25 @@ fn entries(recording: &Recording) -> Vec<Line<'_>> {
     let mut next: FixedMap<Process, u64> = FixedMap::default();
     for call in recording.calls.iter().rev() {
         let resumed = next.insert(call.process, call.invoked);
-        lines.push(Line { at: call.invoked, call, kind: EntryKind::Invoke, value: &call.value });
+        lines.push(OutputEntry {
+            at: call.invoked,
+            call,
+            kind: EntryKind::Invoke,
+            value: &call.value,
+        });
         match &call.outcome {
             Outcome::Ok { at, value } => {
-                lines.push(Line { at: *at, call, kind: EntryKind::Ok, value });
+                lines.push(OutputEntry { at: *at, call, kind: EntryKind::Ok, value });
             }
             Outcome::Fail { at, value } => {
-                lines.push(Line { at: *at, call, kind: EntryKind::Fail, value });
+                lines.push(OutputEntry { at: *at, call, kind: EntryKind::Fail, value });
             }
             Outcome::Unknown => lines.extend(resumed.map(|next| {
                 // Put the `info` entry at an unused position before the next invocation.
                 let free = (call.invoked + 1..next).rev().find(|at| !taken.contains_key(at));
                 let (at, kind, value) = (free.unwrap_or(next), EntryKind::Info, &call.value);
                 taken.insert(at, ());
-                Line { at, call, kind, value }
+                OutputEntry { at, call, kind, value }
             })),
         }
     }
@@ -151,7 +157,7 @@ fn entries(recording: &Recording) -> Vec<Line<'_>> {
     lines
 }
 
-fn name(kind: EntryKind) -> &'static str {
+fn entry_kind_name(kind: EntryKind) -> &'static str {
     match kind {
         EntryKind::Invoke => "invoke",
         EntryKind::Ok => "ok",
@@ -160,18 +166,18 @@ fn name(kind: EntryKind) -> &'static str {
     }
 }
 
-fn value(datum: &Datum) -> Value {
+fn datum_to_json(datum: &Datum) -> Value {
     match datum {
         Datum::Nil => Value::Null,
         Datum::Bool(truth) => json!(truth),
         Datum::Number(number) => json!(number),
         Datum::Text(text) | Datum::Word(text) => json!(text),
-        Datum::List(items) => Value::Array(items.iter().map(value).collect()),
+        Datum::List(items) => Value::Array(items.iter().map(datum_to_json).collect()),
         Datum::Map(pairs) => Value::Object(
             pairs
                 .iter()
                 .map(|(key, item)| {
-                    (key.text().map_or_else(|| key.to_string(), str::to_owned), value(item))
+                    (key.text().map_or_else(|| key.to_string(), str::to_owned), datum_to_json(item))
                 })
                 .collect(),
         ),

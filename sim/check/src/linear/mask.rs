@@ -6,17 +6,17 @@
 use std::hash::Hash;
 
 /// A bitset with enough capacity for the open operations of a partition.
-pub(super) trait Mask: Clone + Default + Eq + Hash {
-    fn has(&self, bit: u32) -> bool;
+pub(super) trait BitMask: Clone + Default + Eq + Hash {
+    fn contains(&self, bit: u32) -> bool;
     fn set(&mut self, bit: u32);
     fn clear(&mut self, bit: u32);
-    fn within(&self, other: &Self) -> bool;
+    fn is_subset(&self, other: &Self) -> bool;
 }
 
 macro_rules! word {
     ($word:ty) => {
-        impl Mask for $word {
-            fn has(&self, bit: u32) -> bool {
+        impl BitMask for $word {
+            fn contains(&self, bit: u32) -> bool {
                 *self >> bit & 1 == 1
             }
 
@@ -28,7 +28,7 @@ macro_rules! word {
                 *self &= !(1 << bit);
             }
 
-            fn within(&self, other: &Self) -> bool {
+            fn is_subset(&self, other: &Self) -> bool {
                 *self & !*other == 0
             }
         }
@@ -40,10 +40,10 @@ word!(u128);
 
 /// A bitset of unbounded width. Trailing zero words are never stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Wide(Vec<u64>);
+pub(super) struct WideMask(Vec<u64>);
 
-impl Mask for Wide {
-    fn has(&self, bit: u32) -> bool {
+impl BitMask for WideMask {
+    fn contains(&self, bit: u32) -> bool {
         self.0.get(bit as usize / 64).is_some_and(|word| word >> (bit % 64) & 1 == 1)
     }
 
@@ -64,7 +64,7 @@ impl Mask for Wide {
         }
     }
 
-    fn within(&self, other: &Self) -> bool {
+    fn is_subset(&self, other: &Self) -> bool {
         self.0.len() <= other.0.len()
             && self.0.iter().zip(&other.0).all(|(own, others)| own & !others == 0)
     }
@@ -74,29 +74,29 @@ impl Mask for Wide {
 mod tests {
     use super::*;
 
-    fn check<M: Mask + std::fmt::Debug>() {
+    fn assert_set_operations_work<M: BitMask + std::fmt::Debug>() {
         let (mut one, mut two) = (M::default(), M::default());
         one.set(3);
         one.set(61);
         two.set(3);
-        assert!(one.has(61) && !two.has(61));
-        assert!(two.within(&one) && !one.within(&two));
+        assert!(one.contains(61) && !two.contains(61));
+        assert!(two.is_subset(&one) && !one.is_subset(&two));
         one.clear(61);
         assert_eq!(one, two);
     }
 
     #[test]
-    fn all_widths_agree() {
-        check::<u64>();
-        check::<u128>();
-        check::<Wide>();
+    fn set_operations_work_for_all_mask_widths() {
+        assert_set_operations_work::<u64>();
+        assert_set_operations_work::<u128>();
+        assert_set_operations_work::<WideMask>();
     }
 
     #[test]
-    fn a_wide_mask_forgets_its_empty_words() {
-        let mut mask = Wide::default();
+    fn wide_mask_trims_trailing_zero_words() {
+        let mut mask = WideMask::default();
         mask.set(700);
         mask.clear(700);
-        assert_eq!(mask, Wide::default());
+        assert_eq!(mask, WideMask::default());
     }
 }

@@ -19,16 +19,16 @@ mod states;
 
 use crate::history::History;
 use crate::model::Model;
-use crate::verdict::{Budget, Evidence, Order, PartOrder, Verdict};
-pub(crate) use explain::fewest;
+use crate::verdict::{Budget, Evidence, Order, PartitionOrder, Verdict};
+pub(crate) use explain::minimize_failing_set;
 pub use explain::{Explanation, explain};
 
-use cells::Cells;
+use cells::ValueTable;
 use diagnosis::diagnose;
-use mask::Wide;
-use part::{Members, Part};
-use search::{Barrier, Found, Search};
-use source::Typed;
+use mask::WideMask;
+use part::{Partition, PartitionIndex};
+use search::{Search, SearchFailure, SearchResult};
+use source::TypedSource;
 
 /// A configurable linearizability checker, for cases where the defaults of [`linearizable`] are not
 /// suitable.
@@ -55,30 +55,36 @@ pub struct Linearizability<M: Model> {
 
 impl<M: Model> Default for Linearizability<M> {
     fn default() -> Self {
-        let (budget, evidence) = (Budget::default(), EVIDENCE);
+        let (budget, evidence) = (Budget::default(), DEFAULT_EVIDENCE_BUDGET);
         Linearizability { first: M::initial(), budget, evidence, clock_error: 0 }
     }
 }
 
 /// The default budget for collecting evidence, which takes a fraction of a second.
-const EVIDENCE: Budget = Budget(1_000_000);
+const DEFAULT_EVIDENCE_BUDGET: Budget = Budget(1_000_000);
 
 impl<M: Model> Linearizability<M> {
     /// Checks whether `history` is linearizable. Each partition of the model's state is checked
     /// independently.
     #[must_use]
-    pub fn judge(&self, history: &History<M::Operation, M::Answer>) -> Verdict {
-        self.judge_in_turns(history, TURN)
+    pub fn check(&self, history: &History<M::Operation, M::Answer>) -> Verdict {
+        self.check_with_quantum(history, INITIAL_QUANTUM)
     }
 
-    fn judge_in_turns(&self, history: &History<M::Operation, M::Answer>, turn: u64) -> Verdict {
-        let tell = |job: &Job<'_, '_>, barrier: &Barrier| {
-            Some(Box::new(diagnose(job, barrier, self.evidence)))
+    fn check_with_quantum(
+        &self,
+        history: &History<M::Operation, M::Answer>,
+        quantum: u64,
+    ) -> Verdict {
+        let on_failure = |job: &SearchJob<'_, '_>, failure: &SearchFailure| {
+            Some(Box::new(diagnose(job, failure, self.evidence)))
         };
-        match self.decide(history, turn, &tell) {
+        match self.find_linearization(history, quantum, &on_failure) {
             Ok(Some(order)) => Verdict::Ok(order),
             Ok(None) => Verdict::Undecided,
-            Err(evidence) => Verdict::Violated(*evidence.expect("on_failure always returns evidence")),
+            Err(evidence) => {
+                Verdict::Violated(*evidence.expect("on_failure always returns evidence"))
+            }
         }
     }
 
@@ -86,7 +92,7 @@ impl<M: Model> Linearizability<M> {
     /// the budget runs out.
     #[must_use]
     pub fn holds(&self, history: &History<M::Operation, M::Answer>) -> Option<bool> {
-        match self.decide(history, TURN, &|_, _| None) {
+        match self.find_linearization(history, INITIAL_QUANTUM, &|_, _| None) {
             Ok(order) => order.map(|_| true),
             Err(_) => Some(false),
         }
@@ -100,23 +106,26 @@ impl<M: Model> Linearizability<M> {
         history: &History<M::Operation, M::Answer>,
         evidence: &Evidence,
     ) -> Option<Explanation> {
-        explain::explain_from(&self.source(history), evidence, self.evidence)
+        explain::explain_from_source(&self.history_source(history), evidence, self.evidence)
     }
 
-    fn source<'h>(&self, history: &'h History<M::Operation, M::Answer>) -> Typed<'h, M> {
+    fn history_source<'h>(
+        &self,
+        history: &'h History<M::Operation, M::Answer>,
+    ) -> TypedSource<'h, M> {
         let clock_gap = self.clock_error.saturating_mul(2);
-        Typed { history, first: self.first.clone(), clock_gap }
+        TypedSource { history, initial_state: self.first.clone(), max_clock_skew: clock_gap }
     }
 
-    fn decide(
+    fn find_linearization(
         &self,
         history: &History<M::Operation, M::Answer>,
-        turn: u64,
-        tell: &Tell<'_>,
+        quantum: u64,
+        on_failure: &FailureHandler<'_>,
     ) -> Result<Option<Order>, Option<Box<Evidence>>> {
-        let source = self.source(history);
-        let members = Members::new(&source, &|_| true);
-        decide(&mut members.parts(&source), self.budget, turn, tell)
+        let source = self.history_source(history);
+        let members = PartitionIndex::new(&source, &|_| true);
+        linearize_partitions(&mut members.partitions(&source), self.budget, quantum, on_failure)
     }
 }
 
@@ -141,19 +150,20 @@ pub fn linearizable<M: Model>(
     history: &History<M::Operation, M::Answer>,
     budget: Budget,
 ) -> Verdict {
-    linearizable_in_turns::<M>(history, budget, TURN)
+    linearizable_with_quantum::<M>(history, budget, INITIAL_QUANTUM)
 }
 
 /// Like [`linearizable`], but gives each partition `quantum` search steps in the first round. The
 /// value-based algorithms run only after that round, so a small quantum exercises them on small
 /// histories too.
 #[must_use]
-pub fn linearizable_in_turns<M: Model>(
+pub fn linearizable_with_quantum<M: Model>(
     history: &History<M::Operation, M::Answer>,
     budget: Budget,
-    turn: u64,
+    quantum: u64,
 ) -> Verdict {
-    Linearizability::<M> { budget, ..Linearizability::default() }.judge_in_turns(history, turn)
+    Linearizability::<M> { budget, ..Linearizability::default() }
+        .check_with_quantum(history, quantum)
 }
 
 /// Returns the verdict of [`linearizable`] without evidence, or `None` if the budget runs out. For
@@ -176,86 +186,89 @@ pub fn is_linearizable<M: Model>(
 }
 
 /// A callback that optionally builds the evidence for a non-linearizable partition.
-type Tell<'t> = dyn Fn(&Job<'_, '_>, &Barrier) -> Option<Box<Evidence>> + 't;
+type FailureHandler<'t> = dyn Fn(&SearchJob<'_, '_>, &SearchFailure) -> Option<Box<Evidence>> + 't;
 
 /// Returns a linearization of every partition, or `Ok(None)` if the budget runs out. For the first
 /// non-linearizable partition found, returns the result of `on_failure` as the error.
-fn decide<'s>(
-    parts: &mut dyn Iterator<Item = Part<'s>>,
+fn linearize_partitions<'s>(
+    partitions: &mut dyn Iterator<Item = Partition<'s>>,
     budget: Budget,
-    turn: u64,
-    tell: &Tell<'_>,
+    quantum: u64,
+    on_failure: &FailureHandler<'_>,
 ) -> Result<Option<Order>, Option<Box<Evidence>>> {
-    let mut left = budget.0;
-    let (mut orders, mut others) = (Vec::new(), Vec::new());
-    for part in parts {
+    let mut remaining = budget.0;
+    let (mut orders, mut deferred) = (Vec::new(), Vec::new());
+    for partition in partitions {
         // When there are many partitions, nearly all are small and easy. Solving them one at a time
         // reuses the same memory.
-        if part.steps.len() <= SMALL {
-            let mut job = Job::new(&part);
-            match job.run(turn, &mut left) {
+        if partition.steps.len() <= MAX_SMALL_PARTITION {
+            let mut job = SearchJob::new(&partition);
+            match job.run(quantum, &mut remaining) {
                 Some(Ok(order)) => {
-                    orders.push(Some(part.in_order(&order)));
+                    orders.push(Some(partition.to_order(&order)));
                     continue;
                 }
-                Some(Err(barrier)) => return Err(tell(&job, &barrier)),
+                Some(Err(failure)) => return Err(on_failure(&job, &failure)),
                 None => {}
             }
         }
         orders.push(None);
-        others.push(part);
+        deferred.push(partition);
     }
-    let Some(settled) = settle(&others, left, turn, tell)? else { return Ok(None) };
-    let mut settled = settled.into_iter();
-    let parts = orders.into_iter().map(|order| order.or_else(|| settled.next()));
-    let parts = parts.map(|order| order.expect("every deferred partition has an order"));
-    Ok(Some(Order { parts: parts.collect() }))
+    let Some(deferred_orders) = search_round_robin(&deferred, remaining, quantum, on_failure)?
+    else {
+        return Ok(None);
+    };
+    let mut deferred_orders = deferred_orders.into_iter();
+    let partitions = orders.into_iter().map(|order| order.or_else(|| deferred_orders.next()));
+    let partitions = partitions.map(|order| order.expect("every deferred partition has an order"));
+    Ok(Some(Order { parts: partitions.collect() }))
 }
 
 /// The number of search steps that each partition gets in the first round.
-const TURN: u64 = 512;
+const INITIAL_QUANTUM: u64 = 512;
 
 /// Partitions with at most this many operations are tried immediately, before the round-robin
 /// search.
-const SMALL: usize = 64;
+const MAX_SMALL_PARTITION: usize = 64;
 
 /// Searches the harder partitions round-robin, quadrupling the quantum after each round.
-fn settle(
-    parts: &[Part<'_>],
-    mut left: u64,
-    mut turn: u64,
-    tell: &Tell<'_>,
-) -> Result<Option<Vec<PartOrder>>, Option<Box<Evidence>>> {
-    let mut jobs: Vec<Job<'_, '_>> = parts.iter().map(Job::new).collect();
+fn search_round_robin(
+    partitions: &[Partition<'_>],
+    mut remaining: u64,
+    mut quantum: u64,
+    on_failure: &FailureHandler<'_>,
+) -> Result<Option<Vec<PartitionOrder>>, Option<Box<Evidence>>> {
+    let mut jobs: Vec<SearchJob<'_, '_>> = partitions.iter().map(SearchJob::new).collect();
     while jobs.iter().any(|job| job.order.is_none()) {
-        if left == 0 {
+        if remaining == 0 {
             return Ok(None);
         }
         for job in jobs.iter_mut().filter(|job| job.order.is_none()) {
-            match job.run(turn, &mut left).or_else(|| job.look_closer(left)) {
+            match job.run(quantum, &mut remaining).or_else(|| job.try_fast_paths(remaining)) {
                 Some(Ok(order)) => job.order = Some(order),
-                Some(Err(barrier)) => return Err(tell(job, &barrier)),
+                Some(Err(failure)) => return Err(on_failure(job, &failure)),
                 None => {}
             }
         }
-        turn = turn.saturating_mul(4);
+        quantum = quantum.saturating_mul(4);
     }
-    Ok(Some(jobs.into_iter().map(Job::finish).collect()))
+    Ok(Some(jobs.into_iter().map(SearchJob::into_order).collect()))
 }
 
 /// A search that uses the narrowest bitmask type that fits the partition.
-enum Masked<'p, 's> {
+enum SizedSearch<'p, 's> {
     Narrow(Search<'p, 's, u64>),
     Medium(Search<'p, 's, u128>),
-    Wide(Search<'p, 's, Wide>),
+    Wide(Search<'p, 's, WideMask>),
 }
 
-impl<'p, 's> Masked<'p, 's> {
-    fn new(part: &'p Part<'s>, cells: Option<&'p Cells<'s>>) -> Self {
-        match part.width() {
-            0..=64 => Masked::Narrow(Search::new(part, cells)),
-            65..=128 => Masked::Medium(Search::new(part, cells)),
-            _ => Masked::Wide(Search::new(part, cells)),
+impl<'p, 's> SizedSearch<'p, 's> {
+    fn new(partition: &'p Partition<'s>, values: Option<&'p ValueTable<'s>>) -> Self {
+        match partition.mask_width() {
+            0..=64 => SizedSearch::Narrow(Search::new(partition, values)),
+            65..=128 => SizedSearch::Medium(Search::new(partition, values)),
+            _ => SizedSearch::Wide(Search::new(partition, values)),
         }
     }
 }
@@ -265,18 +278,22 @@ impl<'p, 's> Masked<'p, 's> {
 ///
 /// The full search failed at return `at`, but it knew the eventual results of open operations, so
 /// the prefix may end later. If the `remaining` budget runs out, the index is only an estimate.
-fn bad_prefix(part: &Part<'_>, at: u32, left: &mut u64) -> (u32, bool) {
-    let (mut low, mut high, mut gap) = (at, part.returns.len() as u32 - 1, 0);
+fn find_shortest_bad_prefix(
+    partition: &Partition<'_>,
+    at: u32,
+    remaining: &mut u64,
+) -> (u32, bool) {
+    let (mut low, mut high, mut gap) = (at, partition.returns.len() as u32 - 1, 0);
     let mut found = false;
     while low < high {
         let until = if found { low + (high - low) / 2 } else { (low + gap).min(high) };
         let cost = u64::from(until) + 1;
-        if *left < cost {
+        if *remaining < cost {
             return (if found { high } else { at }, false);
         }
-        *left -= cost;
-        let prefix = part.reduced(until, &|_| false);
-        match Job::new(&prefix).settle(left) {
+        *remaining -= cost;
+        let prefix = partition.relaxed_prefix(until, &|_| false);
+        match SearchJob::new(&prefix).run_to_completion(remaining) {
             Some(Err(_)) => (high, found) = (until, true),
             Some(Ok(_)) => low = until + 1,
             None => return (if found { high } else { at }, false),
@@ -286,41 +303,46 @@ fn bad_prefix(part: &Part<'_>, at: u32, left: &mut u64) -> (u32, bool) {
     (high, true)
 }
 
-struct Job<'p, 's> {
-    part: &'p Part<'s>,
-    search: Masked<'p, 's>,
+struct SearchJob<'p, 's> {
+    partition: &'p Partition<'s>,
+    search: SizedSearch<'p, 's>,
     order: Option<Vec<u32>>,
-    closer: bool,
+    tried_fast_paths: bool,
 }
 
-impl<'p, 's> Job<'p, 's> {
-    fn new(part: &'p Part<'s>) -> Self {
-        Job { part, search: Masked::new(part, None), order: None, closer: false }
+impl<'p, 's> SearchJob<'p, 's> {
+    fn new(partition: &'p Partition<'s>) -> Self {
+        SearchJob {
+            partition,
+            search: SizedSearch::new(partition, None),
+            order: None,
+            tried_fast_paths: false,
+        }
     }
 
     /// Continues the search for at most `quantum` steps, and deducts the steps used from
     /// `remaining`.
-    fn run(&mut self, turn: u64, left: &mut u64) -> Option<Found> {
-        let given = turn.min(*left);
-        let mut allowance = given;
-        let found = match &mut self.search {
-            Masked::Narrow(search) => search.run(&mut allowance),
-            Masked::Medium(search) => search.run(&mut allowance),
-            Masked::Wide(search) => search.run(&mut allowance),
+    fn run(&mut self, quantum: u64, remaining: &mut u64) -> Option<SearchResult> {
+        let granted = quantum.min(*remaining);
+        let mut allowance = granted;
+        let result = match &mut self.search {
+            SizedSearch::Narrow(search) => search.run(&mut allowance),
+            SizedSearch::Medium(search) => search.run(&mut allowance),
+            SizedSearch::Wide(search) => search.run(&mut allowance),
         };
-        *left -= given - allowance;
-        found
+        *remaining -= granted - allowance;
+        result
     }
 
     /// Searches until there is a result. Returns `None` if the `remaining` budget runs out first.
-    fn settle(&mut self, left: &mut u64) -> Option<Found> {
-        let mut turn = TURN;
-        while *left > 0 {
-            let found = self.run(turn, left).or_else(|| self.look_closer(*left));
-            if found.is_some() {
-                return found;
+    fn run_to_completion(&mut self, remaining: &mut u64) -> Option<SearchResult> {
+        let mut quantum = INITIAL_QUANTUM;
+        while *remaining > 0 {
+            let result = self.run(quantum, remaining).or_else(|| self.try_fast_paths(*remaining));
+            if result.is_some() {
+                return result;
             }
-            turn = *left;
+            quantum = *remaining;
         }
         None
     }
@@ -330,49 +352,49 @@ impl<'p, 's> Job<'p, 's> {
     ///
     /// This costs about one step per operation, and is skipped if the `remaining` budget is smaller
     /// than that.
-    fn look_closer(&mut self, left: u64) -> Option<Found> {
-        if self.closer || left < self.part.steps.len() as u64 {
+    fn try_fast_paths(&mut self, remaining: u64) -> Option<SearchResult> {
+        if self.tried_fast_paths || remaining < self.partition.steps.len() as u64 {
             return None;
         }
-        self.closer = true;
-        let part = self.part;
-        if let Some(found) = shelf::settle(part) {
-            return Some(found.map_err(Barrier::Shelf));
+        self.tried_fast_paths = true;
+        let partition = self.partition;
+        if let Some(result) = shelf::check_container(partition) {
+            return Some(result.map_err(SearchFailure::Container));
         }
-        if let Some(found) = growth::settle(part) {
-            return Some(found.map_err(Barrier::Growth));
+        if let Some(result) = growth::check_grow_only(partition) {
+            return Some(result.map_err(SearchFailure::Growth));
         }
-        let cells = part.cells.get_or_init(|| Cells::new(part));
-        if let Some(clash) = cells.clash(part) {
-            return Some(Err(Barrier::Clash(clash)));
+        let values = partition.values.get_or_init(|| ValueTable::new(partition));
+        if let Some(conflict) = values.find_conflict(partition) {
+            return Some(Err(SearchFailure::Value(conflict)));
         }
-        if cells.has_unique() {
-            self.search = Masked::new(part, Some(cells));
+        if values.has_unique_value() {
+            self.search = SizedSearch::new(partition, Some(values));
         }
-        cells.order(part).map(Ok)
+        values.linearize(partition).map(Ok)
     }
 
     /// Returns the formatted model states that the search reached just before return `due`.
     fn states_at(&self, due: u32) -> Vec<String> {
         match &self.search {
-            Masked::Narrow(search) => search.states_at(due),
-            Masked::Medium(search) => search.states_at(due),
-            Masked::Wide(search) => search.states_at(due),
+            SizedSearch::Narrow(search) => search.states_at(due),
+            SizedSearch::Medium(search) => search.states_at(due),
+            SizedSearch::Wide(search) => search.states_at(due),
         }
     }
 
     /// Returns the model's reasons for rejecting the result of return `due` in the states that the
     /// search reached.
-    fn refusals(&self, due: u32) -> Vec<String> {
+    fn rejection_reasons(&self, due: u32) -> Vec<String> {
         match &self.search {
-            Masked::Narrow(search) => search.refusals(due),
-            Masked::Medium(search) => search.refusals(due),
-            Masked::Wide(search) => search.refusals(due),
+            SizedSearch::Narrow(search) => search.rejection_reasons(due),
+            SizedSearch::Medium(search) => search.rejection_reasons(due),
+            SizedSearch::Wide(search) => search.rejection_reasons(due),
         }
     }
 
-    fn finish(self) -> PartOrder {
+    fn into_order(self) -> PartitionOrder {
         let order = self.order.expect("every job has ended with an order");
-        self.part.in_order(&order)
+        self.partition.to_order(&order)
     }
 }

@@ -6,32 +6,32 @@
 //! operations that ends with it. `visited` stores configurations in full rather than as hashes, and
 //! no configuration is searched twice.
 
-use super::cells::{Cells, Clash, UNSAID};
-use super::growth::GrowthClash;
-use super::mask::Mask;
-use super::part::{NEVER, Part, Step};
-use super::shelf::ShelfClash;
-use super::states::States;
-use crate::fixed::hash_of;
+use super::cells::{NO_VALUE, ValueConflict, ValueTable};
+use super::growth::GrowthConflict;
+use super::mask::BitMask;
+use super::part::{NEVER, Partition, Step};
+use super::shelf::ContainerConflict;
+use super::states::StateTable;
+use crate::fixed::hash_value;
 use hashbrown::HashTable;
 use std::collections::BTreeSet;
 
 /// The maximum number of rejection reasons to report for one result.
-const REFUSALS_MAX: usize = 4;
+const MAX_REJECTION_REASONS: usize = 4;
 
 /// The result of a search: a linearization of the steps, or the reason why none exists.
-pub(super) type Found = Result<Vec<u32>, Barrier>;
+pub(super) type SearchResult = Result<Vec<u32>, SearchFailure>;
 
 /// The reason why a partition is not linearizable.
-pub(super) enum Barrier {
+pub(super) enum SearchFailure {
     /// No configuration got past the return with this index.
-    Dead(u32),
+    DeadEnd(u32),
     /// The reads and writes of a register conflict.
-    Clash(Clash),
+    Value(ValueConflict),
     /// The insertions and removals of a container conflict.
-    Shelf(ShelfClash),
+    Container(ContainerConflict),
     /// The additions and reads of a grow-only set or log conflict.
-    Growth(GrowthClash),
+    Growth(GrowthConflict),
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -39,29 +39,29 @@ struct Configuration<B> {
     due: u32,
     state: u32,
     /// Open operations that have taken effect and will return later.
-    busy: B,
+    applied_open: B,
     /// Operations that have taken effect but never return.
-    used: B,
+    applied_pending: B,
 }
 
-impl<B: Mask> Configuration<B> {
-    fn key(&self) -> u64 {
-        hash_of(&(u64::from(self.due) << 32 | u64::from(self.state), &self.busy))
+impl<B: BitMask> Configuration<B> {
+    fn hash_key(&self) -> u64 {
+        hash_value(&(u64::from(self.due) << 32 | u64::from(self.state), &self.applied_open))
     }
 }
 
 /// A stack frame of the search. The frame's remaining choices are at the end of `Search::choices`.
 struct Frame<B> {
-    here: Configuration<B>,
+    config: Configuration<B>,
     ordered: usize,
     choices: usize,
-    untried: Untried,
+    untried: UntriedChoices,
 }
 
 /// The choices that remain untried in a frame. Applying the due operation usually succeeds without
 /// backtracking, so the alternatives are listed lazily.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Untried {
+enum UntriedChoices {
     /// No operation has been tried yet.
     All,
     /// Only the due operation has been tried.
@@ -79,9 +79,9 @@ struct Choice {
 
 /// A resumable search for a linearization of one partition.
 pub(super) struct Search<'p, 's, B> {
-    part: &'p Part<'s>,
-    cells: Option<&'p Cells<'s>>,
-    states: States<'p, 's>,
+    partition: &'p Partition<'s>,
+    values: Option<&'p ValueTable<'s>>,
+    states: StateTable<'p, 's>,
     visited: HashTable<Configuration<B>>,
     stack: Vec<Frame<B>>,
     choices: Vec<Choice>,
@@ -90,32 +90,32 @@ pub(super) struct Search<'p, 's, B> {
     start: Option<Configuration<B>>,
     /// The budget cost of one search step. Wider masks cost more because their configurations use
     /// more memory.
-    cost: u64,
+    step_cost: u64,
 }
 
-impl<'p, 's, B: Mask> Search<'p, 's, B> {
-    pub(super) fn new(part: &'p Part<'s>, cells: Option<&'p Cells<'s>>) -> Self {
-        let (busy, used) = (B::default(), B::default());
-        let room = part.returns.len().min(64);
+impl<'p, 's, B: BitMask> Search<'p, 's, B> {
+    pub(super) fn new(partition: &'p Partition<'s>, values: Option<&'p ValueTable<'s>>) -> Self {
+        let (applied_open, applied_pending) = (B::default(), B::default());
+        let capacity = partition.returns.len().min(64);
         Search {
-            part,
-            cells,
-            states: States::new(part, cells),
-            visited: HashTable::with_capacity(room),
-            stack: Vec::with_capacity(room),
-            choices: Vec::with_capacity(room),
-            order: Vec::with_capacity(part.steps.len()),
+            partition,
+            values,
+            states: StateTable::new(partition, values),
+            visited: HashTable::with_capacity(capacity),
+            stack: Vec::with_capacity(capacity),
+            choices: Vec::with_capacity(capacity),
+            order: Vec::with_capacity(partition.steps.len()),
             furthest: 0,
-            start: Some(Configuration { due: 0, state: 0, busy, used }),
-            cost: u64::from(part.width() / 64) * 2 + 1,
+            start: Some(Configuration { due: 0, state: 0, applied_open, applied_pending }),
+            step_cost: u64::from(partition.mask_width() / 64) * 2 + 1,
         }
     }
 
     /// Continues the search, and returns `None` if `allowance` runs out. Each step costs one unit,
     /// or more for large states and configurations, so the budget also bounds memory use.
-    pub(super) fn run(&mut self, allowance: &mut u64) -> Option<Found> {
+    pub(super) fn run(&mut self, allowance: &mut u64) -> Option<SearchResult> {
         if let Some(start) = self.start.take()
-            && self.enter(start)
+            && self.enter_configuration(start)
         {
             return Some(Ok(std::mem::take(&mut self.order)));
         }
@@ -123,46 +123,49 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
             if *allowance == 0 {
                 return None;
             }
-            *allowance = allowance.saturating_sub(self.cost + self.states.weighed());
-            let Some((choice, mut next)) = self.choose() else { continue };
-            let step = &self.part.steps[choice.step as usize];
+            *allowance = allowance.saturating_sub(self.step_cost + self.states.take_weight());
+            let Some((choice, mut next)) = self.next_choice() else { continue };
+            let step = &self.partition.steps[choice.step as usize];
             if step.returned == NEVER {
-                next.used.set(step.bit);
+                next.applied_pending.set(step.bit);
             } else {
-                next.busy.set(step.bit);
+                next.applied_open.set(step.bit);
             }
             next.state = choice.state;
             self.order.push(choice.step);
-            if self.enter(next) {
+            if self.enter_configuration(next) {
                 return Some(Ok(std::mem::take(&mut self.order)));
             }
         }
-        Some(Err(Barrier::Dead(self.furthest)))
+        Some(Err(SearchFailure::DeadEnd(self.furthest)))
     }
 
     /// Returns the formatted model states that the search reached just before return `due`.
     pub(super) fn states_at(&self, due: u32) -> Vec<String> {
-        self.met_at(due).into_iter().map(|state| self.states.show(state)).collect()
+        self.visited_states_at(due)
+            .into_iter()
+            .map(|state| self.states.format_state(state))
+            .collect()
     }
 
     /// Returns the model's reasons for rejecting the result of return `due` in the states that the
     /// search reached. Returns an empty list if there are too many reasons.
-    pub(super) fn refusals(&self, due: u32) -> Vec<String> {
-        let step = self.part.returns[due as usize].step;
-        let refusal = |state| self.states.refusal(state, step);
-        let mut refusals = BTreeSet::new();
-        for refusal in self.met_at(due).into_iter().filter_map(refusal) {
-            refusals.insert(refusal);
-            if refusals.len() > REFUSALS_MAX {
+    pub(super) fn rejection_reasons(&self, due: u32) -> Vec<String> {
+        let step = self.partition.returns[due as usize].step;
+        let reason_in_state = |state| self.states.rejection_reason(state, step);
+        let mut reasons = BTreeSet::new();
+        for reason in self.visited_states_at(due).into_iter().filter_map(reason_in_state) {
+            reasons.insert(reason);
+            if reasons.len() > MAX_REJECTION_REASONS {
                 return Vec::new();
             }
         }
-        refusals.into_iter().collect()
+        reasons.into_iter().collect()
     }
 
-    fn met_at(&self, due: u32) -> Vec<u32> {
-        let met = self.visited.iter().filter(|here| here.due == due);
-        let mut states: Vec<u32> = met.map(|here| here.state).collect();
+    fn visited_states_at(&self, due: u32) -> Vec<u32> {
+        let reached = self.visited.iter().filter(|config| config.due == due);
+        let mut states: Vec<u32> = reached.map(|config| config.state).collect();
         states.sort_unstable();
         states.dedup();
         states
@@ -170,27 +173,27 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
 
     /// Returns the next choice of the top frame. Pops the frame and returns `None` if no choices
     /// remain.
-    fn choose(&mut self) -> Option<(Choice, Configuration<B>)> {
+    fn next_choice(&mut self) -> Option<(Choice, Configuration<B>)> {
         let top = self.stack.last_mut().expect("the loop runs while there is a frame");
         self.order.truncate(top.ordered);
-        let (here, untried, first) = (top.here.clone(), top.untried, top.choices);
-        if untried == Untried::All {
-            top.untried = Untried::Others;
-            let due = self.part.returns[here.due as usize].step;
-            if let Some(state) = self.states.after(here.state, due)
-                && !self.loses(&here, due)
+        let (config, untried, first) = (top.config.clone(), top.untried, top.choices);
+        if untried == UntriedChoices::All {
+            top.untried = UntriedChoices::Others;
+            let due = self.partition.returns[config.due as usize].step;
+            if let Some(state) = self.states.next_state(config.state, due)
+                && !self.should_prune_write(&config, due)
             {
-                return Some((Choice { step: due, state }, here));
+                return Some((Choice { step: due, state }, config));
             }
         }
-        if untried != Untried::Listed {
-            self.list_choices(&here);
+        if untried != UntriedChoices::Listed {
+            self.push_alternatives(&config);
             let top = self.stack.last_mut().expect("the top frame is still on the stack");
-            top.untried = Untried::Listed;
+            top.untried = UntriedChoices::Listed;
         }
         if self.choices.len() > first {
             let choice = self.choices.pop().expect("the frame has a remaining choice");
-            return Some((choice, here));
+            return Some((choice, config));
         }
         self.stack.pop();
         None
@@ -198,37 +201,37 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
 
     /// Advances `config` until a choice is needed, and pushes a frame unless that configuration was
     /// already visited or is infeasible. Returns true if the end of the partition was reached.
-    fn enter(&mut self, mut here: Configuration<B>) -> bool {
+    fn enter_configuration(&mut self, mut config: Configuration<B>) -> bool {
         loop {
-            let Some(due) = self.part.returns.get(here.due as usize) else { return true };
-            let step = &self.part.steps[due.step as usize];
-            if !here.busy.has(step.bit) {
-                self.absorb(&mut here);
+            let Some(due) = self.partition.returns.get(config.due as usize) else { return true };
+            let step = &self.partition.steps[due.step as usize];
+            if !config.applied_open.contains(step.bit) {
+                self.apply_open_reads(&mut config);
             }
-            if !here.busy.has(step.bit) {
+            if !config.applied_open.contains(step.bit) {
                 break;
             }
-            here.busy.clear(step.bit);
-            here.due += 1;
-            self.furthest = self.furthest.max(here.due);
+            config.applied_open.clear(step.bit);
+            config.due += 1;
+            self.furthest = self.furthest.max(config.due);
         }
-        if !self.visit(&here) || self.hopeless(&here) {
+        if !self.mark_visited(&config) || self.has_infeasible_read(&config) {
             return false;
         }
         let (ordered, choices) = (self.order.len(), self.choices.len());
-        self.stack.push(Frame { here, ordered, choices, untried: Untried::All });
+        self.stack.push(Frame { config, ordered, choices, untried: UntriedChoices::All });
         false
     }
 
     /// Immediately applies every open read-only operation whose result matches the current state.
-    fn absorb(&mut self, here: &mut Configuration<B>) {
-        for &open in self.part.open_at(here.due) {
-            let step = &self.part.steps[open as usize];
+    fn apply_open_reads(&mut self, config: &mut Configuration<B>) {
+        for &open in self.partition.open_at(config.due) {
+            let step = &self.partition.steps[open as usize];
             if step.read_only
-                && !here.busy.has(step.bit)
-                && self.states.after(here.state, open) == Some(here.state)
+                && !config.applied_open.contains(step.bit)
+                && self.states.next_state(config.state, open) == Some(config.state)
             {
-                here.busy.set(step.bit);
+                config.applied_open.set(step.bit);
                 self.order.push(open);
             }
         }
@@ -236,69 +239,79 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
 
     /// Returns true if some read can no longer be satisfied. Only reads that no non-monotonic
     /// operation can precede are considered.
-    fn hopeless(&self, here: &Configuration<B>) -> bool {
-        let part = self.part;
-        let due = &part.returns[here.due as usize];
-        let open = part.open_at(here.due);
-        let waits = |mask: &B, step: &Step| !mask.has(step.bit);
-        let step = |id: u32| &part.steps[id as usize];
-        let upset = open.iter().any(|&id| step(id).upsets && waits(&here.busy, step(id)));
-        let mut pending = part.pending[..due.pending as usize].iter();
-        if upset || pending.any(|&id| step(id).upsets && waits(&here.used, step(id))) {
+    fn has_infeasible_read(&self, config: &Configuration<B>) -> bool {
+        let partition = self.partition;
+        let due = &partition.returns[config.due as usize];
+        let open = partition.open_at(config.due);
+        let is_unapplied = |mask: &B, step: &Step| !mask.contains(step.bit);
+        let step = |id: u32| &partition.steps[id as usize];
+        let has_non_monotonic = open
+            .iter()
+            .any(|&id| step(id).is_non_monotonic && is_unapplied(&config.applied_open, step(id)));
+        let mut pending = partition.pending[..due.pending as usize].iter();
+        if has_non_monotonic
+            || pending.any(|&id| {
+                step(id).is_non_monotonic && is_unapplied(&config.applied_pending, step(id))
+            })
+        {
             return false;
         }
-        let lost =
-            |read: &Step| read.returned <= due.upset_at && !self.states.feasible(here.state, read);
+        let is_infeasible = |read: &Step| {
+            read.returned <= due.monotonic_until && !self.states.is_feasible(config.state, read)
+        };
         let mut reads = open.iter().map(|&id| step(id)).filter(|step| step.read_only);
-        reads.any(|read| waits(&here.busy, read) && lost(read))
-            || (due.next_read != NEVER && lost(step(due.next_read)))
+        reads.any(|read| is_unapplied(&config.applied_open, read) && is_infeasible(read))
+            || (due.next_read != NEVER && is_infeasible(step(due.next_read)))
     }
 
     /// Marks the configuration as visited. Returns false if it was already visited with the same
     /// applied pending operations or a subset of them.
-    fn visit(&mut self, here: &Configuration<B>) -> bool {
-        let hash = here.key();
-        let known = self.visited.iter_hash(hash).any(|seen| {
-            (seen.due, seen.state) == (here.due, here.state)
-                && seen.busy == here.busy
-                && seen.used.within(&here.used)
+    fn mark_visited(&mut self, config: &Configuration<B>) -> bool {
+        let hash = config.hash_key();
+        let is_visited = self.visited.iter_hash(hash).any(|seen| {
+            (seen.due, seen.state) == (config.due, config.state)
+                && seen.applied_open == config.applied_open
+                && seen.applied_pending.is_subset(&config.applied_pending)
         });
-        if !known {
-            self.visited.insert_unique(hash, here.clone(), Configuration::key);
+        if !is_visited {
+            self.visited.insert_unique(hash, config.clone(), Configuration::hash_key);
         }
-        !known
+        !is_visited
     }
 
     /// Pushes all possible steps other than the due operation onto `choices`. If the due operation
     /// is blocked, the steps that unblock it are moved to the end so that they are tried first.
-    fn list_choices(&mut self, here: &Configuration<B>) {
-        let part = self.part;
-        let due = &part.returns[here.due as usize];
-        let open = part.open_at(here.due);
-        let pending = &part.pending[..due.pending as usize];
+    fn push_alternatives(&mut self, config: &Configuration<B>) {
+        let partition = self.partition;
+        let due = &partition.returns[config.due as usize];
+        let open = partition.open_at(config.due);
+        let pending = &partition.pending[..due.pending as usize];
         let first = self.choices.len();
-        for place in (1..open.len() + pending.len()).rev() {
-            let (id, taken) = match open.get(place) {
-                Some(&id) => (id, &here.busy),
-                None => (pending[place - open.len()], &here.used),
+        for index in (1..open.len() + pending.len()).rev() {
+            let (id, applied) = match open.get(index) {
+                Some(&id) => (id, &config.applied_open),
+                None => (pending[index - open.len()], &config.applied_pending),
             };
-            let step = &part.steps[id as usize];
-            if taken.has(step.bit) {
+            let step = &partition.steps[id as usize];
+            if applied.contains(step.bit) {
                 continue;
             }
-            let Some(state) = self.states.after(here.state, id) else { continue };
-            let idle = step.returned == NEVER && state == here.state;
-            if !idle && !self.loses(here, id) && !self.has_twin(here, place, state) {
+            let Some(state) = self.states.next_state(config.state, id) else { continue };
+            let is_no_op = step.returned == NEVER && state == config.state;
+            if !is_no_op
+                && !self.should_prune_write(config, id)
+                && !self.has_earlier_equivalent(config, index, state)
+            {
                 self.choices.push(Choice { step: id, state });
             }
         }
-        if self.states.after(here.state, due.step).is_some() {
+        if self.states.next_state(config.state, due.step).is_some() {
             return;
         }
         let mut best = first;
-        for place in first..self.choices.len() {
-            if self.states.after(self.choices[place].state, due.step).is_none() {
-                self.choices.swap(best, place);
+        for index in first..self.choices.len() {
+            if self.states.next_state(self.choices[index].state, due.step).is_none() {
+                self.choices.swap(best, index);
                 best += 1;
             }
         }
@@ -306,51 +319,59 @@ impl<'p, 's, B: Mask> Search<'p, 's, B> {
 
     /// Returns true if applying `step` now would overwrite a unique value that other steps still
     /// have to read, or if `step` is a pending write whose value is never read.
-    fn loses(&self, here: &Configuration<B>, step: u32) -> bool {
-        let Some(cells) = self.cells else { return false };
-        let left = cells.left[step as usize];
-        if left == UNSAID {
+    fn should_prune_write(&self, config: &Configuration<B>, step: u32) -> bool {
+        let Some(values) = self.values else { return false };
+        let written = values.written[step as usize];
+        if written == NO_VALUE {
             return false;
         }
-        let steps = &self.part.steps;
-        if steps[step as usize].returned == NEVER && cells.useless(left) {
+        let steps = &self.partition.steps;
+        if steps[step as usize].returned == NEVER && values.is_never_read(written) {
             return true;
         }
-        let value = self.states.value_of(here.state);
-        if value == left || !cells.is_unique(value) {
+        let value = self.states.value_of(config.state);
+        if value == written || !values.is_unique(value) {
             return false;
         }
-        let mut open = self.part.open_at(here.due).iter().copied();
-        let wanted = open.any(|other| {
+        let mut open = self.partition.open_at(config.due).iter().copied();
+        let has_open_reader = open.any(|other| {
             other != step
-                && cells.found[other as usize] == value
-                && !here.busy.has(steps[other as usize].bit)
+                && values.read[other as usize] == value
+                && !config.applied_open.contains(steps[other as usize].bit)
         });
-        wanted || cells.wanted_later(value, here.due)
+        has_open_reader || values.is_read_later(value, config.due)
     }
 
     /// Returns true if an unapplied operation with the same effect takes priority over the
     /// candidate at `index`, for example because it must return sooner. `state` is the state after
     /// the candidate.
-    fn has_twin(&mut self, here: &Configuration<B>, place: usize, state: u32) -> bool {
-        let part = self.part;
-        let open = part.open_at(here.due);
-        let unused = |mask: &B, id: u32| !mask.has(part.steps[id as usize].bit);
-        if let Some(&id) = open.get(place) {
-            let kind = part.steps[id as usize].kind;
-            let same = |id: u32| part.steps[id as usize].kind == kind;
-            return open[..place].iter().any(|&other| same(other) && unused(&here.busy, other));
+    fn has_earlier_equivalent(
+        &mut self,
+        config: &Configuration<B>,
+        index: usize,
+        state: u32,
+    ) -> bool {
+        let partition = self.partition;
+        let open = partition.open_at(config.due);
+        let unused = |mask: &B, id: u32| !mask.contains(partition.steps[id as usize].bit);
+        if let Some(&id) = open.get(index) {
+            let kind = partition.steps[id as usize].kind;
+            let same = |id: u32| partition.steps[id as usize].kind == kind;
+            return open[..index]
+                .iter()
+                .any(|&other| same(other) && unused(&config.applied_open, other));
         }
-        let place = place - open.len();
-        let own = &part.steps[part.pending[place] as usize];
-        let same = |id: u32| part.steps[id as usize].asked == own.asked;
-        let earlier = &part.pending[..place];
-        let told = |id: u32| part.steps[id as usize].told() == own.told();
-        earlier.iter().any(|&other| same(other) && told(other) && unused(&here.used, other))
-            || open.iter().any(|&other| {
-                same(other)
-                    && unused(&here.busy, other)
-                    && self.states.after(here.state, other) == Some(state)
-            })
+        let index = index - open.len();
+        let own = &partition.steps[partition.pending[index] as usize];
+        let same = |id: u32| partition.steps[id as usize].operation_id == own.operation_id;
+        let earlier = &partition.pending[..index];
+        let same_result = |id: u32| partition.steps[id as usize].result_id() == own.result_id();
+        earlier.iter().any(|&other| {
+            same(other) && same_result(other) && unused(&config.applied_pending, other)
+        }) || open.iter().any(|&other| {
+            same(other)
+                && unused(&config.applied_open, other)
+                && self.states.next_state(config.state, other) == Some(state)
+        })
     }
 }

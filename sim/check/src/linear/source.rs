@@ -7,40 +7,40 @@
 use super::part::Step;
 use crate::fixed::Interner;
 use crate::history::{Completion, History, Operation, Process};
-use crate::model::{Access, Growth, Model, Shelf, Transfer};
-use crate::sentence::{Moment, foreign};
+use crate::model::{Access, Growth, Model, RemovalOrder, Transfer};
+use crate::sentence::{HistoryPoint, escape_untrusted};
 use crate::verdict::OperationIndex;
 
 /// The process of an operation, and the positions of its invocation and completion.
 #[derive(Clone, Copy)]
-pub(super) struct Record {
+pub(super) struct OperationTiming {
     index: u32,
     pub(super) process: Process,
     pub(super) invoked: u64,
     pub(super) completed: Option<u64>,
 }
 
-impl Record {
+impl OperationTiming {
     /// Formats the invocation position for use in a violation message.
-    pub(super) fn began(&self) -> String {
-        self.moment(false, self.invoked)
+    pub(super) fn format_start(&self) -> String {
+        self.format_position(false, self.invoked)
     }
 
     /// Formats the completion position for use in a violation message. Uses the invocation position
     /// if the operation never completed.
-    pub(super) fn ended(&self) -> String {
-        self.completed.map_or_else(|| self.began(), |at| self.moment(true, at))
+    pub(super) fn format_end(&self) -> String {
+        self.completed.map_or_else(|| self.format_start(), |at| self.format_position(true, at))
     }
 
-    fn moment(&self, is_end: bool, position: u64) -> String {
-        Moment { operation: OperationIndex(self.index), is_end, position }.marked()
+    fn format_position(&self, is_end: bool, position: u64) -> String {
+        HistoryPoint { operation: OperationIndex(self.index), is_end, position }.to_placeholder()
     }
 }
 
 /// Type-erased access to the operations of a history and to their model.
-pub(super) trait Source {
+pub(super) trait HistorySource {
     /// Returns the container's removal order ([`Model::SHELF`]).
-    fn shelf(&self) -> Option<Shelf>;
+    fn removal_order(&self) -> Option<RemovalOrder>;
     /// Calls [`Model::access`] for the step.
     fn access(&self, step: &Step) -> Access<'_>;
     /// Calls [`Model::transfer`] for the step.
@@ -48,53 +48,53 @@ pub(super) trait Source {
     /// Calls [`Model::growth`] for the step.
     fn growth(&self, step: &Step) -> Option<Growth<'_>>;
     /// Calls [`Model::grows`] for the step.
-    fn grows(&self, step: &Step) -> bool;
+    fn is_monotonic(&self, step: &Step) -> bool;
     /// Returns true if the state after the step is independent of the previous state.
-    fn overwrites(&self, step: &Step) -> bool;
+    fn overwrites_state(&self, step: &Step) -> bool;
     /// Returns true if the history starts from the model's default initial state.
-    fn has_own_first(&self) -> bool;
+    fn has_default_initial_state(&self) -> bool;
     /// Returns true if the step's result is valid in the initial state.
-    fn fits_first(&self, step: &Step) -> bool;
-    fn record(&self, index: u32) -> Record;
-    fn asked(&self, index: u32) -> String;
-    fn told(&self, index: u32) -> Option<String>;
+    fn is_valid_in_initial_state(&self, step: &Step) -> bool;
+    fn timing(&self, index: u32) -> OperationTiming;
+    fn format_operation(&self, index: u32) -> String;
+    fn format_result(&self, index: u32) -> Option<String>;
     /// Creates a state space that contains only the initial state, with id 0.
-    fn space(&self) -> Box<dyn Space + '_>;
+    fn new_state_space(&self) -> Box<dyn StateSpace + '_>;
 }
 
 /// The model states that a search has reached, identified by integer ids.
-pub(super) trait Space {
+pub(super) trait StateSpace {
     /// Returns the state after applying `step` to `state`, or `None` if the step's result is
     /// impossible in that state.
-    fn after(&mut self, state: u32, step: &Step) -> Option<u32>;
+    fn apply_step(&mut self, state: u32, step: &Step) -> Option<u32>;
     /// Calls [`Model::feasible`] for the read.
-    fn feasible(&self, state: u32, read: &Step) -> bool;
+    fn is_feasible(&self, state: u32, read: &Step) -> bool;
     /// Returns the total weight of the states added since the previous call.
-    fn weighed(&mut self) -> u64;
+    fn take_added_weight(&mut self) -> u64;
     /// Formats the state with its `Debug` implementation.
-    fn show(&self, state: u32) -> String;
+    fn format_state(&self, state: u32) -> String;
     /// Returns the reason why `state` rejects the result of `step` ([`Model::refusal`]).
-    fn refusal(&self, state: u32, step: &Step) -> Option<String>;
+    fn rejection_reason(&self, state: u32, step: &Step) -> Option<String>;
 }
 
 /// The [`HistorySource`] implementation for model `M`.
-pub(super) struct Typed<'h, M: Model> {
+pub(super) struct TypedSource<'h, M: Model> {
     pub(super) history: &'h History<M::Operation, M::Answer>,
-    pub(super) first: M::State,
+    pub(super) initial_state: M::State,
     /// The maximum difference between any two clocks.
-    pub(super) clock_gap: u64,
+    pub(super) max_clock_skew: u64,
 }
 
-impl<'h, M: Model> Typed<'h, M> {
+impl<'h, M: Model> TypedSource<'h, M> {
     fn operation(&self, index: u32) -> &'h Operation<M::Operation, M::Answer> {
         &self.history.operations[index as usize]
     }
 
     /// Returns the step's operation, and its result unless the step is pending or relaxed.
-    fn known(&self, step: &Step) -> (&'h M::Operation, Option<&'h M::Answer>) {
+    fn operation_and_result(&self, step: &Step) -> (&'h M::Operation, Option<&'h M::Answer>) {
         let Operation { operation, completion, .. } = self.operation(step.index);
         match completion {
-            Completion::Ok { answer, .. } if step.answered => (operation, Some(answer)),
+            Completion::Ok { answer: result, .. } if step.has_result => (operation, Some(result)),
             Completion::Ok { .. } | Completion::Failed { .. } | Completion::Unknown => {
                 (operation, None)
             }
@@ -102,110 +102,110 @@ impl<'h, M: Model> Typed<'h, M> {
     }
 }
 
-impl<M: Model> Source for Typed<'_, M> {
-    fn shelf(&self) -> Option<Shelf> {
+impl<M: Model> HistorySource for TypedSource<'_, M> {
+    fn removal_order(&self) -> Option<RemovalOrder> {
         M::SHELF
     }
 
     fn access(&self, step: &Step) -> Access<'_> {
-        let (operation, answer) = self.known(step);
-        M::access(operation, answer)
+        let (operation, result) = self.operation_and_result(step);
+        M::access(operation, result)
     }
 
     fn transfer(&self, step: &Step) -> Option<Transfer> {
-        let (operation, answer) = self.known(step);
-        M::transfer(operation, answer)
+        let (operation, result) = self.operation_and_result(step);
+        M::transfer(operation, result)
     }
 
     fn growth(&self, step: &Step) -> Option<Growth<'_>> {
-        let (operation, answer) = self.known(step);
-        M::growth(operation, answer)
+        let (operation, result) = self.operation_and_result(step);
+        M::growth(operation, result)
     }
 
-    fn grows(&self, step: &Step) -> bool {
-        M::grows(self.known(step).0)
+    fn is_monotonic(&self, step: &Step) -> bool {
+        M::grows(self.operation_and_result(step).0)
     }
 
-    fn overwrites(&self, step: &Step) -> bool {
+    fn overwrites_state(&self, step: &Step) -> bool {
         M::HOLDS_VALUES && matches!(self.access(step), Access::Write(_))
     }
 
-    fn has_own_first(&self) -> bool {
-        self.first == M::initial()
+    fn has_default_initial_state(&self) -> bool {
+        self.initial_state == M::initial()
     }
 
-    fn fits_first(&self, step: &Step) -> bool {
-        match self.known(step) {
-            (operation, Some(answer)) if step.read_only => {
-                M::allows(&self.first, operation, answer)
+    fn is_valid_in_initial_state(&self, step: &Step) -> bool {
+        match self.operation_and_result(step) {
+            (operation, Some(result)) if step.read_only => {
+                M::allows(&self.initial_state, operation, result)
             }
-            (operation, answer) => M::step(&self.first, operation, answer).is_some(),
+            (operation, result) => M::step(&self.initial_state, operation, result).is_some(),
         }
     }
 
-    fn record(&self, index: u32) -> Record {
+    fn timing(&self, index: u32) -> OperationTiming {
         let operation = self.operation(index);
         let Operation { process, invoked, .. } = *operation;
-        Record { index, process, invoked, completed: operation.completed() }
+        OperationTiming { index, process, invoked, completed: operation.completed() }
     }
 
-    fn asked(&self, index: u32) -> String {
-        foreign(&self.operation(index).operation)
+    fn format_operation(&self, index: u32) -> String {
+        escape_untrusted(&self.operation(index).operation)
     }
 
-    fn told(&self, index: u32) -> Option<String> {
-        self.operation(index).answer().map(foreign)
+    fn format_result(&self, index: u32) -> Option<String> {
+        self.operation(index).answer().map(escape_untrusted)
     }
 
-    fn space(&self) -> Box<dyn Space + '_> {
-        let mut met = Interner::with_room(self.history.operations.len().min(64));
-        met.intern(self.first.clone());
-        Box::new(Met { source: self, met, weight: 0 })
+    fn new_state_space(&self) -> Box<dyn StateSpace + '_> {
+        let mut states = Interner::with_capacity(self.history.operations.len().min(64));
+        states.intern(self.initial_state.clone());
+        Box::new(InternedStates { source: self, states, weight: 0 })
     }
 }
 
 /// The [`StateSpace`] implementation for model `M`, which interns each state that the search
 /// reaches.
-struct Met<'s, 'h, M: Model> {
-    source: &'s Typed<'h, M>,
-    met: Interner<M::State>,
+struct InternedStates<'s, 'h, M: Model> {
+    source: &'s TypedSource<'h, M>,
+    states: Interner<M::State>,
     weight: u64,
 }
 
-impl<M: Model> Space for Met<'_, '_, M> {
-    fn after(&mut self, state: u32, step: &Step) -> Option<u32> {
-        let now = self.met.get(state);
-        let next = match self.source.known(step) {
-            (operation, Some(answer)) if step.read_only => {
-                return M::allows(now, operation, answer).then_some(state);
+impl<M: Model> StateSpace for InternedStates<'_, '_, M> {
+    fn apply_step(&mut self, state: u32, step: &Step) -> Option<u32> {
+        let current = self.states.get(state);
+        let next = match self.source.operation_and_result(step) {
+            (operation, Some(result)) if step.read_only => {
+                return M::allows(current, operation, result).then_some(state);
             }
-            (operation, answer) => M::step(now, operation, answer)?,
+            (operation, result) => M::step(current, operation, result)?,
         };
-        let (known, weight) = (self.met.len(), M::weight(&next));
-        let next = self.met.intern(next);
-        if next as usize == known {
+        let (previous_len, weight) = (self.states.len(), M::weight(&next));
+        let next = self.states.intern(next);
+        if next as usize == previous_len {
             self.weight += weight;
         }
         Some(next)
     }
 
-    fn feasible(&self, state: u32, read: &Step) -> bool {
-        match self.source.known(read) {
-            (operation, Some(answer)) => M::feasible(self.met.get(state), operation, answer),
+    fn is_feasible(&self, state: u32, read: &Step) -> bool {
+        match self.source.operation_and_result(read) {
+            (operation, Some(result)) => M::feasible(self.states.get(state), operation, result),
             (_, None) => true,
         }
     }
 
-    fn weighed(&mut self) -> u64 {
+    fn take_added_weight(&mut self) -> u64 {
         std::mem::take(&mut self.weight)
     }
 
-    fn show(&self, state: u32) -> String {
-        format!("{:?}", self.met.get(state))
+    fn format_state(&self, state: u32) -> String {
+        format!("{:?}", self.states.get(state))
     }
 
-    fn refusal(&self, state: u32, step: &Step) -> Option<String> {
-        let (operation, answer) = self.source.known(step);
-        M::refusal(self.met.get(state), operation, answer?).map(foreign)
+    fn rejection_reason(&self, state: u32, step: &Step) -> Option<String> {
+        let (operation, result) = self.source.operation_and_result(step);
+        M::refusal(self.states.get(state), operation, result?).map(escape_untrusted)
     }
 }

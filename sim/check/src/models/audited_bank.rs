@@ -4,7 +4,7 @@
 //! transfer that last wrote it, so versions with equal amounts can be distinguished.
 
 use crate::format::Datum;
-use crate::model::{Draws, Generate, Kind, Model, Serve, step_by_serving};
+use crate::model::{Generate, Kind, Model, OperationSource, Serve, step_by_serving};
 use crate::txn::TxnOp;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -90,8 +90,8 @@ impl fmt::Display for AuditedBankAnswer {
             AuditedBankAnswer::Moved { from, to } => write!(f, "moved ({from}, {to} before)"),
             AuditedBankAnswer::Refused { from } => write!(f, "refused ({from})"),
             AuditedBankAnswer::Balances(balances) => {
-                let shown: Vec<String> = balances.iter().map(Balance::to_string).collect();
-                f.write_str(&shown.join(", "))
+                let formatted: Vec<String> = balances.iter().map(Balance::to_string).collect();
+                f.write_str(&formatted.join(", "))
             }
         }
     }
@@ -138,14 +138,14 @@ impl<const ACCOUNTS: u32, const EACH: u64> Model for AuditedBank<ACCOUNTS, EACH>
             return (0..ACCOUNTS).map(|account| read(account, found(account))).collect();
         };
         let write = |account| TxnOp::Write { key: key(account), value: Datum::from(number) };
-        let (paying, paid) = match answer {
+        let (source, destination) = match answer {
             Some(AuditedBankAnswer::Refused { from: balance }) => {
                 return vec![read(from, Some(balance))];
             }
             Some(AuditedBankAnswer::Moved { from, to }) => (Some(from), Some(to)),
             Some(AuditedBankAnswer::Balances(_)) | None => (None, None),
         };
-        vec![read(from, paying), read(to, paid), write(from), write(to)]
+        vec![read(from, source), read(to, destination), write(from), write(to)]
     }
 }
 
@@ -154,7 +154,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Generate for AuditedBank<ACCOUNTS, EA
         &[Kind { name: "transfer", weight: 80 }, Kind { name: "audit", weight: 20 }];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> AuditedBankOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> AuditedBankOp {
         match kind {
             0 => {
                 let from = draws.below(ACCOUNTS);
@@ -180,13 +180,13 @@ impl<const ACCOUNTS: u32, const EACH: u64> Serve for AuditedBank<ACCOUNTS, EACH>
         let AuditedBankOp::Transfer { number, from, to, amount } = *operation else {
             return AuditedBankAnswer::Balances(state.clone());
         };
-        let (paying, paid) = (state[from as usize], state[to as usize]);
-        if paying.amount < amount {
-            return AuditedBankAnswer::Refused { from: paying };
+        let (source, destination) = (state[from as usize], state[to as usize]);
+        if source.amount < amount {
+            return AuditedBankAnswer::Refused { from: source };
         }
         let by = Some(number);
-        state[from as usize] = Balance { amount: paying.amount - amount, by };
-        state[to as usize] = Balance { amount: paid.amount + amount, by };
-        AuditedBankAnswer::Moved { from: paying, to: paid }
+        state[from as usize] = Balance { amount: source.amount - amount, by };
+        state[to as usize] = Balance { amount: destination.amount + amount, by };
+        AuditedBankAnswer::Moved { from: source, to: destination }
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! Invariants: no balance is negative, and the total never changes.
 
-use crate::model::{Draws, Generate, Kind, Model, Serve, refuse_by_serving, step_by_serving};
+use crate::model::{
+    Generate, Kind, Model, OperationSource, Serve, describe_expected_result, step_by_serving,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -54,9 +56,10 @@ impl fmt::Display for BankAnswer {
         match self {
             BankAnswer::Moved => f.write_str("ok"),
             BankAnswer::Refused => f.write_str("refused"),
-            BankAnswer::Balances(balances) => {
-                f.debug_list().entries(balances.iter().map(|held| held.cast_signed())).finish()
-            }
+            BankAnswer::Balances(balances) => f
+                .debug_list()
+                .entries(balances.iter().map(|balance| balance.cast_signed()))
+                .finish(),
         }
     }
 }
@@ -75,7 +78,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Model for Bank<ACCOUNTS, EACH> {
     }
 
     fn refusal(state: &Vec<u64>, operation: &BankOp, _: &BankAnswer) -> Option<String> {
-        refuse_by_serving::<Self>(state, operation)
+        describe_expected_result::<Self>(state, operation)
     }
 
     fn read_only(operation: &BankOp, answer: &BankAnswer) -> bool {
@@ -89,7 +92,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Generate for Bank<ACCOUNTS, EACH> {
     const READS: &'static [&'static str] = &["balances"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> BankOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> BankOp {
         match kind {
             0 => BankOp::Transfer {
                 from: draws.below(ACCOUNTS),
@@ -114,7 +117,7 @@ impl<const ACCOUNTS: u32, const EACH: u64> Serve for Bank<ACCOUNTS, EACH> {
         match *operation {
             BankOp::Transfer { from, to, amount } => {
                 let (from, to) = (from as usize, to as usize);
-                let enough = state.get(from).is_some_and(|&has| has >= amount);
+                let enough = state.get(from).is_some_and(|&balance| balance >= amount);
                 if !enough || to >= state.len() {
                     return BankAnswer::Refused;
                 }

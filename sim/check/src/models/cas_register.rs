@@ -2,7 +2,9 @@
 //!
 //! A compare-and-set succeeds if and only if the current value equals the expected value.
 
-use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
+use crate::model::{
+    Access, Content, Generate, Kind, Model, OperationSource, Serve, step_by_serving,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -112,7 +114,7 @@ impl Generate for CasRegister {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> CasRegisterOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> CasRegisterOp {
         match kind {
             0 => CasRegisterOp::Read,
             1 => CasRegisterOp::Write(draws.unique_value()),

@@ -3,7 +3,8 @@
 //! Each inserted value is removed at most once. The [`Discipline`] determines the removal order.
 
 use crate::model::{
-    Draws, Generate, Kind, Model, Serve, Shelf, Transfer, refuse_by_serving, step_by_serving,
+    Generate, Kind, Model, OperationSource, RemovalOrder, Serve, Transfer,
+    describe_expected_result, step_by_serving,
 };
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug};
@@ -12,13 +13,13 @@ use std::marker::PhantomData;
 /// A queueing discipline, which determines the next element to remove.
 pub trait Discipline: Clone + Copy + Debug + 'static {
     /// The removal order that this discipline implements.
-    const SHELF: Shelf;
+    const SHELF: RemovalOrder;
     /// Returns the index of the next element to remove. `items` is not empty, and its order is the
     /// one that [`Discipline::place`] maintains.
-    fn next(held: &[u64]) -> usize;
+    fn next(items: &[u64]) -> usize;
     /// Returns the index at which to insert `value`. Equivalent containers must end up with equal
     /// states.
-    fn place(held: &[u64], value: u64) -> usize;
+    fn place(items: &[u64], value: u64) -> usize;
 }
 
 /// First in, first out.
@@ -34,38 +35,38 @@ pub struct Lifo;
 pub struct Greatest;
 
 impl Discipline for Fifo {
-    const SHELF: Shelf = Shelf::Queue;
+    const SHELF: RemovalOrder = RemovalOrder::Queue;
 
     fn next(_: &[u64]) -> usize {
         0
     }
 
-    fn place(held: &[u64], _: u64) -> usize {
-        held.len()
+    fn place(items: &[u64], _: u64) -> usize {
+        items.len()
     }
 }
 
 impl Discipline for Lifo {
-    const SHELF: Shelf = Shelf::Stack;
+    const SHELF: RemovalOrder = RemovalOrder::Stack;
 
-    fn next(held: &[u64]) -> usize {
-        held.len() - 1
+    fn next(items: &[u64]) -> usize {
+        items.len() - 1
     }
 
-    fn place(held: &[u64], _: u64) -> usize {
-        held.len()
+    fn place(items: &[u64], _: u64) -> usize {
+        items.len()
     }
 }
 
 impl Discipline for Greatest {
-    const SHELF: Shelf = Shelf::Greatest;
+    const SHELF: RemovalOrder = RemovalOrder::Greatest;
 
-    fn next(held: &[u64]) -> usize {
-        held.len() - 1
+    fn next(items: &[u64]) -> usize {
+        items.len() - 1
     }
 
-    fn place(held: &[u64], value: u64) -> usize {
-        held.partition_point(|&other| other < value)
+    fn place(items: &[u64], value: u64) -> usize {
+        items.partition_point(|&other| other < value)
     }
 }
 
@@ -126,7 +127,7 @@ impl<D: Discipline> Model for Container<D> {
     type Answer = ContainerAnswer;
     type State = Vec<u64>;
 
-    const SHELF: Option<Shelf> = Some(D::SHELF);
+    const SHELF: Option<RemovalOrder> = Some(D::SHELF);
 
     fn initial() -> Vec<u64> {
         Vec::new()
@@ -141,7 +142,7 @@ impl<D: Discipline> Model for Container<D> {
     }
 
     fn refusal(state: &Vec<u64>, operation: &ContainerOp, _: &ContainerAnswer) -> Option<String> {
-        refuse_by_serving::<Self>(state, operation)
+        describe_expected_result::<Self>(state, operation)
     }
 
     fn weight(state: &Vec<u64>) -> u64 {
@@ -169,7 +170,7 @@ impl<D: Discipline> Generate for Container<D> {
         &[Kind { name: "put", weight: 50 }, Kind { name: "take", weight: 50 }];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> ContainerOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> ContainerOp {
         match kind {
             0 => ContainerOp::Put(draws.unique_value()),
             1 => ContainerOp::Take,

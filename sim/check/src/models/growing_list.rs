@@ -1,7 +1,7 @@
 //! An append-only list whose reads return all entries. Unlike in a [`Log`](super::Log), an append
 //! does not return the entry's offset.
 
-use crate::model::{Draws, Generate, Growth, Kind, Model, Serve, step_by_serving};
+use crate::model::{Generate, Growth, Kind, Model, OperationSource, Serve, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -105,7 +105,7 @@ impl Generate for GrowingList {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> GrowingListOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> GrowingListOp {
         match kind {
             0 => GrowingListOp::Append(draws.unique_value()),
             1 => GrowingListOp::Read,

@@ -2,7 +2,9 @@
 //!
 //! Operations on different keys are independent, so each key is checked separately.
 
-use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
+use crate::model::{
+    Access, Content, Generate, Kind, Model, OperationSource, Serve, step_by_serving,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -152,7 +154,7 @@ impl Generate for Kv {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> KvOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> KvOp {
         let key = Key(draws.key());
         match kind {
             0 => KvOp::Read { key },
@@ -175,19 +177,19 @@ impl Generate for Kv {
 
 impl Serve for Kv {
     fn serve(state: &mut Vec<(Key, u64)>, operation: &KvOp) -> KvAnswer {
-        let place = state.binary_search_by_key(&operation.key(), |entry| entry.0);
-        let found = place.ok().map(|place| state[place].1);
+        let index = state.binary_search_by_key(&operation.key(), |entry| entry.0);
+        let current = index.ok().map(|index| state[index].1);
         let (next, answer) = match *operation {
-            KvOp::Read { .. } => return KvAnswer::Value(found),
+            KvOp::Read { .. } => return KvAnswer::Value(current),
             KvOp::Write { value, .. } => (value, KvAnswer::Written),
-            KvOp::Cas { expected, new, .. } if Some(expected) == found => {
+            KvOp::Cas { expected, new, .. } if Some(expected) == current => {
                 (new, KvAnswer::Swapped(true))
             }
             KvOp::Cas { .. } => return KvAnswer::Swapped(false),
         };
-        match place {
-            Ok(place) => state[place].1 = next,
-            Err(place) => state.insert(place, (operation.key(), next)),
+        match index {
+            Ok(index) => state[index].1 = next,
+            Err(index) => state.insert(index, (operation.key(), next)),
         }
         answer
     }

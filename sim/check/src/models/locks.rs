@@ -3,7 +3,9 @@
 //! Invariants: the number of holders never exceeds the capacity, and fencing tokens strictly
 //! increase.
 
-use crate::model::{Draws, Generate, Kind, Model, Serve, refuse_by_serving, step_by_serving};
+use crate::model::{
+    Generate, Kind, Model, OperationSource, Serve, describe_expected_result, step_by_serving,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -13,12 +15,12 @@ pub struct Lock;
 
 /// The state of a [`Lock`]: its current owner and the last fencing token issued.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
-pub struct Held {
+pub struct LockState {
     owner: Option<u64>,
     token: u64,
 }
 
-impl fmt::Debug for Held {
+impl fmt::Debug for LockState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.owner {
             Some(owner) => write!(f, "held by {owner}")?,
@@ -28,7 +30,7 @@ impl fmt::Debug for Held {
     }
 }
 
-impl Held {
+impl LockState {
     /// Returns the current owner, or `None` if the lock is free.
     #[must_use]
     pub fn owner(&self) -> Option<u64> {
@@ -62,7 +64,7 @@ pub enum LockAnswer {
 
 /// A semaphore with `PERMITS` permits. One owner may hold several permits.
 #[derive(Clone, Copy, Debug)]
-pub struct Semaphore<const ROOM: u32>;
+pub struct Semaphore<const PERMITS: u32>;
 
 /// A lease. Each new grant invalidates all earlier grants.
 #[derive(Clone, Copy, Debug)]
@@ -135,26 +137,30 @@ impl fmt::Display for LeaseAnswer {
 impl Model for Lock {
     type Operation = LockOp;
     type Answer = LockAnswer;
-    type State = Held;
+    type State = LockState;
 
-    fn initial() -> Held {
-        Held::default()
+    fn initial() -> LockState {
+        LockState::default()
     }
 
-    fn step(state: &Held, operation: &LockOp, answer: Option<&LockAnswer>) -> Option<Held> {
-        let Held { owner: holder, token: last } = *state;
+    fn step(
+        state: &LockState,
+        operation: &LockOp,
+        answer: Option<&LockAnswer>,
+    ) -> Option<LockState> {
+        let LockState { owner: holder, token: last } = *state;
         match (*operation, holder, answer) {
             (LockOp::Acquire(owner), None, None | Some(LockAnswer::Acquired(None))) => {
-                Some(Held { owner: Some(owner), token: last })
+                Some(LockState { owner: Some(owner), token: last })
             }
             (LockOp::Acquire(owner), None, Some(LockAnswer::Acquired(Some(token)))) => {
-                (*token > last).then_some(Held { owner: Some(owner), token: *token })
+                (*token > last).then_some(LockState { owner: Some(owner), token: *token })
             }
             (LockOp::Acquire(_), Some(_), None | Some(LockAnswer::Refused)) => Some(*state),
             (LockOp::Release(owner), Some(held), None | Some(LockAnswer::Released))
                 if owner == held =>
             {
-                Some(Held { owner: None, token: last })
+                Some(LockState { owner: None, token: last })
             }
             (LockOp::Release(owner), held, None | Some(LockAnswer::NotHeld))
                 if held != Some(owner) =>
@@ -165,7 +171,7 @@ impl Model for Lock {
         }
     }
 
-    fn refusal(state: &Held, _: &LockOp, _: &LockAnswer) -> Option<String> {
+    fn refusal(state: &LockState, _: &LockOp, _: &LockAnswer) -> Option<String> {
         Some(match state.owner {
             Some(owner) => format!("the lock is held by {owner}"),
             None => String::from("the lock is free"),
@@ -180,7 +186,7 @@ impl Model for Lock {
 const LOCK_KINDS: &[Kind] =
     &[Kind { name: "acquire", weight: 50 }, Kind { name: "release", weight: 50 }];
 
-fn generate_lock(kind: usize, draws: &mut Draws<'_>) -> LockOp {
+fn generate_lock_op(kind: usize, draws: &mut OperationSource<'_>) -> LockOp {
     let owner = u64::from(draws.below(3)) + 1;
     match kind {
         0 => LockOp::Acquire(owner),
@@ -192,16 +198,16 @@ fn generate_lock(kind: usize, draws: &mut Draws<'_>) -> LockOp {
 impl Generate for Lock {
     const KINDS: &'static [Kind] = LOCK_KINDS;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> LockOp {
-        generate_lock(kind, draws)
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> LockOp {
+        generate_lock_op(kind, draws)
     }
 }
 
 impl Serve for Lock {
-    fn serve(state: &mut Held, operation: &LockOp) -> LockAnswer {
+    fn serve(state: &mut LockState, operation: &LockOp) -> LockAnswer {
         match *operation {
             LockOp::Acquire(owner) if state.owner.is_none() => {
-                *state = Held { owner: Some(owner), token: state.token + 1 };
+                *state = LockState { owner: Some(owner), token: state.token + 1 };
                 LockAnswer::Acquired(Some(state.token))
             }
             LockOp::Acquire(_) => LockAnswer::Refused,
@@ -214,7 +220,7 @@ impl Serve for Lock {
     }
 }
 
-impl<const ROOM: u32> Model for Semaphore<ROOM> {
+impl<const PERMITS: u32> Model for Semaphore<PERMITS> {
     type Operation = LockOp;
     type Answer = LockAnswer;
     /// The owner of each held permit, sorted.
@@ -229,7 +235,7 @@ impl<const ROOM: u32> Model for Semaphore<ROOM> {
     }
 
     fn refusal(state: &Vec<u64>, operation: &LockOp, _: &LockAnswer) -> Option<String> {
-        refuse_by_serving::<Self>(state, operation)
+        describe_expected_result::<Self>(state, operation)
     }
 
     fn read_only(_: &LockOp, answer: &LockAnswer) -> bool {
@@ -237,25 +243,25 @@ impl<const ROOM: u32> Model for Semaphore<ROOM> {
     }
 }
 
-impl<const ROOM: u32> Generate for Semaphore<ROOM> {
+impl<const PERMITS: u32> Generate for Semaphore<PERMITS> {
     const KINDS: &'static [Kind] = LOCK_KINDS;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> LockOp {
-        generate_lock(kind, draws)
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> LockOp {
+        generate_lock_op(kind, draws)
     }
 }
 
-impl<const ROOM: u32> Serve for Semaphore<ROOM> {
+impl<const PERMITS: u32> Serve for Semaphore<PERMITS> {
     fn serve(state: &mut Vec<u64>, operation: &LockOp) -> LockAnswer {
         match *operation {
-            LockOp::Acquire(owner) if state.len() < ROOM as usize => {
+            LockOp::Acquire(owner) if state.len() < PERMITS as usize => {
                 state.insert(state.partition_point(|&other| other < owner), owner);
                 LockAnswer::Acquired(None)
             }
             LockOp::Acquire(_) => LockAnswer::Refused,
             LockOp::Release(owner) => match state.binary_search(&owner) {
-                Ok(place) => {
-                    state.remove(place);
+                Ok(index) => {
+                    state.remove(index);
                     LockAnswer::Released
                 }
                 Err(_) => LockAnswer::NotHeld,
@@ -321,7 +327,7 @@ impl Generate for Lease {
     const KINDS: &'static [Kind] =
         &[Kind { name: "acquire", weight: 40 }, Kind { name: "use", weight: 60 }];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> LeaseOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> LeaseOp {
         match kind {
             0 => LeaseOp::Acquire(u64::from(draws.client)),
             1 => LeaseOp::Use(u64::from(draws.below(4))),
@@ -333,7 +339,7 @@ impl Generate for Lease {
     /// epoch otherwise.
     fn generate_after<'a>(
         kind: usize,
-        draws: &mut Draws<'_>,
+        draws: &mut OperationSource<'_>,
         mut answers: impl Iterator<Item = &'a LeaseAnswer>,
     ) -> LeaseOp
     where

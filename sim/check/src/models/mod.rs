@@ -25,12 +25,14 @@ pub use containers::{
 };
 pub use growing_list::{GrowingList, GrowingListAnswer, GrowingListOp};
 pub use kv::{Key, Kv, KvAnswer, KvOp};
-pub use locks::{Epoch, Held, Lease, LeaseAnswer, LeaseOp, Lock, LockAnswer, LockOp, Semaphore};
+pub use locks::{
+    Epoch, Lease, LeaseAnswer, LeaseOp, Lock, LockAnswer, LockOp, LockState, Semaphore,
+};
 pub use multi_register::{MultiRegister, MultiRegisterAnswer, MultiRegisterOp};
 pub use numbers::{
     Counter, CounterAnswer, CounterOp, Id, Log, LogAnswer, LogOp, NextId, UniqueIds,
 };
-pub use ready::{Example, READY, Ready, model_name};
+pub use ready::{BUILTIN_MODELS, BuiltinModel, Example, model_name};
 pub use register::{Register, RegisterAnswer, RegisterOp};
 pub use set::{GrowingSet, GrowingSetAnswer, GrowingSetOp, Set, SetAnswer, SetOp};
 pub use text_kv::{TextKv, TextKvAnswer, TextKvOp};

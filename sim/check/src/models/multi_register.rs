@@ -2,7 +2,7 @@
 //!
 //! A read observes either all or none of a multi-key write.
 
-use crate::model::{Draws, Generate, Kind, Model, Serve, step_by_serving};
+use crate::model::{Generate, Kind, Model, OperationSource, Serve, step_by_serving};
 use crate::models::Key;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -52,11 +52,11 @@ impl fmt::Display for MultiRegisterAnswer {
         match self {
             MultiRegisterAnswer::Written => f.write_str("ok"),
             MultiRegisterAnswer::Values(values) => {
-                let shown: Vec<String> = values
+                let formatted: Vec<String> = values
                     .iter()
                     .map(|value| value.map_or_else(|| "nil".to_owned(), |value| value.to_string()))
                     .collect();
-                f.write_str(&shown.join(" "))
+                f.write_str(&formatted.join(" "))
             }
         }
     }
@@ -94,7 +94,7 @@ impl Generate for MultiRegister {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> MultiRegisterOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> MultiRegisterOp {
         let mut keys = vec![Key(draws.key()), Key(draws.key())];
         keys.dedup();
         let value = draws.unique_value();

@@ -3,7 +3,8 @@
 //! Invariant: an update is never rolled back once a client has observed it.
 
 use crate::model::{
-    Draws, Generate, Growth, Kind, Model, Serve, refuse_by_serving, step_by_serving,
+    Generate, Growth, Kind, Model, OperationSource, Serve, describe_expected_result,
+    step_by_serving,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -131,7 +132,7 @@ impl Model for Counter {
     }
 
     fn refusal(state: &i64, operation: &CounterOp, _: &CounterAnswer) -> Option<String> {
-        refuse_by_serving::<Self>(state, operation)
+        describe_expected_result::<Self>(state, operation)
     }
 
     fn read_only(operation: &CounterOp, _: &CounterAnswer) -> bool {
@@ -157,7 +158,7 @@ impl Generate for Counter {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> CounterOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> CounterOp {
         match kind {
             0 => CounterOp::Add(i64::from(draws.below(5)) + 1),
             1 => CounterOp::Read,
@@ -212,7 +213,7 @@ impl Model for UniqueIds {
 impl Generate for UniqueIds {
     const KINDS: &'static [Kind] = &[Kind { name: "next", weight: 1 }];
 
-    fn generate(kind: usize, _: &mut Draws<'_>) -> NextId {
+    fn generate(kind: usize, _: &mut OperationSource<'_>) -> NextId {
         assert_eq!(kind, 0, "invalid operation kind for unique ids: expected 0");
         NextId
     }
@@ -281,7 +282,7 @@ impl Generate for Log {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> LogOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> LogOp {
         match kind {
             0 => LogOp::Append(draws.unique_value()),
             1 => LogOp::Read(u64::from(draws.below(4))),

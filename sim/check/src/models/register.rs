@@ -2,7 +2,9 @@
 //!
 //! A read returns the most recently written value, or 0 before the first write.
 
-use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
+use crate::model::{
+    Access, Content, Generate, Kind, Model, OperationSource, Serve, step_by_serving,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -83,7 +85,7 @@ impl Generate for Register {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> RegisterOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> RegisterOp {
         match kind {
             0 => RegisterOp::Read,
             1 => RegisterOp::Write(draws.unique_value()),

@@ -3,7 +3,7 @@
 //! Operations on different elements of a [`Set`] are independent, so each element is checked
 //! separately.
 
-use crate::model::{Draws, Generate, Growth, Kind, Model, Serve, step_by_serving};
+use crate::model::{Generate, Growth, Kind, Model, OperationSource, Serve, step_by_serving};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -82,7 +82,7 @@ impl fmt::Display for SetAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SetAnswer::Done => f.write_str("ok"),
-            SetAnswer::Was(was) => write!(f, "{was}"),
+            SetAnswer::Was(was_present) => write!(f, "{was_present}"),
         }
     }
 }
@@ -119,15 +119,15 @@ impl Model for Set {
         operation: &SetOp,
         answer: Option<&SetAnswer>,
     ) -> Option<BTreeSet<u64>> {
-        let was = state.contains(&operation.element());
-        let fits = match answer {
+        let was_present = state.contains(&operation.element());
+        let is_valid = match answer {
             None => true,
             Some(SetAnswer::Done) => !matches!(operation, SetOp::Contains(_)),
-            Some(SetAnswer::Was(said)) => *said == was,
+            Some(SetAnswer::Was(reported)) => *reported == was_present,
         };
         let mut next = state.clone();
         Self::serve(&mut next, operation);
-        fits.then_some(next)
+        is_valid.then_some(next)
     }
 
     fn partition(operation: &SetOp) -> u64 {
@@ -156,7 +156,7 @@ impl Generate for Set {
     const READS: &'static [&'static str] = &["contains"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> SetOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> SetOp {
         match kind {
             0 => SetOp::Add(draws.unique_value()),
             1 => SetOp::Remove(draws.recent_value()),
@@ -240,7 +240,7 @@ impl Generate for GrowingSet {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> GrowingSetOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> GrowingSetOp {
         match kind {
             0 => GrowingSetOp::Add(draws.unique_value()),
             1 => GrowingSetOp::Read,

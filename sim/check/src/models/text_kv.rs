@@ -3,8 +3,10 @@
 //!
 //! Operations on different keys are independent, so each key is checked separately.
 
-use crate::fixed::hash_of;
-use crate::model::{Access, Content, Draws, Generate, Kind, Model, Serve, step_by_serving};
+use crate::fixed::hash_value;
+use crate::model::{
+    Access, Content, Generate, Kind, Model, OperationSource, Serve, step_by_serving,
+};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
@@ -73,7 +75,7 @@ impl TextKvOp {
     }
 }
 
-fn show(value: &Option<Arc<str>>) -> &str {
+fn value_or_nil(value: &Option<Arc<str>>) -> &str {
     value.as_deref().unwrap_or("nil")
 }
 
@@ -83,10 +85,10 @@ impl fmt::Display for TextKvOp {
         let key = self.key();
         match self {
             TextKvOp::Get { .. } => write!(f, "Read{before}{key}"),
-            TextKvOp::Put { value, .. } => write!(f, "Write {key}{equals}{}", show(value)),
+            TextKvOp::Put { value, .. } => write!(f, "Write {key}{equals}{}", value_or_nil(value)),
             TextKvOp::Append { text, .. } => write!(f, "Append {key}+={text}"),
             TextKvOp::Cas { expected, new, .. } => {
-                write!(f, "Cas{before}{key} {}->{}", show(expected), show(new))
+                write!(f, "Cas{before}{key} {}->{}", value_or_nil(expected), value_or_nil(new))
             }
         }
     }
@@ -95,30 +97,30 @@ impl fmt::Display for TextKvOp {
 impl fmt::Display for TextKvAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            TextKvAnswer::Value(value) => f.write_str(show(value)),
+            TextKvAnswer::Value(value) => f.write_str(value_or_nil(value)),
             TextKvAnswer::Written | TextKvAnswer::Swapped(true) => f.write_str("ok"),
             TextKvAnswer::Swapped(false) => f.write_str("mismatch"),
         }
     }
 }
 
-type Pairs = Vec<(Arc<str>, Arc<str>)>;
+type SortedEntries = Vec<(Arc<str>, Arc<str>)>;
 
-fn place(state: &Pairs, key: &str) -> Result<usize, usize> {
+fn search_key(state: &SortedEntries, key: &str) -> Result<usize, usize> {
     state.binary_search_by(|entry| (*entry.0).cmp(key))
 }
 
-fn found<'s>(state: &'s Pairs, key: &str) -> Option<&'s Arc<str>> {
-    place(state, key).ok().map(|place| &state[place].1)
+fn get_value<'s>(state: &'s SortedEntries, key: &str) -> Option<&'s Arc<str>> {
+    search_key(state, key).ok().map(|index| &state[index].1)
 }
 
-fn put(state: &mut Pairs, key: &Arc<str>, value: Option<Arc<str>>) {
-    match (place(state, key), value) {
-        (Ok(place), Some(value)) => state[place].1 = value,
-        (Ok(place), None) => {
-            state.remove(place);
+fn set_value(state: &mut SortedEntries, key: &Arc<str>, value: Option<Arc<str>>) {
+    match (search_key(state, key), value) {
+        (Ok(index), Some(value)) => state[index].1 = value,
+        (Ok(index), None) => {
+            state.remove(index);
         }
-        (Err(place), Some(value)) => state.insert(place, (key.clone(), value)),
+        (Err(index), Some(value)) => state.insert(index, (key.clone(), value)),
         (Err(_), None) => {}
     }
 }
@@ -126,18 +128,22 @@ fn put(state: &mut Pairs, key: &Arc<str>, value: Option<Arc<str>>) {
 impl Model for TextKv {
     type Operation = TextKvOp;
     type Answer = TextKvAnswer;
-    type State = Pairs;
+    type State = SortedEntries;
     const HOLDS_VALUES: bool = true;
 
-    fn initial() -> Pairs {
+    fn initial() -> SortedEntries {
         Vec::new()
     }
 
-    fn step(state: &Pairs, operation: &TextKvOp, answer: Option<&TextKvAnswer>) -> Option<Pairs> {
+    fn step(
+        state: &SortedEntries,
+        operation: &TextKvOp,
+        answer: Option<&TextKvAnswer>,
+    ) -> Option<SortedEntries> {
         // Reject an impossible compare-and-set early, to avoid cloning the state.
         if let TextKvOp::Cas { key, expected, .. } = operation
             && answer == Some(&TextKvAnswer::Swapped(true))
-            && found(state, key) != expected.as_ref()
+            && get_value(state, key) != expected.as_ref()
         {
             return None;
         }
@@ -146,13 +152,13 @@ impl Model for TextKv {
 
     /// Counts only the longest string, because states share all strings except the one just
     /// appended to.
-    fn weight(state: &Pairs) -> u64 {
+    fn weight(state: &SortedEntries) -> u64 {
         let longest = state.iter().map(|(_, text)| text.len()).max().unwrap_or(0);
         (state.len() / 16 + longest / 100) as u64
     }
 
     fn partition(operation: &TextKvOp) -> u64 {
-        hash_of(&**operation.key())
+        hash_value(&**operation.key())
     }
 
     fn partition_name(operation: &TextKvOp) -> Option<String> {
@@ -164,26 +170,28 @@ impl Model for TextKv {
         matches!(operation, TextKvOp::Get { .. }) || *answer == TextKvAnswer::Swapped(false)
     }
 
-    fn allows(state: &Pairs, operation: &TextKvOp, answer: &TextKvAnswer) -> bool {
+    fn allows(state: &SortedEntries, operation: &TextKvOp, answer: &TextKvAnswer) -> bool {
         match (operation, answer) {
             (TextKvOp::Get { key }, TextKvAnswer::Value(value)) => {
-                found(state, key) == value.as_ref()
+                get_value(state, key) == value.as_ref()
             }
             (TextKvOp::Cas { key, expected, .. }, TextKvAnswer::Swapped(false)) => {
-                found(state, key) != expected.as_ref()
+                get_value(state, key) != expected.as_ref()
             }
             _ => Self::step(state, operation, Some(answer)).is_some(),
         }
     }
 
     fn access<'o>(operation: &'o TextKvOp, answer: Option<&'o TextKvAnswer>) -> Access<'o> {
-        let own = |value: &'o Option<Arc<str>>| value.as_deref().map(Content::Text);
+        let to_content = |value: &'o Option<Arc<str>>| value.as_deref().map(Content::Text);
         match (operation, answer) {
             (TextKvOp::Append { .. }, _) => Access::Opaque,
-            (TextKvOp::Put { value, .. }, _) => Access::Write(own(value)),
-            (TextKvOp::Get { .. }, Some(TextKvAnswer::Value(value))) => Access::Read(own(value)),
+            (TextKvOp::Put { value, .. }, _) => Access::Write(to_content(value)),
+            (TextKvOp::Get { .. }, Some(TextKvAnswer::Value(value))) => {
+                Access::Read(to_content(value))
+            }
             (TextKvOp::Cas { expected, new, .. }, Some(TextKvAnswer::Swapped(true)) | None) => {
-                Access::Swap { expected: own(expected), new: own(new) }
+                Access::Swap { expected: to_content(expected), new: to_content(new) }
             }
             (TextKvOp::Get { .. } | TextKvOp::Cas { .. }, _) => Access::Look,
         }
@@ -193,10 +201,12 @@ impl Model for TextKv {
         matches!(operation, TextKvOp::Get { .. } | TextKvOp::Append { .. })
     }
 
-    fn feasible(state: &Pairs, operation: &TextKvOp, answer: &TextKvAnswer) -> bool {
+    fn feasible(state: &SortedEntries, operation: &TextKvOp, answer: &TextKvAnswer) -> bool {
         match (operation, answer) {
-            (TextKvOp::Get { key }, TextKvAnswer::Value(value)) => match found(state, key) {
-                Some(now) => value.as_deref().is_some_and(|value| value.starts_with(&**now)),
+            (TextKvOp::Get { key }, TextKvAnswer::Value(value)) => match get_value(state, key) {
+                Some(current) => {
+                    value.as_deref().is_some_and(|value| value.starts_with(&**current))
+                }
                 None => true,
             },
             _ => true,
@@ -214,7 +224,7 @@ impl Generate for TextKv {
     const READS: &'static [&'static str] = &["get"];
     const FINAL_READS: bool = true;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> TextKvOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> TextKvOp {
         let key = Arc::from(crate::Key(draws.key()).to_string());
         let fresh = Arc::from(draws.unique_value().to_string());
         match kind {
@@ -240,26 +250,26 @@ impl Generate for TextKv {
 }
 
 impl Serve for TextKv {
-    fn serve(state: &mut Pairs, operation: &TextKvOp) -> TextKvAnswer {
+    fn serve(state: &mut SortedEntries, operation: &TextKvOp) -> TextKvAnswer {
         match operation {
-            TextKvOp::Get { key } => TextKvAnswer::Value(found(state, key).cloned()),
+            TextKvOp::Get { key } => TextKvAnswer::Value(get_value(state, key).cloned()),
             TextKvOp::Put { key, value } => {
-                put(state, key, value.clone());
+                set_value(state, key, value.clone());
                 TextKvAnswer::Written
             }
             TextKvOp::Append { key, text } => {
-                let value = match found(state, key) {
+                let value = match get_value(state, key) {
                     Some(before) => Arc::from([&**before, text].concat()),
                     None => text.clone(),
                 };
-                put(state, key, Some(value));
+                set_value(state, key, Some(value));
                 TextKvAnswer::Written
             }
             TextKvOp::Cas { key, expected, new } => {
-                if found(state, key) != expected.as_ref() {
+                if get_value(state, key) != expected.as_ref() {
                     return TextKvAnswer::Swapped(false);
                 }
-                put(state, key, new.clone());
+                set_value(state, key, new.clone());
                 TextKvAnswer::Swapped(true)
             }
         }

@@ -3,7 +3,7 @@
 //! Each transaction takes effect atomically. No two generated transactions write the same value.
 
 use crate::format::Datum;
-use crate::model::{Draws, Generate, Kind, Model, Serve, step_by_serving};
+use crate::model::{Generate, Kind, Model, OperationSource, Serve, step_by_serving};
 use crate::models::Key;
 use crate::txn::TxnOp;
 use serde::de::DeserializeOwned;
@@ -143,8 +143,8 @@ impl<C: Cell> fmt::Display for TransactAnswer<C> {
         if self.found.is_empty() {
             return f.write_str("ok");
         }
-        let shown: Vec<String> = self.found.iter().map(C::shown).collect();
-        f.write_str(&shown.join(" "))
+        let formatted: Vec<String> = self.found.iter().map(C::shown).collect();
+        f.write_str(&formatted.join(" "))
     }
 }
 
@@ -197,13 +197,13 @@ impl<C: Cell> Model for Transact<C> {
         answer: Option<&TransactAnswer<C>>,
     ) -> Vec<TxnOp<Datum>> {
         let mut found = answer.into_iter().flat_map(|answer| &answer.found);
-        let told = |step: &TransactStep| match step {
+        let to_micro_op = |step: &TransactStep| match step {
             TransactStep::Read { key } => C::read(Datum::Text(key.to_string()), found.next()),
             TransactStep::Write { key, value } => {
                 C::write(Datum::Text(key.to_string()), Datum::from(*value))
             }
         };
-        operation.0.iter().map(told).collect()
+        operation.0.iter().map(to_micro_op).collect()
     }
 }
 
@@ -217,7 +217,7 @@ impl<C: Cell> Generate for Transact<C> {
 
     /// Generates a transaction on up to two keys. The `read` kind reads them, `write` writes them,
     /// and `update` reads them and then writes the first.
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> TransactOp {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> TransactOp {
         let mut keys = vec![Key(draws.key()), Key(draws.below(draws.keys))];
         keys.dedup();
         let value = draws.unique_value();

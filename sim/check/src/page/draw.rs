@@ -1,7 +1,7 @@
 //! Renders a history page as HTML with inline SVG. All text from the history is escaped.
 
-use super::{Attempt, Bar, Ending, Picture};
-use crate::markup::escaped;
+use super::{Bar, BarStatus, PageContent, PartialLinearization};
+use crate::markup::escape_markup;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -10,21 +10,21 @@ const AXIS_HEIGHT: usize = 24;
 const CHAR_WIDTH: usize = 7;
 
 /// Column width and lane height of the chart of the full history.
-const ALL: Scale = Scale { column: 26, lane: 34 };
+const FULL_SCALE: Scale = Scale { column: 26, lane: 34 };
 
 /// Column width and lane height of the chart of the violation window. This scale is larger to fit
 /// the numbered dots.
-const WINDOW: Scale = Scale { column: 44, lane: 46 };
+const WINDOW_SCALE: Scale = Scale { column: 44, lane: 46 };
 
 /// Pixels available for the chart on a phone screen, excluding lane labels. Columns shrink to fit
 /// this width if possible.
-const PHONE: usize = 330;
+const PHONE_WIDTH: usize = 330;
 
 /// Number of columns between axis labels.
-const MARK_EVERY: usize = 10;
+const AXIS_LABEL_INTERVAL: usize = 10;
 
 /// Minimum width of a truncated label, in characters. Narrower bars get no label.
-const CUT_MIN: usize = 5;
+const MIN_TRUNCATED_LABEL: usize = 5;
 
 const STYLE: &str = "\
 :root { color-scheme: light dark; --ink: #1c2430; --dim: #5b6674; --bar: #c9def5; --edge: #3f73b3;\
@@ -73,116 +73,118 @@ struct Chart<'b> {
 }
 
 /// Renders a page with only a title, for results that have no chart.
-pub(crate) fn page_of_words(title: &str) -> String {
-    head(title, &[], "") + "</body></html>\n"
+pub(crate) fn render_text_page(title: &str) -> String {
+    render_header(title, &[], "") + "</body></html>\n"
 }
 
 /// Renders the start of the page: the HTML head, the title and the summary paragraphs.
-fn head(title: &str, sentences: &[String], more_style: &str) -> String {
-    let title = escaped(title);
-    let mut text = format!(
+fn render_header(title: &str, paragraphs: &[String], extra_style: &str) -> String {
+    let title = escape_markup(title);
+    let mut html = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head><meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <title>{title}</title>\n<style>{STYLE}{more_style}</style></head>\n<body>\n\
+         <title>{title}</title>\n<style>{STYLE}{extra_style}</style></head>\n<body>\n\
          <h1>{title}</h1>\n"
     );
-    for sentence in sentences {
-        let _ = writeln!(text, "<p>{}</p>", escaped(sentence));
+    for paragraph in paragraphs {
+        let _ = writeln!(html, "<p>{}</p>", escape_markup(paragraph));
     }
-    text
+    html
 }
 
-impl Picture {
-    pub(super) fn draw(&self) -> String {
-        let chosen: String = (1..=self.orders.len())
+impl PageContent {
+    pub(super) fn render_html(&self) -> String {
+        let order_style: String = (1..=self.orders.len())
             .map(|order| format!("#o{order}:checked ~ .scroll .o{order} {{ display: inline; }}"))
             .collect();
-        let mut text = head(&self.title, &self.sentences, &chosen);
-        if self.bars.iter().any(|bar| bar.is_bad) {
-            self.draw_window(&mut text);
-            let _ = writeln!(text, "<h2>Surrounding history</h2>");
+        let mut html = render_header(&self.title, &self.paragraphs, &order_style);
+        if self.bars.iter().any(|bar| bar.in_window) {
+            self.draw_violation_window(&mut html);
+            let _ = writeln!(html, "<h2>Surrounding history</h2>");
         }
-        text += &self.legend();
-        Chart::new(ALL, self.bars.iter().collect()).draw(&mut text, self.what, &[]);
-        text + "</body></html>\n"
+        html += &self.render_legend();
+        Chart::new(FULL_SCALE, self.bars.iter().collect()).draw(&mut html, self.item_noun, &[]);
+        html + "</body></html>\n"
     }
 
     /// Renders the operations that demonstrate the violation, followed by their longest valid
     /// partial linearizations.
-    fn draw_window(&self, text: &mut String) {
-        text.push_str("<ol class=\"window\">\n");
-        for (number, bar) in (1..).zip(self.bars.iter().filter(|bar| bar.is_bad)) {
-            let Bar { process, place, label, .. } = bar;
+    fn draw_violation_window(&self, html: &mut String) {
+        html.push_str("<ol class=\"window\">\n");
+        for (number, bar) in (1..).zip(self.bars.iter().filter(|bar| bar.in_window)) {
+            let Bar { process, location, label, .. } = bar;
             let _ = writeln!(
-                text,
+                html,
                 "<li><a href=\"#w{number}\">{number}</a><span>{}</span><code>{}</code>\
                  <span class=\"dim\">{}</span></li>",
-                escaped(process),
-                escaped(label),
-                escaped(place)
+                escape_markup(process),
+                escape_markup(label),
+                escape_markup(location)
             );
         }
-        text.push_str("</ol>\n<div class=\"orders\">\n");
+        html.push_str("</ol>\n<div class=\"orders\">\n");
         if !self.orders.is_empty() {
-            let count = if self.orders.len() == 1 { "Longest valid order" } else { "Longest valid orders" };
-            let _ = writeln!(text, "<p>{count} before the violation:</p>");
+            let heading =
+                if self.orders.len() == 1 { "Longest valid order" } else { "Longest valid orders" };
+            let _ = writeln!(html, "<p>{heading} before the violation:</p>");
         }
         for (number, order) in (1..).zip(&self.orders) {
             let checked = if number == 1 { " checked" } else { "" };
             let _ = writeln!(
-                text,
+                html,
                 "<input type=\"radio\" name=\"order\" id=\"o{number}\"{checked}>\
                  <label for=\"o{number}\">{}</label>",
-                escaped(&self.spoken(order))
+                escape_markup(&self.describe_linearization(order))
             );
         }
-        let taken = |bar: &&Bar| {
-            bar.is_bad || self.orders.iter().any(|order| order.steps.contains(&bar.id))
+        let is_relevant = |bar: &&Bar| {
+            bar.in_window || self.orders.iter().any(|order| order.steps.contains(&bar.id))
         };
-        let bars = self.bars.iter().filter(taken).collect();
-        Chart::new(WINDOW, bars).draw(text, self.what, &self.orders);
-        text.push_str("</div>\n");
+        let bars = self.bars.iter().filter(is_relevant).collect();
+        Chart::new(WINDOW_SCALE, bars).draw(html, self.item_noun, &self.orders);
+        html.push_str("</div>\n");
     }
 
-    fn spoken(&self, order: &Attempt) -> String {
-        let named = |ids: &[usize]| {
+    fn describe_linearization(&self, order: &PartialLinearization) -> String {
+        let format_operations = |ids: &[usize]| {
             let bars = ids.iter().filter_map(|id| self.bars.iter().find(|bar| bar.id == *id));
             bars.map(|bar| format!("{} {}", bar.process, bar.label)).collect::<Vec<_>>().join(", ")
         };
         let steps = match order.steps.is_empty() {
             true => String::from("At the start,"),
-            false => format!("{}; then", named(&order.steps)),
+            false => format!("{}; then", format_operations(&order.steps)),
         };
         let state = match order.state.is_empty() {
             true => String::new(),
             false => format!(" the state is {}, and", order.state),
         };
-        format!("{steps}{state} the model rejects {}.", named(&order.refused))
+        format!("{steps}{state} the model rejects {}.", format_operations(&order.rejected))
     }
 
-    fn legend(&self) -> String {
-        let Picture { what, red, all, .. } = self;
-        let has = |wanted: &dyn Fn(&Bar) -> bool| self.bars.iter().any(wanted);
-        let shown = match self.bars.len() == *all {
+    fn render_legend(&self) -> String {
+        let PageContent { item_noun: what, red_legend: red, total: all, .. } = self;
+        let any_bar = |predicate: &dyn Fn(&Bar) -> bool| self.bars.iter().any(predicate);
+        let summary = match self.bars.len() == *all {
             true => format!("{all} {what}"),
             false => format!("{} of {all} {what}", self.bars.len()),
         };
-        let mut text = format!(
-            "<p class=\"dim\">{shown}, one lane per process, with time running from left to right."
+        let mut html = format!(
+            "<p class=\"dim\">{summary}, one lane per process, with time running from left to \
+             right."
         );
-        if has(&|bar| bar.ending == Ending::Open) {
-            text += " A dashed bar never completed.";
+        if any_bar(&|bar| bar.ending == BarStatus::Pending) {
+            html += " A dashed bar never completed.";
         }
-        if has(&|bar| bar.ending == Ending::Failed) {
-            text += " An unfilled bar failed.";
+        if any_bar(&|bar| bar.ending == BarStatus::Failed) {
+            html += " An unfilled bar failed.";
         }
-        if let Some(dots) = self.dots {
-            let _ = write!(text, " A dot marks {dots}.");
+        if let Some(dots) = self.dot_legend {
+            let _ = write!(html, " A dot marks {dots}.");
         }
-        if has(&|bar| bar.is_bad) {
-            let _ = write!(text, " The red {what} {red}.");
+        if any_bar(&|bar| bar.in_window) {
+            let _ = write!(html, " The red {what} {red}.");
         }
-        text + "</p>\n"
+        html + "</p>\n"
     }
 }
 
@@ -198,160 +200,163 @@ impl<'b> Chart<'b> {
         processes.sort_by_key(|process| (process.len(), *process));
         processes.dedup();
         let lanes: BTreeMap<&str, usize> = processes.into_iter().zip(0..).collect();
-        for (column, place) in columns.values_mut().enumerate() {
-            *place = column;
+        for (column, slot) in columns.values_mut().enumerate() {
+            *slot = column;
         }
-        let column = (PHONE / (columns.len() + 1)).clamp(ALL.column, scale.column);
+        let column = (PHONE_WIDTH / (columns.len() + 1)).clamp(FULL_SCALE.column, scale.column);
         let scale = Scale { column, ..scale };
         let width = (columns.len() + 1) * scale.column;
         let height = AXIS_HEIGHT + lanes.len() * scale.lane;
         Chart { scale, bars, columns, lanes, width, height }
     }
 
-    fn draw(&self, text: &mut String, what: &str, orders: &[Attempt]) {
-        text.push_str("<div class=\"scroll\">\n");
-        self.draw_names(text);
+    fn draw(&self, html: &mut String, item_noun: &str, orders: &[PartialLinearization]) {
+        html.push_str("<div class=\"scroll\">\n");
+        self.draw_lane_labels(html);
         let Chart { width, height, .. } = self;
         let _ = writeln!(
-            text,
+            html,
             "<svg width=\"{width}\" height=\"{height}\" role=\"img\" \
-             aria-label=\"{what} over time\">"
+             aria-label=\"{item_noun} over time\">"
         );
-        self.draw_ground(text);
+        self.draw_lanes_and_axis(html);
         let mut number = 0;
         for bar in &self.bars {
-            number += usize::from(bar.is_bad);
-            self.draw_bar(text, bar, number);
+            number += usize::from(bar.in_window);
+            self.draw_bar(html, bar, number);
         }
         for (number, order) in (1..).zip(orders) {
-            self.draw_order(text, order, number);
+            self.draw_linearization(html, order, number);
         }
-        text.push_str("</svg></div>\n");
+        html.push_str("</svg></div>\n");
     }
 
     /// Returns the x coordinate of a history position, or of the closest earlier position that is
     /// displayed.
-    fn x(&self, position: u64) -> usize {
+    fn position_x(&self, position: u64) -> usize {
         let column = self.columns.range(..=position).next_back().map_or(0, |column| *column.1);
         self.scale.column / 2 + column * self.scale.column
     }
 
-    fn end(&self, bar: &Bar) -> usize {
-        bar.to.map_or(self.width - self.scale.column / 4, |to| self.x(to))
+    fn bar_end_x(&self, bar: &Bar) -> usize {
+        bar.to.map_or(self.width - self.scale.column / 4, |to| self.position_x(to))
     }
 
     /// Returns the y coordinate of the centre of the process's lane.
-    fn y(&self, process: &str) -> usize {
+    fn lane_y(&self, process: &str) -> usize {
         AXIS_HEIGHT + self.lanes[process] * self.scale.lane + self.scale.lane / 2
     }
 
     /// Draws the lane labels, which stay fixed while the chart scrolls.
-    fn draw_names(&self, text: &mut String) {
+    fn draw_lane_labels(&self, html: &mut String) {
         let longest = self.lanes.keys().map(|process| process.chars().count()).max();
         let width = (longest.unwrap_or(0) + 2) * CHAR_WIDTH;
         let height = self.height;
         let _ = writeln!(
-            text,
+            html,
             "<svg class=\"names\" width=\"{width}\" height=\"{height}\" aria-hidden=\"true\">"
         );
         for process in self.lanes.keys() {
-            let (y, process) = (self.y(process) + 4, escaped(process));
-            let _ = writeln!(text, "<text class=\"name\" x=\"2\" y=\"{y}\">{process}</text>");
+            let (y, process) = (self.lane_y(process) + 4, escape_markup(process));
+            let _ = writeln!(html, "<text class=\"name\" x=\"2\" y=\"{y}\">{process}</text>");
         }
-        text.push_str("</svg>\n");
+        html.push_str("</svg>\n");
     }
 
-    fn draw_ground(&self, text: &mut String) {
+    fn draw_lanes_and_axis(&self, html: &mut String) {
         let width = self.width;
         for process in self.lanes.keys() {
-            let y = self.y(process);
+            let y = self.lane_y(process);
             let _ = writeln!(
-                text,
+                html,
                 "<line class=\"lane\" x1=\"0\" x2=\"{width}\" y1=\"{y}\" y2=\"{y}\"/>"
             );
         }
-        let marked =
-            self.bars.iter().filter(|bar| self.columns[&bar.from].is_multiple_of(MARK_EVERY));
-        for bar in marked {
-            let (x, place) = (self.x(bar.from), bar.place.split(['–', ',']).next());
-            let place = escaped(place.unwrap_or_default()).replace("lines", "line");
-            let _ = writeln!(text, "<text class=\"mark\" x=\"{x}\" y=\"15\">{place}</text>");
+        let labelled_bars = self
+            .bars
+            .iter()
+            .filter(|bar| self.columns[&bar.from].is_multiple_of(AXIS_LABEL_INTERVAL));
+        for bar in labelled_bars {
+            let (x, location) = (self.position_x(bar.from), bar.location.split(['–', ',']).next());
+            let location = escape_markup(location.unwrap_or_default()).replace("lines", "line");
+            let _ = writeln!(html, "<text class=\"mark\" x=\"{x}\" y=\"15\">{location}</text>");
         }
     }
 
     /// Draws one bar, truncating its label to fit. A bar in the violation window shows its number
     /// instead of a truncated label.
-    fn draw_bar(&self, text: &mut String, bar: &Bar, number: usize) {
-        let (x, end) = (self.x(bar.from), self.end(bar));
-        let long = end.saturating_sub(x).max(6);
-        let middle = self.y(&bar.process);
+    fn draw_bar(&self, html: &mut String, bar: &Bar, number: usize) {
+        let (x, end) = (self.position_x(bar.from), self.bar_end_x(bar));
+        let width = end.saturating_sub(x).max(6);
+        let middle = self.lane_y(&bar.process);
         let y = middle - BAR_HEIGHT / 2;
         let class = match bar.ending {
-            Ending::Answered => "",
-            Ending::Failed => " class=\"failed\"",
-            Ending::Open => " class=\"open\"",
+            BarStatus::Completed => "",
+            BarStatus::Failed => " class=\"failed\"",
+            BarStatus::Pending => " class=\"open\"",
         };
         // Bars in the violation window appear in both charts. Links point to the chart of the full
         // history.
-        let is_link = self.scale.lane == ALL.lane;
-        let bad = match (bar.is_bad, is_link) {
+        let is_link = self.scale.lane == FULL_SCALE.lane;
+        let bad = match (bar.in_window, is_link) {
             (true, true) => format!(" class=\"bad\" id=\"w{number}\""),
             (true, false) => String::from(" class=\"bad\""),
             (false, _) => String::new(),
         };
-        let label = escaped(&bar.label);
+        let label = escape_markup(&bar.label);
         let _ = write!(
-            text,
+            html,
             "<g{bad}><title>{} {label}, {}</title><rect{class} x=\"{x}\" y=\"{y}\" \
-             width=\"{long}\" height=\"{BAR_HEIGHT}\" rx=\"4\"/>",
-            escaped(&bar.process),
-            escaped(&bar.place)
+             width=\"{width}\" height=\"{BAR_HEIGHT}\" rx=\"4\"/>",
+            escape_markup(&bar.process),
+            escape_markup(&bar.location)
         );
-        let room = long.saturating_sub(6) / CHAR_WIDTH;
+        let max_chars = width.saturating_sub(6) / CHAR_WIDTH;
         let number = number.to_string();
-        let written = if bar.label.chars().count() <= room {
+        let visible_label = if bar.label.chars().count() <= max_chars {
             Some(label)
-        } else if bar.is_bad {
-            Some(number).filter(|number| number.len() <= room)
+        } else if bar.in_window {
+            Some(number).filter(|number| number.len() <= max_chars)
         } else {
-            let cut: String = bar.label.chars().take(room.saturating_sub(1)).collect();
-            (room >= CUT_MIN).then(|| format!("{}…", escaped(&cut)))
+            let truncated: String = bar.label.chars().take(max_chars.saturating_sub(1)).collect();
+            (max_chars >= MIN_TRUNCATED_LABEL).then(|| format!("{}…", escape_markup(&truncated)))
         };
-        if let Some(written) = written {
-            let _ = write!(text, "<text x=\"{}\" y=\"{}\">{written}</text>", x + 4, middle + 4);
+        if let Some(visible_label) = visible_label {
+            let _ =
+                write!(html, "<text x=\"{}\" y=\"{}\">{visible_label}</text>", x + 4, middle + 4);
         }
         if let Some((position, before)) = bar.point {
             // Offset linearization points that share a column, so that their order is visible.
             let step = (3 + 5 * before as usize).min(self.scale.column - 4);
-            let x = (self.x(position) + step).min(end);
+            let x = (self.position_x(position) + step).min(end);
             let y = y + BAR_HEIGHT;
-            let _ = write!(text, "<circle cx=\"{x}\" cy=\"{y}\" r=\"4\"/>");
+            let _ = write!(html, "<circle cx=\"{x}\" cy=\"{y}\" r=\"4\"/>");
         }
-        text.push_str("</g>\n");
+        html.push_str("</g>\n");
     }
 
     /// Draws a partial linearization as numbered dots, with a cross on each operation that cannot
     /// come next.
-    fn draw_order(&self, text: &mut String, order: &Attempt, number: usize) {
-        let found = |id: &usize| self.bars.iter().find(|bar| bar.id == *id);
-        let (mut line, mut dots, mut after) = (String::new(), String::new(), 0);
-        for (place, bar) in (1..).zip(order.steps.iter().filter_map(found)) {
-            let x = after.max(self.x(bar.from) + 10);
-            let y = self.y(&bar.process) + BAR_HEIGHT / 2 + 2;
-            after = x + 14;
+    fn draw_linearization(&self, html: &mut String, order: &PartialLinearization, number: usize) {
+        let find_bar = |id: &usize| self.bars.iter().find(|bar| bar.id == *id);
+        let (mut line, mut dots, mut min_x) = (String::new(), String::new(), 0);
+        for (rank, bar) in (1..).zip(order.steps.iter().filter_map(find_bar)) {
+            let x = min_x.max(self.position_x(bar.from) + 10);
+            let y = self.lane_y(&bar.process) + BAR_HEIGHT / 2 + 2;
+            min_x = x + 14;
             let _ = write!(line, "{x},{y} ");
             let _ = write!(
                 dots,
-                "<circle cx=\"{x}\" cy=\"{y}\" r=\"8\"/><text x=\"{x}\" y=\"{}\">{place}</text>",
+                "<circle cx=\"{x}\" cy=\"{y}\" r=\"8\"/><text x=\"{x}\" y=\"{}\">{rank}</text>",
                 y + 4
             );
         }
-        let _ = write!(text, "<g class=\"order o{number}\"><polyline points=\"{line}\"/>{dots}");
-        for bar in order.refused.iter().filter_map(found) {
-            let x = self.end(bar).saturating_sub(2);
-            let y = self.y(&bar.process) + BAR_HEIGHT / 2 + 8;
-            let _ = write!(text, "<text class=\"refused\" x=\"{x}\" y=\"{y}\">✗</text>");
+        let _ = write!(html, "<g class=\"order o{number}\"><polyline points=\"{line}\"/>{dots}");
+        for bar in order.rejected.iter().filter_map(find_bar) {
+            let x = self.bar_end_x(bar).saturating_sub(2);
+            let y = self.lane_y(&bar.process) + BAR_HEIGHT / 2 + 8;
+            let _ = write!(html, "<text class=\"refused\" x=\"{x}\" y=\"{y}\">✗</text>");
         }
-        text.push_str("</g>\n");
+        html.push_str("</g>\n");
     }
 }

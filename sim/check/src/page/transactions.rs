@@ -1,17 +1,17 @@
 //! Renders a transaction history as an HTML page. Transactions involved in the first anomaly that
 //! violates the isolation level are shown in red.
 
-use super::{Bar, Ending, Picture, shown};
-use crate::format::{ClientNames, Place};
+use super::{Bar, BarStatus, PageContent, select_visible_indices};
+use crate::format::{ClientNames, SourceLocation};
 use crate::txn::{Level, LevelVerdict, Report, Transactions, Txn, TxnOp, TxnOutcome};
 
 /// Renders a transaction history and its report. `level` is the isolation level that the user
 /// requested, if any.
-pub(crate) fn page_of_transactions(
+pub(crate) fn render_transactions_page(
     history: &Transactions,
     report: &Report,
     level: Option<Level>,
-    places: &[[Place; 2]],
+    locations: &[[SourceLocation; 2]],
     clients: &ClientNames,
 ) -> String {
     let names = |levels: Vec<Level>| match levels.is_empty() {
@@ -22,16 +22,16 @@ pub(crate) fn page_of_transactions(
         Some(level) => report.anomalies.iter().find(|anomaly| level.forbids(anomaly.kind)),
         None => report.anomalies.first(),
     };
-    let title = match level.map(|level| (level, report.at(level))) {
+    let title = match level.map(|level| (level, report.verdict_for(level))) {
         Some((level, LevelVerdict::Ok)) => format!("{level}: holds"),
         Some((level, LevelVerdict::Violated)) => format!("{level}: violated"),
         Some((level, LevelVerdict::Undecided)) => format!("{level}: undecided"),
-        None => format!("Strongest level that holds: {}", names(report.strongest())),
+        None => format!("Strongest level that holds: {}", names(report.strongest_levels())),
     };
-    let sentence = anomaly.map(|found| format!("{}: {}", found.kind, found.sentence));
+    let message = anomaly.map(|found| format!("{}: {}", found.kind, found.sentence));
     let window: &[u32] = anomaly.map_or(&[], |anomaly| &anomaly.txns);
     let order = match level {
-        Some(level) => report.order(level),
+        Some(level) => report.witness_order(level),
         None => report.orders.last(),
     };
     // Only a strictly serializable order is guaranteed to be consistent with real time.
@@ -40,39 +40,39 @@ pub(crate) fn page_of_transactions(
     let mut points = vec![None; history.txns.len()];
     let (mut now, mut before) = (0, 0);
     for &id in commits {
-        let began = history.txns[id as usize].invoked;
-        (now, before) = if began > now { (began, 0) } else { (now, before + 1) };
+        let invoked = history.txns[id as usize].invoked;
+        (now, before) = if invoked > now { (invoked, 0) } else { (now, before + 1) };
         points[id as usize] = Some((now, before));
     }
-    let shown = shown(history.txns.len(), window.iter().map(|&id| id as usize));
-    let bars = shown.into_iter().map(|at| {
+    let visible = select_visible_indices(history.txns.len(), window.iter().map(|&id| id as usize));
+    let bars = visible.into_iter().map(|at| {
         let txn = &history.txns[at];
         let (to, ending) = match (txn.outcome, txn.completed) {
-            (TxnOutcome::Committed, completed) => (completed, Ending::Answered),
-            (TxnOutcome::Aborted, _) => (Some(txn.invoked), Ending::Failed),
-            (TxnOutcome::Unknown, _) => (None, Ending::Open),
+            (TxnOutcome::Committed, completed) => (completed, BarStatus::Completed),
+            (TxnOutcome::Aborted, _) => (Some(txn.invoked), BarStatus::Failed),
+            (TxnOutcome::Unknown, _) => (None, BarStatus::Pending),
         };
-        let (process, place) =
-            (clients.restore(&txn.process.to_string()), places[at][0].to_string());
-        let label = format!("T{} {}", at + 1, steps(history, txn));
-        let (from, is_bad, point) = (txn.invoked, window.contains(&(at as u32)), points[at]);
-        Bar { id: at, process, from, to, place, label, ending, is_bad, point }
+        let (process, location) =
+            (clients.restore(&txn.process.to_string()), locations[at][0].to_string());
+        let label = format!("T{} {}", at + 1, format_micro_ops(history, txn));
+        let (from, in_window, point) = (txn.invoked, window.contains(&(at as u32)), points[at]);
+        Bar { id: at, process, from, to, location, label, ending, in_window, point }
     });
-    let picture = Picture {
+    let content = PageContent {
         title,
-        sentences: sentence.into_iter().collect(),
-        what: "transactions",
-        dots: order.map(|_| "a possible commit point"),
-        red: "contradict one another",
+        paragraphs: message.into_iter().collect(),
+        item_noun: "transactions",
+        dot_legend: order.map(|_| "a possible commit point"),
+        red_legend: "contradict one another",
         bars: bars.collect(),
-        all: history.txns.len(),
+        total: history.txns.len(),
         orders: Vec::new(),
     };
-    picture.draw()
+    content.render_html()
 }
 
 /// Formats the micro-operations of a transaction, for example `x=[1 2] y+=3`.
-pub(crate) fn steps(history: &Transactions, txn: &Txn) -> String {
+pub(crate) fn format_micro_ops(history: &Transactions, txn: &Txn) -> String {
     let (keys, values) = (&history.keys, &history.values);
     let ops = txn.ops.iter().map(|op| match op {
         TxnOp::Append { key, value } => {

@@ -8,7 +8,7 @@ use std::fmt;
 
 /// Which kinds of edge a cycle needs in addition to data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Reach {
+pub enum CycleScope {
     /// The cycle has only data dependencies.
     Data,
     /// The cycle needs process order edges.
@@ -42,15 +42,15 @@ pub enum AnomalyKind {
     /// same transaction.
     G1b,
     /// A cycle of write-write dependencies.
-    G0(Reach),
+    G0(CycleScope),
     /// A cycle of write-write and write-read dependencies.
-    G1c(Reach),
+    G1c(CycleScope),
     /// A cycle with exactly one anti-dependency.
-    GSingle(Reach),
+    GSingle(CycleScope),
     /// A cycle with several anti-dependencies, no two of them adjacent.
-    GNonadjacent(Reach),
+    GNonadjacent(CycleScope),
     /// A cycle with adjacent anti-dependencies.
-    G2Item(Reach),
+    G2Item(CycleScope),
     /// Two transactions each saw a write that the other missed.
     LongFork,
     /// A transaction observed another transaction's write, but a later read missed a write of that
@@ -92,18 +92,20 @@ impl AnomalyKind {
             AnomalyKind::LostUpdate => "lost-update",
             AnomalyKind::G1a => "G1a",
             AnomalyKind::G1b => "G1b",
-            AnomalyKind::G0(reach) => reach.name(["G0", "G0-process", "G0-realtime"]),
-            AnomalyKind::G1c(reach) => reach.name(["G1c", "G1c-process", "G1c-realtime"]),
-            AnomalyKind::GSingle(reach) => {
-                reach.name(["G-single-item", "G-single-item-process", "G-single-item-realtime"])
-            }
-            AnomalyKind::GNonadjacent(reach) => reach.name([
+            AnomalyKind::G0(scope) => scope.select_name(["G0", "G0-process", "G0-realtime"]),
+            AnomalyKind::G1c(scope) => scope.select_name(["G1c", "G1c-process", "G1c-realtime"]),
+            AnomalyKind::GSingle(scope) => scope.select_name([
+                "G-single-item",
+                "G-single-item-process",
+                "G-single-item-realtime",
+            ]),
+            AnomalyKind::GNonadjacent(scope) => scope.select_name([
                 "G-nonadjacent-item",
                 "G-nonadjacent-item-process",
                 "G-nonadjacent-item-realtime",
             ]),
-            AnomalyKind::G2Item(reach) => {
-                reach.name(["G2-item", "G2-item-process", "G2-item-realtime"])
+            AnomalyKind::G2Item(scope) => {
+                scope.select_name(["G2-item", "G2-item-process", "G2-item-realtime"])
             }
             AnomalyKind::LongFork => "long-fork",
             AnomalyKind::NonMonotonicView => "non-monotonic-view",
@@ -115,13 +117,13 @@ impl AnomalyKind {
             AnomalyKind::PrefixViolation => "prefix-violation",
             AnomalyKind::PrefixViolationProcess => "prefix-violation-process",
             AnomalyKind::NotSerializable => "not-serializable",
-            AnomalyKind::NotAt(level) => not(level),
+            AnomalyKind::NotAt(level) => level_violation_name(level),
         }
     }
 }
 
 /// Returns the anomaly name used when no commit order satisfies `level`.
-const fn not(level: Level) -> &'static str {
+const fn level_violation_name(level: Level) -> &'static str {
     match level {
         Level::ReadUncommitted => "not-read-uncommitted",
         Level::ReadCommitted => "not-read-committed",
@@ -145,9 +147,9 @@ const fn not(level: Level) -> &'static str {
     }
 }
 
-impl Reach {
+impl CycleScope {
     /// Selects the name for this scope from `[data, process, realtime]`.
-    const fn name(self, names: [&'static str; 3]) -> &'static str {
+    const fn select_name(self, names: [&'static str; 3]) -> &'static str {
         names[self as usize]
     }
 }

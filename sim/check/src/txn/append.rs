@@ -13,7 +13,7 @@ const PAIRS_MAX: usize = 1 << 16;
 
 /// The dependencies and anomalies inferred from a history's micro-operations.
 #[derive(Default)]
-pub(super) struct Findings {
+pub(super) struct InferredDependencies {
     pub(super) edges: Vec<Edge>,
     pub(super) anomalies: Vec<Anomaly>,
     /// Whether each transaction is known to have taken effect.
@@ -37,18 +37,18 @@ pub(super) struct Writer {
     pub(super) last: bool,
 }
 
-impl Findings {
-    pub(super) fn report(
+impl InferredDependencies {
+    pub(super) fn add_anomaly(
         &mut self,
         kind: AnomalyKind,
         txns: impl Into<Vec<u32>>,
-        sentence: impl Into<String>,
+        message: impl Into<String>,
     ) {
-        let (txns, sentence) = (txns.into(), sentence.into());
-        self.anomalies.push(Anomaly { kind, txns, cycle: Vec::new(), sentence });
+        let (txns, message) = (txns.into(), message.into());
+        self.anomalies.push(Anomaly { kind, txns, cycle: Vec::new(), sentence: message });
     }
 
-    pub(super) fn edge(
+    pub(super) fn add_edge(
         &mut self,
         from: u32,
         to: u32,
@@ -62,9 +62,9 @@ impl Findings {
     }
 }
 
-struct Lists<'t> {
+struct ListAnalyzer<'t> {
     history: &'t Transactions,
-    findings: Findings,
+    findings: InferredDependencies,
     /// For each key, the longest list read and the transaction that read it.
     longest: Vec<(&'t [u32], u32)>,
     /// For each key, the appended values in history order.
@@ -72,21 +72,21 @@ struct Lists<'t> {
 }
 
 /// Infers dependency edges and anomalies from the appends and list reads in `history`.
-pub(super) fn findings(history: &Transactions) -> Findings {
+pub(super) fn analyze_lists(history: &Transactions) -> InferredDependencies {
     let keys = history.keys.len();
-    let mut lists = Lists {
+    let mut analyzer = ListAnalyzer {
         history,
-        findings: Findings { complete: true, ..Findings::default() },
+        findings: InferredDependencies { complete: true, ..InferredDependencies::default() },
         longest: vec![(&[], u32::MAX); keys],
         appends: vec![Vec::new(); keys],
     };
-    lists.collect();
-    lists.look_inside();
-    lists.compare();
-    lists.order();
-    lists.dependencies();
-    lists.lost_updates();
-    let Lists { mut findings, longest, .. } = lists;
+    analyzer.index_operations();
+    analyzer.check_reads();
+    analyzer.check_prefixes();
+    analyzer.infer_version_order();
+    analyzer.add_read_edges();
+    analyzer.check_lost_updates();
+    let ListAnalyzer { mut findings, longest, .. } = analyzer;
     findings.versions = longest
         .iter()
         .map(|(order, _)| {
@@ -97,23 +97,23 @@ pub(super) fn findings(history: &Transactions) -> Findings {
     findings
 }
 
-impl<'t> Lists<'t> {
-    fn committed(&self) -> impl Iterator<Item = (u32, &'t super::Txn)> + use<'t> {
+impl<'t> ListAnalyzer<'t> {
+    fn committed_txns(&self) -> impl Iterator<Item = (u32, &'t super::Txn)> + use<'t> {
         let txns = (0..).zip(&self.history.txns);
         txns.filter(|(_, txn)| txn.outcome == TxnOutcome::Committed)
     }
 
-    fn name(&self, key: u32) -> &'t str {
+    fn key_name(&self, key: u32) -> &'t str {
         &self.history.keys[key as usize]
     }
 
-    fn value(&self, value: u32) -> &'t str {
+    fn value_name(&self, value: u32) -> &'t str {
         &self.history.values[value as usize]
     }
 
     /// Records the writer of each value, the longest read of each key, and which transactions took
     /// effect.
-    fn collect(&mut self) {
+    fn index_operations(&mut self) {
         for (id, txn) in (0..).zip(&self.history.txns) {
             for op in &txn.ops {
                 let TxnOp::Append { key, value } = *op else { continue };
@@ -133,7 +133,7 @@ impl<'t> Lists<'t> {
         }
         let outcome = |txn: &super::Txn| txn.outcome == TxnOutcome::Committed;
         self.findings.live = self.history.txns.iter().map(outcome).collect();
-        for (id, txn) in self.committed() {
+        for (id, txn) in self.committed_txns() {
             for op in &txn.ops {
                 let TxnOp::List { key, values: Some(values) } = op else { continue };
                 let longest = &mut self.longest[*key as usize];
@@ -155,8 +155,8 @@ impl<'t> Lists<'t> {
 
     /// Checks each read against the earlier operations of its own transaction, and checks the
     /// elements written by other transactions.
-    fn look_inside(&mut self) {
-        for (id, txn) in self.committed() {
+    fn check_reads(&mut self) {
+        for (id, txn) in self.committed_txns() {
             let mut seen: Vec<(u32, Option<Vec<u32>>, Vec<u32>)> = Vec::new();
             for (index, op) in txn.ops.iter().enumerate() {
                 match op {
@@ -167,9 +167,9 @@ impl<'t> Lists<'t> {
                         }
                     }
                     TxnOp::List { key, values: Some(values) } => {
-                        let place = seen.iter().position(|entry| entry.0 == *key);
-                        let fits = place.is_none_or(|place| {
-                            let (_, before, own) = &seen[place];
+                        let position = seen.iter().position(|entry| entry.0 == *key);
+                        let is_consistent = position.is_none_or(|position| {
+                            let (_, before, own) = &seen[position];
                             match before {
                                 Some(before) => {
                                     values.len() == before.len() + own.len()
@@ -179,29 +179,29 @@ impl<'t> Lists<'t> {
                                 None => values.ends_with(own),
                             }
                         });
-                        if !fits {
-                            let sentence = format!(
+                        if !is_consistent {
+                            let message = format!(
                                 "its read of {} disagrees with what it read and appended before.",
-                                self.name(*key)
+                                self.key_name(*key)
                             );
-                            self.findings.report(AnomalyKind::Internal, [id], sentence);
+                            self.findings.add_anomaly(AnomalyKind::Internal, [id], message);
                         }
-                        let own = place.map_or(0, |place| {
-                            let (_, before, own) = &seen[place];
+                        let own = position.map_or(0, |position| {
+                            let (_, before, own) = &seen[position];
                             if before.is_some() { values.len() } else { own.len() }
                         });
-                        if fits {
-                            self.strangers(id, *key, &values[..values.len() - own]);
+                        if is_consistent {
+                            self.check_external_elements(id, *key, &values[..values.len() - own]);
                         } else {
                             let own = |&value: &u32| {
                                 txn.ops[..index].contains(&TxnOp::Append { key: *key, value })
                             };
                             let others = values.iter().copied().filter(|value| !own(value));
-                            self.strangers(id, *key, &others.collect::<Vec<u32>>());
+                            self.check_external_elements(id, *key, &others.collect::<Vec<u32>>());
                         }
                         let entry = (*key, Some(values.clone()), Vec::new());
-                        match place {
-                            Some(place) => seen[place] = entry,
+                        match position {
+                            Some(position) => seen[position] = entry,
                             None => seen.push(entry),
                         }
                     }
@@ -213,38 +213,47 @@ impl<'t> Lists<'t> {
 
     /// Checks the list elements that the reader's own earlier appends do not explain. Reports
     /// unwritten, future, aborted and intermediate reads.
-    fn strangers(&mut self, id: u32, key: u32, values: &[u32]) {
-        for (place, &value) in values.iter().enumerate() {
-            let name = self.name(key);
-            let shown = self.value(value);
+    fn check_external_elements(&mut self, id: u32, key: u32, values: &[u32]) {
+        for (position, &value) in values.iter().enumerate() {
+            let name = self.key_name(key);
+            let value_name = self.value_name(value);
             let Some(&writer) = self.findings.writers.get(&(key, value)) else {
-                let sentence = format!("{shown} was read in {name}, but no transaction appended it.");
-                self.findings.report(AnomalyKind::UnwrittenRead, [id], sentence);
+                let message =
+                    format!("{value_name} was read in {name}, but no transaction appended it.");
+                self.findings.add_anomaly(AnomalyKind::UnwrittenRead, [id], message);
                 continue;
             };
             let (kind, problem) = if writer.txn == id {
                 (AnomalyKind::FutureRead, "before the transaction itself appended it")
             } else if self.history.txns[writer.txn as usize].outcome == TxnOutcome::Aborted {
                 (AnomalyKind::G1a, "though the transaction that appended it was aborted")
-            } else if place + 1 == values.len() && !writer.last {
-                (AnomalyKind::G1b, "as the last element, though its transaction appended more afterwards")
+            } else if position + 1 == values.len() && !writer.last {
+                (
+                    AnomalyKind::G1b,
+                    "as the last element, though its transaction appended more afterwards",
+                )
             } else {
                 continue;
             };
-            let sentence = format!("{shown} was read in {name} {problem}.");
-            self.findings.report(kind, [id, writer.txn], sentence);
+            let message = format!("{value_name} was read in {name} {problem}.");
+            self.findings.add_anomaly(kind, [id, writer.txn], message);
         }
     }
 
     /// Checks that every read of a key is a prefix of the longest read.
-    fn compare(&mut self) {
-        for (id, txn) in self.committed() {
+    fn check_prefixes(&mut self) {
+        for (id, txn) in self.committed_txns() {
             for op in &txn.ops {
                 let TxnOp::List { key, values: Some(values) } = op else { continue };
                 let (longest, reader) = self.longest[*key as usize];
                 if !longest.starts_with(values) {
-                    let sentence = format!("two reads of {} have incompatible orders.", self.name(*key));
-                    self.findings.report(AnomalyKind::IncompatibleOrder, [id, reader], sentence);
+                    let message =
+                        format!("two reads of {} have incompatible orders.", self.key_name(*key));
+                    self.findings.add_anomaly(
+                        AnomalyKind::IncompatibleOrder,
+                        [id, reader],
+                        message,
+                    );
                 }
             }
         }
@@ -252,31 +261,44 @@ impl<'t> Lists<'t> {
 
     /// Adds write-write edges from the version order of each key. Reports duplicate elements and
     /// dirty updates.
-    fn order(&mut self) {
+    fn infer_version_order(&mut self) {
         for key in 0..self.history.keys.len() as u32 {
             let (list, reader) = self.longest[key as usize];
-            let mut met: FixedMap<u32, ()> = FixedMap::default();
+            let mut seen: FixedMap<u32, ()> = FixedMap::default();
             let mut before: Option<(u32, Writer)> = None;
             let mut aborted: Option<u32> = None;
             for &value in list {
-                if met.insert(value, ()).is_some() {
-                    let sentence =
-                        format!("{} appears twice in {}.", self.value(value), self.name(key));
-                    self.findings.report(AnomalyKind::DuplicateElements, [reader], sentence);
+                if seen.insert(value, ()).is_some() {
+                    let message = format!(
+                        "{} appears twice in {}.",
+                        self.value_name(value),
+                        self.key_name(key)
+                    );
+                    self.findings.add_anomaly(AnomalyKind::DuplicateElements, [reader], message);
                 }
                 let Some(&writer) = self.findings.writers.get(&(key, value)) else { continue };
                 if let Some((last, other)) = before {
                     let between = (Some(last), Some(value));
-                    self.findings.edge(other.txn, writer.txn, EdgeKind::WriteWrite, key, between);
+                    self.findings.add_edge(
+                        other.txn,
+                        writer.txn,
+                        EdgeKind::WriteWrite,
+                        key,
+                        between,
+                    );
                 }
                 let failed = self.history.txns[writer.txn as usize].outcome == TxnOutcome::Aborted;
                 if let (Some(dirty), false) = (aborted, failed) {
-                    let sentence = format!(
+                    let message = format!(
                         "{} was appended to {} after an element of an aborted transaction.",
-                        self.value(value),
-                        self.name(key)
+                        self.value_name(value),
+                        self.key_name(key)
                     );
-                    self.findings.report(AnomalyKind::DirtyUpdate, [dirty, writer.txn], sentence);
+                    self.findings.add_anomaly(
+                        AnomalyKind::DirtyUpdate,
+                        [dirty, writer.txn],
+                        message,
+                    );
                     aborted = None;
                 }
                 if failed {
@@ -285,7 +307,7 @@ impl<'t> Lists<'t> {
                     before = Some((value, writer));
                 }
             }
-            self.unread(key, before);
+            self.add_unread_append_edges(key, before);
             self.check_program_order(key);
         }
     }
@@ -309,29 +331,29 @@ impl<'t> Lists<'t> {
                 && !seen.contains_key(&previous)
                 && self.findings.live[txn as usize]
             {
-                let sentence = format!(
+                let message = format!(
                     "{} was read in {} without {} before it, which its transaction appended first.",
-                    self.value(value),
-                    self.name(key),
-                    self.value(previous)
+                    self.value_name(value),
+                    self.key_name(key),
+                    self.value_name(previous)
                 );
-                self.findings.report(AnomalyKind::CyclicVersions, [reader, txn], sentence);
+                self.findings.add_anomaly(AnomalyKind::CyclicVersions, [reader, txn], message);
             }
         }
     }
 
     /// Orders every unread append after the last append that a read observed.
-    fn unread(&mut self, key: u32, last: Option<(u32, Writer)>) {
+    fn add_unread_append_edges(&mut self, key: u32, last: Option<(u32, Writer)>) {
         let Some((last, writer)) = last else { return };
         let (list, _) = self.longest[key as usize];
-        for value in self.unread_of(key, list) {
+        for value in self.unread_values(key, list) {
             let to = self.findings.writers[&(key, value)].txn;
             let between = (Some(last), Some(value));
-            self.findings.edge(writer.txn, to, EdgeKind::WriteWrite, key, between);
+            self.findings.add_edge(writer.txn, to, EdgeKind::WriteWrite, key, between);
         }
     }
 
-    fn unread_of(&self, key: u32, list: &[u32]) -> Vec<u32> {
+    fn unread_values(&self, key: u32, list: &[u32]) -> Vec<u32> {
         let appends = &self.appends[key as usize];
         if appends.len() == list.len() {
             return Vec::new();
@@ -341,7 +363,7 @@ impl<'t> Lists<'t> {
     }
 
     /// Returns the transactions that took effect and appended one of the `unread` values.
-    fn writers(&self, key: u32, unread: &[u32]) -> Vec<u32> {
+    fn unread_writers(&self, key: u32, unread: &[u32]) -> Vec<u32> {
         let writer = |value: &u32| self.findings.writers[&(key, *value)].txn;
         let live = |txn: &u32| self.findings.live[*txn as usize];
         let mut writers: Vec<u32> = unread.iter().map(writer).filter(live).collect();
@@ -351,22 +373,24 @@ impl<'t> Lists<'t> {
     }
 
     /// Adds the write-read and read-write edges for every read.
-    fn dependencies(&mut self) {
-        let unread: Vec<Vec<u32>> =
-            (0..).zip(&self.longest).map(|(key, (list, _))| self.unread_of(key, list)).collect();
+    fn add_read_edges(&mut self) {
+        let unread: Vec<Vec<u32>> = (0..)
+            .zip(&self.longest)
+            .map(|(key, (list, _))| self.unread_values(key, list))
+            .collect();
         self.findings.unread =
-            (0..).zip(&unread).map(|(key, unread)| self.writers(key, unread)).collect();
+            (0..).zip(&unread).map(|(key, unread)| self.unread_writers(key, unread)).collect();
         let mut pairs = vec![0; unread.len()];
-        for (id, txn) in self.committed() {
+        for (id, txn) in self.committed_txns() {
             for op in &txn.ops {
                 let TxnOp::List { key, values: Some(values) } = op else { continue };
-                let stranger = values.iter().rev().find_map(|&value| {
+                let last_external = values.iter().rev().find_map(|&value| {
                     let writer = self.findings.writers.get(&(*key, value))?;
                     (writer.txn != id).then_some((value, *writer))
                 });
-                if let Some((value, writer)) = stranger {
+                if let Some((value, writer)) = last_external {
                     let between = (Some(value), None);
-                    self.findings.edge(writer.txn, id, EdgeKind::WriteRead, *key, between);
+                    self.findings.add_edge(writer.txn, id, EdgeKind::WriteRead, *key, between);
                 }
                 let (longest, _) = self.longest[*key as usize];
                 if !longest.starts_with(values) {
@@ -385,20 +409,22 @@ impl<'t> Lists<'t> {
                 for &next in nexts {
                     let Some(&writer) = self.findings.writers.get(&(*key, next)) else { continue };
                     let between = (seen, Some(next));
-                    self.findings.edge(id, writer.txn, EdgeKind::ReadWrite, *key, between);
+                    self.findings.add_edge(id, writer.txn, EdgeKind::ReadWrite, *key, between);
                 }
             }
         }
     }
 
     /// Reports pairs of transactions that read the same version of a key and both appended to it.
-    fn lost_updates(&mut self) {
+    fn check_lost_updates(&mut self) {
         let mut updates: Vec<(u32, u32, &[u32], u32)> = Vec::new();
-        for (id, txn) in self.committed() {
-            for (place, op) in txn.ops.iter().enumerate() {
+        for (id, txn) in self.committed_txns() {
+            for (position, op) in txn.ops.iter().enumerate() {
                 let TxnOp::List { key, values: Some(values) } = op else { continue };
                 let appends = |op: &TxnOp| matches!(op, TxnOp::Append { key: k, .. } if k == key);
-                if txn.ops[place..].iter().any(appends) && !txn.ops[..place].iter().any(appends) {
+                if txn.ops[position..].iter().any(appends)
+                    && !txn.ops[..position].iter().any(appends)
+                {
                     updates.push((*key, values.last().copied().unwrap_or(u32::MAX), values, id));
                 }
             }
@@ -408,9 +434,11 @@ impl<'t> Lists<'t> {
         for pair in updates.windows(2) {
             let ((key, _, version, one), (other_key, _, other_version, other)) = (pair[0], pair[1]);
             if (key, version) == (other_key, other_version) {
-                let sentence =
-                    format!("both read the same version of {} and appended to it.", self.name(key));
-                self.findings.report(AnomalyKind::LostUpdate, [one, other], sentence);
+                let message = format!(
+                    "both read the same version of {} and appended to it.",
+                    self.key_name(key)
+                );
+                self.findings.add_anomaly(AnomalyKind::LostUpdate, [one, other], message);
             }
         }
     }

@@ -25,7 +25,7 @@ pub fn pair_leniently(
     for (at, entry) in (1..).zip(entries) {
         let Entry { line, process, kind, function, key, value } = entry?;
         let found = if kind == EntryKind::Invoke { None } else { open.remove(&process) };
-        let place = found.unwrap_or_else(|| {
+        let index = found.unwrap_or_else(|| {
             let value = value.clone();
             let outcome = Outcome::Unknown;
             calls.push(Call { line, process, invoked: at, function, key, value, outcome });
@@ -33,10 +33,10 @@ pub fn pair_leniently(
         });
         match kind {
             EntryKind::Invoke => {
-                open.insert(process, place);
+                open.insert(process, index);
             }
-            EntryKind::Ok => calls[place].outcome = Outcome::Ok { at, value },
-            EntryKind::Fail => calls[place].outcome = Outcome::Fail { at, value },
+            EntryKind::Ok => calls[index].outcome = Outcome::Ok { at, value },
+            EntryKind::Fail => calls[index].outcome = Outcome::Fail { at, value },
             EntryKind::Info => {}
         }
     }
@@ -44,11 +44,11 @@ pub fn pair_leniently(
 }
 
 #[derive(Default)]
-struct Names {
+struct DatumInterner {
     keys: Interner<Datum>,
     values: Interner<Datum>,
     /// Keys that a transaction wrote 0 to. For these keys, 0 does not denote the initial value.
-    zeros: Vec<Datum>,
+    zero_keys: Vec<Datum>,
 }
 
 /// Decodes the transactions in a recording.
@@ -61,12 +61,13 @@ pub fn transactions(recording: &Recording, format: Format) -> Result<Transaction
         ops.iter().any(|op| matches!(op.list(), Some([f, ..]) if f.text() == Some("append")))
     });
     let lists = lists || recording.calls.iter().any(reads_lists);
-    let mut names = Names { zeros: written_zeros(recording), ..Names::default() };
+    let mut interner =
+        DatumInterner { zero_keys: keys_written_with_zero(recording), ..DatumInterner::default() };
     let mut txns = Vec::with_capacity(recording.calls.len());
     for call in &recording.calls {
         if call.function != "txn" {
             let problem = format!("expected `txn`, found `{}`", call.function);
-            return Err(FormatError::field(call.line, "f", problem));
+            return Err(FormatError::in_field(call.line, "f", problem));
         }
         let (outcome, completed, value) = match &call.outcome {
             Outcome::Ok { at, value } => (TxnOutcome::Committed, Some(*at), value),
@@ -75,24 +76,24 @@ pub fn transactions(recording: &Recording, format: Format) -> Result<Transaction
         };
         let Some(list) = value.list() else {
             let problem = format!("expected a list of micro-operations, found {value}");
-            return Err(FormatError::field(call.line, "value", problem));
+            return Err(FormatError::in_field(call.line, "value", problem));
         };
-        let known = outcome == TxnOutcome::Committed;
+        let committed = outcome == TxnOutcome::Committed;
         let ops: Result<Vec<TxnOp>, String> =
-            list.iter().map(|op| names.decode(op, lists, known, format)).collect();
-        let ops = ops.map_err(|problem| FormatError::field(call.line, "value", problem))?;
+            list.iter().map(|op| interner.decode_micro_op(op, lists, committed, format)).collect();
+        let ops = ops.map_err(|problem| FormatError::in_field(call.line, "value", problem))?;
         let (process, line, invoked) = (call.process, call.line, call.invoked);
         txns.push(Txn { process, line, invoked, completed, outcome, ops });
     }
-    Ok(names.whole(txns, format.has_realtime()))
+    Ok(interner.build_history(txns, format.has_realtime()))
 }
 
 /// Converts a model's history to transactions. Each transaction is named after its operation and
 /// the positions of its invocation and completion.
 #[must_use]
-pub fn of_history<M: Model>(history: &History<M::Operation, M::Answer>) -> Transactions {
-    let mut names = Names::default();
-    let (mut txns, mut called) = (Vec::new(), Vec::new());
+pub fn from_history<M: Model>(history: &History<M::Operation, M::Answer>) -> Transactions {
+    let mut interner = DatumInterner::default();
+    let (mut txns, mut txn_names) = (Vec::new(), Vec::new());
     for operation in &history.operations {
         let (outcome, completed) = match operation.completion {
             Completion::Ok { at, .. } => (TxnOutcome::Committed, Some(at)),
@@ -101,33 +102,33 @@ pub fn of_history<M: Model>(history: &History<M::Operation, M::Answer>) -> Trans
         };
         let (process, invoked) = (operation.process, operation.invoked);
         let ops = M::transaction(&operation.operation, operation.answer());
-        let ops = ops.into_iter().map(|op| names.intern(op)).collect();
+        let ops = ops.into_iter().map(|op| interner.intern(op)).collect();
         txns.push(Txn { process, line: invoked, invoked, completed, outcome, ops });
         let ended = completed.map_or(String::new(), |at| format!("–#{at}"));
-        let asked = &operation.operation;
-        let full = format!("{process}'s {asked} (#{invoked}{ended})");
-        called.push(TxnName { full, short: format!("#{invoked}") });
+        let request = &operation.operation;
+        let full = format!("{process}'s {request} (#{invoked}{ended})");
+        txn_names.push(TxnName { full, short: format!("#{invoked}") });
     }
-    Transactions { names: called, ..names.whole(txns, true) }
+    Transactions { names: txn_names, ..interner.build_history(txns, true) }
 }
 
-fn written_zeros(recording: &Recording) -> Vec<Datum> {
-    let mut zeros = Vec::new();
+fn keys_written_with_zero(recording: &Recording) -> Vec<Datum> {
+    let mut zero_keys = Vec::new();
     for op in recording.calls.iter().filter_map(|call| call.value.list()).flatten() {
         if let Some([f, key, Datum::Number(0)]) = op.list()
             && f.text() == Some("w")
-            && !zeros.contains(key)
+            && !zero_keys.contains(key)
         {
-            zeros.push(key.clone());
+            zero_keys.push(key.clone());
         }
     }
-    zeros
+    zero_keys
 }
 
 /// Returns the display name of a key or value. The string "nil" is quoted to distinguish it from
 /// [`NIL`].
-fn name_of(datum: &Datum) -> String {
-    match datum.held() {
+fn display_name(datum: &Datum) -> String {
+    match datum.to_register_value() {
         None => String::from(NIL),
         Some(name) if name == NIL => format!("{name:?}"),
         Some(name) => name,
@@ -142,23 +143,23 @@ fn reads_lists(call: &Call) -> bool {
 
 /// Normalizes a value so that it compares equal across file formats. Numeric strings become
 /// numbers, and bare symbols become strings.
-fn alike(value: Datum) -> Datum {
+fn normalize_datum(value: Datum) -> Datum {
     match value {
         Datum::Text(text) | Datum::Word(text) => match text.parse::<i64>() {
             Ok(number) if number.to_string() == text => Datum::Number(number),
             _ => Datum::Text(text),
         },
-        Datum::List(items) => Datum::List(items.into_iter().map(alike).collect()),
+        Datum::List(items) => Datum::List(items.into_iter().map(normalize_datum).collect()),
         other => other,
     }
 }
 
-impl Names {
-    fn whole(&self, txns: Vec<Txn>, realtime: bool) -> Transactions {
-        let show = |names: &Interner<Datum>| {
-            (0..names.len() as u32).map(|id| name_of(names.get(id))).collect()
+impl DatumInterner {
+    fn build_history(&self, txns: Vec<Txn>, realtime: bool) -> Transactions {
+        let display_names = |names: &Interner<Datum>| {
+            (0..names.len() as u32).map(|id| display_name(names.get(id))).collect()
         };
-        let (keys, values) = (show(&self.keys), show(&self.values));
+        let (keys, values) = (display_names(&self.keys), display_names(&self.values));
         Transactions { txns, keys, values, names: Vec::new(), realtime }
     }
 
@@ -166,33 +167,33 @@ impl Names {
     fn intern(&mut self, op: TxnOp<Datum>) -> TxnOp {
         match op {
             TxnOp::Append { key, value } => TxnOp::Append {
-                key: self.keys.intern(alike(key)),
-                value: self.values.intern(alike(value)),
+                key: self.keys.intern(normalize_datum(key)),
+                value: self.values.intern(normalize_datum(value)),
             },
             TxnOp::Write { key, value } => TxnOp::Write {
-                key: self.keys.intern(alike(key)),
-                value: self.values.intern(alike(value)),
+                key: self.keys.intern(normalize_datum(key)),
+                value: self.values.intern(normalize_datum(value)),
             },
             TxnOp::List { key, values } => {
-                let mut number = |value| self.values.intern(alike(value));
+                let mut number = |value| self.values.intern(normalize_datum(value));
                 let values = values.map(|values| values.into_iter().map(&mut number).collect());
-                TxnOp::List { key: self.keys.intern(alike(key)), values }
+                TxnOp::List { key: self.keys.intern(normalize_datum(key)), values }
             }
             TxnOp::Read { key, value } => {
                 let value = value.map(|value| {
                     let written = value.filter(|value| *value != Datum::Nil);
-                    written.map(|value| self.values.intern(alike(value)))
+                    written.map(|value| self.values.intern(normalize_datum(value)))
                 });
-                TxnOp::Read { key: self.keys.intern(alike(key)), value }
+                TxnOp::Read { key: self.keys.intern(normalize_datum(key)), value }
             }
         }
     }
 
-    fn decode(
+    fn decode_micro_op(
         &mut self,
         op: &Datum,
         lists: bool,
-        known: bool,
+        committed: bool,
         format: Format,
     ) -> Result<TxnOp, String> {
         let (name, key, value) = match op.list() {
@@ -201,7 +202,7 @@ impl Names {
             _ => return Err(format!("expected [f key value], found {op}")),
         };
         let is_initial =
-            format == Format::Awdit && *value == Datum::Number(0) && !self.zeros.contains(key);
+            format == Format::Awdit && *value == Datum::Number(0) && !self.zero_keys.contains(key);
         let value = if is_initial { &Datum::Nil } else { value };
         let (function, key, value) = (name.text(), key.clone(), value.clone());
         let op = match function {
@@ -213,9 +214,9 @@ impl Names {
                     Datum::List(items) => items,
                     other => return Err(format!("expected a list, found {other}")),
                 };
-                TxnOp::List { key, values: known.then_some(values) }
+                TxnOp::List { key, values: committed.then_some(values) }
             }
-            Some("r") => TxnOp::Read { key, value: known.then_some(Some(value)) },
+            Some("r") => TxnOp::Read { key, value: committed.then_some(Some(value)) },
             _ => return Err(format!("expected r, w or append, found {name}")),
         };
         Ok(self.intern(op))
@@ -243,22 +244,22 @@ impl Transactions {
         let Datum::Map(pairs) = given else {
             return Err(format!("expected a map such as {{x [1 2]}}, found {given}"));
         };
-        let numbers = |names: &[String]| -> BTreeMap<String, u32> {
+        let index_by_name = |names: &[String]| -> BTreeMap<String, u32> {
             names.iter().cloned().zip(0..).collect()
         };
-        let (numbers_of_keys, numbers_of_values) = (numbers(&self.keys), numbers(&self.values));
-        let number = |numbers: &BTreeMap<String, u32>, datum: &Datum| {
-            numbers.get(&name_of(&alike(datum.clone()))).copied()
+        let (key_ids, value_ids) = (index_by_name(&self.keys), index_by_name(&self.values));
+        let lookup = |ids: &BTreeMap<String, u32>, datum: &Datum| {
+            ids.get(&display_name(&normalize_datum(datum.clone()))).copied()
         };
         let mut versions = Versions::new();
         for (key, values) in pairs {
             let Some(list) = values.list() else {
-                let key = key.held().unwrap_or_default();
+                let key = key.to_register_value().unwrap_or_default();
                 return Err(format!("expected the values of {key} as a list, found {values}"));
             };
             // Ignore keys and values that do not occur in this history.
-            let Some(key) = number(&numbers_of_keys, key) else { continue };
-            let known = list.iter().filter_map(|value| number(&numbers_of_values, value));
+            let Some(key) = lookup(&key_ids, key) else { continue };
+            let known = list.iter().filter_map(|value| lookup(&value_ids, value));
             versions.insert(key, known.collect());
         }
         let mut unmatched: BTreeMap<(u32, u32), usize> = BTreeMap::new();
@@ -294,16 +295,16 @@ impl TxnOp<Datum> {
     /// Converts this micro-operation to the `[f key value]` form used in history files. A read
     /// includes its result only if `completed` is true.
     #[must_use]
-    pub fn written(&self, answered: bool) -> Datum {
+    pub fn to_datum(&self, completed: bool) -> Datum {
         let (function, key, value) = match self {
             TxnOp::Append { key, value } => ("append", key, value.clone()),
             TxnOp::Write { key, value } => ("w", key, value.clone()),
             TxnOp::List { key, values } => {
-                let values = values.clone().filter(|_| answered);
+                let values = values.clone().filter(|_| completed);
                 ("r", key, values.map_or(Datum::Nil, Datum::List))
             }
             TxnOp::Read { key, value } => {
-                let value = value.clone().flatten().filter(|_| answered);
+                let value = value.clone().flatten().filter(|_| completed);
                 ("r", key, value.unwrap_or(Datum::Nil))
             }
         };

@@ -72,18 +72,18 @@ impl Graph {
         let mut next = starts.clone();
         let mut sorted = edges.to_vec();
         for edge in edges {
-            let place = &mut next[edge.from as usize];
-            sorted[*place as usize] = *edge;
-            *place += 1;
+            let slot = &mut next[edge.from as usize];
+            sorted[*slot as usize] = *edge;
+            *slot += 1;
         }
         Graph { starts, edges: sorted }
     }
 
-    pub(super) fn nodes(&self) -> usize {
+    pub(super) fn node_count(&self) -> usize {
         self.starts.len() - 1
     }
 
-    pub(crate) fn from(&self, node: u32) -> &[Edge] {
+    pub(crate) fn outgoing_edges(&self, node: u32) -> &[Edge] {
         let (start, end) = (self.starts[node as usize], self.starts[node as usize + 1]);
         &self.edges[start as usize..end as usize]
     }
@@ -95,8 +95,8 @@ impl Graph {
     /// Returns the strongly connected component of each node, using only edges in the bitmask
     /// `kinds`.
     pub(crate) fn components(&self, kinds: u8) -> Vec<u32> {
-        components(self.nodes(), |node, at| {
-            let edge = self.from(node).get(at)?;
+        strongly_connected_components(self.node_count(), |node, at| {
+            let edge = self.outgoing_edges(node).get(at)?;
             Some((edge.kind.bit() & kinds != 0).then_some(edge.to))
         })
     }
@@ -104,26 +104,26 @@ impl Graph {
     /// Returns a shortest path from `from` to `to` that uses only edges in `kinds` and nodes that
     /// `within` accepts. Each visited edge decrements `budget`, and the search returns `None` when
     /// it runs out.
-    pub(crate) fn path(
+    pub(crate) fn shortest_path(
         &self,
         from: u32,
         to: u32,
         kinds: u8,
         within: impl Fn(u32) -> bool,
-        spend: &mut u64,
+        budget: &mut u64,
     ) -> Option<Vec<Edge>> {
-        let mut came: crate::fixed::FixedMap<u32, Edge> = crate::fixed::FixedMap::default();
+        let mut parent_edges: crate::fixed::FixedMap<u32, Edge> = crate::fixed::FixedMap::default();
         let mut queue = std::collections::VecDeque::from([from]);
         while let Some(node) = queue.pop_front() {
-            for edge in self.from(node) {
-                *spend = spend.checked_sub(1)?;
+            for edge in self.outgoing_edges(node) {
+                *budget = budget.checked_sub(1)?;
                 let usable = edge.kind.bit() & kinds != 0 && within(edge.to);
-                if !usable || came.contains_key(&edge.to) {
+                if !usable || parent_edges.contains_key(&edge.to) {
                     continue;
                 }
-                came.insert(edge.to, *edge);
+                parent_edges.insert(edge.to, *edge);
                 if edge.to == to {
-                    return Some(trace(&came, from, to));
+                    return Some(reconstruct_path(&parent_edges, from, to));
                 }
                 queue.push_back(edge.to);
             }
@@ -133,11 +133,15 @@ impl Graph {
 }
 
 /// Reconstructs the path from `from` to `to` from the parent edges of a breadth-first search.
-fn trace(came: &crate::fixed::FixedMap<u32, Edge>, from: u32, to: u32) -> Vec<Edge> {
-    let mut path = vec![came[&to]];
+fn reconstruct_path(
+    parent_edges: &crate::fixed::FixedMap<u32, Edge>,
+    from: u32,
+    to: u32,
+) -> Vec<Edge> {
+    let mut path = vec![parent_edges[&to]];
     while path.last().is_some_and(|edge| edge.from != from) {
         let last = path[path.len() - 1];
-        path.push(came[&last.from]);
+        path.push(parent_edges[&last.from]);
     }
     path.reverse();
     path
@@ -148,7 +152,7 @@ fn trace(came: &crate::fixed::FixedMap<u32, Edge>, from: u32, to: u32) -> Vec<Ed
 /// `next(node, at)` describes the outgoing edge of `node` at index `at`. It returns
 /// `Some(Some(target))` to follow the edge, `Some(None)` to skip it, and `None` if there are no
 /// more edges.
-pub(super) fn components(
+pub(super) fn strongly_connected_components(
     nodes: usize,
     next: impl Fn(u32, usize) -> Option<Option<u32>>,
 ) -> Vec<u32> {

@@ -4,8 +4,8 @@
 //! holds for the history. A level that fails with one guess may still hold with another.
 
 use super::Transactions;
-use super::append::Findings;
-use super::classify::cycle_with_gaps;
+use super::append::InferredDependencies;
+use super::classify::find_nonadjacent_cycle;
 use super::graph::{Edge, EdgeKind, Graph, PROCESS, WR, WW};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -16,36 +16,44 @@ const GUESSES_MAX: usize = 64;
 /// Returns the dependency graph extended with a guessed order of unread appends, or `None` if there
 /// is nothing to guess. Guessed edges on cycles that snapshot isolation forbids are reversed, up to
 /// `GUESSES_MAX` times.
-pub(super) fn guessed(history: &Transactions, findings: &Findings, known: &Graph) -> Option<Graph> {
+pub(super) fn guess_dependency_graph(
+    history: &Transactions,
+    findings: &InferredDependencies,
+    known: &Graph,
+) -> Option<Graph> {
     if findings.unread.iter().all(|writers| writers.len() < 2) {
         return None;
     }
-    let ranks = likely_commits(history, known);
+    let ranks = estimate_commit_ranks(history, known);
     let mut orders = findings.unread.clone();
     for writers in &mut orders {
         let ended = |txn: u32| history.txns[txn as usize].completed.unwrap_or(u64::MAX);
         writers.sort_unstable_by_key(|&txn| (ranks[txn as usize], ended(txn), txn));
     }
-    let mut graph = with_orders(history, findings, &orders);
+    let mut graph = build_graph_with_orders(history, findings, &orders);
     let kinds = WW | WR | PROCESS;
     for _ in 0..GUESSES_MAX {
-        let cycle = cycle_with_gaps(&graph, kinds, kinds).unwrap_or_default();
-        let Some(wrong) = cycle.iter().find(|edge| is_guess(edge)) else { break };
-        let writers = &mut orders[wrong.key.unwrap_or_default() as usize];
-        let place = writers.iter().position(|&txn| txn == wrong.from);
-        place.into_iter().for_each(|place| writers.swap(place, place + 1));
-        graph = with_orders(history, findings, &orders);
+        let cycle = find_nonadjacent_cycle(&graph, kinds, kinds).unwrap_or_default();
+        let Some(conflicting) = cycle.iter().find(|edge| is_guessed_edge(edge)) else { break };
+        let writers = &mut orders[conflicting.key.unwrap_or_default() as usize];
+        let index = writers.iter().position(|&txn| txn == conflicting.from);
+        index.into_iter().for_each(|index| writers.swap(index, index + 1));
+        graph = build_graph_with_orders(history, findings, &orders);
     }
     Some(graph)
 }
 
-fn is_guess(edge: &Edge) -> bool {
+fn is_guessed_edge(edge: &Edge) -> bool {
     edge.kind == EdgeKind::WriteWrite && edge.after.is_none()
 }
 
 /// Builds the dependency graph with extra write-write edges that order each key's unread appends as
 /// in `orders`.
-fn with_orders(history: &Transactions, findings: &Findings, orders: &[Vec<u32>]) -> Graph {
+fn build_graph_with_orders(
+    history: &Transactions,
+    findings: &InferredDependencies,
+    orders: &[Vec<u32>],
+) -> Graph {
     let mut edges = findings.edges.clone();
     for (key, writers) in (0..).zip(orders) {
         edges.extend(writers.windows(2).map(|pair| {
@@ -58,27 +66,27 @@ fn with_orders(history: &Transactions, findings: &Findings, orders: &[Vec<u32>])
 
 /// Estimates each transaction's rank in the commit order under snapshot isolation. Snapshots and
 /// commits are sorted topologically, and ties are broken by their recorded times.
-fn likely_commits(history: &Transactions, graph: &Graph) -> Vec<u32> {
+fn estimate_commit_ranks(history: &Transactions, graph: &Graph) -> Vec<u32> {
     // Node 2n is the snapshot of transaction n, and node 2n + 1 is its commit.
-    let after = |edge: &Edge| match edge.kind {
+    let to_constraint = |edge: &Edge| match edge.kind {
         EdgeKind::ReadWrite => Some((2 * edge.from, 2 * edge.to + 1)),
         EdgeKind::WriteWrite | EdgeKind::WriteRead | EdgeKind::Process => {
             Some((2 * edge.from + 1, 2 * edge.to))
         }
         EdgeKind::Realtime => None,
     };
-    let nodes = 2 * graph.nodes();
-    let mut waits = vec![0_u32; nodes];
-    graph.edges().iter().filter_map(after).for_each(|(_, to)| waits[to as usize] += 1);
-    (1..nodes).step_by(2).for_each(|commit| waits[commit] += 1);
-    let at = |node: u32| {
+    let nodes = 2 * graph.node_count();
+    let mut in_degree = vec![0_u32; nodes];
+    graph.edges().iter().filter_map(to_constraint).for_each(|(_, to)| in_degree[to as usize] += 1);
+    (1..nodes).step_by(2).for_each(|commit| in_degree[commit] += 1);
+    let time_of = |node: u32| {
         let txn = &history.txns[node as usize / 2];
         if node.is_multiple_of(2) { txn.invoked } else { txn.completed.unwrap_or(txn.invoked) }
     };
-    let free = (0..nodes as u32).filter(|&node| waits[node as usize] == 0);
+    let ready = (0..nodes as u32).filter(|&node| in_degree[node as usize] == 0);
     let mut next: BinaryHeap<Reverse<(u64, u32)>> =
-        free.map(|node| Reverse((at(node), node))).collect();
-    let (mut ranks, mut rank) = (vec![u32::MAX; graph.nodes()], 0);
+        ready.map(|node| Reverse((time_of(node), node))).collect();
+    let (mut ranks, mut rank) = (vec![u32::MAX; graph.node_count()], 0);
     while let Some(Reverse((_, node))) = next.pop() {
         let txn = node / 2;
         if node % 2 == 1 {
@@ -86,11 +94,15 @@ fn likely_commits(history: &Transactions, graph: &Graph) -> Vec<u32> {
             rank += 1;
         }
         let own = node.is_multiple_of(2).then_some(node + 1);
-        let others = graph.from(txn).iter().filter_map(after).filter(|(from, _)| *from == node);
+        let others = graph
+            .outgoing_edges(txn)
+            .iter()
+            .filter_map(to_constraint)
+            .filter(|(from, _)| *from == node);
         for to in own.into_iter().chain(others.map(|(_, to)| to)) {
-            waits[to as usize] -= 1;
-            if waits[to as usize] == 0 {
-                next.push(Reverse((at(to), to)));
+            in_degree[to as usize] -= 1;
+            if in_degree[to as usize] == 0 {
+                next.push(Reverse((time_of(to), to)));
             }
         }
     }

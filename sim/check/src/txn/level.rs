@@ -2,7 +2,7 @@
 //!
 //! A stronger level forbids every anomaly that the levels it implies forbid.
 
-use super::anomaly::{AnomalyKind, Reach};
+use super::anomaly::{AnomalyKind, CycleScope};
 use std::fmt;
 
 /// A transaction isolation level. Levels that share a name with one of Elle's have the same meaning
@@ -114,7 +114,7 @@ impl Level {
     /// assert_eq!(Level::named("PL-SI"), Level::named("snapshot-isolation"));
     /// ```
     #[must_use]
-    pub fn named(name: &str) -> Option<Level> {
+    pub fn from_name(name: &str) -> Option<Level> {
         let found = Level::ALL.into_iter().find(|level| level.name() == name);
         found.or(match name {
             "PL-1" => Some(Level::ReadUncommitted),
@@ -169,7 +169,7 @@ impl Level {
 
     /// Returns true if this level requires transactions to respect session order.
     #[must_use]
-    pub fn has_sessions(self) -> bool {
+    pub fn requires_session_order(self) -> bool {
         self.covers(Level::StrongSessionMonotonicAtomicView)
     }
 
@@ -179,14 +179,14 @@ impl Level {
         let weakest: &[Level] = match kind {
             AnomalyKind::DuplicateElements
             | AnomalyKind::CyclicVersions
-            | AnomalyKind::G0(Reach::Data) => &[Level::ReadUncommitted],
+            | AnomalyKind::G0(CycleScope::Data) => &[Level::ReadUncommitted],
             AnomalyKind::IncompatibleOrder
             | AnomalyKind::DirtyUpdate
             | AnomalyKind::UnwrittenRead
             | AnomalyKind::FutureRead
             | AnomalyKind::G1a
             | AnomalyKind::G1b
-            | AnomalyKind::G1c(Reach::Data) => &[Level::ReadCommitted],
+            | AnomalyKind::G1c(CycleScope::Data) => &[Level::ReadCommitted],
             AnomalyKind::NonMonotonicView => &[Level::MonotonicAtomicView],
             AnomalyKind::FracturedRead => &[Level::ReadAtomic, Level::ExternalSnapshot],
             AnomalyKind::Internal => &[Level::ReadAtomic],
@@ -197,29 +197,29 @@ impl Level {
             AnomalyKind::PrefixViolation | AnomalyKind::LongFork => {
                 &[Level::Prefix, Level::ExternalSnapshot]
             }
-            AnomalyKind::GSingle(Reach::Data) => {
+            AnomalyKind::GSingle(CycleScope::Data) => {
                 &[Level::ParallelSnapshot, Level::RepeatableRead, Level::ExternalSnapshot]
             }
-            AnomalyKind::GNonadjacent(Reach::Data) => {
+            AnomalyKind::GNonadjacent(CycleScope::Data) => {
                 &[Level::RepeatableRead, Level::ExternalSnapshot]
             }
-            AnomalyKind::G2Item(Reach::Data) => &[Level::RepeatableRead],
+            AnomalyKind::G2Item(CycleScope::Data) => &[Level::RepeatableRead],
             AnomalyKind::NonMonotonicViewProcess
-            | AnomalyKind::G0(Reach::Process)
-            | AnomalyKind::G1c(Reach::Process) => &[Level::StrongSessionMonotonicAtomicView],
+            | AnomalyKind::G0(CycleScope::Process)
+            | AnomalyKind::G1c(CycleScope::Process) => &[Level::StrongSessionMonotonicAtomicView],
             AnomalyKind::FracturedReadProcess => &[Level::StrongSessionReadAtomic],
             AnomalyKind::CausalViolationProcess => &[Level::Causal],
             AnomalyKind::PrefixViolationProcess => &[Level::StrongSessionPrefix],
-            AnomalyKind::GSingle(Reach::Process) => &[Level::StrongSessionParallelSnapshot],
-            AnomalyKind::GNonadjacent(Reach::Process) => &[Level::StrongSessionSnapshot],
-            AnomalyKind::G2Item(Reach::Process) => &[Level::StrongSessionSerializable],
+            AnomalyKind::GSingle(CycleScope::Process) => &[Level::StrongSessionParallelSnapshot],
+            AnomalyKind::GNonadjacent(CycleScope::Process) => &[Level::StrongSessionSnapshot],
+            AnomalyKind::G2Item(CycleScope::Process) => &[Level::StrongSessionSerializable],
             AnomalyKind::NotSerializable => &[Level::Serializable],
             AnomalyKind::NotAt(level) => return self.covers(level),
-            AnomalyKind::G0(Reach::Realtime)
-            | AnomalyKind::G1c(Reach::Realtime)
-            | AnomalyKind::GSingle(Reach::Realtime)
-            | AnomalyKind::GNonadjacent(Reach::Realtime)
-            | AnomalyKind::G2Item(Reach::Realtime) => &[Level::StrictSerializable],
+            AnomalyKind::G0(CycleScope::Realtime)
+            | AnomalyKind::G1c(CycleScope::Realtime)
+            | AnomalyKind::GSingle(CycleScope::Realtime)
+            | AnomalyKind::GNonadjacent(CycleScope::Realtime)
+            | AnomalyKind::G2Item(CycleScope::Realtime) => &[Level::StrictSerializable],
         };
         weakest.iter().any(|&weakest| self.covers(weakest))
     }

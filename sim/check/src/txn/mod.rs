@@ -24,17 +24,20 @@ mod sources;
 mod verify;
 mod weak;
 
-pub use anomaly::{Anomaly, AnomalyKind, Reach};
-pub use decode::{of_history, pair_leniently, transactions};
+pub use anomaly::{Anomaly, AnomalyKind, CycleScope};
+pub use decode::{from_history, pair_leniently, transactions};
 pub(crate) use graph::Graph;
 pub use graph::{Edge, EdgeKind};
 pub use level::Level;
 pub use proof::TxnOrder;
-pub use recipe::{Isolation, TxnRecipe};
+pub use recipe::{Isolation, TxnGenerator};
 pub use register::Versions;
-pub use report::{Judgement, LevelVerdict, Report, analyze, analyze_with_versions, judge};
-pub use sources::ambiguity;
+pub use report::{LevelReport, LevelVerdict, Report, analyze, analyze_with_versions, check_level};
+pub use sources::describe_ambiguity;
 pub use verify::{AnomalyFlaw, OrderFlaw, verify_anomaly, verify_level};
+
+#[doc(hidden)]
+pub use crate::compat::txn::*;
 
 use crate::history::Process;
 use serde::{Deserialize, Serialize};
@@ -138,7 +141,7 @@ impl Transactions {
     /// Returns the number of transactions that are known to have committed. If this is zero, a
     /// passing verdict is vacuous.
     #[must_use]
-    pub fn committed(&self) -> usize {
+    pub fn committed_count(&self) -> usize {
         self.txns.iter().filter(|txn| txn.outcome == TxnOutcome::Committed).count()
     }
 
@@ -148,14 +151,14 @@ impl Transactions {
     }
 
     /// Returns the index of the `nil` value, which represents the initial value in writes.
-    fn nil(&self) -> Option<u32> {
+    fn nil_index(&self) -> Option<u32> {
         self.values.iter().position(|name| name == NIL).map(|index| index as u32)
     }
 
     /// Returns the history with reads of the initial value rewritten to `nil` on every key to which
     /// `nil` is written. A read then matches a write if and only if their values are equal.
     fn with_nil_reads(&self) -> Cow<'_, Transactions> {
-        let Some(nil) = self.nil() else { return Cow::Borrowed(self) };
+        let Some(nil) = self.nil_index() else { return Cow::Borrowed(self) };
         let mut written = vec![false; self.keys.len()];
         for op in self.txns.iter().flat_map(|txn| &txn.ops) {
             if let TxnOp::Write { key, value } = *op {
@@ -184,10 +187,10 @@ impl Transactions {
 
     /// Allows each timestamp to be off by up to `clock_error`, so that transactions that may have
     /// overlapped are treated as concurrent.
-    pub fn tolerate(&mut self, clock_error: u64) {
+    pub fn tolerate_clock_error(&mut self, clock_error: u64) {
         for txn in &mut self.txns {
-            let bare = txn.completed.is_some_and(|at| at <= txn.invoked);
-            if let Some(at) = txn.completed.as_mut().filter(|_| !bare) {
+            let lacks_invocation = txn.completed.is_some_and(|at| at <= txn.invoked);
+            if let Some(at) = txn.completed.as_mut().filter(|_| !lacks_invocation) {
                 *at = at.saturating_add(clock_error.saturating_mul(2));
             }
         }
@@ -195,7 +198,7 @@ impl Transactions {
 }
 
 /// Formats the full names of `txns` as a comma-separated list.
-fn names(history: &Transactions, txns: &[u32]) -> String {
+fn format_txn_names(history: &Transactions, txns: &[u32]) -> String {
     let name = |&id: &u32| {
         let Txn { process, line, .. } = history.txns[id as usize];
         let given = history.names.get(id as usize).map(|name| name.full.clone());
@@ -213,7 +216,7 @@ fn short_name(history: &Transactions, id: u32) -> String {
 
 /// Assumptions used to infer the version order of registers, which reads do not reveal directly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Assume {
+pub struct Assumptions {
     /// Whether a transaction that reads and then writes a register overwrites the version that it
     /// read.
     pub writes_follow_reads: bool,
@@ -225,10 +228,10 @@ pub struct Assume {
     pub closed: bool,
 }
 
-impl Default for Assume {
+impl Default for Assumptions {
     /// Returns only the assumptions that hold at read committed and all stronger levels.
     fn default() -> Self {
-        Assume {
+        Assumptions {
             writes_follow_reads: true,
             sequential_keys: false,
             linearizable_keys: false,

@@ -7,21 +7,21 @@ use super::{Transactions, TxnOutcome};
 use crate::fixed::FixedMap;
 
 /// Adds process-order edges between the committed transactions that are marked in `live`.
-pub(super) fn process_edges(history: &Transactions, live: &[bool], edges: &mut Vec<Edge>) {
+pub(super) fn add_process_edges(history: &Transactions, live: &[bool], edges: &mut Vec<Edge>) {
     let mut last = FixedMap::default();
     for (id, txn) in (0..).zip(&history.txns) {
         if !live[id as usize] || txn.outcome != TxnOutcome::Committed {
             continue;
         }
         if let Some(from) = last.insert(txn.process, id) {
-            edges.push(bare(from, id, EdgeKind::Process));
+            edges.push(keyless_edge(from, id, EdgeKind::Process));
         }
     }
 }
 
 /// Adds real-time edges between the transactions that are marked in `live`. Edges start only at the
 /// frontier: completed transactions that no other completed transaction is known to follow.
-pub(super) fn realtime_edges(history: &Transactions, live: &[bool], edges: &mut Vec<Edge>) {
+pub(super) fn add_realtime_edges(history: &Transactions, live: &[bool], edges: &mut Vec<Edge>) {
     // Intervals are closed, so at equal timestamps invocations sort before completions.
     let mut events: Vec<(u64, bool, u32)> = Vec::with_capacity(history.txns.len() * 2);
     for (id, txn) in (0..).zip(&history.txns).filter(|&(id, _)| live[id as usize]) {
@@ -34,23 +34,23 @@ pub(super) fn realtime_edges(history: &Transactions, live: &[bool], edges: &mut 
     }
     events.sort_unstable();
     let mut frontier: Vec<u32> = Vec::new();
-    let mut known: Vec<(u32, u32)> = vec![(0, 0); history.txns.len()];
-    let mut all: Vec<u32> = Vec::new();
+    let mut predecessor_ranges: Vec<(u32, u32)> = vec![(0, 0); history.txns.len()];
+    let mut predecessors: Vec<u32> = Vec::new();
     for (_, ended, id) in events {
         if !ended {
-            let start = all.len() as u32;
-            all.extend_from_slice(&frontier);
-            known[id as usize] = (start, all.len() as u32);
-            edges.extend(frontier.iter().map(|&from| bare(from, id, EdgeKind::Realtime)));
+            let start = predecessors.len() as u32;
+            predecessors.extend_from_slice(&frontier);
+            predecessor_ranges[id as usize] = (start, predecessors.len() as u32);
+            edges.extend(frontier.iter().map(|&from| keyless_edge(from, id, EdgeKind::Realtime)));
         } else {
-            let (start, end) = known[id as usize];
-            let before = &all[start as usize..end as usize];
+            let (start, end) = predecessor_ranges[id as usize];
+            let before = &predecessors[start as usize..end as usize];
             frontier.retain(|other| !before.contains(other));
             frontier.push(id);
         }
     }
 }
 
-fn bare(from: u32, to: u32, kind: EdgeKind) -> Edge {
+fn keyless_edge(from: u32, to: u32, kind: EdgeKind) -> Edge {
     Edge { from, to, kind, key: None, before: None, after: None }
 }

@@ -6,7 +6,7 @@
 
 use super::{Transactions, Txn, TxnOp, TxnOutcome};
 use crate::history::Process;
-use crate::recipe::Words;
+use crate::recipe::SplitMix64;
 
 /// The isolation level that the simulated database provides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum Isolation {
 
 /// Parameters for generating a random transaction history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TxnRecipe {
+pub struct TxnGenerator {
     /// The seed for all random choices.
     pub seed: u64,
     /// The maximum number of concurrent transactions.
@@ -40,9 +40,9 @@ pub struct TxnRecipe {
     pub isolation: Isolation,
 }
 
-impl Default for TxnRecipe {
+impl Default for TxnGenerator {
     fn default() -> Self {
-        TxnRecipe {
+        TxnGenerator {
             seed: 0,
             clients: 10,
             transactions: 100,
@@ -55,42 +55,42 @@ impl Default for TxnRecipe {
     }
 }
 
-struct Flight {
-    place: usize,
+struct ActiveTxn {
+    txn_index: usize,
     began: u64,
-    next: usize,
+    next_op: usize,
 }
 
 struct Database {
-    recipe: TxnRecipe,
-    words: Words,
+    config: TxnGenerator,
+    rng: SplitMix64,
     clock: u64,
     history: Transactions,
     /// The versions of each key as (commit time, value), oldest first.
     versions: Vec<Vec<(u64, u32)>>,
     /// The keys in use, each with the number of writes generated for it.
-    active: Vec<(u32, u32)>,
-    flights: Vec<Option<Flight>>,
-    values: u32,
+    active_keys: Vec<(u32, u32)>,
+    in_flight: Vec<Option<ActiveTxn>>,
+    next_value: u32,
 }
 
-impl TxnRecipe {
+impl TxnGenerator {
     /// Generates the history.
     #[must_use]
-    pub fn make(self) -> Transactions {
+    pub fn generate(self) -> Transactions {
         let keys = self.keys.max(1);
         let mut database = Database {
-            recipe: self,
-            words: Words::new(self.seed),
+            config: self,
+            rng: SplitMix64::new(self.seed),
             clock: 0,
             history: Transactions { realtime: true, ..Transactions::default() },
             versions: vec![Vec::new(); keys as usize],
-            active: (0..keys).map(|key| (key, 0)).collect(),
-            flights: (0..self.clients.max(1)).map(|_| None).collect(),
-            values: 0,
+            active_keys: (0..keys).map(|key| (key, 0)).collect(),
+            in_flight: (0..self.clients.max(1)).map(|_| None).collect(),
+            next_value: 0,
         };
         database.run();
-        let Database { mut history, versions, values, .. } = database;
+        let Database { mut history, versions, next_value: values, .. } = database;
         history.keys = (0..versions.len()).map(|key| key.to_string()).collect();
         history.values = (0..values).map(|value| value.to_string()).collect();
         history
@@ -100,80 +100,81 @@ impl TxnRecipe {
 impl Database {
     fn run(&mut self) {
         loop {
-            let client = self.words.below(self.flights.len() as u32) as usize;
+            let client = self.rng.below(self.in_flight.len() as u32) as usize;
             self.clock += 1;
-            match self.flights[client].take() {
-                None if self.history.txns.len() < self.recipe.transactions as usize => {
-                    self.flights[client] = Some(self.begin(client));
+            match self.in_flight[client].take() {
+                None if self.history.txns.len() < self.config.transactions as usize => {
+                    self.in_flight[client] = Some(self.begin(client));
                 }
                 None => {}
-                Some(mut flight) => {
-                    let instant = self.recipe.isolation == Isolation::StrictSerializable;
-                    let length = self.history.txns[flight.place].ops.len();
-                    if instant && flight.next == 0 {
-                        (flight.began, flight.next) = (self.clock, length);
-                        (0..length).for_each(|op| self.read(flight.place, op, self.clock));
-                        self.install(flight.place);
-                        self.flights[client] = Some(flight);
-                    } else if flight.next < length {
-                        let at = match self.recipe.isolation {
-                            Isolation::Snapshot => flight.began,
+                Some(mut active_txn) => {
+                    let is_atomic = self.config.isolation == Isolation::StrictSerializable;
+                    let length = self.history.txns[active_txn.txn_index].ops.len();
+                    if is_atomic && active_txn.next_op == 0 {
+                        (active_txn.began, active_txn.next_op) = (self.clock, length);
+                        (0..length)
+                            .for_each(|op| self.execute_read(active_txn.txn_index, op, self.clock));
+                        self.install_writes(active_txn.txn_index);
+                        self.in_flight[client] = Some(active_txn);
+                    } else if active_txn.next_op < length {
+                        let at = match self.config.isolation {
+                            Isolation::Snapshot => active_txn.began,
                             Isolation::StrictSerializable | Isolation::ReadCommitted => self.clock,
                         };
-                        self.read(flight.place, flight.next, at);
-                        flight.next += 1;
-                        self.flights[client] = Some(flight);
+                        self.execute_read(active_txn.txn_index, active_txn.next_op, at);
+                        active_txn.next_op += 1;
+                        self.in_flight[client] = Some(active_txn);
                     } else {
-                        self.commit(&flight, instant);
+                        self.commit(&active_txn, is_atomic);
                     }
                 }
             }
-            let idle = self.flights.iter().all(Option::is_none);
-            if idle && self.history.txns.len() == self.recipe.transactions as usize {
+            let idle = self.in_flight.iter().all(Option::is_none);
+            if idle && self.history.txns.len() == self.config.transactions as usize {
                 return;
             }
         }
     }
 
-    fn begin(&mut self, client: usize) -> Flight {
-        let length = 1 + self.words.below(self.recipe.ops_max);
-        let ops = (0..length).map(|_| self.draw()).collect();
-        let place = self.history.txns.len();
+    fn begin(&mut self, client: usize) -> ActiveTxn {
+        let length = 1 + self.rng.below(self.config.ops_max);
+        let ops = (0..length).map(|_| self.generate_op()).collect();
+        let txn_index = self.history.txns.len();
         self.history.txns.push(Txn {
-            process: Process::of_client(client as u32 + 1),
+            process: Process::for_client(client as u32 + 1),
             line: self.clock,
             invoked: self.clock,
             completed: None,
             outcome: TxnOutcome::Unknown,
             ops,
         });
-        Flight { place, began: self.clock, next: 0 }
+        ActiveTxn { txn_index, began: self.clock, next_op: 0 }
     }
 
-    fn draw(&mut self) -> TxnOp {
-        let slot = self.words.below(self.active.len() as u32) as usize;
-        let key = self.active[slot].0;
-        match (self.words.below(2) == 0, self.recipe.lists) {
+    fn generate_op(&mut self) -> TxnOp {
+        let slot = self.rng.below(self.active_keys.len() as u32) as usize;
+        let key = self.active_keys[slot].0;
+        match (self.rng.below(2) == 0, self.config.lists) {
             (true, true) => return TxnOp::List { key, values: None },
             (true, false) => return TxnOp::Read { key, value: None },
             (false, _) => {}
         }
-        let value = self.values;
-        self.values += 1;
-        self.active[slot].1 += 1;
-        if self.active[slot].1 >= self.recipe.writes_per_key {
-            self.active[slot] = (self.versions.len() as u32, 0);
+        let value = self.next_value;
+        self.next_value += 1;
+        self.active_keys[slot].1 += 1;
+        if self.active_keys[slot].1 >= self.config.writes_per_key {
+            self.active_keys[slot] = (self.versions.len() as u32, 0);
             self.versions.push(Vec::new());
         }
-        match self.recipe.lists {
+        match self.config.lists {
             true => TxnOp::Append { key, value },
             false => TxnOp::Write { key, value },
         }
     }
 
     /// Fills in the result of a read from the state at time `at` and the transaction's own writes.
-    fn read(&mut self, place: usize, op: usize, at: u64) {
-        let txn = &mut self.history.txns[place];
+    fn execute_read(&mut self, txn_index: usize, op: usize, at: u64) {
+        let txn = &mut self.history.txns[txn_index];
         let (before, rest) = txn.ops.split_at_mut(op);
         match &mut rest[0] {
             TxnOp::Append { .. } | TxnOp::Write { .. } => {}
@@ -198,28 +199,28 @@ impl Database {
         }
     }
 
-    fn commit(&mut self, flight: &Flight, installed: bool) {
-        let ops = &self.history.txns[flight.place].ops;
-        let newer = ops.iter().any(|op| match op {
+    fn commit(&mut self, active_txn: &ActiveTxn, installed: bool) {
+        let ops = &self.history.txns[active_txn.txn_index].ops;
+        let has_conflict = ops.iter().any(|op| match op {
             TxnOp::Append { key, .. } | TxnOp::Write { key, .. } => {
-                self.versions[*key as usize].last().is_some_and(|last| last.0 >= flight.began)
+                self.versions[*key as usize].last().is_some_and(|last| last.0 >= active_txn.began)
             }
             TxnOp::List { .. } | TxnOp::Read { .. } => false,
         });
-        let txn = &mut self.history.txns[flight.place];
-        if newer && self.recipe.isolation == Isolation::Snapshot {
+        let txn = &mut self.history.txns[active_txn.txn_index];
+        if has_conflict && self.config.isolation == Isolation::Snapshot {
             txn.outcome = TxnOutcome::Aborted;
             return;
         }
         txn.outcome = TxnOutcome::Committed;
         txn.completed = Some(self.clock);
         if !installed {
-            self.install(flight.place);
+            self.install_writes(active_txn.txn_index);
         }
     }
 
-    fn install(&mut self, place: usize) {
-        for op in &self.history.txns[place].ops {
+    fn install_writes(&mut self, txn_index: usize) {
+        for op in &self.history.txns[txn_index].ops {
             if let TxnOp::Append { key, value } | TxnOp::Write { key, value } = op {
                 self.versions[*key as usize].push((self.clock, *value));
             }

@@ -4,21 +4,21 @@
 //! Invariant: two versions are ordered only by a rule that the [`Assumptions`] permit.
 
 use super::anomaly::AnomalyKind;
-use super::append::{Findings, Writer};
+use super::append::{InferredDependencies, Writer};
 use super::graph::{Edge, EdgeKind, Graph};
-use super::{Assume, Transactions, Txn, TxnOp, TxnOutcome};
+use super::{Assumptions, Transactions, Txn, TxnOp, TxnOutcome};
 use crate::fixed::FixedMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The values of each key in installation order, for the keys whose version order is known.
 pub type Versions = BTreeMap<u32, Vec<u32>>;
 
-struct Registers<'t> {
+struct RegisterAnalysis<'t> {
     history: &'t Transactions,
     /// Version orders supplied by the caller, which need no inference.
     given: &'t Versions,
-    assume: Assume,
-    findings: Findings,
+    assume: Assumptions,
+    findings: InferredDependencies,
     /// For each key, the (earlier, later) pairs of versions. `None` is the initial version.
     orders: Vec<BTreeSet<(Option<u32>, u32)>>,
     /// The transactions that justify each ordered pair of versions.
@@ -30,45 +30,49 @@ struct Registers<'t> {
 }
 
 /// Infers dependencies and finds non-cycle anomalies in a history of register operations.
-pub(super) fn findings(history: &Transactions, given: &Versions, assume: Assume) -> Findings {
+pub(super) fn analyze_registers(
+    history: &Transactions,
+    given: &Versions,
+    assume: Assumptions,
+) -> InferredDependencies {
     let keys = history.keys.len();
-    let mut registers = Registers {
+    let mut registers = RegisterAnalysis {
         history,
         given,
         assume,
-        findings: Findings { complete: true, ..Findings::default() },
+        findings: InferredDependencies { complete: true, ..InferredDependencies::default() },
         orders: vec![BTreeSet::new(); keys],
         reasons: FixedMap::default(),
         readers: FixedMap::default(),
         written: vec![Vec::new(); keys],
     };
-    registers.collect();
-    registers.look_inside();
-    registers.follow_reads();
-    registers.follow_sessions();
-    registers.check_orders();
-    registers.dependencies();
-    registers.lost_updates();
-    let Registers { mut findings, orders, .. } = registers;
+    registers.index_writes();
+    registers.check_reads();
+    registers.infer_order_from_reads();
+    registers.infer_order_from_sessions();
+    registers.check_version_orders();
+    registers.add_dependency_edges();
+    registers.report_lost_updates();
+    let RegisterAnalysis { mut findings, orders, .. } = registers;
     findings.versions = orders.into_iter().map(|order| order.into_iter().collect()).collect();
     findings
 }
 
-impl<'t> Registers<'t> {
-    fn committed(&self) -> impl Iterator<Item = (u32, &'t Txn)> + use<'t> {
+impl<'t> RegisterAnalysis<'t> {
+    fn committed_txns(&self) -> impl Iterator<Item = (u32, &'t Txn)> + use<'t> {
         let txns = (0..).zip(&self.history.txns);
         txns.filter(|(_, txn)| txn.outcome == TxnOutcome::Committed)
     }
 
-    fn name(&self, key: u32) -> &'t str {
+    fn key_name(&self, key: u32) -> &'t str {
         &self.history.keys[key as usize]
     }
 
-    fn value(&self, value: Option<u32>) -> &'t str {
+    fn value_name(&self, value: Option<u32>) -> &'t str {
         value.map_or("nil", |value| &self.history.values[value as usize])
     }
 
-    fn collect(&mut self) {
+    fn index_writes(&mut self) {
         for (id, txn) in (0..).zip(&self.history.txns) {
             let mut later: Vec<u32> = Vec::new();
             for op in txn.ops.iter().rev() {
@@ -82,7 +86,7 @@ impl<'t> Registers<'t> {
         }
         let outcome = |txn: &Txn| txn.outcome == TxnOutcome::Committed;
         self.findings.live = self.history.txns.iter().map(outcome).collect();
-        for (_, txn) in self.committed() {
+        for (_, txn) in self.committed_txns() {
             for op in &txn.ops {
                 let TxnOp::Read { key, value: Some(Some(value)) } = op else { continue };
                 if let Some(writer) = self.findings.writers.get(&(*key, *value)) {
@@ -96,8 +100,8 @@ impl<'t> Registers<'t> {
 
     /// Checks each committed transaction for internal consistency, and checks its reads of other
     /// transactions' writes.
-    fn look_inside(&mut self) {
-        for (id, txn) in self.committed() {
+    fn check_reads(&mut self) {
+        for (id, txn) in self.committed_txns() {
             let mut seen: FixedMap<u32, Option<u32>> = FixedMap::default();
             for op in &txn.ops {
                 match *op {
@@ -106,17 +110,17 @@ impl<'t> Registers<'t> {
                     }
                     TxnOp::Read { key, value: Some(value) } => match seen.insert(key, value) {
                         Some(before) if before != value => {
-                            let sentence = format!(
+                            let message = format!(
                                 "it read {} = {} but should have read {}.",
-                                self.name(key),
-                                self.value(value),
-                                self.value(before)
+                                self.key_name(key),
+                                self.value_name(value),
+                                self.value_name(before)
                             );
-                            self.findings.report(AnomalyKind::Internal, [id], sentence);
-                            self.stranger(id, key, value);
+                            self.findings.add_anomaly(AnomalyKind::Internal, [id], message);
+                            self.check_external_read(id, key, value);
                         }
                         Some(_) => {}
-                        None => self.stranger(id, key, value),
+                        None => self.check_external_read(id, key, value),
                     },
                     _ => {}
                 }
@@ -126,14 +130,14 @@ impl<'t> Registers<'t> {
 
     /// Records a read of another transaction's write, and reports unwritten, future, aborted and
     /// intermediate reads.
-    fn stranger(&mut self, id: u32, key: u32, value: Option<u32>) {
+    fn check_external_read(&mut self, id: u32, key: u32, value: Option<u32>) {
         self.readers.entry((key, value)).or_default().push(id);
         let Some(version) = value else { return };
-        let shown = format!("{} = {}", self.name(key), self.value(value));
+        let observed = format!("{} = {}", self.key_name(key), self.value_name(value));
         let Some(&writer) = self.findings.writers.get(&(key, version)) else {
             if self.assume.closed {
-                let sentence = format!("it read {shown}, but no transaction wrote that value.");
-                self.findings.report(AnomalyKind::UnwrittenRead, [id], sentence);
+                let message = format!("it read {observed}, but no transaction wrote that value.");
+                self.findings.add_anomaly(AnomalyKind::UnwrittenRead, [id], message);
             }
             return;
         };
@@ -146,21 +150,21 @@ impl<'t> Registers<'t> {
         } else {
             return;
         };
-        let sentence = format!("it read {shown} {problem}.");
-        self.findings.report(kind, [id, writer.txn], sentence);
+        let message = format!("it read {observed} {problem}.");
+        self.findings.add_anomaly(kind, [id, writer.txn], message);
     }
 
     /// Infers version order from two rules: a transaction's write follows the version that it read,
     /// and the initial value precedes all others.
-    fn follow_reads(&mut self) {
-        for (id, txn) in self.committed() {
-            for touch in touches(txn) {
-                if let Some(after) = touch.last
+    fn infer_order_from_reads(&mut self) {
+        for (id, txn) in self.committed_txns() {
+            for access in key_accesses(txn) {
+                if let Some(after) = access.last
                     && self.assume.writes_follow_reads
-                    && (touch.read && touch.wrote)
-                    && touch.first != touch.last
+                    && (access.read && access.wrote)
+                    && access.first != access.last
                 {
-                    self.put_before(touch.key, touch.first, after, [id; 2]);
+                    self.order_versions(access.key, access.first, after, [id; 2]);
                 }
             }
         }
@@ -184,16 +188,16 @@ impl<'t> Registers<'t> {
 
     /// Infers version order from process order or real time, if keys are assumed to be sequential
     /// or linearizable.
-    fn follow_sessions(&mut self) {
+    fn infer_order_from_sessions(&mut self) {
         let (sequential, linearizable) =
             (self.assume.sequential_keys, self.assume.linearizable_keys);
         if !sequential && !linearizable {
             return;
         }
-        let touches: Vec<(u32, &Txn, Vec<Touch>)> =
-            self.committed().map(|(id, txn)| (id, txn, touches(txn))).collect();
-        for (place, (id, txn, first)) in touches.iter().enumerate() {
-            for (other_id, other, second) in &touches[place + 1..] {
+        let accesses: Vec<(u32, &Txn, Vec<KeyAccess>)> =
+            self.committed_txns().map(|(id, txn)| (id, txn, key_accesses(txn))).collect();
+        for (index, (id, txn, first)) in accesses.iter().enumerate() {
+            for (other_id, other, second) in &accesses[index + 1..] {
                 let before = (sequential && txn.process == other.process)
                     || (linearizable && txn.completed.is_some_and(|at| at < other.invoked));
                 let after = linearizable && other.completed.is_some_and(|at| at < txn.invoked);
@@ -209,10 +213,10 @@ impl<'t> Registers<'t> {
                     {
                         match new.first {
                             Some(value) => {
-                                self.put_before(old.key, old.last, value, [*one, *two]);
+                                self.order_versions(old.key, old.last, value, [*one, *two]);
                             }
                             // No version order can return to the initial value.
-                            None => self.cyclic(old.key, &[*one, *two]),
+                            None => self.report_cyclic_versions(old.key, &[*one, *two]),
                         }
                     }
                 }
@@ -220,21 +224,21 @@ impl<'t> Registers<'t> {
         }
     }
 
-    fn put_before(&mut self, key: u32, before: Option<u32>, after: u32, shown: [u32; 2]) {
+    fn order_versions(&mut self, key: u32, before: Option<u32>, after: u32, witnesses: [u32; 2]) {
         if self.given.contains_key(&key) {
             return;
         }
         self.orders[key as usize].insert((before, after));
-        self.reasons.entry((key, before, after)).or_insert(shown);
+        self.reasons.entry((key, before, after)).or_insert(witnesses);
     }
 
-    fn cyclic(&mut self, key: u32, txns: &[u32]) {
-        let sentence = format!("they imply a cycle in the version order of {}.", self.name(key));
-        self.findings.report(AnomalyKind::CyclicVersions, txns, sentence);
+    fn report_cyclic_versions(&mut self, key: u32, txns: &[u32]) {
+        let message = format!("they imply a cycle in the version order of {}.", self.key_name(key));
+        self.findings.add_anomaly(AnomalyKind::CyclicVersions, txns, message);
     }
 
     /// Returns the transactions that justify a cycle in the version order of `key`.
-    fn circle(&self, key: u32, pairs: &[(u32, u32)]) -> Vec<u32> {
+    fn find_cycle_witnesses(&self, key: u32, pairs: &[(u32, u32)]) -> Vec<u32> {
         let edge = |&(from, to): &(u32, u32)| Edge {
             from,
             to,
@@ -245,18 +249,19 @@ impl<'t> Registers<'t> {
         };
         let edges: Vec<Edge> = pairs.iter().map(edge).collect();
         let graph = Graph::new(self.history.values.len(), &edges);
-        let back =
-            |first: &Edge| graph.path(first.to, first.from, u8::MAX, |_| true, &mut { u64::MAX });
-        let circle = edges.iter().find_map(|first| Some((first, back(first)?)));
-        let Some((first, back)) = circle else { return Vec::new() };
+        let back = |first: &Edge| {
+            graph.shortest_path(first.to, first.from, u8::MAX, |_| true, &mut { u64::MAX })
+        };
+        let cycle = edges.iter().find_map(|first| Some((first, back(first)?)));
+        let Some((first, back)) = cycle else { return Vec::new() };
         let links = std::iter::once(first).chain(&back);
-        let shown = links.filter_map(|link| self.reasons.get(&(key, Some(link.from), link.to)));
-        let txns: BTreeSet<u32> = shown.flatten().copied().collect();
+        let witnesses = links.filter_map(|link| self.reasons.get(&(key, Some(link.from), link.to)));
+        let txns: BTreeSet<u32> = witnesses.flatten().copied().collect();
         txns.into_iter().collect()
     }
 
     /// Reports cyclic version orders, and records whether every key's versions are totally ordered.
-    fn check_orders(&mut self) {
+    fn check_version_orders(&mut self) {
         for key in 0..self.orders.len() as u32 {
             let order = &self.orders[key as usize];
             let mut numbers: FixedMap<u32, u32> = FixedMap::default();
@@ -273,14 +278,14 @@ impl<'t> Registers<'t> {
             pairs.sort_unstable();
             let nodes = numbers.len();
             let starts = |node: u32| pairs.partition_point(|pair| pair.0 < node);
-            let components = super::graph::components(nodes, |node, at| {
+            let components = super::graph::strongly_connected_components(nodes, |node, at| {
                 pairs.get(starts(node) + at).filter(|pair| pair.0 == node).map(|pair| Some(pair.1))
             });
             if pairs.iter().any(|&(a, b)| components[a as usize] == components[b as usize]) {
                 let known = self.orders[key as usize].iter();
                 let known: Vec<(u32, u32)> =
                     known.filter_map(|&(before, after)| Some((before?, after))).collect();
-                self.cyclic(key, &self.circle(key, &known));
+                self.report_cyclic_versions(key, &self.find_cycle_witnesses(key, &known));
                 self.orders[key as usize].clear();
             }
             let last = |value: &&u32| {
@@ -295,7 +300,7 @@ impl<'t> Registers<'t> {
         }
     }
 
-    fn dependencies(&mut self) {
+    fn add_dependency_edges(&mut self) {
         for key in 0..self.orders.len() as u32 {
             for (before, after) in std::mem::take(&mut self.orders[key as usize]) {
                 let between = (before, Some(after));
@@ -304,11 +309,11 @@ impl<'t> Registers<'t> {
                 let first = before.and_then(|value| self.findings.writers.get(&(key, value)));
                 if let Some(first) = first.copied() {
                     let kind = EdgeKind::WriteWrite;
-                    self.findings.edge(first.txn, second.txn, kind, key, between);
+                    self.findings.add_edge(first.txn, second.txn, kind, key, between);
                 }
                 for reader in self.readers.get(&(key, before)).cloned().unwrap_or_default() {
                     let kind = EdgeKind::ReadWrite;
-                    self.findings.edge(reader, second.txn, kind, key, between);
+                    self.findings.add_edge(reader, second.txn, kind, key, between);
                 }
             }
         }
@@ -317,7 +322,7 @@ impl<'t> Registers<'t> {
             let Some(&writer) = self.findings.writers.get(&(key, version)) else { continue };
             for reader in readers {
                 let kind = EdgeKind::WriteRead;
-                self.findings.edge(writer.txn, reader, kind, key, (value, None));
+                self.findings.add_edge(writer.txn, reader, kind, key, (value, None));
             }
         }
         self.findings.edges.sort_unstable();
@@ -325,13 +330,13 @@ impl<'t> Registers<'t> {
 
     /// Reports pairs of transactions that read the same version of a key and then both wrote the
     /// key.
-    fn lost_updates(&mut self) {
+    fn report_lost_updates(&mut self) {
         let mut updates: Vec<(u32, Option<u32>, u32)> = Vec::new();
-        for (id, txn) in self.committed() {
-            for (place, op) in txn.ops.iter().enumerate() {
+        for (id, txn) in self.committed_txns() {
+            for (index, op) in txn.ops.iter().enumerate() {
                 let TxnOp::Read { key, value: Some(value) } = *op else { continue };
                 let writes = |op: &TxnOp| matches!(op, TxnOp::Write { key: k, .. } if *k == key);
-                if txn.ops[place..].iter().any(writes) && !txn.ops[..place].iter().any(writes) {
+                if txn.ops[index..].iter().any(writes) && !txn.ops[..index].iter().any(writes) {
                     updates.push((key, value, id));
                 }
             }
@@ -341,16 +346,18 @@ impl<'t> Registers<'t> {
         for pair in updates.windows(2) {
             let ((key, version, one), (other_key, other_version, other)) = (pair[0], pair[1]);
             if (key, version) == (other_key, other_version) {
-                let sentence =
-                    format!("both read the same version of {} and replaced it.", self.name(key));
-                self.findings.report(AnomalyKind::LostUpdate, [one, other], sentence);
+                let message = format!(
+                    "both read the same version of {} and replaced it.",
+                    self.key_name(key)
+                );
+                self.findings.add_anomaly(AnomalyKind::LostUpdate, [one, other], message);
             }
         }
     }
 }
 
 /// A summary of one transaction's reads and writes of one key.
-struct Touch {
+struct KeyAccess {
     key: u32,
     /// The first version that the transaction read or wrote.
     first: Option<u32>,
@@ -361,21 +368,23 @@ struct Touch {
     wrote: bool,
 }
 
-fn touches(txn: &Txn) -> Vec<Touch> {
-    let mut touches: Vec<Touch> = Vec::new();
+fn key_accesses(txn: &Txn) -> Vec<KeyAccess> {
+    let mut accesses: Vec<KeyAccess> = Vec::new();
     for op in &txn.ops {
         let (key, value, wrote) = match *op {
             TxnOp::Write { key, value } => (key, Some(value), true),
             TxnOp::Read { key, value: Some(value) } => (key, value, false),
             TxnOp::Read { value: None, .. } | TxnOp::Append { .. } | TxnOp::List { .. } => continue,
         };
-        match touches.iter_mut().find(|touch| touch.key == key) {
-            Some(touch) => {
-                touch.last = value;
-                touch.wrote |= wrote;
+        match accesses.iter_mut().find(|access| access.key == key) {
+            Some(access) => {
+                access.last = value;
+                access.wrote |= wrote;
             }
-            None => touches.push(Touch { key, first: value, last: value, read: !wrote, wrote }),
+            None => {
+                accesses.push(KeyAccess { key, first: value, last: value, read: !wrote, wrote })
+            }
         }
     }
-    touches
+    accesses
 }

@@ -13,7 +13,7 @@ use std::ops::Range;
 
 /// One write or append of a repeated value.
 #[derive(Clone, Copy)]
-pub(super) struct Write {
+pub(super) struct RepeatedWrite {
     pub(super) txn: u32,
     pub(super) op: usize,
     /// The unique value that replaces the repeated value.
@@ -24,13 +24,13 @@ pub(super) struct Write {
 }
 
 /// All writes of one value to one key.
-pub(super) struct Group {
+pub(super) struct WriteGroup {
     pub(super) key: u32,
     pub(super) value: u32,
     /// Whether the value is also the key's initial value.
     pub(super) initial: bool,
     /// The visible writes sorted by end time, followed by the other writes.
-    pub(super) writes: Vec<Write>,
+    pub(super) writes: Vec<RepeatedWrite>,
     /// The number of visible writes.
     pub(super) visible: usize,
     /// The range of slots for this value's occurrences in the key's version order.
@@ -39,7 +39,7 @@ pub(super) struct Group {
 
 /// An observation of a repeated value.
 #[derive(Clone, Copy)]
-pub(super) struct Slot {
+pub(super) struct ObservationSlot {
     pub(super) group: usize,
     /// The transaction and operation index of a register read. `None` for an occurrence in a
     /// version order, which is either the longest list read of the key or an order supplied by the
@@ -59,11 +59,11 @@ pub(super) enum Source {
 pub(super) type Choices = Vec<Option<Source>>;
 
 /// An index of the repeated values in a history and of their observations.
-pub(super) struct Repeats<'t> {
+pub(super) struct RepeatedValues<'t> {
     pub(super) history: &'t Transactions,
-    pub(super) groups: Vec<Group>,
+    pub(super) groups: Vec<WriteGroup>,
     /// Slots for version-order occurrences, followed by slots for register reads in history order.
-    pub(super) slots: Vec<Slot>,
+    pub(super) slots: Vec<ObservationSlot>,
     versions: &'t Versions,
     /// Maps each repeated (key, value) pair to its group index.
     indices: FixedMap<(u32, u32), usize>,
@@ -75,15 +75,15 @@ pub(super) struct Repeats<'t> {
     added: Vec<u32>,
 }
 
-impl<'t> Repeats<'t> {
+impl<'t> RepeatedValues<'t> {
     /// Indexes the repeated values in `history`. Returns `None` if all written values are distinct.
     pub(super) fn find(history: &'t Transactions, versions: &'t Versions) -> Option<Self> {
         let repeated = repeated_values(history);
         if repeated.is_empty() {
             return None;
         }
-        let nil = if history.has_lists() { None } else { history.nil() };
-        let group = |&(key, value): &(u32, u32)| Group {
+        let nil = if history.has_lists() { None } else { history.nil_index() };
+        let group = |&(key, value): &(u32, u32)| WriteGroup {
             key,
             value,
             initial: Some(value) == nil,
@@ -91,7 +91,7 @@ impl<'t> Repeats<'t> {
             visible: 0,
             occurrences: 0..0,
         };
-        let mut repeats = Repeats {
+        let mut repeats = RepeatedValues {
             history,
             groups: repeated.iter().map(group).collect(),
             slots: Vec::new(),
@@ -102,8 +102,8 @@ impl<'t> Repeats<'t> {
             added: Vec::new(),
         };
         repeats.rename_writes();
-        repeats.list_occurrences();
-        repeats.list_reads(nil);
+        repeats.add_occurrence_slots();
+        repeats.add_read_slots(nil);
         Some(repeats)
     }
 
@@ -122,19 +122,24 @@ impl<'t> Repeats<'t> {
                 self.added.push(*value);
                 self.distinct.values.push(self.history.values[*value as usize].clone());
                 *value = self.distinct.values.len() as u32 - 1;
-                self.groups[group].writes.push(Write { txn: id, op, value: *value, visible });
+                self.groups[group].writes.push(RepeatedWrite {
+                    txn: id,
+                    op,
+                    value: *value,
+                    visible,
+                });
             }
         }
         let history = self.history;
         for group in &mut self.groups {
-            group.writes.sort_by_key(|it| (!it.visible, ended(history, it.txn), it.txn, it.op));
+            group.writes.sort_by_key(|it| (!it.visible, end_time(history, it.txn), it.txn, it.op));
             group.visible = group.writes.partition_point(|write| write.visible);
         }
     }
 
     /// Adds a slot for each occurrence of a repeated value in a version order. Occurrences in
     /// excess of the number of writes have no possible source and get no slot.
-    fn list_occurrences(&mut self) {
+    fn add_occurrence_slots(&mut self) {
         let mut counts = vec![0; self.groups.len()];
         for (key, &longest) in (0..).zip(&self.longest) {
             let order = self.versions.get(&key).map_or(longest, Vec::as_slice);
@@ -145,11 +150,11 @@ impl<'t> Repeats<'t> {
         for (index, (group, count)) in self.groups.iter_mut().zip(counts).enumerate() {
             let start = self.slots.len();
             group.occurrences = start..start + group.writes.len().min(count);
-            self.slots.resize(group.occurrences.end, Slot { group: index, read: None });
+            self.slots.resize(group.occurrences.end, ObservationSlot { group: index, read: None });
         }
     }
 
-    fn list_reads(&mut self, nil: Option<u32>) {
+    fn add_read_slots(&mut self, nil: Option<u32>) {
         for (id, txn) in (0..).zip(&self.history.txns) {
             // The transaction's last write to each key, kept until a read contradicts it.
             let mut own: FixedMap<u32, (u32, usize)> = FixedMap::default();
@@ -174,7 +179,7 @@ impl<'t> Repeats<'t> {
                 if let Some(&group) = read.and_then(|value| self.indices.get(&(key, value))) {
                     distinct[op] = TxnOp::Read { key, value: None };
                     if txn.outcome == TxnOutcome::Committed {
-                        self.slots.push(Slot { group, read: Some((id, op)) });
+                        self.slots.push(ObservationSlot { group, read: Some((id, op)) });
                     }
                 }
             }
@@ -182,23 +187,23 @@ impl<'t> Repeats<'t> {
     }
 
     /// Returns the group index of `value` on `key`, or `None` if the value is not repeated.
-    pub(super) fn group_of(&self, key: u32, value: u32) -> Option<usize> {
+    pub(super) fn group_index(&self, key: u32, value: u32) -> Option<usize> {
         self.indices.get(&(key, value)).copied()
     }
 
     /// Maps a value of a resolved history back to its value in the original history.
-    pub(super) fn original(&self, value: u32) -> u32 {
+    pub(super) fn original_value(&self, value: u32) -> u32 {
         let added = (value as usize).checked_sub(self.history.values.len());
         added.map_or(value, |index| self.added[index])
     }
 
     /// Returns choices in which no slot has a source.
-    pub(super) fn unchosen(&self) -> Choices {
+    pub(super) fn empty_choices(&self) -> Choices {
         vec![None; self.slots.len()]
     }
 
     /// Returns the sources that read committed allows for `slot`.
-    pub(super) fn visible_sources(&self, slot: Slot) -> impl Iterator<Item = Source> {
+    pub(super) fn visible_sources(&self, slot: ObservationSlot) -> impl Iterator<Item = Source> {
         let group = &self.groups[slot.group];
         let reader = slot.read.map(|(txn, _)| txn);
         let writes = (0..group.visible).filter(move |&it| Some(group.writes[it].txn) != reader);
@@ -208,8 +213,8 @@ impl<'t> Repeats<'t> {
 
     /// Returns choices for the slots that have only one possible source under read committed and
     /// stronger levels.
-    pub(super) fn forced(&self) -> Choices {
-        let only = |(index, &slot): (usize, &Slot)| {
+    pub(super) fn forced_choices(&self) -> Choices {
+        let only = |(index, &slot): (usize, &ObservationSlot)| {
             let is_first = self.groups[slot.group].occurrences.start == index;
             let mut sources = self.visible_sources(slot);
             let source = sources.next()?;
@@ -225,7 +230,8 @@ impl<'t> Repeats<'t> {
         for (slot, choice) in self.slots.iter().zip(choices) {
             if let (Some((txn, op)), Some(source)) = (slot.read, choice) {
                 let group = &self.groups[slot.group];
-                let read = TxnOp::Read { key: group.key, value: Some(group.value_of(*source)) };
+                let read =
+                    TxnOp::Read { key: group.key, value: Some(group.distinct_value(*source)) };
                 resolved.txns[txn as usize].ops[op] = read;
             }
         }
@@ -234,7 +240,8 @@ impl<'t> Repeats<'t> {
             self.omit_unresolved(id, &mut txn.ops, choices, &omitted);
         }
         let order = |(&key, values): (&u32, &Vec<u32>)| {
-            let values: Option<Vec<u32>> = self.rename(key, values, choices).into_iter().collect();
+            let values: Option<Vec<u32>> =
+                self.rename_elements(key, values, choices).into_iter().collect();
             Some((key, values?))
         };
         (resolved, self.versions.iter().filter_map(order).collect())
@@ -248,7 +255,7 @@ impl<'t> Repeats<'t> {
             let chosen = &choices[group.occurrences.clone()];
             if chosen.contains(&None) {
                 group.writes.iter().for_each(|write| omitted[write.value as usize] = true);
-                for value in chosen.iter().filter_map(|source| group.value_of((*source)?)) {
+                for value in chosen.iter().filter_map(|source| group.distinct_value((*source)?)) {
                     omitted[value as usize] = false;
                 }
             }
@@ -302,37 +309,43 @@ impl<'t> Repeats<'t> {
     ) -> Option<Vec<u32>> {
         let longest = self.longest[key as usize];
         // Slots refer to the longest list. A list that diverges from it is a separate anomaly.
-        if !longest.starts_with(list) && longest.iter().chain(list).any(|&it| self.repeats(key, it))
+        if !longest.starts_with(list)
+            && longest.iter().chain(list).any(|&it| self.is_repeated(key, it))
         {
             return None;
         }
-        let renamed = self.rename(key, list, choices);
+        let renamed = self.rename_elements(key, list, choices);
         let ops = &self.distinct.txns[reader as usize].ops;
         let is_own = |value: u32| ops.contains(&TxnOp::Append { key, value });
         let version = renamed.iter().rev().find(|element| !element.is_some_and(is_own));
         (version != Some(&None)).then(|| renamed.iter().flatten().copied().collect())
     }
 
-    fn repeats(&self, key: u32, value: u32) -> bool {
+    fn is_repeated(&self, key: u32, value: u32) -> bool {
         self.indices.contains_key(&(key, value))
     }
 
     /// Maps a prefix of a key's version order to distinct values. Unresolved elements become
     /// `None`.
-    fn rename(&self, key: u32, order: &[u32], choices: &[Option<Source>]) -> Vec<Option<u32>> {
+    fn rename_elements(
+        &self,
+        key: u32,
+        order: &[u32],
+        choices: &[Option<Source>],
+    ) -> Vec<Option<u32>> {
         let mut counts: FixedMap<u32, usize> = FixedMap::default();
         let rename = |&value: &u32| {
-            let Some(index) = self.group_of(key, value) else { return Some(value) };
+            let Some(index) = self.group_index(key, value) else { return Some(value) };
             let (group, count) = (&self.groups[index], counts.entry(value).or_default());
             *count += 1;
-            group.value_of(choices[group.occurrences.clone().nth(*count - 1)?]?)
+            group.distinct_value(choices[group.occurrences.clone().nth(*count - 1)?]?)
         };
         order.iter().map(rename).collect()
     }
 }
 
-impl Group {
-    fn value_of(&self, source: Source) -> Option<u32> {
+impl WriteGroup {
+    fn distinct_value(&self, source: Source) -> Option<u32> {
         match source {
             Source::Initial => None,
             Source::Write(index) => Some(self.writes[index].value),
@@ -341,14 +354,14 @@ impl Group {
 }
 
 /// Returns a transaction's completion time, or its invocation time if it never completed.
-pub(super) fn ended(history: &Transactions, txn: u32) -> u64 {
+pub(super) fn end_time(history: &Transactions, txn: u32) -> u64 {
     let txn = &history.txns[txn as usize];
     txn.completed.unwrap_or(txn.invoked)
 }
 
 /// Returns the (key, value) pairs that are written more than once, ordered by their second write.
 fn repeated_values(history: &Transactions) -> Vec<(u32, u32)> {
-    let nil = history.nil();
+    let nil = history.nil_index();
     let mut counts: FixedMap<(u32, u32), u32> = FixedMap::default();
     let mut repeated = Vec::new();
     for op in history.txns.iter().flat_map(|txn| &txn.ops) {

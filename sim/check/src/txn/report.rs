@@ -4,18 +4,18 @@
 //! commit order was found. Otherwise the level is `Undecided`.
 
 use super::anomaly::{Anomaly, AnomalyKind};
-use super::append::{self, Findings};
-use super::classify::{cycle_with_gaps, cycles};
+use super::append::{self, InferredDependencies};
+use super::classify::{find_cycle_anomalies, find_nonadjacent_cycle};
 use super::few;
 use super::graph::{Edge, EdgeKind, Graph, PROCESS, WR, WW};
-use super::guess::guessed;
+use super::guess::guess_dependency_graph;
 use super::level::Level;
-use super::order::{process_edges, realtime_edges};
-use super::proof::{Grounds, TxnOrder};
+use super::order::{add_process_edges, add_realtime_edges};
+use super::proof::{TxnOrder, WitnessBuilder};
 use super::register::Versions;
-use super::repeats::Repeats;
-use super::weak::{self, APART_MAX, Visible};
-use super::{Assume, Transactions, register, serial, sources};
+use super::repeats::RepeatedValues;
+use super::weak::{self, SINGLETON_SESSIONS_MAX, VisibilityRule};
+use super::{Assumptions, Transactions, register, serial, sources};
 use crate::verdict::Budget;
 use std::collections::BTreeMap;
 
@@ -43,7 +43,7 @@ pub struct Report {
 
 /// The result of checking one isolation level.
 #[derive(Clone, Debug)]
-pub struct Judgement {
+pub struct LevelReport {
     /// Whether the history satisfies the level.
     pub verdict: LevelVerdict,
     /// The anomalies that violate the level.
@@ -55,20 +55,20 @@ pub struct Judgement {
 impl Report {
     /// Returns the verdict for `level`.
     #[must_use]
-    pub fn at(&self, level: Level) -> LevelVerdict {
+    pub fn verdict_for(&self, level: Level) -> LevelVerdict {
         let found = self.levels.iter().find(|entry| entry.0 == level);
         found.map_or(LevelVerdict::Undecided, |entry| entry.1)
     }
 
     /// Returns a witness order for `level`, if the level holds.
     #[must_use]
-    pub fn order(&self, level: Level) -> Option<&TxnOrder> {
+    pub fn witness_order(&self, level: Level) -> Option<&TxnOrder> {
         self.orders.iter().find(|order| order.level.covers(level))
     }
 
     /// Returns the satisfied levels that no other satisfied level implies.
     #[must_use]
-    pub fn strongest(&self) -> Vec<Level> {
+    pub fn strongest_levels(&self) -> Vec<Level> {
         let held: Vec<Level> = self
             .levels
             .iter()
@@ -82,26 +82,27 @@ impl Report {
 
     /// Returns the weakest violated levels, each with an anomaly that violates it.
     #[must_use]
-    pub fn ruled_out(&self) -> Vec<(Level, &Anomaly)> {
-        let lost: Vec<Level> = self
+    pub fn weakest_violated_levels(&self) -> Vec<(Level, &Anomaly)> {
+        let violated: Vec<Level> = self
             .levels
             .iter()
             .filter(|(_, verdict)| *verdict == LevelVerdict::Violated)
             .map(|(level, _)| *level)
             .collect();
         let weaker =
-            |level: &Level| lost.iter().any(|other| other != level && level.covers(*other));
-        let lost = lost.iter().copied().filter(|level| !weaker(level));
-        lost.filter_map(|level| {
-            let against = self.anomalies.iter().find(|anomaly| level.forbids(anomaly.kind))?;
-            Some((level, against))
-        })
-        .collect()
+            |level: &Level| violated.iter().any(|other| other != level && level.covers(*other));
+        let violated = violated.iter().copied().filter(|level| !weaker(level));
+        violated
+            .filter_map(|level| {
+                let against = self.anomalies.iter().find(|anomaly| level.forbids(anomaly.kind))?;
+                Some((level, against))
+            })
+            .collect()
     }
 
     /// Returns the number of reported anomalies of each kind.
     #[must_use]
-    pub fn kinds(&self) -> BTreeMap<AnomalyKind, usize> {
+    pub fn counts_by_kind(&self) -> BTreeMap<AnomalyKind, usize> {
         let mut kinds = BTreeMap::new();
         for anomaly in &self.anomalies {
             *kinds.entry(anomaly.kind).or_default() += 1;
@@ -113,7 +114,7 @@ impl Report {
 /// Finds the anomalies in `history` and returns a verdict for every isolation level. If the version
 /// order of the registers is unknown, searches for a serial order until `budget` is exhausted.
 #[must_use]
-pub fn analyze(history: &Transactions, assume: Assume, budget: Budget) -> Report {
+pub fn analyze(history: &Transactions, assume: Assumptions, budget: Budget) -> Report {
     analyze_with_versions(history, &Versions::new(), assume, budget)
 }
 
@@ -124,53 +125,60 @@ pub fn analyze(history: &Transactions, assume: Assume, budget: Budget) -> Report
 pub fn analyze_with_versions(
     history: &Transactions,
     versions: &Versions,
-    assume: Assume,
+    assume: Assumptions,
     budget: Budget,
 ) -> Report {
-    report(history, versions, (None, assume), budget)
+    build_report(history, versions, (None, assume), budget)
 }
 
 /// Analyses `history`. If a single level is `requested`, other levels may be left undecided.
-fn report(
+fn build_report(
     history: &Transactions,
     versions: &Versions,
-    (asked, assume): (Option<Level>, Assume),
+    (requested, assume): (Option<Level>, Assumptions),
     budget: Budget,
 ) -> Report {
-    match Repeats::find(history, versions) {
-        Some(repeats) => sources::report(&repeats, versions, (asked, assume), budget),
-        None => report_distinct(history, versions, (asked, assume), budget),
+    match RepeatedValues::find(history, versions) {
+        Some(repeats) => {
+            sources::analyze_repeated_values(&repeats, versions, (requested, assume), budget)
+        }
+        None => analyze_distinct_values(history, versions, (requested, assume), budget),
     }
 }
 
 /// Analyses a history in which no value is written to the same key twice.
-pub(super) fn report_distinct(
+pub(super) fn analyze_distinct_values(
     history: &Transactions,
     versions: &Versions,
-    (asked, assume): (Option<Level>, Assume),
+    (requested, assume): (Option<Level>, Assumptions),
     budget: Budget,
 ) -> Report {
-    let (mut findings, graph) = dependencies(history, versions, assume);
+    let (mut findings, graph) = build_dependency_graph(history, versions, assume);
     let mut anomalies = std::mem::take(&mut findings.anomalies);
-    anomalies.extend(cycles(&graph));
-    let mut serial = serial::of_distinct(history, &findings, &anomalies, (asked, assume), budget);
+    anomalies.extend(find_cycle_anomalies(&graph));
+    let mut serial =
+        serial::search_distinct_values(history, &findings, &anomalies, (requested, assume), budget);
     // Saturation needs memory for every (transaction, session) pair. Skip it if a serial order that
     // respects sessions was found, since that order already proves every level that saturation
     // decides.
     let reached = serial.as_ref().and_then(|serial| serial.order.as_ref()).map(|order| order.0);
-    if !reached.is_some_and(Level::has_sessions) {
-        weak_levels(history, &findings, &graph, &mut anomalies);
+    if !reached.is_some_and(Level::requires_session_order) {
+        check_weak_levels(history, &findings, &graph, &mut anomalies);
         if anomalies.iter().any(|anomaly| Level::Serializable.forbids(anomaly.kind)) {
-            serial = serial.map(|_| serial::Serial::default());
+            serial = serial.map(|_| serial::SerialSearchResult::default());
         }
     }
     anomalies.extend(serial.iter().flat_map(|serial| serial.anomalies(history)));
-    let guessed = if anomalies.is_empty() { None } else { guessed(history, &findings, &graph) };
+    let guessed = if anomalies.is_empty() {
+        None
+    } else {
+        guess_dependency_graph(history, &findings, &graph)
+    };
     let verdict = |level: Level| {
         let violated = anomalies.iter().any(|anomaly| level.forbids(anomaly.kind));
         match &serial {
             _ if violated => LevelVerdict::Violated,
-            None if guessed.as_ref().is_some_and(|graph| conflicts(graph, level)) => {
+            None if guessed.as_ref().is_some_and(|graph| guess_violates_level(graph, level)) => {
                 LevelVerdict::Undecided
             }
             None => LevelVerdict::Ok,
@@ -184,31 +192,31 @@ pub(super) fn report_distinct(
     let mut levels: Vec<(Level, LevelVerdict)> =
         Level::ALL.into_iter().map(|level| (level, verdict(level))).collect();
     let tried = match versions.is_empty() {
-        true => few::decide(history, assume, &mut levels, &mut anomalies),
+        true => few::decide_exhaustively(history, assume, &mut levels, &mut anomalies),
         false => Vec::new(),
     };
     anomalies.sort_by_key(|anomaly| anomaly.kind);
-    describe(history, &mut anomalies);
+    describe_anomalies(history, &mut anomalies);
     let mut report = Report { levels, anomalies, orders: Vec::new() };
     let found = serial.as_ref().and_then(|serial| serial.order.as_ref());
     let found = found.map(|(level, order)| (*level, &order[..]));
     let (findings, known, guessed) = (&findings, &graph, guessed.as_ref());
-    let grounds = Grounds { history, findings, known, guessed, found };
+    let builder = WitnessBuilder { history, findings, known, guessed, serial_order: found };
     let order = |level: Level| {
         let tried = tried.iter().find(|order| order.level == level).cloned();
-        tried.unwrap_or_else(|| grounds.order(level))
+        tried.unwrap_or_else(|| builder.build_order(level))
     };
-    report.orders = report.strongest().into_iter().map(order).collect();
+    report.orders = report.strongest_levels().into_iter().map(order).collect();
     report
 }
 
 /// Completes each anomaly's message with the names of its transactions.
-pub(super) fn describe(history: &Transactions, anomalies: &mut [Anomaly]) {
+pub(super) fn describe_anomalies(history: &Transactions, anomalies: &mut [Anomaly]) {
     for anomaly in anomalies {
         anomaly.sentence = if anomaly.cycle.is_empty() {
-            format!("{}: {}", super::names(history, &anomaly.txns), anomaly.sentence)
+            format!("{}: {}", super::format_txn_names(history, &anomaly.txns), anomaly.sentence)
         } else {
-            sentence(history, &anomaly.cycle)
+            describe_cycle(history, &anomaly.cycle)
         };
     }
 }
@@ -231,101 +239,120 @@ fn is_polynomial(level: Level) -> bool {
 /// Returns true if the guessed version order violates a snapshot level. A different order of the
 /// unread appends might still satisfy it. The other levels do not constrain write conflicts, so
 /// they do not depend on the guess.
-fn conflicts(graph: &Graph, level: Level) -> bool {
+fn guess_violates_level(graph: &Graph, level: Level) -> bool {
     let kinds = match level {
         Level::ExternalSnapshot | Level::Snapshot | Level::ParallelSnapshot => WW | WR,
         Level::StrongSessionParallelSnapshot | Level::StrongSessionSnapshot => WW | WR | PROCESS,
         _ => return false,
     };
-    cycle_with_gaps(graph, kinds, kinds).is_some()
+    find_nonadjacent_cycle(graph, kinds, kinds).is_some()
 }
 
 /// Checks `history` against a single isolation level.
 #[must_use]
-pub fn judge(history: &Transactions, level: Level, assume: Assume, budget: Budget) -> Judgement {
-    let report = report(history, &Versions::new(), (Some(level), assume), budget);
-    let verdict = report.at(level);
-    let order = report.order(level).filter(|_| verdict == LevelVerdict::Ok).cloned();
+pub fn check_level(
+    history: &Transactions,
+    level: Level,
+    assume: Assumptions,
+    budget: Budget,
+) -> LevelReport {
+    let report = build_report(history, &Versions::new(), (Some(level), assume), budget);
+    let verdict = report.verdict_for(level);
+    let order = report.witness_order(level).filter(|_| verdict == LevelVerdict::Ok).cloned();
     let against = report.anomalies.into_iter().filter(|anomaly| level.forbids(anomaly.kind));
-    Judgement { verdict, against: against.collect(), order }
+    LevelReport { verdict, against: against.collect(), order }
 }
 
-fn dependencies(history: &Transactions, versions: &Versions, assume: Assume) -> (Findings, Graph) {
+fn build_dependency_graph(
+    history: &Transactions,
+    versions: &Versions,
+    assume: Assumptions,
+) -> (InferredDependencies, Graph) {
     let mut findings = match history.has_lists() {
-        true => append::findings(history),
-        false => register::findings(history, versions, assume),
+        true => append::analyze_lists(history),
+        false => register::analyze_registers(history, versions, assume),
     };
     let (live, edges) = (&findings.live, &mut findings.edges);
-    process_edges(history, live, edges);
+    add_process_edges(history, live, edges);
     if history.realtime {
-        realtime_edges(history, live, edges);
+        add_realtime_edges(history, live, edges);
     }
     let graph = Graph::new(history.txns.len(), &findings.edges);
     (findings, graph)
 }
 
 /// Checks the weak levels, which cycles of known dependencies are not enough to decide.
-fn weak_levels(
+fn check_weak_levels(
     history: &Transactions,
-    findings: &Findings,
+    findings: &InferredDependencies,
     graph: &Graph,
     anomalies: &mut Vec<Anomaly>,
 ) {
     // If all version orders are known, any violation of these levels is a cycle without adjacent
     // anti-dependencies, and such cycles have already been reported.
-    let apart = |kind: AnomalyKind| match kind {
+    let is_nonadjacent_cycle = |kind: AnomalyKind| match kind {
         AnomalyKind::G0(reach)
         | AnomalyKind::G1c(reach)
         | AnomalyKind::GSingle(reach)
-        | AnomalyKind::GNonadjacent(reach) => reach != super::Reach::Realtime,
+        | AnomalyKind::GNonadjacent(reach) => reach != super::CycleScope::Realtime,
         _ => false,
     };
-    if findings.complete && !anomalies.iter().any(|anomaly| apart(anomaly.kind)) {
+    if findings.complete && !anomalies.iter().any(|anomaly| is_nonadjacent_cycle(anomaly.kind)) {
         return;
     }
     for (visible, kind, with_sessions) in [
         (
-            Visible::EarlierReads,
+            VisibilityRule::EarlierReads,
             AnomalyKind::NonMonotonicView,
             AnomalyKind::NonMonotonicViewProcess,
         ),
-        (Visible::Reads, AnomalyKind::FracturedRead, AnomalyKind::FracturedReadProcess),
-        (Visible::Past, AnomalyKind::CausalViolation, AnomalyKind::CausalViolationProcess),
+        (VisibilityRule::Reads, AnomalyKind::FracturedRead, AnomalyKind::FracturedReadProcess),
+        (
+            VisibilityRule::CausalHistory,
+            AnomalyKind::CausalViolation,
+            AnomalyKind::CausalViolationProcess,
+        ),
     ] {
-        let apart = visible != Visible::Past || history.txns.len() <= APART_MAX;
-        let data = apart.then(|| weak::cycle(history, findings, visible, false)).flatten();
+        let is_affordable = visible != VisibilityRule::CausalHistory
+            || history.txns.len() <= SINGLETON_SESSIONS_MAX;
+        let data = is_affordable
+            .then(|| weak::find_violation(history, findings, visible, false))
+            .flatten();
         let found = match data {
             Some(cycle) => Some((kind, cycle)),
-            None => weak::cycle(history, findings, visible, true).map(|it| (with_sessions, it)),
+            None => {
+                weak::find_violation(history, findings, visible, true).map(|it| (with_sessions, it))
+            }
         };
         if let Some((kind, cycle)) = found {
             let data = cycle.iter().all(|edge| edge.kind == EdgeKind::WriteRead);
-            let kind = if data { AnomalyKind::G1c(super::Reach::Data) } else { kind };
+            let kind = if data { AnomalyKind::G1c(super::CycleScope::Data) } else { kind };
             if !data || !anomalies.iter().any(|anomaly| anomaly.kind == kind) {
-                anomalies.push(of_cycle(kind, cycle));
+                anomalies.push(anomaly_from_cycle(kind, cycle));
             }
         }
     }
-    if let Some(cycle) = cycle_with_gaps(graph, WR, WW | WR) {
-        anomalies.push(of_cycle(AnomalyKind::PrefixViolation, cycle));
-    } else if let Some(cycle) = cycle_with_gaps(graph, WR | PROCESS, WW | WR | PROCESS) {
-        anomalies.push(of_cycle(AnomalyKind::PrefixViolationProcess, cycle));
+    if let Some(cycle) = find_nonadjacent_cycle(graph, WR, WW | WR) {
+        anomalies.push(anomaly_from_cycle(AnomalyKind::PrefixViolation, cycle));
+    } else if let Some(cycle) = find_nonadjacent_cycle(graph, WR | PROCESS, WW | WR | PROCESS) {
+        anomalies.push(anomaly_from_cycle(AnomalyKind::PrefixViolationProcess, cycle));
     }
 }
 
-fn of_cycle(kind: AnomalyKind, cycle: Vec<Edge>) -> Anomaly {
+fn anomaly_from_cycle(kind: AnomalyKind, cycle: Vec<Edge>) -> Anomaly {
     let txns = cycle.iter().map(|edge| edge.from).collect();
     Anomaly { kind, txns, cycle, sentence: String::new() }
 }
 
-fn sentence(history: &Transactions, cycle: &[Edge]) -> String {
-    let words: Vec<String> = cycle.iter().map(|edge| reason(history, edge)).collect();
-    words.join("; ")
+fn describe_cycle(history: &Transactions, cycle: &[Edge]) -> String {
+    let reasons: Vec<String> = cycle.iter().map(|edge| describe_edge(history, edge)).collect();
+    reasons.join("; ")
 }
 
 /// Explains why the edge's source transaction precedes its target.
-fn reason(history: &Transactions, edge: &Edge) -> String {
-    let (from, to) = (super::names(history, &[edge.from]), super::short_name(history, edge.to));
+fn describe_edge(history: &Transactions, edge: &Edge) -> String {
+    let (from, to) =
+        (super::format_txn_names(history, &[edge.from]), super::short_name(history, edge.to));
     let key = edge.key.map_or("", |key| &history.keys[key as usize]);
     let value = |value: Option<u32>| {
         value.map_or("the initial value", |value| &history.values[value as usize])

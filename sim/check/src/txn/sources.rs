@@ -8,11 +8,11 @@ use super::anomaly::{Anomaly, AnomalyKind};
 use super::level::Level;
 use super::proof::TxnOrder;
 use super::register::Versions;
-use super::repeats::{Choices, Repeats, Slot, Source, ended};
-use super::report::{LevelVerdict, Report, describe, report_distinct};
+use super::repeats::{Choices, ObservationSlot, RepeatedValues, Source, end_time};
+use super::report::{LevelVerdict, Report, analyze_distinct_values, describe_anomalies};
 use super::verify::verify_level;
-use super::weak::APART_MAX;
-use super::{Assume, Transactions, TxnOutcome, certain, few, serial};
+use super::weak::SINGLETON_SESSIONS_MAX;
+use super::{Assumptions, Transactions, TxnOutcome, certain, few, serial};
 use crate::verdict::Budget;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,16 +26,16 @@ const ORDER_STEPS: u64 = 4_000;
 /// Describes a repeated value that makes the writer of some read ambiguous, if there is one. Such a
 /// value is a likely reason for a level being [`LevelVerdict::Undecided`].
 #[must_use]
-pub fn ambiguity(history: &Transactions) -> Option<String> {
+pub fn describe_ambiguity(history: &Transactions) -> Option<String> {
     let versions = Versions::new();
-    let repeats = Repeats::find(history, &versions)?;
-    let is_open = |slot: &&Slot| repeats.visible_sources(**slot).nth(1).is_some();
+    let repeats = RepeatedValues::find(history, &versions)?;
+    let is_open = |slot: &&ObservationSlot| repeats.visible_sources(**slot).nth(1).is_some();
     let group = repeats.slots.iter().find(is_open)?.group;
-    let repeated = repeated(&repeats, group);
+    let repeated = describe_repeated_value(&repeats, group);
     Some(format!("{repeated}, so a read of it does not identify its writer"))
 }
 
-fn repeated(repeats: &Repeats<'_>, group: usize) -> String {
+fn describe_repeated_value(repeats: &RepeatedValues<'_>, group: usize) -> String {
     let (history, group) = (repeats.history, &repeats.groups[group]);
     let (key, value) = (&history.keys[group.key as usize], &history.values[group.value as usize]);
     let times = group.writes.len();
@@ -49,37 +49,37 @@ fn repeated(repeats: &Repeats<'_>, group: usize) -> String {
 }
 
 /// Checks the `requested` level, or all levels if none is requested.
-pub(super) fn report(
-    repeats: &Repeats<'_>,
+pub(super) fn analyze_repeated_values(
+    repeats: &RepeatedValues<'_>,
     versions: &Versions,
-    (asked, assume): (Option<Level>, Assume),
+    (requested, assume): (Option<Level>, Assumptions),
     budget: Budget,
 ) -> Report {
     let levels = Level::ALL.map(|level| (level, LevelVerdict::Undecided)).to_vec();
     let report = Report { anomalies: Vec::new(), levels, orders: Vec::new() };
-    let mut search = Search { repeats, asked, assume, report, left: budget.0 };
-    search.add_anomalies(certain::anomalies(repeats, assume));
-    if !search.open().is_empty() {
-        search.try_choices(&guess(repeats, &repeats.unchosen()));
+    let mut search = SourceSearch { repeats, requested, assume, report, steps_left: budget.0 };
+    search.add_anomalies(certain::find_definite_anomalies(repeats, assume));
+    if !search.undecided_levels().is_empty() {
+        search.try_choices(&guess_sources(repeats, &repeats.empty_choices()));
     }
     if versions.is_empty() {
         search.try_serial_orders(budget);
     }
-    search.branch();
+    search.search_branches();
     let mut report = search.report;
     report.anomalies.sort_by_key(|anomaly| anomaly.kind);
-    let strongest = report.strongest();
+    let strongest = report.strongest_levels();
     report.orders.retain(|order| strongest.contains(&order.level));
     report.orders.sort_by_key(|order| order.level);
     report
 }
 
-struct Search<'r> {
-    repeats: &'r Repeats<'r>,
-    asked: Option<Level>,
-    assume: Assume,
+struct SourceSearch<'r> {
+    repeats: &'r RepeatedValues<'r>,
+    requested: Option<Level>,
+    assume: Assumptions,
     report: Report,
-    left: u64,
+    steps_left: u64,
 }
 
 /// A node of the search tree: the sources chosen so far, by slot, and the levels that they do not
@@ -98,15 +98,15 @@ struct Refutation {
     group: Option<usize>,
 }
 
-impl Search<'_> {
+impl SourceSearch<'_> {
     /// Returns the requested levels that are still undecided.
-    fn open(&self) -> Vec<Level> {
-        let wanted = |level: &Level| self.asked.is_none_or(|asked| asked == *level);
-        let undecided = |level: &Level| self.report.at(*level) == LevelVerdict::Undecided;
+    fn undecided_levels(&self) -> Vec<Level> {
+        let wanted = |level: &Level| self.requested.is_none_or(|requested| requested == *level);
+        let undecided = |level: &Level| self.report.verdict_for(*level) == LevelVerdict::Undecided;
         Level::ALL.into_iter().filter(wanted).filter(undecided).collect()
     }
 
-    fn decide(&mut self, verdict: LevelVerdict, applies: impl Fn(Level) -> bool) {
+    fn set_verdicts(&mut self, verdict: LevelVerdict, applies: impl Fn(Level) -> bool) {
         for (level, known) in &mut self.report.levels {
             if *known == LevelVerdict::Undecided && applies(*level) {
                 *known = verdict;
@@ -116,37 +116,37 @@ impl Search<'_> {
 
     fn add_anomalies(&mut self, anomalies: Vec<Anomaly>) {
         let forbids = |level: Level| anomalies.iter().any(|anomaly| level.forbids(anomaly.kind));
-        self.decide(LevelVerdict::Violated, forbids);
+        self.set_verdicts(LevelVerdict::Violated, forbids);
         self.report.anomalies.extend(anomalies);
     }
 
     fn add_order(&mut self, mut order: TxnOrder) {
         // A resolved history omits list reads that contradict the longest list, so it may satisfy a
         // level that the original violates. Such reads violate every level except read uncommitted.
-        if self.report.at(order.level) == LevelVerdict::Violated {
+        if self.report.verdict_for(order.level) == LevelVerdict::Violated {
             (order.level, order.snapshots) = (Level::ReadUncommitted, Vec::new());
         }
-        if self.report.at(order.level) == LevelVerdict::Undecided {
-            self.decide(LevelVerdict::Ok, |level| order.level.covers(level));
+        if self.report.verdict_for(order.level) == LevelVerdict::Undecided {
+            self.set_verdicts(LevelVerdict::Ok, |level| order.level.covers(level));
             self.report.orders.push(order);
         }
     }
 
     /// Analyses the history that results from `choices`, and charges the budget in proportion to
     /// the work.
-    fn analyze(&mut self, choices: &Choices) -> Report {
+    fn analyze_choices(&mut self, choices: &Choices) -> Report {
         let (history, versions) = self.repeats.resolve(choices);
-        let pairs = history.txns.len().min(APART_MAX).pow(2);
-        let is_small = few::present(&history).len() <= SMALL_MAX;
+        let pairs = history.txns.len().min(SINGLETON_SESSIONS_MAX).pow(2);
+        let is_small = few::non_aborted_txns(&history).len() <= SMALL_MAX;
         let orders = if is_small { ORDER_STEPS } else { 0 };
         let cost = 16 * self.repeats.history.size() + pairs / 8;
-        self.left = self.left.saturating_sub(cost as u64 + orders);
-        report_distinct(&history, &versions, (self.asked, self.assume), Budget(orders))
+        self.steps_left = self.steps_left.saturating_sub(cost as u64 + orders);
+        analyze_distinct_values(&history, &versions, (self.requested, self.assume), Budget(orders))
     }
 
     /// Analyses a complete choice of sources and marks the levels that it satisfies as `Ok`.
     fn try_choices(&mut self, choices: &Choices) -> Report {
-        let report = self.analyze(choices);
+        let report = self.analyze_choices(choices);
         report.orders.iter().for_each(|order| self.add_order(order.clone()));
         report
     }
@@ -155,14 +155,14 @@ impl Search<'_> {
     /// to be chosen.
     fn try_serial_orders(&mut self, budget: Budget) {
         let history = self.repeats.history;
-        let is_ruled_out = self.report.at(Level::Serializable) == LevelVerdict::Violated;
-        if is_ruled_out || self.open().is_empty() {
+        let is_ruled_out = self.report.verdict_for(Level::Serializable) == LevelVerdict::Violated;
+        if is_ruled_out || self.undecided_levels().is_empty() {
             return;
         }
-        let serial = serial::by_value(history, (self.asked, self.assume), budget);
+        let serial = serial::search_repeated_values(history, (self.requested, self.assume), budget);
         let mut anomalies = serial.anomalies(history);
         anomalies.retain(|found| self.report.anomalies.iter().all(|it| !subsumes(it, found)));
-        describe(history, &mut anomalies);
+        describe_anomalies(history, &mut anomalies);
         self.add_anomalies(anomalies);
         if let Some((level, commits)) = serial.order {
             let order = TxnOrder { level, commits, snapshots: Vec::new() };
@@ -173,32 +173,36 @@ impl Search<'_> {
     }
 
     /// Searches depth first until all requested levels are decided or the budget is exhausted.
-    fn branch(&mut self) {
-        let mut refutations: BTreeMap<Level, Refutation> =
-            self.open().into_iter().map(|level| (level, Refutation::default())).collect();
-        let mut stack = vec![Branch { path: Vec::new(), levels: self.open() }];
+    fn search_branches(&mut self) {
+        let mut refutations: BTreeMap<Level, Refutation> = self
+            .undecided_levels()
+            .into_iter()
+            .map(|level| (level, Refutation::default()))
+            .collect();
+        let mut stack = vec![Branch { path: Vec::new(), levels: self.undecided_levels() }];
         while let Some(Branch { path, mut levels }) = stack.pop() {
-            let open = self.open();
+            let open = self.undecided_levels();
             levels.retain(|level| open.contains(level) && refutations.contains_key(level));
             if levels.is_empty() {
                 continue;
             }
-            if self.left == 0 {
+            if self.steps_left == 0 {
                 refutations.retain(|level, _| !levels.contains(level));
                 continue;
             }
-            let mut choices = self.repeats.unchosen();
+            let mut choices = self.repeats.empty_choices();
             path.iter().for_each(|&(slot, source)| choices[slot] = Some(source));
-            let guessed = guess(self.repeats, &choices);
+            let guessed = guess_sources(self.repeats, &choices);
             let full = self.try_choices(&guessed);
             // A level cannot be refuted if at least one choice does not violate it.
-            let is_broken = |level: &Level| full.at(*level) == LevelVerdict::Violated;
+            let is_broken = |level: &Level| full.verdict_for(*level) == LevelVerdict::Violated;
             refutations.retain(|level, _| !levels.contains(level) || is_broken(level));
             levels.retain(is_broken);
             if levels.is_empty() {
                 continue;
             }
-            let partial = if choices == guessed { full.clone() } else { self.analyze(&choices) };
+            let partial =
+                if choices == guessed { full.clone() } else { self.analyze_choices(&choices) };
             levels.retain(|level| {
                 let anomaly = partial.anomalies.iter().find(|it| level.forbids(it.kind));
                 if let (Some(anomaly), Some(refutation)) = (anomaly, refutations.get_mut(level)) {
@@ -212,23 +216,28 @@ impl Search<'_> {
                 anomaly.is_none()
             });
             let Some(&weakest) = levels.first() else { continue };
-            let slot = suspect(self.repeats, &choices, &guessed, &full, weakest);
+            let slot = select_branch_slot(self.repeats, &choices, &guessed, &full, weakest);
             let dirty = weakest == Level::ReadUncommitted;
-            let sources = alternatives(self.repeats, slot, &choices, guessed[slot], dirty);
-            self.left = self.left.saturating_sub((sources.len() * (path.len() + 1)) as u64);
+            let sources = candidate_sources(self.repeats, slot, &choices, guessed[slot], dirty);
+            self.steps_left =
+                self.steps_left.saturating_sub((sources.len() * (path.len() + 1)) as u64);
             for source in sources.into_iter().rev() {
                 let path = [&path[..], &[(slot, source)]].concat();
                 stack.push(Branch { path, levels: levels.clone() });
             }
         }
         for (level, refutation) in refutations {
-            if self.report.at(level) == LevelVerdict::Undecided {
-                self.refute(level, refutation);
+            if self.report.verdict_for(level) == LevelVerdict::Undecided {
+                self.report_refutation(level, refutation);
             }
         }
     }
 
-    fn refute(&mut self, level: Level, Refutation { kinds, mut txns, group }: Refutation) {
+    fn report_refutation(
+        &mut self,
+        level: Level,
+        Refutation { kinds, mut txns, group }: Refutation,
+    ) {
         let history = self.repeats.history;
         if level == Level::StrictSerializable && !history.has_lists() {
             // For strict serializability, the proof is a set of transactions that no serial order
@@ -237,17 +246,17 @@ impl Search<'_> {
             txns.retain(|&id| history.txns[id as usize].outcome == TxnOutcome::Committed);
         }
         let kinds: Vec<&str> = kinds.into_iter().map(AnomalyKind::name).collect();
-        let mut sentence = format!("whichever write each read observed, {level} is violated");
+        let mut message = format!("whichever write each read observed, {level} is violated");
         if !kinds.is_empty() {
-            sentence += &format!(" by {}", kinds.join(" or "));
+            message += &format!(" by {}", kinds.join(" or "));
         }
         if let Some(group) = group {
-            sentence += &format!(" ({})", repeated(self.repeats, group));
+            message += &format!(" ({})", describe_repeated_value(self.repeats, group));
         }
         let (kind, txns) = (AnomalyKind::NotAt(level), txns.into_iter().collect());
         let mut anomalies =
-            vec![Anomaly { kind, txns, cycle: Vec::new(), sentence: sentence + "." }];
-        describe(history, &mut anomalies);
+            vec![Anomaly { kind, txns, cycle: Vec::new(), sentence: message + "." }];
+        describe_anomalies(history, &mut anomalies);
         self.add_anomalies(anomalies);
     }
 }
@@ -258,7 +267,7 @@ fn subsumes(known: &Anomaly, found: &Anomaly) -> bool {
 }
 
 /// Completes `choices` with the most likely source for each unresolved slot.
-fn guess(repeats: &Repeats<'_>, choices: &Choices) -> Choices {
+fn guess_sources(repeats: &RepeatedValues<'_>, choices: &Choices) -> Choices {
     let mut guessed = choices.clone();
     let outcome = |txn: u32| repeats.history.txns[txn as usize].outcome;
     for group in &repeats.groups {
@@ -291,19 +300,19 @@ fn guess(repeats: &Repeats<'_>, choices: &Choices) -> Choices {
 
 /// Returns the last visible write that ended before the reader ended, falling back to the earliest
 /// source.
-fn latest_source(repeats: &Repeats<'_>, slot: Slot, reader: u32) -> Source {
+fn latest_source(repeats: &RepeatedValues<'_>, slot: ObservationSlot, reader: u32) -> Source {
     let (history, group) = (repeats.history, &repeats.groups[slot.group]);
-    let end = (ended(history, reader), reader);
+    let end = (end_time(history, reader), reader);
     let visible = &group.writes[..group.visible];
-    let earlier = visible.partition_point(|write| (ended(history, write.txn), write.txn) < end);
+    let earlier = visible.partition_point(|write| (end_time(history, write.txn), write.txn) < end);
     let latest = earlier.checked_sub(1).map(Source::Write);
     latest.or_else(|| repeats.visible_sources(slot).next()).unwrap_or(Source::Write(0))
 }
 
 /// Returns the unresolved slot whose guessed source most likely caused an anomaly that `level`
 /// forbids.
-fn suspect(
-    repeats: &Repeats<'_>,
+fn select_branch_slot(
+    repeats: &RepeatedValues<'_>,
     choices: &Choices,
     guessed: &Choices,
     report: &Report,
@@ -325,8 +334,8 @@ fn suspect(
 
 /// Returns the remaining sources for a slot, closest to the guessed source first. Sources that read
 /// committed forbids are included only if `dirty` is set or no other source remains.
-fn alternatives(
-    repeats: &Repeats<'_>,
+fn candidate_sources(
+    repeats: &RepeatedValues<'_>,
     index: usize,
     choices: &Choices,
     guessed: Option<Source>,

@@ -6,12 +6,12 @@
 mod order;
 mod weak;
 
-pub use order::{verify_converged, verify_sequential, verify_weaker};
-pub use weak::{Weaker, verify_links};
+pub use order::{verify_convergence, verify_sequential, verify_weak_consistency};
+pub use weak::{WeakConsistency, verify_links};
 
 use crate::history::{Completion, History};
 use crate::model::Model;
-use crate::verdict::{Budget, OperationIndex, Order, PartOrder};
+use crate::verdict::{Budget, OperationIndex, Order, PartitionOrder};
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -38,7 +38,9 @@ impl fmt::Display for Flaw {
             Flaw::Missing(index) => write!(f, "operation {} is missing", index.0),
             Flaw::Misplaced(index) => write!(f, "operation {} does not belong", index.0),
             Flaw::Late(index) => write!(f, "operation {} is ordered too late", index.0),
-            Flaw::Refused(index) => write!(f, "operation {} has a different result at this position", index.0),
+            Flaw::Refused(index) => {
+                write!(f, "operation {} has a different result at this position", index.0)
+            }
             Flaw::Orderable => f.write_str("the window can be ordered"),
             Flaw::Unknown => f.write_str("the budget ran out"),
         }
@@ -55,10 +57,10 @@ pub fn verify_order<M: Model>(
     history: &History<M::Operation, M::Answer>,
     order: &Order,
 ) -> Result<(), Flaw> {
-    let mut placed = BTreeSet::new();
+    let mut ordered = BTreeSet::new();
     let mut parts = BTreeSet::new();
     for part in &order.parts {
-        replay::<M>(history, part, &mut placed)?;
+        replay_partition::<M>(history, part, &mut ordered)?;
         if let Some(first) = part.operations.first()
             && !parts.insert(M::partition(&history.operations[first.get()].operation))
         {
@@ -67,26 +69,26 @@ pub fn verify_order<M: Model>(
     }
     for (index, operation) in (0..).zip(&history.operations) {
         let index = OperationIndex(index);
-        if operation.completed().is_some() && !placed.contains(&index) {
+        if operation.completed().is_some() && !ordered.contains(&index) {
             return Err(Flaw::Missing(index));
         }
     }
     Ok(())
 }
 
-fn replay<M: Model>(
+fn replay_partition<M: Model>(
     history: &History<M::Operation, M::Answer>,
-    part: &PartOrder,
-    placed: &mut BTreeSet<OperationIndex>,
+    part: &PartitionOrder,
+    ordered: &mut BTreeSet<OperationIndex>,
 ) -> Result<(), Flaw> {
     let mut state = M::initial();
     let mut began = None;
-    let mut home = None;
+    let mut partition = None;
     for &index in &part.operations {
         let operation = history.operations.get(index.get()).ok_or(Flaw::Misplaced(index))?;
         let own = M::partition(&operation.operation);
         let failed = matches!(operation.completion, Completion::Failed { .. });
-        if !placed.insert(index) || failed || *home.get_or_insert(own) != own {
+        if !ordered.insert(index) || failed || *partition.get_or_insert(own) != own {
             return Err(Flaw::Misplaced(index));
         }
         if began.zip(operation.completed()).is_some_and(|(began, ended)| ended < began) {
@@ -120,11 +122,11 @@ pub fn verify_window<M: Model>(
     let end = window.iter().filter_map(|index| operations[index.get()].completed()).max();
     let end = end.ok_or(Flaw::Orderable)?;
     let inside: BTreeSet<usize> = window.iter().map(|index| index.get()).collect();
-    let told = |at: usize| {
+    let required_result = |at: usize| {
         let known = M::SHELF.is_some() || inside.contains(&at);
         operations[at].answer().filter(|_| known)
     };
-    let moved = |at: usize| M::transfer(&operations[at].operation, told(at));
+    let moved = |at: usize| M::transfer(&operations[at].operation, required_result(at));
     let values: BTreeSet<u64> = inside.iter().filter_map(|&at| moved(at)?.value()).collect();
     let touches = |at: usize| match moved(at) {
         Some(moved) => moved.value().is_none_or(|value| values.contains(&value)),
@@ -139,11 +141,11 @@ pub fn verify_window<M: Model>(
                 && !matches!(operation.completion, Completion::Failed { .. })
         })
         .collect();
-    let waits = |next: usize, other: usize| {
+    let must_follow = |next: usize, other: usize| {
         let ended = operations[other].completed();
         ended.is_some_and(|at| at < operations[next].invoked)
     };
-    has_no_order::<M>(history, (&members, &inside), &told, &waits, budget)
+    verify_no_valid_order::<M>(history, (&members, &inside), &required_result, &must_follow, budget)
 }
 
 /// Verifies that `window` proves that `history` is not sequentially consistent: the operations in
@@ -164,44 +166,44 @@ pub fn verify_sequential_window<M: Model>(
     }
     let failed = |at: &usize| matches!(operations[*at].completion, Completion::Failed { .. });
     let members: Vec<usize> = (0..operations.len()).filter(|at| !failed(at)).collect();
-    let told = |at: usize| operations[at].answer().filter(|_| inside.contains(&at));
-    let waits = |next: usize, other: usize| {
+    let required_result = |at: usize| operations[at].answer().filter(|_| inside.contains(&at));
+    let must_follow = |next: usize, other: usize| {
         let same = operations[next].process == operations[other].process;
         same && other < next && inside.contains(&next)
     };
-    has_no_order::<M>(history, (&members, &inside), &told, &waits, budget)
+    verify_no_valid_order::<M>(history, (&members, &inside), &required_result, &must_follow, budget)
 }
 
 /// Verifies that no valid order of any subset of `members` contains all of `inside`. A valid order
 /// respects `must_follow` and gives each operation its `required_result`.
-fn has_no_order<'h, M: Model>(
+fn verify_no_valid_order<'h, M: Model>(
     history: &'h History<M::Operation, M::Answer>,
     (members, inside): (&[usize], &BTreeSet<usize>),
-    told: &dyn Fn(usize) -> Option<&'h M::Answer>,
-    waits: &dyn Fn(usize, usize) -> bool,
+    required_result: &dyn Fn(usize) -> Option<&'h M::Answer>,
+    must_follow: &dyn Fn(usize, usize) -> bool,
     budget: Budget,
 ) -> Result<(), Flaw> {
-    let mut met: Vec<(BTreeSet<usize>, M::State)> = vec![(BTreeSet::new(), M::initial())];
-    let mut known: crate::fixed::FixedMap<(BTreeSet<usize>, M::State), ()> = Default::default();
-    let mut left = budget.0;
-    while let Some((done, state)) = met.pop() {
+    let mut stack: Vec<(BTreeSet<usize>, M::State)> = vec![(BTreeSet::new(), M::initial())];
+    let mut visited: crate::fixed::FixedMap<(BTreeSet<usize>, M::State), ()> = Default::default();
+    let mut steps_left = budget.0;
+    while let Some((done, state)) = stack.pop() {
         if inside.is_subset(&done) {
             return Err(Flaw::Orderable);
         }
         for &next in members.iter().filter(|next| !done.contains(next)) {
-            left = left.checked_sub(1).ok_or(Flaw::Unknown)?;
-            if inside.difference(&done).any(|&other| other != next && waits(next, other)) {
+            steps_left = steps_left.checked_sub(1).ok_or(Flaw::Unknown)?;
+            if inside.difference(&done).any(|&other| other != next && must_follow(next, other)) {
                 continue;
             }
             let operation = &history.operations[next].operation;
-            let Some(after) = M::step(&state, operation, told(next)) else { continue };
+            let Some(after) = M::step(&state, operation, required_result(next)) else { continue };
             if after == state && !inside.contains(&next) {
                 continue;
             }
-            let mut then = done.clone();
-            then.insert(next);
-            if known.insert((then.clone(), after.clone()), ()).is_none() {
-                met.push((then, after));
+            let mut next_done = done.clone();
+            next_done.insert(next);
+            if visited.insert((next_done.clone(), after.clone()), ()).is_none() {
+                stack.push((next_done, after));
             }
         }
     }

@@ -7,13 +7,13 @@
 use super::Flaw;
 use crate::history::{Completion, History};
 use crate::model::{Access, Content, Model};
-use crate::verdict::{Evidence, Link, OperationIndex, Why};
+use crate::verdict::{Evidence, Link, OperationIndex, OrderReason};
 use crate::weaker::Guarantee;
 use std::collections::BTreeSet;
 
 /// A consistency model that is weaker than linearizability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Weaker {
+pub enum WeakConsistency {
     /// Causal consistency.
     Causal,
     /// Pipelined RAM (PRAM) consistency.
@@ -29,55 +29,59 @@ pub enum Weaker {
 /// Returns an error if a link is unjustified or the links do not form a cycle.
 pub fn verify_links<M: Model>(
     history: &History<M::Operation, M::Answer>,
-    order: Weaker,
+    order: WeakConsistency,
     evidence: &Evidence,
 ) -> Result<(), Flaw> {
-    let court = Court::<M>::new(history, order);
+    let verifier = LinkVerifier::<M>::new(history, order);
     if evidence.links.is_empty() {
-        let shown = evidence.unexplained;
-        let unwritten = court.read(shown).is_some() && court.source(shown).is_none();
+        let reader = evidence.unexplained;
+        let unwritten =
+            verifier.value_read(reader).is_some() && verifier.source_write(reader).is_none();
         return unwritten.then_some(()).ok_or(Flaw::Orderable);
     }
     let mut known: Vec<(usize, usize)> = Vec::new();
     // A PRAM violation concerns the view of a single process: the one that issued the reads.
     let viewer = evidence.links.iter().find_map(|link| match link.why {
-        Why::ReadsFrom => Some(link.to),
-        Why::Visible(reader) => Some(reader),
-        Why::Initial | Why::Later => Some(link.from),
-        Why::Session | Why::Follows(_) | Why::Seen => None,
+        OrderReason::ReadsFrom => Some(link.to),
+        OrderReason::Visible(reader) => Some(reader),
+        OrderReason::Initial | OrderReason::Later => Some(link.from),
+        OrderReason::Session | OrderReason::Follows(_) | OrderReason::Seen => None,
     });
     for link in &evidence.links {
-        if !court.holds(link, &known, viewer) {
+        if !verifier.is_link_justified(link, &known, viewer) {
             return Err(Flaw::Misplaced(link.to));
         }
         known.push((link.from.get(), link.to.get()));
     }
-    let cyclic = known.iter().any(|&(from, to)| reach(to, &known).contains(&from));
+    let cyclic = known.iter().any(|&(from, to)| reachable_from(to, &known).contains(&from));
     cyclic.then_some(()).ok_or(Flaw::Orderable)
 }
 
 /// Returns all nodes reachable from `start`, including `start`.
-fn reach(start: usize, known: &[(usize, usize)]) -> BTreeSet<usize> {
-    let mut met = BTreeSet::from([start]);
-    let mut left = vec![start];
-    while let Some(here) = left.pop() {
+fn reachable_from(start: usize, known: &[(usize, usize)]) -> BTreeSet<usize> {
+    let mut visited = BTreeSet::from([start]);
+    let mut pending = vec![start];
+    while let Some(here) = pending.pop() {
         for &(_, to) in known.iter().filter(|pair| pair.0 == here) {
-            if met.insert(to) {
-                left.push(to);
+            if visited.insert(to) {
+                pending.push(to);
             }
         }
     }
-    met
+    visited
 }
 
-pub(super) struct Court<'h, M: Model> {
+pub(super) struct LinkVerifier<'h, M: Model> {
     history: &'h History<M::Operation, M::Answer>,
-    order: Weaker,
+    order: WeakConsistency,
 }
 
-impl<'h, M: Model> Court<'h, M> {
-    pub(super) fn new(history: &'h History<M::Operation, M::Answer>, order: Weaker) -> Self {
-        Court { history, order }
+impl<'h, M: Model> LinkVerifier<'h, M> {
+    pub(super) fn new(
+        history: &'h History<M::Operation, M::Answer>,
+        order: WeakConsistency,
+    ) -> Self {
+        LinkVerifier { history, order }
     }
 
     fn access(&self, index: OperationIndex) -> Access<'h> {
@@ -90,37 +94,38 @@ impl<'h, M: Model> Court<'h, M> {
         }
     }
 
-    pub(super) fn part(&self, index: OperationIndex) -> u64 {
+    pub(super) fn partition(&self, index: OperationIndex) -> u64 {
         M::partition(&self.history.operations[index.get()].operation)
     }
 
-    pub(super) fn read(&self, index: OperationIndex) -> Option<Option<Content<'h>>> {
-        let answered = self.history.operations[index.get()].answer().is_some();
+    pub(super) fn value_read(&self, index: OperationIndex) -> Option<Option<Content<'h>>> {
+        let completed = self.history.operations[index.get()].answer().is_some();
         match self.access(index) {
             Access::Read(value) => Some(value),
-            Access::Swap { expected, .. } if answered => Some(expected),
+            Access::Swap { expected, .. } if completed => Some(expected),
             Access::Swap { .. } | Access::Opaque | Access::Look | Access::Write(_) => None,
         }
     }
 
-    pub(super) fn wrote(&self, index: OperationIndex) -> Option<Option<Content<'h>>> {
+    pub(super) fn value_written(&self, index: OperationIndex) -> Option<Option<Content<'h>>> {
         match self.access(index) {
             Access::Write(value) | Access::Swap { new: value, .. } => Some(value),
             Access::Opaque | Access::Look | Access::Read(_) => None,
         }
     }
 
-    fn all(&self) -> impl Iterator<Item = OperationIndex> + use<M> {
+    fn operation_indices(&self) -> impl Iterator<Item = OperationIndex> + use<M> {
         (0..self.history.operations.len() as u32).map(OperationIndex)
     }
 
     /// Returns the write that `reader` read from: `Some(None)` for the initial value, or `None` if
     /// no operation wrote the value.
-    pub(super) fn source(&self, reader: OperationIndex) -> Option<Option<OperationIndex>> {
-        let read = self.read(reader)?;
+    pub(super) fn source_write(&self, reader: OperationIndex) -> Option<Option<OperationIndex>> {
+        let read = self.value_read(reader)?;
         let operation = &self.history.operations[reader.get()];
-        let writer = self.all().find(|&other| {
-            self.part(other) == self.part(reader) && self.wrote(other) == Some(read)
+        let writer = self.operation_indices().find(|&other| {
+            self.partition(other) == self.partition(reader)
+                && self.value_written(other) == Some(read)
         });
         let initially =
             || M::step(&M::initial(), &operation.operation, operation.answer()).is_some();
@@ -128,107 +133,127 @@ impl<'h, M: Model> Court<'h, M> {
     }
 
     fn reads_from(&self, from: OperationIndex, to: OperationIndex) -> bool {
-        self.source(to) == Some(Some(from))
+        self.source_write(to) == Some(Some(from))
     }
 
     /// Returns true if the same process issued `from` and then `to`.
-    fn session(&self, from: OperationIndex, to: OperationIndex) -> bool {
+    fn precedes_in_session(&self, from: OperationIndex, to: OperationIndex) -> bool {
         let process = |index: OperationIndex| self.history.operations[index.get()].process;
         from < to && process(from) == process(to)
     }
 
-    fn is_own(&self, index: OperationIndex, viewer: Option<OperationIndex>) -> bool {
+    fn is_in_viewer_process(&self, index: OperationIndex, viewer: Option<OperationIndex>) -> bool {
         viewer.is_some_and(|viewer| {
-            viewer == index || self.session(viewer, index) || self.session(index, viewer)
+            viewer == index
+                || self.precedes_in_session(viewer, index)
+                || self.precedes_in_session(index, viewer)
         })
     }
 
-    fn holds(&self, link: &Link, known: &[(usize, usize)], viewer: Option<OperationIndex>) -> bool {
+    fn is_link_justified(
+        &self,
+        link: &Link,
+        known: &[(usize, usize)],
+        viewer: Option<OperationIndex>,
+    ) -> bool {
         let Link { from, to, why } = *link;
-        let pram = self.order == Weaker::Pram;
-        let rivals = |reader| self.part(reader) == self.part(from) && self.wrote(from).is_some();
+        let pram = self.order == WeakConsistency::Pram;
+        let writes_same_partition = |reader| {
+            self.partition(reader) == self.partition(from) && self.value_written(from).is_some()
+        };
         match why {
-            Why::Session => {
-                let seen = |index| self.is_own(index, viewer) || self.wrote(index).is_some();
+            OrderReason::Session => {
+                let seen = |index| {
+                    self.is_in_viewer_process(index, viewer) || self.value_written(index).is_some()
+                };
                 let counts = match self.order {
-                    Weaker::Causal => true,
-                    Weaker::Pram => seen(from) && seen(to),
-                    Weaker::Session(guarantee) => {
+                    WeakConsistency::Causal => true,
+                    WeakConsistency::Pram => seen(from) && seen(to),
+                    WeakConsistency::Session(guarantee) => {
                         guarantee == Guarantee::MonotonicWrites
-                            && self.wrote(from).is_some()
-                            && self.wrote(to).is_some()
+                            && self.value_written(from).is_some()
+                            && self.value_written(to).is_some()
                     }
                 };
-                counts && self.session(from, to)
+                counts && self.precedes_in_session(from, to)
             }
-            Why::ReadsFrom => self.reads_from(from, to) && (!pram || self.is_own(to, viewer)),
-            Why::Follows(reader) => {
-                self.order == Weaker::Session(Guarantee::WritesFollowReads)
-                    && self.wrote(to).is_some()
-                    && self.session(reader, to)
+            OrderReason::ReadsFrom => {
+                self.reads_from(from, to) && (!pram || self.is_in_viewer_process(to, viewer))
+            }
+            OrderReason::Follows(reader) => {
+                self.order == WeakConsistency::Session(Guarantee::WritesFollowReads)
+                    && self.value_written(to).is_some()
+                    && self.precedes_in_session(reader, to)
                     && self.reads_from(from, reader)
             }
-            Why::Visible(reader) => {
+            OrderReason::Visible(reader) => {
                 from != to
                     && from != reader
-                    && rivals(reader)
+                    && writes_same_partition(reader)
                     && self.reads_from(to, reader)
-                    && self.sees(reader, from, known, viewer)
+                    && self.must_observe(reader, from, known, viewer)
             }
-            Why::Seen => rivals(to) && !pram && self.sees(to, from, known, viewer),
-            Why::Initial => {
-                self.source(from) == Some(None)
-                    && self.part(from) == self.part(to)
-                    && self.wrote(to).is_some()
-                    && (!pram || self.is_own(from, viewer))
+            OrderReason::Seen => {
+                writes_same_partition(to) && !pram && self.must_observe(to, from, known, viewer)
             }
-            Why::Later => {
-                let source = self.source(from).flatten();
-                pram && self.is_own(from, viewer)
-                    && self.part(from) == self.part(to)
-                    && self.wrote(to).is_some()
+            OrderReason::Initial => {
+                self.source_write(from) == Some(None)
+                    && self.partition(from) == self.partition(to)
+                    && self.value_written(to).is_some()
+                    && (!pram || self.is_in_viewer_process(from, viewer))
+            }
+            OrderReason::Later => {
+                let source = self.source_write(from).flatten();
+                pram && self.is_in_viewer_process(from, viewer)
+                    && self.partition(from) == self.partition(to)
+                    && self.value_written(to).is_some()
                     && source.is_some_and(|writer| {
-                        writer != to && reach(writer.get(), known).contains(&to.get())
+                        writer != to && reachable_from(writer.get(), known).contains(&to.get())
                     })
             }
         }
     }
 
     /// Returns true if `other` must be visible to `reader`.
-    fn sees(
+    fn must_observe(
         &self,
         reader: OperationIndex,
         other: OperationIndex,
         known: &[(usize, usize)],
         viewer: Option<OperationIndex>,
     ) -> bool {
-        let before = |of: OperationIndex| self.all().filter(move |&one| self.session(one, of));
-        let shown = || before(reader).chain([reader]).filter_map(|one| self.source(one).flatten());
+        let before = |of: OperationIndex| {
+            self.operation_indices().filter(move |&one| self.precedes_in_session(one, of))
+        };
+        let observed_writes =
+            || before(reader).chain([reader]).filter_map(|one| self.source_write(one).flatten());
         match self.order {
-            Weaker::Causal => {
-                let mut past = BTreeSet::from([reader]);
-                let mut left = vec![reader];
-                while let Some(here) = left.pop() {
-                    let source = self.source(here).flatten();
-                    left.extend(before(here).chain(source).filter(|&one| past.insert(one)));
+            WeakConsistency::Causal => {
+                let mut predecessors = BTreeSet::from([reader]);
+                let mut pending = vec![reader];
+                while let Some(here) = pending.pop() {
+                    let source = self.source_write(here).flatten();
+                    pending
+                        .extend(before(here).chain(source).filter(|&one| predecessors.insert(one)));
                 }
-                past.contains(&other)
+                predecessors.contains(&other)
             }
-            Weaker::Pram => {
-                self.is_own(reader, viewer)
-                    && (reach(other.get(), known).contains(&reader.get())
-                        || self.session(other, reader))
+            WeakConsistency::Pram => {
+                self.is_in_viewer_process(reader, viewer)
+                    && (reachable_from(other.get(), known).contains(&reader.get())
+                        || self.precedes_in_session(other, reader))
             }
-            Weaker::Session(Guarantee::ReadYourWrites) => self.session(other, reader),
-            Weaker::Session(Guarantee::MonotonicReads) => {
+            WeakConsistency::Session(Guarantee::ReadYourWrites) => {
+                self.precedes_in_session(other, reader)
+            }
+            WeakConsistency::Session(Guarantee::MonotonicReads) => {
                 before(reader).any(|one| self.reads_from(other, one))
             }
-            Weaker::Session(Guarantee::MonotonicWrites) => {
-                shown().any(|writer| self.session(other, writer))
+            WeakConsistency::Session(Guarantee::MonotonicWrites) => {
+                observed_writes().any(|writer| self.precedes_in_session(other, writer))
             }
-            Weaker::Session(Guarantee::WritesFollowReads) => {
-                shown().any(|writer| before(writer).any(|one| self.reads_from(other, one)))
-            }
+            WeakConsistency::Session(Guarantee::WritesFollowReads) => observed_writes()
+                .any(|writer| before(writer).any(|one| self.reads_from(other, one))),
         }
     }
 }

@@ -1,34 +1,38 @@
 //! Builds the evidence and message for a violation of a weak consistency model.
 
-use crate::said::Said;
-use crate::sentence::Sentence;
-use crate::verdict::{Evidence, Link, OperationIndex, Why};
+use crate::said::ErasedHistory;
+use crate::sentence::MessageTemplate;
+use crate::verdict::{Evidence, Link, OperationIndex, OrderReason};
 
 /// Builds the evidence for a violation from the `involved` operations and the operations in
 /// `links`.
-pub(super) fn evidence(
-    said: &dyn Said<'_>,
-    shown: &[OperationIndex],
+pub(super) fn build_evidence(
+    history: &dyn ErasedHistory<'_>,
+    involved: &[OperationIndex],
     links: Vec<Link>,
     reason: &'static str,
 ) -> Evidence {
-    let mut window = shown.to_vec();
+    let mut window = involved.to_vec();
     for link in &links {
         window.extend([link.from, link.to]);
-        if let Why::Follows(reader) | Why::Visible(reader) = link.why {
+        if let OrderReason::Follows(reader) | OrderReason::Visible(reader) = link.why {
             window.push(reader);
         }
     }
     window.sort_unstable();
     window.dedup();
     let ended = |index: &OperationIndex| {
-        let call = said.call(index.get());
+        let call = history.call_info(index.get());
         call.completed.unwrap_or(call.invoked)
     };
-    let last = window.iter().copied().max_by_key(ended).expect("a violation involves at least one operation");
-    let told: Vec<String> = match links.is_empty() {
-        true => window.iter().map(|&index| said.spoken(index)).collect(),
-        false => links.iter().map(|link| explain(said, link)).collect(),
+    let last = window
+        .iter()
+        .copied()
+        .max_by_key(ended)
+        .expect("a violation involves at least one operation");
+    let descriptions: Vec<String> = match links.is_empty() {
+        true => window.iter().map(|&index| history.describe_operation(index)).collect(),
+        false => links.iter().map(|link| describe_link(history, link)).collect(),
     };
     let end = match reason {
         "diverged" => "differ, though all writes had ended",
@@ -36,13 +40,13 @@ pub(super) fn evidence(
         _ if links.is_empty() => "is impossible",
         _ => "these constraints form a cycle",
     };
-    let part = said.partition_name(last.get());
-    let sentence = match links.is_empty() {
-        true => format!("{} {end}.", told.join(" and ")),
-        false => format!("{}; {end}.", told.join("; ")),
+    let part = history.partition_name(last.get());
+    let message = match links.is_empty() {
+        true => format!("{} {end}.", descriptions.join(" and ")),
+        false => format!("{}; {end}.", descriptions.join("; ")),
     };
     let (unexplained, contradicted_by) = (last, None);
-    let (refusals, cut_short, sentence) = (Vec::new(), false, Sentence::new(sentence));
+    let (refusals, cut_short, message) = (Vec::new(), false, MessageTemplate::new(message));
     Evidence {
         reason,
         part,
@@ -52,25 +56,25 @@ pub(super) fn evidence(
         links,
         refusals,
         cut_short,
-        sentence,
+        sentence: message,
     }
 }
 
-fn explain(said: &dyn Said<'_>, link: &Link) -> String {
-    let (from, to) = (said.spoken(link.from), said.spoken(link.to));
+fn describe_link(history: &dyn ErasedHistory<'_>, link: &Link) -> String {
+    let (from, to) = (history.describe_operation(link.from), history.describe_operation(link.to));
     match link.why {
-        Why::Session => format!("{from} came before {to} in the same process"),
-        Why::ReadsFrom => format!("{to} saw what {from} wrote"),
-        Why::Follows(reader) => {
-            let reader = said.spoken(reader);
+        OrderReason::Session => format!("{from} came before {to} in the same process"),
+        OrderReason::ReadsFrom => format!("{to} saw what {from} wrote"),
+        OrderReason::Follows(reader) => {
+            let reader = history.describe_operation(reader);
             format!("{reader}, which precedes {to} in its process, saw what {from} wrote")
         }
-        Why::Visible(reader) => {
-            let reader = said.spoken(reader);
+        OrderReason::Visible(reader) => {
+            let reader = history.describe_operation(reader);
             format!("{reader} had to observe {from}, but read from {to} instead")
         }
-        Why::Seen => format!("{to} had to observe {from}"),
-        Why::Initial => format!("{from} saw the initial value, which {to} replaced"),
-        Why::Later => format!("{from} read a value written before {to}"),
+        OrderReason::Seen => format!("{to} had to observe {from}"),
+        OrderReason::Initial => format!("{from} saw the initial value, which {to} replaced"),
+        OrderReason::Later => format!("{from} read a value written before {to}"),
     }
 }

@@ -3,28 +3,29 @@
 
 use crate::brute;
 use squall_check::{
-    AuditedBank, Bank, Budget, CasRegister, Completion, Counter, Flaw, GrowingList,
-    GrowingListAnswer, GrowingSet, History, Kafka, Kv, Lease, Lock, Log, MultiRegister,
-    PriorityQueue, Queue, Recipe, Register, RegisterTxn, Semaphore, Serve, Set, Stack, TextKv,
-    UniqueIds, Values, Verdict, Whole, Words, explain, is_linearizable, linearizable,
-    linearizable_in_turns, verify_order, verify_window,
+    AuditedBank, Bank, Budget, CasRegister, Completion, Counter, GrowingList, GrowingListAnswer,
+    GrowingSet, History, HistoryGenerator, InjectedBug, Kafka, Kv, Lease, Lock, Log, MultiRegister,
+    PriorityQueue, Queue, Register, RegisterTxn, Semaphore, Serve, Set, SplitMix64, Stack, TextKv,
+    UniqueIds, ValueDistribution, Verdict, Whole, explain, is_linearizable, linearizable,
+    linearizable_with_quantum, verify_order, verify_window,
 };
 
 /// Returns a generator for a small history. Three out of four seeds inject a flaw.
-fn small(seed: u64) -> Recipe {
-    let mut words = Words::new(seed ^ 0x5eed);
-    let flaw = match (seed % 4, words.below(2)) {
-        (0, _) => Flaw::None,
-        (_, 0) => Flaw::Lost,
-        _ => Flaw::Stale { lag: 1 + words.below(4) },
+fn small_history_generator(seed: u64) -> HistoryGenerator {
+    let mut rng = SplitMix64::new(seed ^ 0x5eed);
+    let flaw = match (seed % 4, rng.below(2)) {
+        (0, _) => InjectedBug::None,
+        (_, 0) => InjectedBug::Lost,
+        _ => InjectedBug::Stale { lag: 1 + rng.below(4) },
     };
-    let values = if words.below(3) == 0 { Values::Distinct } else { Values::Few(3) };
-    Recipe {
+    let values =
+        if rng.below(3) == 0 { ValueDistribution::Distinct } else { ValueDistribution::Few(3) };
+    HistoryGenerator {
         seed,
-        clients: 1 + words.below(3),
-        operations: 5 + words.below(4),
-        keys: 1 + words.below(2),
-        pending: words.below(3),
+        clients: 1 + rng.below(3),
+        operations: 5 + rng.below(4),
+        keys: 1 + rng.below(2),
+        pending: rng.below(3),
         values,
         flaw,
     }
@@ -32,16 +33,16 @@ fn small(seed: u64) -> Recipe {
 
 /// Overwrites one operation's result with a different result of the same variant from another
 /// operation, if such a pair is found.
-fn garble<O, A: Clone + PartialEq>(history: &mut History<O, A>, words: &mut Words) {
+fn corrupt_result<O, A: Clone + PartialEq>(history: &mut History<O, A>, rng: &mut SplitMix64) {
     let length = history.operations.len() as u32;
     for _ in 0..64 {
-        let (from, to) = (words.below(length) as usize, words.below(length) as usize);
-        let Some(answer) = history.operations[from].answer().cloned() else { continue };
-        if let Completion::Ok { answer: mine, .. } = &mut history.operations[to].completion
-            && *mine != answer
-            && std::mem::discriminant(mine) == std::mem::discriminant(&answer)
+        let (from, to) = (rng.below(length) as usize, rng.below(length) as usize);
+        let Some(result) = history.operations[from].answer().cloned() else { continue };
+        if let Completion::Ok { answer: target, .. } = &mut history.operations[to].completion
+            && *target != result
+            && std::mem::discriminant(target) == std::mem::discriminant(&result)
         {
-            *mine = answer;
+            *target = result;
             return;
         }
     }
@@ -49,7 +50,7 @@ fn garble<O, A: Clone + PartialEq>(history: &mut History<O, A>, words: &mut Word
 
 /// Divides all timestamps by `tick` to simulate a coarse clock, so that operations share
 /// timestamps.
-fn squeeze<O, A>(history: &mut History<O, A>, tick: u64) {
+fn coarsen_timestamps<O, A>(history: &mut History<O, A>, tick: u64) {
     for operation in &mut history.operations {
         operation.invoked /= tick;
         if let Completion::Ok { at, .. } | Completion::Failed { at } = &mut operation.completion {
@@ -59,48 +60,55 @@ fn squeeze<O, A>(history: &mut History<O, A>, tick: u64) {
 }
 
 /// Marks a random operation as failed (it had no effect), regardless of its original result.
-fn fail<O, A>(history: &mut History<O, A>, words: &mut Words) {
-    let place = words.below(history.operations.len() as u32) as usize;
-    let operation = &mut history.operations[place];
+fn fail_random_operation<O, A>(history: &mut History<O, A>, rng: &mut SplitMix64) {
+    let index = rng.below(history.operations.len() as u32) as usize;
+    let operation = &mut history.operations[index];
     let at = operation.completed().unwrap_or(operation.invoked + 1);
     operation.completion = Completion::Failed { at };
 }
 
 /// Compares the checkers with brute force on `count` histories and returns the number that are not
 /// linearizable.
-fn check<M: Serve>(count: u64) -> u64 {
+fn compare_with_brute_force<M: Serve>(count: u64) -> u64 {
     let mut violated = 0;
     for seed in 0..count {
-        let recipe = small(seed);
-        let mut history = recipe.make::<M>();
-        let mut words = Words::new(!seed);
+        let generator = small_history_generator(seed);
+        let mut history = generator.generate::<M>();
+        let mut rng = SplitMix64::new(!seed);
         if seed % 3 == 0 {
-            squeeze(&mut history, 2 + u64::from(words.below(3)));
+            coarsen_timestamps(&mut history, 2 + u64::from(rng.below(3)));
         }
-        if recipe.flaw != Flaw::None && seed % 5 == 0 {
-            fail(&mut history, &mut words);
+        if generator.flaw != InjectedBug::None && seed % 5 == 0 {
+            fail_random_operation(&mut history, &mut rng);
         }
-        let mut truth = brute::linearizable::<M>(&history);
-        assert!(truth || recipe.flaw != Flaw::None, "seed {seed} should be valid: {history:#?}");
+        let mut expected = brute::is_linearizable::<M>(&history);
+        assert!(
+            expected || generator.flaw != InjectedBug::None,
+            "seed {seed} should be valid: {history:#?}"
+        );
         for _ in 0..16 {
-            if seed % 4 == 0 || !truth {
+            if seed % 4 == 0 || !expected {
                 break;
             }
-            garble(&mut history, &mut words);
-            truth = brute::linearizable::<M>(&history);
+            corrupt_result(&mut history, &mut rng);
+            expected = brute::is_linearizable::<M>(&history);
         }
-        violated += u64::from(!truth);
-        prove::<M>(&history);
-        assert_eq!(is_linearizable::<M>(&history, Budget::default()), Some(truth), "seed {seed}");
+        violated += u64::from(!expected);
+        assert_verdict_verifies::<M>(&history);
+        assert_eq!(
+            is_linearizable::<M>(&history, Budget::default()),
+            Some(expected),
+            "seed {seed}"
+        );
         for verdict in [
             linearizable::<M>(&history, Budget::default()),
-            linearizable_in_turns::<M>(&history, Budget::default(), 1),
+            linearizable_with_quantum::<M>(&history, Budget::default(), 1),
             linearizable::<Whole<M>>(&history, Budget::default()),
         ] {
             match verdict {
-                Verdict::Ok(_) => assert!(truth, "seed {seed} accepted: {history:#?}"),
+                Verdict::Ok(_) => assert!(expected, "seed {seed} accepted: {history:#?}"),
                 Verdict::Violated(evidence) => {
-                    assert!(!truth, "seed {seed} rejected, {evidence}: {history:#?}");
+                    assert!(!expected, "seed {seed} rejected, {evidence}: {history:#?}");
                 }
                 Verdict::Undecided => panic!("seed {seed} undecided"),
             }
@@ -111,23 +119,24 @@ fn check<M: Serve>(count: u64) -> u64 {
 
 /// Asserts that the independent verifier accepts the proof of the verdict, and that a violation's
 /// window is minimal.
-fn prove<M: Serve>(history: &History<M::Operation, M::Answer>) {
+fn assert_verdict_verifies<M: Serve>(history: &History<M::Operation, M::Answer>) {
     match linearizable::<M>(history, Budget::default()) {
         Verdict::Ok(order) => {
             verify_order::<M>(history, &order).expect("the order should verify");
         }
         Verdict::Violated(evidence) => {
             let budget = Budget(1_000_000);
-            let explanation = explain::<M>(history, &evidence, budget).expect("the violation should recur");
+            let explanation =
+                explain::<M>(history, &evidence, budget).expect("the violation should recur");
             assert!(explanation.minimal, "a small history should be fully minimised");
             let window = &explanation.window;
             verify_window::<M>(history, window, budget).unwrap_or_else(|flaw| {
                 panic!("{flaw}: {explanation:?} of {history:#?}");
             });
-            for spare in window {
-                let rest: Vec<_> = window.iter().copied().filter(|one| one != spare).collect();
+            for omitted in window {
+                let rest: Vec<_> = window.iter().copied().filter(|id| id != omitted).collect();
                 let needed = verify_window::<M>(history, &rest, budget);
-                assert!(needed.is_err(), "{spare:?} is not needed: {explanation:?} {history:#?}");
+                assert!(needed.is_err(), "{omitted:?} is not needed: {explanation:?} {history:#?}");
             }
         }
         Verdict::Undecided => panic!("undecided: {history:#?}"),
@@ -137,11 +146,12 @@ fn prove<M: Serve>(history: &History<M::Operation, M::Answer>) {
 /// The checker matches list entries to appends without searching. This must also work when entries
 /// repeat and reads are reordered.
 #[test]
-fn lists_with_entries_out_of_place_agree() {
-    for seed in 0..crate::at_least(2500) {
-        let mut history = Recipe { clients: 3, ..small(seed) }.make::<GrowingList>();
-        let mut words = Words::new(!seed);
-        let (one, other) = (words.below(3) as usize, words.below(4) as usize);
+fn reordered_list_reads_match_brute_force() {
+    for seed in 0..crate::history_count(2500) {
+        let mut history = HistoryGenerator { clients: 3, ..small_history_generator(seed) }
+            .generate::<GrowingList>();
+        let mut rng = SplitMix64::new(!seed);
+        let (one, other) = (rng.below(3) as usize, rng.below(4) as usize);
         for operation in &mut history.operations {
             if let Completion::Ok { answer: GrowingListAnswer::Entries(entries), .. } =
                 &mut operation.completion
@@ -150,9 +160,9 @@ fn lists_with_entries_out_of_place_agree() {
                 entries.swap(one, other);
             }
         }
-        let truth = brute::linearizable::<GrowingList>(&history);
-        let verdict = linearizable_in_turns::<GrowingList>(&history, Budget::default(), 1);
-        assert_eq!(verdict.evidence().is_none(), truth, "seed {seed}: {history:#?}");
+        let expected = brute::is_linearizable::<GrowingList>(&history);
+        let verdict = linearizable_with_quantum::<GrowingList>(&history, Budget::default(), 1);
+        assert_eq!(verdict.evidence().is_none(), expected, "seed {seed}: {history:#?}");
         if let Some(order) = verdict.order() {
             verify_order::<GrowingList>(&history, order).expect("the order should verify");
         }
@@ -165,8 +175,8 @@ macro_rules! models_agree {
         $(
             #[test]
             fn $name() {
-                let histories = crate::at_least(2500);
-                let violated = check::<$model>(histories);
+                let histories = crate::history_count(2500);
+                let violated = compare_with_brute_force::<$model>(histories);
                 println!("{}: {violated} of {histories} violated", stringify!($name));
                 assert!(violated > 200, "only {violated} were violated");
             }
@@ -175,25 +185,25 @@ macro_rules! models_agree {
 }
 
 models_agree! {
-    registers_agree: Register,
-    registers_with_compare_and_set_agree: CasRegister,
-    key_value_stores_agree: Kv,
-    stores_of_texts_agree: TextKv,
-    multi_registers_agree: MultiRegister,
-    counters_agree: Counter,
-    sets_agree: Set,
-    growing_sets_agree: GrowingSet,
-    queues_agree: Queue,
-    stacks_agree: Stack,
-    priority_queues_agree: PriorityQueue,
-    locks_agree: Lock,
-    semaphores_agree: Semaphore<2>,
-    logs_agree: Log,
-    lists_agree: GrowingList,
-    leases_agree: Lease,
-    unique_ids_agree: UniqueIds,
-    partitioned_logs_agree: Kafka,
-    banks_agree: Bank<3, 5>,
-    audited_banks_agree: AuditedBank<3, 5>,
-    registers_in_transactions_agree: RegisterTxn,
+    register_matches_brute_force: Register,
+    cas_register_matches_brute_force: CasRegister,
+    kv_matches_brute_force: Kv,
+    text_kv_matches_brute_force: TextKv,
+    multi_register_matches_brute_force: MultiRegister,
+    counter_matches_brute_force: Counter,
+    set_matches_brute_force: Set,
+    growing_set_matches_brute_force: GrowingSet,
+    queue_matches_brute_force: Queue,
+    stack_matches_brute_force: Stack,
+    priority_queue_matches_brute_force: PriorityQueue,
+    lock_matches_brute_force: Lock,
+    semaphore_matches_brute_force: Semaphore<2>,
+    log_matches_brute_force: Log,
+    growing_list_matches_brute_force: GrowingList,
+    lease_matches_brute_force: Lease,
+    unique_ids_match_brute_force: UniqueIds,
+    kafka_matches_brute_force: Kafka,
+    bank_matches_brute_force: Bank<3, 5>,
+    audited_bank_matches_brute_force: AuditedBank<3, 5>,
+    register_txn_matches_brute_force: RegisterTxn,
 }

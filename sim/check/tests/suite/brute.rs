@@ -4,32 +4,32 @@ use squall_check::{Completion, History, Model};
 
 /// Returns true if the history is linearizable. Takes exponential time, so use at most 8
 /// operations.
-pub(crate) fn linearizable<M: Model>(history: &History<M::Operation, M::Answer>) -> bool {
+pub(crate) fn is_linearizable<M: Model>(history: &History<M::Operation, M::Answer>) -> bool {
     let live: Vec<usize> = (0..history.operations.len())
         .filter(|&at| !matches!(history.operations[at].completion, Completion::Failed { .. }))
         .collect();
-    extend::<M>(history, &live, &M::initial())
+    can_linearize_remaining::<M>(history, &live, &M::initial())
 }
 
-fn extend<M: Model>(
+fn can_linearize_remaining<M: Model>(
     history: &History<M::Operation, M::Answer>,
-    left: &[usize],
+    remaining: &[usize],
     state: &M::State,
 ) -> bool {
     let operations = &history.operations;
-    if left.iter().all(|&at| operations[at].completed().is_none()) {
+    if remaining.iter().all(|&at| operations[at].completed().is_none()) {
         return true;
     }
-    left.iter().any(|&next| {
-        let began = operations[next].invoked;
-        let late = left.iter().any(|&other| {
-            other != next && operations[other].completed().is_some_and(|at| at < began)
+    remaining.iter().any(|&next| {
+        let invoked = operations[next].invoked;
+        let has_unplaced_predecessor = remaining.iter().any(|&other| {
+            other != next && operations[other].completed().is_some_and(|at| at < invoked)
         });
-        if late {
+        if has_unplaced_predecessor {
             return false;
         }
         let step = M::step(state, &operations[next].operation, operations[next].answer());
-        let rest: Vec<usize> = left.iter().copied().filter(|&at| at != next).collect();
-        step.is_some_and(|after| extend::<M>(history, &rest, &after))
+        let rest: Vec<usize> = remaining.iter().copied().filter(|&at| at != next).collect();
+        step.is_some_and(|after| can_linearize_remaining::<M>(history, &rest, &after))
     })
 }

@@ -5,11 +5,11 @@ use expect_test::{Expect, expect};
 use flate2::write::GzEncoder;
 use squall_check::command::{Batch, CheckOptions, NilMeans, check, check_table, read_table};
 use squall_check::format::{Datum, Format, pair, read, write_edn, write_json_lines};
-use squall_check::{Codec, FailMeans, Model, Recipe, Serve, TextKv, decode, encode};
+use squall_check::{Codec, FailMeans, HistoryGenerator, Model, Serve, TextKv, decode, encode};
 use std::io::{Read, Write};
 use std::time::Duration;
 
-const STALE: &str = "\
+const STALE_READ_HISTORY: &str = "\
 {:process 0, :type :invoke, :f :write, :value 5}
 {:process 0, :type :ok, :f :write, :value 5}
 {:process 1, :type :invoke, :f :write, :value 7}
@@ -20,61 +20,63 @@ const STALE: &str = "\
 
 /// Checks `file` and returns the diagnostics, the report and the exit code (or error) as one
 /// string.
-fn told(file: &[u8], options: &CheckOptions) -> String {
-    let (mut out, mut words) = (Vec::new(), Vec::new());
-    let code = match check(file, options, &mut out, &mut words, None) {
-        Ok(said) => said.exit_code().to_string(),
+fn run_check(file: &[u8], options: &CheckOptions) -> String {
+    let (mut out, mut diagnostics) = (Vec::new(), Vec::new());
+    let code = match check(file, options, &mut out, &mut diagnostics, None) {
+        Ok(verdict) => verdict.exit_code().to_string(),
         Err(error) => error.to_string(),
     };
     let text = |bytes| String::from_utf8(bytes).expect("the output is UTF-8");
-    format!("{}{}exit {code}", text(words), text(out))
+    format!("{}{}exit {code}", text(diagnostics), text(out))
 }
 
 /// Checks `file` and compares the complete output with `want`.
-fn say(file: &[u8], options: &CheckOptions, want: Expect) {
-    want.assert_eq(&told(file, options));
+fn assert_output(file: &[u8], options: &CheckOptions, want: Expect) {
+    want.assert_eq(&run_check(file, options));
 }
 
-/// Builds a Jepsen EDN history of sequential operations, each given as `process function argument
-/// result`. A result of `fail` or `info` sets the completion type instead of a value, and `_`
-/// stands for a space.
-fn history(operations: &[&str]) -> String {
+/// Builds a Jepsen EDN history of sequential operations, each given as
+/// `process function argument result`. A result of `fail` or `info` sets the completion type
+/// instead of a value, and `_` stands for a space.
+fn edn_history(operations: &[&str]) -> String {
     let mut text = String::new();
     for operation in operations {
-        let mut words = operation.splitn(4, ' ');
-        let mut word = || words.next().expect("an operation has four fields").replace('_', " ");
-        let (process, function, asked, answered) = (word(), word(), word(), word());
-        let (kind, answered) = match answered.as_str() {
-            "fail" | "info" => (answered.as_str(), &asked),
-            _ => ("ok", &answered),
+        let mut fields = operation.splitn(4, ' ');
+        let mut next_field =
+            || fields.next().expect("an operation has four fields").replace('_', " ");
+        let (process, function, argument, result) =
+            (next_field(), next_field(), next_field(), next_field());
+        let (kind, result) = match result.as_str() {
+            "fail" | "info" => (result.as_str(), &argument),
+            _ => ("ok", &result),
         };
         let entry = format!("{{:process {process}, :f :{function}, :type");
         text +=
-            &format!("{entry} :invoke, :value {asked}}}\n{entry} :{kind}, :value {answered}}}\n");
+            &format!("{entry} :invoke, :value {argument}}}\n{entry} :{kind}, :value {result}}}\n");
     }
     text
 }
 
 /// For each `(history, exit code, prefix)`, asserts the exit code and that the verdict starts with
 /// the prefix.
-fn judge(options: &CheckOptions, texts: &[(&str, &str, &str)]) {
-    for (text, code, begins) in texts {
-        let told = told(text.as_bytes(), options);
-        let verdict = told.split_once('\n').map_or("", |(_, verdict)| verdict);
-        assert!(told.ends_with(&format!("exit {code}")), "{told}\nof {text}");
-        assert!(verdict.starts_with(begins), "{told}\nof {text}");
+fn assert_verdicts(options: &CheckOptions, cases: &[(&str, &str, &str)]) {
+    for (text, code, prefix) in cases {
+        let output = run_check(text.as_bytes(), options);
+        let verdict = output.split_once('\n').map_or("", |(_, verdict)| verdict);
+        assert!(output.ends_with(&format!("exit {code}")), "{output}\nof {text}");
+        assert!(verdict.starts_with(prefix), "{output}\nof {text}");
     }
 }
 
 #[test]
-fn a_violation_is_told_with_its_window() {
+fn violation_report_lists_conflicting_operations() {
     let options = CheckOptions {
         model: Some(String::from("register")),
         verify: true,
         ..CheckOptions::default()
     };
-    say(
-        STALE.as_bytes(),
+    assert_output(
+        STALE_READ_HISTORY.as_bytes(),
         &options,
         expect![[r#"
         read as Jepsen EDN: 3 operations, 0 pending, ordered by line
@@ -90,10 +92,10 @@ fn a_violation_is_told_with_its_window() {
 }
 
 #[test]
-fn json_is_one_object() {
+fn json_output_is_single_object() {
     let options = CheckOptions { json: true, ..CheckOptions::default() };
-    say(
-        STALE.as_bytes(),
+    assert_output(
+        STALE_READ_HISTORY.as_bytes(),
         &options,
         expect![[r#"
         read as Jepsen EDN: 3 operations, 0 pending, ordered by line
@@ -103,14 +105,14 @@ fn json_is_one_object() {
 }
 
 #[test]
-fn places_are_those_of_the_file() {
+fn report_uses_line_numbers_and_indices_from_file() {
     let text = "\
 {:type :info, :f :start, :value nil, :process :nemesis, :index 7}
 {:type :invoke, :f :read, :value nil, :process 0, :index 8}
 
 {:type :ok, :f :read, :value 9, :process 0, :index 9}
 ";
-    say(
+    assert_output(
         text.as_bytes(),
         &CheckOptions::default(),
         expect![[r#"
@@ -126,13 +128,13 @@ fn places_are_those_of_the_file() {
 {:process 0, :type :ok, :f :txn, :value [[:append :a 1]], :index 4}
 {:process 1, :type :ok, :f :txn, :value [[:r :a [9]]], :index 5}
 ";
-    say(
+    assert_output(
         text.as_bytes(),
         &CheckOptions::default(),
         expect![[r#"
         read as Jepsen EDN: 2 transactions, 0 pending, ordered by line
         strongest level that holds: read-uncommitted
-        not read-committed: unwritten-read: T2 (c1, line 2, index 5): 9 was read in a, but nothing appended it.
+        not read-committed: unwritten-read: T2 (c1, line 2, index 5): 9 was read in a, but no transaction appended it.
           T2: a=[9]
         anomalies: unwritten-read (1)
         if the value was there before the first transaction, name it with --initial
@@ -142,28 +144,32 @@ fn places_are_those_of_the_file() {
 
 /// This holds for every model, unless the `fail` option overrides it.
 #[test]
-fn what_failed_did_not_happen() {
+fn failed_operations_have_no_effect_by_default() {
     let balances = "[10_10_10_10_10_10_10_10]";
     let histories = [
-        (history(&["0 enqueue 1 1", "1 dequeue nil fail"]), "queue", 1),
-        (history(&["0 acquire nil fail", "0 acquire nil nil"]), "lock", 1),
-        (history(&["0 acquire nil fail", "0 acquire nil 1"]), "lease", 0),
-        (history(&["0 transfer [0_1_5] fail", &format!("1 read nil {balances}")]), "bank-8x10", 1),
-        (history(&["0 write 1 1", "1 cas [1_2] fail", "0 read nil 1"]), "register", 1),
-        (history(&["0 add 1 fail", "0 read nil []"]), "growing-set", 0),
+        (edn_history(&["0 enqueue 1 1", "1 dequeue nil fail"]), "queue", 1),
+        (edn_history(&["0 acquire nil fail", "0 acquire nil nil"]), "lock", 1),
+        (edn_history(&["0 acquire nil fail", "0 acquire nil 1"]), "lease", 0),
+        (
+            edn_history(&["0 transfer [0_1_5] fail", &format!("1 read nil {balances}")]),
+            "bank-8x10",
+            1,
+        ),
+        (edn_history(&["0 write 1 1", "1 cas [1_2] fail", "0 read nil 1"]), "register", 1),
+        (edn_history(&["0 add 1 fail", "0 read nil []"]), "growing-set", 0),
     ];
     for (text, model, mismatch) in histories {
         for (fail, code) in [(None, 0), (Some(FailMeans::Mismatch), mismatch)] {
             let model = Some(model.to_owned());
             let options = CheckOptions { model, fail, ..CheckOptions::default() };
-            let told = told(text.as_bytes(), &options);
-            assert!(told.ends_with(&format!("exit {code}")), "{fail:?}: {told}\nof {text}");
+            let output = run_check(text.as_bytes(), &options);
+            assert!(output.ends_with(&format!("exit {code}")), "{fail:?}: {output}\nof {text}");
         }
     }
 }
 
 #[test]
-fn instants_order_entries_where_all_have_one() {
+fn entries_are_ordered_by_timestamp_when_all_have_one() {
     let entry = |at: &str, process: u32, kind: &str, function: &str, value: &str| {
         format!(
             "{{{at}\"process\":{process},\"type\":\"{kind}\",\"f\":\"{function}\",\
@@ -182,8 +188,8 @@ fn instants_order_entries_where_all_have_one() {
         ]
         .concat()
     };
-    let at = |instants: [&str; 6]| {
-        let fields = instants.map(|instant| format!("\"at\":{instant},"));
+    let at = |timestamps: [&str; 6]| {
+        let fields = timestamps.map(|timestamp| format!("\"at\":{timestamp},"));
         joined(fields.each_ref().map(|field| field.as_str()))
     };
     for (text, order, code) in [
@@ -195,8 +201,11 @@ fn instants_order_entries_where_all_have_one() {
         (joined([""; 6]), "ordered by line", 1),
         (joined(["\"at\":1,", "\"at\":2,", "", "", "", ""]), "ordered by line", 1),
     ] {
-        let told = told(text.as_bytes(), &CheckOptions::default());
-        assert!(told.contains(order) && told.ends_with(&format!("exit {code}")), "{told}\n{text}");
+        let output = run_check(text.as_bytes(), &CheckOptions::default());
+        assert!(
+            output.contains(order) && output.ends_with(&format!("exit {code}")),
+            "{output}\n{text}"
+        );
     }
     for (text, want) in [
         (
@@ -213,145 +222,161 @@ fn instants_order_entries_where_all_have_one() {
              timestamp such as 2026-01-31T10:00:00.5Z",
         ),
     ] {
-        assert_eq!(told(text.as_bytes(), &CheckOptions::default()), format!("exit {want}"));
+        assert_eq!(run_check(text.as_bytes(), &CheckOptions::default()), format!("exit {want}"));
     }
 }
 
 #[test]
-fn numbers_are_equal_as_numbers() {
+fn numbers_compare_equal_across_representations() {
     let transactions = r#"
 {"index":0,"type":"ok","process":0,"f":"txn","value":[["w","x",1]]}
 {"index":1,"type":"ok","process":1,"f":"txn","value":[["r","x","1"]]}
 {"index":2,"type":"ok","process":1,"f":"txn","value":[["r","x",1.0]]}
 "#;
-    judge(
+    assert_verdicts(
         &CheckOptions::default(),
         &[
-            (&history(&["0 write 1 1", "1 read nil 1.0"]), "0", "linearizable as kv"),
-            (&history(&["0 write 1 1", "1 read nil \"1\""]), "0", "linearizable as kv"),
-            (&history(&["0 write 1 1", "1 read nil 1.5"]), "1", "not linearizable as kv"),
-            (&history(&["0 enqueue 1 1", "1 dequeue nil 1.0"]), "0", "linearizable as queue"),
+            (&edn_history(&["0 write 1 1", "1 read nil 1.0"]), "0", "linearizable as kv"),
+            (&edn_history(&["0 write 1 1", "1 read nil \"1\""]), "0", "linearizable as kv"),
+            (&edn_history(&["0 write 1 1", "1 read nil 1.5"]), "1", "not linearizable as kv"),
+            (&edn_history(&["0 enqueue 1 1", "1 dequeue nil 1.0"]), "0", "linearizable as queue"),
             (transactions, "0", "strongest level that holds: strict-serializable"),
         ],
     );
 }
 
 #[test]
-fn models_are_told_from_the_operations() {
-    let moved = "{:from_0,_:to_1,_:amount_5}";
-    let left = "{0_5,_1_15,_2_10,_3_10,_4_10,_5_10,_6_10,_7_10}";
+fn model_is_inferred_from_operations() {
+    let transfer = "{:from_0,_:to_1,_:amount_5}";
+    let balances = "{0_5,_1_15,_2_10,_3_10,_4_10,_5_10,_6_10,_7_10}";
     let sent = "0 send [[:send_\"8\"_1]] [[:send_\"8\"_[0_1]]]";
     let polled = "1 poll [[:poll]] [[:poll_{\"8\"_[[0_1]]}]]";
-    let strange = "1 poll [[:poll]] [[:poll_{\"8\"_[[0_7]]}]]";
+    let bad_poll = "1 poll [[:poll]] [[:poll_{\"8\"_[[0_7]]}]]";
     let drained = ["0 enqueue 1 1", "0 enqueue 2 2", "1 drain nil [1_2]"];
-    let wrong = ["0 enqueue 2 2", "0 enqueue 1 1", "1 drain nil [1_2]"];
-    judge(
+    let out_of_order = ["0 enqueue 2 2", "0 enqueue 1 1", "1 drain nil [1_2]"];
+    assert_verdicts(
         &CheckOptions::default(),
         &[
-            (&history(&drained), "0", "linearizable as queue"),
-            (&history(&wrong), "1", "not linearizable as queue"),
-            (&history(&["0 push 1 1", "0 push 2 2", "0 pop nil 2"]), "0", "linearizable as stack"),
-            (&history(&["0 add 2 2", "0 read nil 2"]), "0", "linearizable as counter"),
-            (&history(&["0 increment nil nil", "0 read nil 1"]), "0", "linearizable as counter"),
-            (&history(&["0 set 2 2", "0 get nil 2"]), "0", "linearizable as kv"),
-            (&history(&["0 append a a", "0 read nil a"]), "0", "linearizable as kv"),
-            (&history(&["0 append 7 0", "0 read 0 [7]"]), "0", "linearizable as log"),
-            (&history(&["0 add 2 2", "0 read nil #{2}"]), "0", "linearizable as growing-set"),
-            (&history(&["0 add 2 2", "0 contains 2 true"]), "0", "linearizable as set"),
-            (&history(&[sent, polled]), "0", "consistent as kafka"),
-            (&history(&[sent]), "0", "consistent as kafka\n1 message sent for certain and never"),
-            (&history(&[sent, strange]), "1", "not consistent as kafka: inconsistent-offsets"),
-            (&history(&["0 acquire nil nil"]), "0", "linearizable as lock"),
-            (&history(&["0 generate nil 7"]), "0", "linearizable as unique-ids"),
+            (&edn_history(&drained), "0", "linearizable as queue"),
+            (&edn_history(&out_of_order), "1", "not linearizable as queue"),
             (
-                &history(&["0 broadcast 7 7", "1 read nil []", "1 read nil [7]"]),
+                &edn_history(&["0 push 1 1", "0 push 2 2", "0 pop nil 2"]),
+                "0",
+                "linearizable as stack",
+            ),
+            (&edn_history(&["0 add 2 2", "0 read nil 2"]), "0", "linearizable as counter"),
+            (
+                &edn_history(&["0 increment nil nil", "0 read nil 1"]),
+                "0",
+                "linearizable as counter",
+            ),
+            (&edn_history(&["0 set 2 2", "0 get nil 2"]), "0", "linearizable as kv"),
+            (&edn_history(&["0 append a a", "0 read nil a"]), "0", "linearizable as kv"),
+            (&edn_history(&["0 append 7 0", "0 read 0 [7]"]), "0", "linearizable as log"),
+            (&edn_history(&["0 add 2 2", "0 read nil #{2}"]), "0", "linearizable as growing-set"),
+            (&edn_history(&["0 add 2 2", "0 contains 2 true"]), "0", "linearizable as set"),
+            (&edn_history(&[sent, polled]), "0", "consistent as kafka"),
+            (
+                &edn_history(&[sent]),
+                "0",
+                "consistent as kafka\n1 message sent for certain and never",
+            ),
+            (&edn_history(&[sent, bad_poll]), "1", "not consistent as kafka: inconsistent-offsets"),
+            (&edn_history(&["0 acquire nil nil"]), "0", "linearizable as lock"),
+            (&edn_history(&["0 generate nil 7"]), "0", "linearizable as unique-ids"),
+            (
+                &edn_history(&["0 broadcast 7 7", "1 read nil []", "1 read nil [7]"]),
                 "0",
                 "consistent as",
             ),
             (
-                &history(&[&format!("0 transfer {moved} nil"), &format!("0 read nil {left}")]),
+                &edn_history(&[
+                    &format!("0 transfer {transfer} nil"),
+                    &format!("0 read nil {balances}"),
+                ]),
                 "0",
                 "consistent as bank",
             ),
         ],
     );
-    let unknown = history(&["0 put 1 1", "0 take nil 1"]);
+    let unknown = edn_history(&["0 put 1 1", "0 take nil 1"]);
     assert_eq!(
-        told(unknown.as_bytes(), &CheckOptions::default()),
-        "exit line 1: field `f`: no model is known by the operations put, take; name one with --model"
+        run_check(unknown.as_bytes(), &CheckOptions::default()),
+        "exit line 1: field `f`: cannot infer a model from the operations put, take; specify one \
+         with --model"
     );
 }
 
 #[test]
-fn values_need_not_be_numbers() {
-    judge(
+fn non_numeric_values_are_supported() {
+    assert_verdicts(
         &CheckOptions::default(),
         &[
             (
-                &history(&["0 enqueue \"job-a\" nil", "1 dequeue nil \"job-a\""]),
+                &edn_history(&["0 enqueue \"job-a\" nil", "1 dequeue nil \"job-a\""]),
                 "0",
                 "linearizable",
             ),
             (
-                &history(&["0 enqueue \"job-a\" nil", "1 dequeue nil \"job-b\""]),
+                &edn_history(&["0 enqueue \"job-a\" nil", "1 dequeue nil \"job-b\""]),
                 "1",
-                "not linearizable as queue: no-order: c1's `Take` was answered job-b",
+                "not linearizable as queue: no-order: c1's `Take` returned job-b",
             ),
-            (&history(&["0 add \"a\" nil", "1 read nil #{\"a\"}"]), "0", "linearizable"),
+            (&edn_history(&["0 add \"a\" nil", "1 read nil #{\"a\"}"]), "0", "linearizable"),
             (
-                &history(&["0 generate nil \"n1-1\"", "1 generate nil \"n1-2\""]),
+                &edn_history(&["0 generate nil \"n1-1\"", "1 generate nil \"n1-2\""]),
                 "0",
                 "linearizable",
             ),
             (
-                &history(&["0 generate nil [\"n1\"_1]", "1 generate nil [\"n1\"_1]"]),
+                &edn_history(&["0 generate nil [\"n1\"_1]", "1 generate nil [\"n1\"_1]"]),
                 "1",
                 "not linearizable as unique-ids",
             ),
-            (&history(&["0 write [1_2] nil", "1 read nil [1_2]"]), "0", "linearizable as kv"),
+            (&edn_history(&["0 write [1_2] nil", "1 read nil [1_2]"]), "0", "linearizable as kv"),
         ],
     );
 }
 
 /// Jepsen's `independent` workloads wrap every value in a `[key value]` pair.
 #[test]
-fn keys_may_stand_before_values() {
+fn key_value_tuples_are_checked_per_key() {
     let queues = ["0 enqueue [x_1] [x_1]", "0 enqueue [y_2] [y_2]", "1 dequeue [y_nil] [y_2]"];
-    let late = ["0 enqueue [x_1] [x_1]", "0 enqueue [y_2] [y_2]", "1 dequeue [y_nil] [y_1]"];
+    let wrong_key = ["0 enqueue [x_1] [x_1]", "0 enqueue [y_2] [y_2]", "1 dequeue [y_nil] [y_1]"];
     let triple = ["0 write [a_1] [a_1]", "1 cas [a_1_2] [a_1_2]", "0 read [a_nil] [a_2]"];
     let nested = ["0 write [a_1] [a_1]", "1 cas [a_[1_2]] [a_[1_2]]", "0 read [a_nil] [a_1]"];
-    judge(
+    assert_verdicts(
         &CheckOptions::default(),
         &[
-            (&history(&queues), "0", "linearizable as queue, each of 2 keys by itself"),
-            (&history(&late), "1", "not linearizable as queue, key y: no-order"),
-            (&history(&triple), "0", "linearizable as kv"),
-            (&history(&nested), "1", "not linearizable as kv: stale-read: c0 read a = 1"),
+            (&edn_history(&queues), "0", "linearizable as queue, each of 2 keys by itself"),
+            (&edn_history(&wrong_key), "1", "not linearizable as queue, key y: no-order"),
+            (&edn_history(&triple), "0", "linearizable as kv"),
+            (&edn_history(&nested), "1", "not linearizable as kv: stale-read: c0 read a = 1"),
         ],
     );
 }
 
 #[test]
-fn nil_after_a_write_is_unknown_to_jepsen() {
-    let text = history(&["0 write 1 1", "0 read nil nil"]);
-    say(
+fn nil_read_after_write_defaults_to_unknown() {
+    let text = edn_history(&["0 write 1 1", "0 read nil nil"]);
+    assert_output(
         text.as_bytes(),
         &CheckOptions::default(),
         expect![[r#"
         read as Jepsen EDN: 2 operations, 0 pending, ordered by line
-        1 read of nil after a write taken for an unknown value, as Knossos does; --nil absent says that nothing was there
+        1 read of nil after a write treated as an unknown value, as in Knossos; use --nil absent if nil means no value
         linearizable as kv
         exit 0"#]],
     );
     let options = CheckOptions { nil: Some(NilMeans::Absent), ..CheckOptions::default() };
-    judge(&options, &[(&text, "1", "not linearizable as kv: stale-read")]);
+    assert_verdicts(&options, &[(&text, "1", "not linearizable as kv: stale-read")]);
 }
 
 #[test]
-fn the_first_state_may_be_told() {
-    let register = history(&["0 read nil 0", "0 cas [0_3] [0_3]"]);
-    let keys = history(&["1 read [a_nil] [a_v95]", "0 cas [a_[v95_v96]] [a_[v95_v96]]"]);
-    let queue = history(&["0 dequeue nil 1", "0 dequeue nil b"]);
+fn initial_option_sets_starting_state() {
+    let register = edn_history(&["0 read nil 0", "0 cas [0_3] [0_3]"]);
+    let keys = edn_history(&["1 read [a_nil] [a_v95]", "0 cas [a_[v95_v96]] [a_[v95_v96]]"]);
+    let queue = edn_history(&["0 dequeue nil 1", "0 dequeue nil b"]);
     let transaction = "{:process 0, :type :ok, :f :txn, :value [[:r :x 1] [:w :x 2]]}\n";
     for (text, initial) in [
         (&*register, "0"),
@@ -360,66 +385,68 @@ fn the_first_state_may_be_told() {
         (&queue, "[1 b]"),
         (transaction, "{x 1}"),
     ] {
-        let without = told(text.as_bytes(), &CheckOptions::default());
+        let without = run_check(text.as_bytes(), &CheckOptions::default());
         assert!(without.contains("--initial") && without.ends_with("exit 1"), "{without}\n{text}");
         let initial = Some(Datum::parse(initial).expect("invalid EDN"));
         let options = CheckOptions { initial, ..CheckOptions::default() };
-        let with = told(text.as_bytes(), &options);
+        let with = run_check(text.as_bytes(), &options);
         assert!(with.ends_with("exit 0"), "{with}\n{text}");
     }
 }
 
 #[test]
-fn where_nothing_was_answered_nothing_was_judged() {
+fn history_without_successful_operations_is_undecided() {
     let failed = "\
 {:process 1, :type :invoke, :f :txn, :value [[:append :a 1]]}
 {:process 1, :type :fail, :f :txn, :value [[:append :a 1]]}
 ";
-    let unknown = history(&["1 read nil info", "2 write 1 info"]);
-    judge(
+    let unknown = edn_history(&["1 read nil info", "2 write 1 info"]);
+    assert_verdicts(
         &CheckOptions::default(),
         &[
-            (failed, "4", "nothing was judged: none of 1 was committed (1 failed, 0 unknown)"),
-            (&unknown, "4", "nothing was judged: none of 2 was answered (0 failed, 2 unknown)"),
+            (failed, "4", "nothing was checked: none of 1 was committed (1 failed, 0 unknown)"),
+            (&unknown, "4", "nothing was checked: none of 2 was answered (0 failed, 2 unknown)"),
         ],
     );
-    let nothing = "exit it has no operations, so there is nothing to judge";
-    assert_eq!(told(b"", &CheckOptions::default()), nothing);
+    let nothing = "exit the file has no operations, so there is nothing to check";
+    assert_eq!(run_check(b"", &CheckOptions::default()), nothing);
 }
 
 #[test]
-fn gzip_is_unpacked() {
+fn gzip_input_is_decompressed() {
     const CUT: usize = 60;
-    let mut packer = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    packer.write_all(&STALE.as_bytes()[..CUT]).expect("in-memory write");
-    let half = packer.finish().expect("in-memory write");
-    let text = STALE.split_at(CUT).1;
+    let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(&STALE_READ_HISTORY.as_bytes()[..CUT]).expect("in-memory write");
+    let half = encoder.finish().expect("in-memory write");
+    let text = STALE_READ_HISTORY.split_at(CUT).1;
     let broken = read(&half[..], None).expect("the header is valid").find_map(Result::err);
     assert!(broken.is_some(), "truncated input should be an error");
-    let mut packer = GzEncoder::new(half, flate2::Compression::fast());
-    packer.write_all(text.as_bytes()).expect("in-memory write");
-    let both = packer.finish().expect("in-memory write");
+    let mut encoder = GzEncoder::new(half, flate2::Compression::fast());
+    encoder.write_all(text.as_bytes()).expect("in-memory write");
+    let both = encoder.finish().expect("in-memory write");
     let entries = read(&both[..], None).expect("multi-member gzip is valid");
     assert_eq!((entries.format(), entries.filter_map(Result::ok).count()), (Format::Edn, 6));
 }
 
 #[test]
-fn text_may_come_from_windows() {
-    let marked = format!("\u{feff}{}", STALE.replace('\n', "\r\n"));
-    let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let big: Vec<u8> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
-    let joined = format!("{marked}{marked}").into_bytes();
-    let old = STALE.replace('\n', "\r").into_bytes();
-    for (bytes, want) in [(marked.into_bytes(), 6), (little, 6), (big, 6), (old, 6), (joined, 12)] {
+fn reader_accepts_bom_utf16_and_crlf() {
+    let with_bom = format!("\u{feff}{}", STALE_READ_HISTORY.replace('\n', "\r\n"));
+    let little: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let big: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    let joined = format!("{with_bom}{with_bom}").into_bytes();
+    let cr_only = STALE_READ_HISTORY.replace('\n', "\r").into_bytes();
+    for (bytes, want) in
+        [(with_bom.into_bytes(), 6), (little, 6), (big, 6), (cr_only, 6), (joined, 12)]
+    {
         let entries = read(&bytes[..], None).expect("the format is detected");
         assert_eq!((entries.format(), entries.map(Result::unwrap).count()), (Format::Edn, want));
     }
 }
 
 #[test]
-fn formats_are_detected() {
+fn input_format_is_detected_automatically() {
     let strict = "strongest level that holds: strict-serializable";
-    let texts = [
+    let cases = [
         (r#"{"at":1,"process":"c1","type":"ok","value":[["w","x",1]]}"#, "squall JSON", strict),
         ("; a comment\n[{:process 0, :type :ok, :value [[:w :x 1]]}]", "Jepsen EDN", strict),
         ("#jepsen.history.Op{:process 0, :type :ok, :value [[:w :x 1]]}", "Jepsen EDN", strict),
@@ -471,13 +498,13 @@ fn formats_are_detected() {
             "strongest level that holds: ",
         ),
     ];
-    detected(&texts);
+    assert_formats_detected(&cases);
     assert!(read("what is this".as_bytes(), None).is_err());
 }
 
 #[test]
-fn porcupines_operations_and_events_are_detected() {
-    let texts = [
+fn porcupine_formats_are_detected() {
+    let cases = [
         (
             "{:process 0, :type :invoke, :f :put, :key \"0\", :value 1}\n{:process 0, :type :ok, :f :put}",
             "Porcupine operations",
@@ -499,49 +526,49 @@ fn porcupines_operations_and_events_are_detected() {
             "linearizable as kv",
         ),
     ];
-    detected(&texts);
+    assert_formats_detected(&cases);
 }
 
 /// For each `(history, format, verdict)`, asserts the detected format and the verdict.
-fn detected(texts: &[(&str, &str, &str)]) {
-    for (text, format, verdict) in texts {
-        let told = told(text.as_bytes(), &CheckOptions::default());
-        assert!(told.starts_with(&format!("read as {format}: ")), "{told}\nof {text}");
-        assert!(told.contains(&format!("\n{verdict}")), "{told}\nof {text}");
+fn assert_formats_detected(cases: &[(&str, &str, &str)]) {
+    for (text, format, verdict) in cases {
+        let output = run_check(text.as_bytes(), &CheckOptions::default());
+        assert!(output.starts_with(&format!("read as {format}: ")), "{output}\nof {text}");
+        assert!(output.contains(&format!("\n{verdict}")), "{output}\nof {text}");
     }
 }
 
 /// In the Plume format, each line carries a transaction id, and id -1 marks an aborted transaction.
 #[test]
-fn plumes_lines_may_be_anywhere() {
+fn plume_format_allows_interleaved_transactions() {
     let torn = "w(0,1,0,0)\nr(0,1,1,1)\nw(1,1,0,0)\nr(1,0,1,1)\n";
     let aborted = "w(0,1,0,-1)\nr(0,1,1,1)\n";
     let options = CheckOptions { level: Some(String::from("read-atomic")), ..Default::default() };
-    judge(&options, &[(torn, "1", "read-atomic: violated")]);
+    assert_verdicts(&options, &[(torn, "1", "read-atomic: violated")]);
     let options =
         CheckOptions { level: Some(String::from("read-committed")), ..Default::default() };
-    judge(
+    assert_verdicts(
         &options,
         &[(torn, "0", "read-committed: ok"), (aborted, "1", "read-committed: violated")],
     );
 }
 
 #[test]
-fn mistakes_are_named_by_line_and_field() {
+fn parse_errors_report_line_and_field() {
     let options = CheckOptions::default();
     for (text, want) in [
         (
             "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :okay, :f :read}",
-            "line 2: field `type`: `okay` is none of invoke, ok, fail, info",
+            "line 2: field expected invoke, ok, fail or info, found `type`: `okay`",
         ),
         (
             "{:process 0, :type :ok, :f :read, :value 1}",
-            "line 1: field `process`: c0 is answered without having asked",
+            "line 1: field `process`: c0 has a completion without an invocation",
         ),
         (
             "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :invoke, :f :read}",
-            "line 2: field `process`: c0 asks while it waits for an answer to line 1; if that \
-             never came, write an `info` for it first",
+            "line 2: field `process`: c0 invokes an operation while line 1 is still pending; if \
+             that call never completed, write an `info` for it first",
         ),
         (
             "{:process 0, :f :read}",
@@ -553,7 +580,8 @@ fn mistakes_are_named_by_line_and_field() {
         ),
         (
             "{:process 0, :type :invoke, :f :jump, :value 1}",
-            "line 1: field `f`: no model is known by the operations jump; name one with --model",
+            "line 1: field `f`: cannot infer a model from the operations jump; specify one with \
+             --model",
         ),
         (
             "{:process 0, :type :invoke, :f :cas, :value 1}",
@@ -561,21 +589,21 @@ fn mistakes_are_named_by_line_and_field() {
         ),
         (
             "{:process 0, :type :invoke\n",
-            "line 2: the file ends in the middle of what begins on line 1",
+            "line 2: unexpected end of file in the entry that begins on line 1",
         ),
         (
             "[{:process 0, :type :invoke, :f :read}",
-            "line 1: the file ends before its list does: no `]`",
+            "line 1: unexpected end of file: the list has no closing `]`",
         ),
         (
             "{\"at\":1, \"type\": \"invoke\", \"f\": \"read\"}\n",
-            "line 1: field `process`: is missing; write who asks, as a number or a name",
+            "line 1: field `process`: is missing; write the client's number or name",
         ),
-        ("{\"at\":1,\n", "line 2: the file ends in the middle of what begins on line 1"),
-        ("{\"at\":\"\\ud800\"}", "line 1: `\\ud800` is half a character"),
+        ("{\"at\":1,\n", "line 2: unexpected end of file in the entry that begins on line 1"),
+        ("{\"at\":\"\\ud800\"}", "line 1: `\\ud800` is an unpaired surrogate"),
         (
             "{:process 0, :type \"\u{1b}[1m\"}",
-            "line 1: field `type`: `\\u001b[1m` is none of invoke, ok, fail, info",
+            "line 1: field expected invoke, ok, fail or info, found `type`: `\\u001b[1m`",
         ),
         ("r 1\n", "line 1: expected `r key value` or `w key value`"),
         ("w(1,2)\n", "line 1: expected `w(key,value,session,transaction)`, or the same with r"),
@@ -600,7 +628,7 @@ fn mistakes_are_named_by_line_and_field() {
 
 /// Maelstrom sets `:final?` on the reads that must observe all updates.
 #[test]
-fn marked_reads_alone_are_judged() {
+fn only_final_reads_are_checked_when_marked() {
     let read = |process, value: &str, mark: &str| {
         format!(
             "{{:process {process}, :type :invoke, :f :read{mark}}}\n\
@@ -608,9 +636,9 @@ fn marked_reads_alone_are_judged() {
         )
     };
     let last = ", :final? true";
-    let set = |seen| history(&["0 add 1 1"]) + &read(1, "[]", "") + &read(1, seen, last);
-    let counter = |sum| history(&["0 add -3 -3"]) + &read(1, "0", "") + &read(1, sum, last);
-    let seen = history(&["0 add 1 1"]) + &read(1, "[]", "") + &read(1, "[1]", "");
+    let set = |seen| edn_history(&["0 add 1 1"]) + &read(1, "[]", "") + &read(1, seen, last);
+    let counter = |sum| edn_history(&["0 add -3 -3"]) + &read(1, "0", "") + &read(1, sum, last);
+    let seen = edn_history(&["0 add 1 1"]) + &read(1, "[]", "") + &read(1, "[1]", "");
     let note = "final reads are marked, and they alone are judged";
     for (text, code, verdict) in [
         (set("[1]"), 0, "\nconverged as growing-set\n"),
@@ -619,40 +647,40 @@ fn marked_reads_alone_are_judged() {
         (counter("0"), 1, "\nnot converged as counter: wrong-sum: "),
         (seen, 1, "\nnot linearizable as growing-set: missed-value: "),
     ] {
-        let told = told(text.as_bytes(), &CheckOptions::default());
-        assert_eq!(told.contains(note), text.contains(last), "{told}");
-        assert!(told.contains(verdict) && told.ends_with(&format!("exit {code}")), "{told}");
+        let output = run_check(text.as_bytes(), &CheckOptions::default());
+        assert_eq!(output.contains(note), text.contains(last), "{output}");
+        assert!(output.contains(verdict) && output.ends_with(&format!("exit {code}")), "{output}");
     }
     let level = Some(String::from("linearizable"));
     let options = CheckOptions { level, ..CheckOptions::default() };
-    assert!(told(set("[1]").as_bytes(), &options).ends_with("exit 1"));
+    assert!(run_check(set("[1]").as_bytes(), &options).ends_with("exit 1"));
 }
 
 /// A drain removes all remaining elements from the queue.
 #[test]
-fn what_a_drain_does_not_find_is_lost() {
+fn element_missing_from_drain_is_reported_lost() {
     let puts = ["0 enqueue 2 2", "0 enqueue 1 1"];
-    let text = |takes: &[&str]| history(&[&puts, takes].concat());
-    let turned = text(&["1 dequeue nil 1", "1 drain nil [2]"]);
+    let text = |takes: &[&str]| edn_history(&[&puts, takes].concat());
+    let reordered = text(&["1 dequeue nil 1", "1 drain nil [2]"]);
     let lost = text(&["1 drain nil [1]"]);
-    let hint = "if it is only promised that nothing is lost, in whatever order it comes: \
-                --model total-queue\n";
+    let hint =
+        "if the service only guarantees that nothing is lost, in any order: --model total-queue\n";
     let strict = CheckOptions::default();
-    assert!(told(turned.as_bytes(), &strict).contains(hint));
-    judge(
+    assert!(run_check(reordered.as_bytes(), &strict).contains(hint));
+    assert_verdicts(
         &strict,
         &[
             (&text(&["1 drain nil [2 1]"]), "0", "linearizable as queue"),
             (&text(&["1 drain nil [2]"]), "1", "not linearizable as queue"),
-            (&turned, "1", "not linearizable as queue"),
+            (&reordered, "1", "not linearizable as queue"),
         ],
     );
     let total = CheckOptions { model: Some(String::from("total-queue")), ..strict };
-    judge(
+    assert_verdicts(
         &total,
         &[
             (
-                &turned,
+                &reordered,
                 "0",
                 "consistent as total-queue\n2 delivered, 0 more than once; 0 unexpected",
             ),
@@ -671,31 +699,31 @@ fn what_a_drain_does_not_find_is_lost() {
 /// FIFO and priority queues have the same operations. If a history is valid only as a priority
 /// queue, the checker asks for `--model` instead of reporting a violation.
 #[test]
-fn a_priority_queue_is_not_taken_for_a_broken_queue() {
+fn ambiguous_queue_history_requires_explicit_model() {
     let options = CheckOptions::default();
     let keyed = |value: &str| {
         let puts = ["0 enqueue [9_1] [9_1]", "0 enqueue [9_2] [9_2]"];
         let takes = ["1 dequeue [9_nil] [9_2]", "0 enqueue [8_3] [8_3]"];
         let last = format!("1 dequeue [8_nil] [8_{value}]");
-        history(&[&puts[..], &takes, &[&last]].concat())
+        edn_history(&[&puts[..], &takes, &[&last]].concat())
     };
     for greatest_first in [
-        history(&["0 enqueue 1 1", "0 enqueue 2 2", "1 dequeue nil 2", "1 dequeue nil 1"]),
+        edn_history(&["0 enqueue 1 1", "0 enqueue 2 2", "1 dequeue nil 2", "1 dequeue nil 1"]),
         keyed("3"),
     ] {
-        let told = told(greatest_first.as_bytes(), &options);
+        let output = run_check(greatest_first.as_bytes(), &options);
         let question = "not linearizable as queue, but they are as priority-queue; say what it \
                         is, with --model queue or --model priority-queue";
-        assert!(told.ends_with(question), "{told}");
+        assert!(output.ends_with(question), "{output}");
     }
-    judge(
+    assert_verdicts(
         &options,
         &[
             // Neither model can return a value that was never enqueued, and strings have no
             // priority order.
             (&keyed("4"), "1", "not linearizable as queue"),
             (
-                &history(&[
+                &edn_history(&[
                     "0 enqueue \"a\" \"a\"",
                     "0 enqueue \"b\" \"b\"",
                     "1 dequeue nil \"b\"",
@@ -709,55 +737,55 @@ fn a_priority_queue_is_not_taken_for_a_broken_queue() {
 
 /// Jepsen's long-fork workload labels its transactions `read` and `write` rather than `txn`.
 #[test]
-fn transactions_are_known_by_their_steps() {
+fn transactions_are_detected_by_value_structure() {
     let writes = ["0 write [[:w_0_1]] [[:w_0_1]]", "1 write [[:w_1_1]] [[:w_1_1]]"];
     let reads = [
         "2 read [[:r_0_nil]_[:r_1_nil]] [[:r_0_1]_[:r_1_nil]]",
         "3 read [[:r_1_nil]_[:r_0_nil]] [[:r_1_1]_[:r_0_nil]]",
     ];
-    let text = history(&[writes, reads].concat());
-    let told = told(text.as_bytes(), &CheckOptions::default());
-    assert!(told.contains("long-fork (1)") && told.ends_with("exit 1"), "{told}");
+    let text = edn_history(&[writes, reads].concat());
+    let output = run_check(text.as_bytes(), &CheckOptions::default());
+    assert!(output.contains("long-fork (1)") && output.ends_with("exit 1"), "{output}");
 }
 
 #[test]
-fn every_workload_of_maelstrom_is_known() {
-    let said = "0 echo \"hi\" {:type_\"echo_ok\",_:echo_\"hi\"}";
-    let other = "0 echo \"hi\" {:type_\"echo_ok\",_:echo_\"ho\"}";
+fn maelstrom_workloads_are_recognised() {
+    let correct_echo = "0 echo \"hi\" {:type_\"echo_ok\",_:echo_\"hi\"}";
+    let wrong_echo = "0 echo \"hi\" {:type_\"echo_ok\",_:echo_\"ho\"}";
     let missing = "0 read [0_nil] fail";
     let keys =
         [missing, "0 write [0_3] [0_3]", "1 cas [0_[3_4]] [0_[3_4]]", "0 read [0_nil] [0_4]"];
     let options = CheckOptions::default();
-    judge(
+    assert_verdicts(
         &options,
         &[
-            (&history(&[said]), "0", "linearizable as echo"),
+            (&edn_history(&[correct_echo]), "0", "linearizable as echo"),
             (
-                &history(&[other]),
+                &edn_history(&[wrong_echo]),
                 "1",
-                "not linearizable as echo: no-order: c0's `hi` was answered ho",
+                "not linearizable as echo: no-order: c0's `hi` returned ho",
             ),
-            (&history(&keys), "0", "linearizable as kv"),
-            (&history(&["0 txn [[:w_1_2]] [[:w_1_2]]"]), "0", "strongest level"),
+            (&edn_history(&keys), "0", "linearizable as kv"),
+            (&edn_history(&["0 txn [[:w_1_2]] [[:w_1_2]]"]), "0", "strongest level"),
         ],
     );
 }
 
 #[test]
-fn banks_are_judged_by_what_they_hold() {
-    let read = |held: &str| format!("1 read nil {held}");
-    let moved = "0 transfer {:from_0,_:to_1,_:amount_15} nil";
-    judge(
+fn bank_model_checks_balances_and_total() {
+    let read = |balances: &str| format!("1 read nil {balances}");
+    let transfer = "0 transfer {:from_0,_:to_1,_:amount_15} nil";
+    assert_verdicts(
         &CheckOptions::default(),
         &[
             (
-                &history(&[moved, &read("{0_-5,_1_25}")]),
+                &edn_history(&[transfer, &read("{0_-5,_1_25}")]),
                 "1",
                 "not consistent as bank: negative-balance: c1's `Balances` = [-5, 25] (line 3) has \
                  -5 in account 0.",
             ),
             (
-                &history(&[moved, &read("{0_10,_1_10}"), &read("{0_5,_1_10}")]),
+                &edn_history(&[transfer, &read("{0_10,_1_10}"), &read("{0_5,_1_10}")]),
                 "1",
                 "not consistent as bank: wrong-total: ",
             ),
@@ -765,14 +793,14 @@ fn banks_are_judged_by_what_they_hold() {
     );
     let (model, level) = (Some(String::from("bank")), Some(String::from("sequential")));
     let options = CheckOptions { model, level, ..CheckOptions::default() };
-    let told = told(history(&[&read("{0_5}")]).as_bytes(), &options);
-    assert_eq!(told, "exit --level does not work with the model bank");
+    let output = run_check(edn_history(&[&read("{0_5}")]).as_bytes(), &options);
+    assert_eq!(output, "exit --level does not work with the model bank");
 }
 
 /// With logs from machines whose clocks differ, operations that are within the clock error of each
 /// other count as concurrent.
 #[test]
-fn clocks_may_be_off() {
+fn clock_error_option_tolerates_skew() {
     let entry = |at: u32, process: u32, kind: &str, value: &str| {
         let function = if process == 0 { "write" } else { "read" };
         format!(
@@ -790,20 +818,20 @@ fn clocks_may_be_off() {
     .concat();
     for (clock_error, code) in [(0.0, 1), (1.0, 1), (1.5, 0), (5.0, 0)] {
         let options = CheckOptions { clock_error, ..CheckOptions::default() };
-        let told = told(text.as_bytes(), &options);
-        assert!(told.ends_with(&format!("exit {code}")), "{clock_error}: {told}");
+        let output = run_check(text.as_bytes(), &options);
+        assert!(output.ends_with(&format!("exit {code}")), "{clock_error}: {output}");
     }
     let options = CheckOptions { clock_error: 1.0, ..CheckOptions::default() };
     assert_eq!(
-        told(STALE.as_bytes(), &options),
-        "exit --clock-error needs an instant in every entry, such as `at` or `time`"
+        run_check(STALE_READ_HISTORY.as_bytes(), &options),
+        "exit --clock-error needs a timestamp in every entry, such as `at` or `time`"
     );
 }
 
 /// Reads do not reveal the order of a register's versions, so the user can supply it with
 /// `--versions`.
 #[test]
-fn the_order_of_versions_may_be_told() {
+fn versions_option_sets_version_order() {
     let text = "\
 {:process 0, :type :ok, :f :txn, :value [[:w :x 1]]}
 {:process 1, :type :ok, :f :txn, :value [[:w :x 2] [:w :y 1]]}
@@ -814,26 +842,27 @@ fn the_order_of_versions_may_be_told() {
     for (versions, code) in [(None, 0), (Some("{x [2 1]}"), 0), (Some("{x [1 2], z [7]}"), 1)] {
         let (level, versions) = (level.clone(), versions.map(parse));
         let options = CheckOptions { level, versions, ..CheckOptions::default() };
-        let told = told(text.as_bytes(), &options);
-        assert!(told.ends_with(&format!("exit {code}")), "{:?}: {told}", options.versions);
+        let output = run_check(text.as_bytes(), &options);
+        assert!(output.ends_with(&format!("exit {code}")), "{:?}: {output}", options.versions);
     }
     for (versions, problem) in [
-        ("{x [1]}", "x = 2 was committed, and is not among them"),
+        ("{x [1]}", "x = 2 was committed but is not listed"),
         ("[1 2]", "expected a map such as {x [1 2]}, found [1 2]"),
         ("{x 1}", "expected the values of x as a list, found 1"),
     ] {
         let options = CheckOptions { versions: Some(parse(versions)), ..CheckOptions::default() };
-        assert_eq!(told(text.as_bytes(), &options), format!("exit --versions: {problem}"));
+        assert_eq!(run_check(text.as_bytes(), &options), format!("exit --versions: {problem}"));
     }
 }
 
 /// Asserts that a history is unchanged after being written and read back, as JSON Lines and as EDN.
-fn round_trip<M: Serve + Codec>()
+fn assert_round_trip<M: Serve + Codec>()
 where
     <M as Model>::State: Sized,
 {
-    let recipe = Recipe { seed: 5, operations: 60, pending: 4, ..Recipe::default() };
-    let mut history = recipe.make::<M>();
+    let generator =
+        HistoryGenerator { seed: 5, operations: 60, pending: 4, ..HistoryGenerator::default() };
+    let mut history = generator.generate::<M>();
     // Number the operations from 1 in assertion messages.
     let mut at = 0;
     let recording = encode::<M>(&history);
@@ -844,45 +873,48 @@ where
     let again = decode::<M>(&pair(entries).expect("pairs"), FailMeans::DidNotHappen);
     let again = again.expect("the output should decode");
     assert_eq!(again.operations.len(), history.operations.len());
-    for (one, two) in history.operations.iter_mut().zip(&again.operations) {
+    for (original, decoded) in history.operations.iter_mut().zip(&again.operations) {
         at += 1;
-        assert_eq!(one.operation, two.operation, "operation {at}");
-        assert_eq!(one.answer(), two.answer(), "operation {at}");
-        assert_eq!(one.process, two.process, "operation {at}");
+        assert_eq!(original.operation, decoded.operation, "operation {at}");
+        assert_eq!(original.answer(), decoded.answer(), "operation {at}");
+        assert_eq!(original.process, decoded.process, "operation {at}");
     }
     let mut text = Vec::new();
     write_edn(&encode::<M>(&history), &mut text).expect("in-memory write");
     let entries = read(&text[..], Some(Format::Edn)).expect("the output should parse");
     let again = decode::<M>(&pair(entries).expect("pairs"), FailMeans::DidNotHappen);
     let again = again.expect("the output should decode");
-    for (one, two) in history.operations.iter().zip(&again.operations) {
-        assert_eq!((&one.operation, one.answer()), (&two.operation, two.answer()));
+    for (original, decoded) in history.operations.iter().zip(&again.operations) {
+        assert_eq!(
+            (&original.operation, original.answer()),
+            (&decoded.operation, decoded.answer())
+        );
     }
 }
 
 #[test]
-fn what_is_written_is_read_back() {
+fn histories_round_trip_through_json_and_edn() {
     use squall_check as c;
-    round_trip::<TextKv>();
-    round_trip::<c::MultiRegister>();
-    round_trip::<c::Counter>();
-    round_trip::<c::Set>();
-    round_trip::<c::GrowingSet>();
-    round_trip::<c::Queue>();
-    round_trip::<c::Lock>();
-    round_trip::<c::Semaphore<2>>();
-    round_trip::<c::Log>();
-    round_trip::<c::GrowingList>();
-    round_trip::<c::Lease>();
-    round_trip::<c::UniqueIds>();
-    round_trip::<c::Bank<3, 5>>();
+    assert_round_trip::<TextKv>();
+    assert_round_trip::<c::MultiRegister>();
+    assert_round_trip::<c::Counter>();
+    assert_round_trip::<c::Set>();
+    assert_round_trip::<c::GrowingSet>();
+    assert_round_trip::<c::Queue>();
+    assert_round_trip::<c::Lock>();
+    assert_round_trip::<c::Semaphore<2>>();
+    assert_round_trip::<c::Log>();
+    assert_round_trip::<c::GrowingList>();
+    assert_round_trip::<c::Lease>();
+    assert_round_trip::<c::UniqueIds>();
+    assert_round_trip::<c::Bank<3, 5>>();
 }
 
 /// Knossos and Elle require an index on every entry and a new process id after an `info`
 /// completion.
 #[test]
-fn a_process_goes_on_under_another_number() {
-    let text = history(&["1 write 1 info", "1 read nil 1", "2 read nil 1"]);
+fn edn_export_assigns_new_process_id_after_info() {
+    let text = edn_history(&["1 write 1 info", "1 read nil 1", "2 read nil 1"]);
     let recording = pair(read(text.as_bytes(), None).expect("EDN")).expect("pairs");
     let mut written = Vec::new();
     write_edn(&recording, &mut written).expect("in-memory write");
@@ -898,7 +930,7 @@ fn a_process_goes_on_under_another_number() {
 }
 
 #[test]
-fn transactions_are_told_by_level() {
+fn transaction_report_shows_strongest_isolation_level() {
     let skew = r#"
 {"index":0,"type":"invoke","process":0,"f":"txn","value":[["r","x",null],["append","y",1]]}
 {"index":1,"type":"invoke","process":1,"f":"txn","value":[["r","y",null],["append","x",2]]}
@@ -908,7 +940,7 @@ fn transactions_are_told_by_level() {
 {"index":5,"type":"ok","process":0,"f":"txn","value":[["r","x",[2]],["r","y",[1]]]}
 "#
     .trim_start();
-    say(
+    assert_output(
         skew.as_bytes(),
         &CheckOptions::default(),
         expect![[r#"
@@ -920,7 +952,7 @@ fn transactions_are_told_by_level() {
     );
     let options =
         CheckOptions { level: Some(String::from("snapshot-isolation")), ..CheckOptions::default() };
-    say(
+    assert_output(
         skew.as_bytes(),
         &options,
         expect![[r#"
@@ -934,16 +966,16 @@ fn transactions_are_told_by_level() {
 }
 
 #[test]
-fn a_table_is_compared() {
+fn batch_check_compares_with_expected_verdicts() {
     let table =
         "file,model,verdict\nstale,register,illegal\nstale,kv,ok\nmissing,kv,ok\nidle,kv,ok\n";
-    let wide: Vec<u8> =
+    let utf16: Vec<u8> =
         format!("\u{feff}{table}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let table = read_table(&wide[..]).expect("UTF-16 CSV should parse");
+    let table = read_table(&utf16[..]).expect("UTF-16 CSV should parse");
     let mut out = Vec::new();
     let mut batch = Batch {
         open: &mut |name| match name {
-            "stale" => Ok(Box::new(STALE.as_bytes()) as Box<dyn Read>),
+            "stale" => Ok(Box::new(STALE_READ_HISTORY.as_bytes()) as Box<dyn Read>),
             "idle" => Ok(Box::new(&b""[..])),
             _ => Err(std::io::Error::from(std::io::ErrorKind::NotFound)),
         },
@@ -960,12 +992,12 @@ fn a_table_is_compared() {
 }
 
 #[test]
-fn the_page_stands_alone_and_opens_with_the_violation() {
+fn html_report_is_self_contained_with_violation_first() {
     let mut page = Vec::new();
     let options = CheckOptions::default();
-    let (mut out, mut words) = (Vec::new(), Vec::new());
-    let evil = STALE.replace(":value 7", ":value \"</svg><b>7\"");
-    check(evil.as_bytes(), &options, &mut out, &mut words, Some(&mut page)).expect("check runs");
+    let (mut out, mut notes) = (Vec::new(), Vec::new());
+    let evil = STALE_READ_HISTORY.replace(":value 7", ":value \"</svg><b>7\"");
+    check(evil.as_bytes(), &options, &mut out, &mut notes, Some(&mut page)).expect("check runs");
     let page = String::from_utf8(page).expect("the page is UTF-8");
     assert!(page.starts_with("<!doctype html>") && page.ends_with("</html>\n"));
     assert!(!page.contains("<script") && !page.contains("http") && !page.contains("<b>"));
@@ -974,35 +1006,37 @@ fn the_page_stands_alone_and_opens_with_the_violation() {
     assert_eq!(window.matches("<li>").count(), 3);
     assert_eq!(all.matches("<g class=\"bad\" id=").count(), 3);
     let order = "c0 Write 5 → ok, c1 Write &lt;/svg&gt;&lt;b&gt;7 → ok; then the state is \
-                 &lt;/svg&gt;&lt;b&gt;7, and no place is left for c0 Read → 5.";
+         &lt;/svg&gt;&lt;b&gt;7, and the model rejects c0 Read → 5.";
     assert!(window.contains(order), "{window}");
 }
 
 /// A requested HTML report is written whatever the result of the check.
 #[test]
-fn what_cannot_be_drawn_is_said_on_the_page() {
-    let keys = history(&["0 add [x_1] [x_1]", "0 add [y_1] [y_1]", "0 read [y_nil] [y_#{1}]"]);
-    for (text, words) in [
+fn html_report_without_diagram_shows_verdict() {
+    let keys = edn_history(&["0 add [x_1] [x_1]", "0 add [y_1] [y_1]", "0 read [y_nil] [y_#{1}]"]);
+    for (text, expected) in [
         (keys, "linearizable as growing-set, each of 2 keys by itself"),
-        (history(&["0 read nil info"]), "nothing was judged: none of 1 was answered"),
+        (edn_history(&["0 read nil info"]), "nothing was checked: none of 1 was answered"),
     ] {
-        let (mut page, mut out, mut said) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut page, mut out, mut notes) = (Vec::new(), Vec::new(), Vec::new());
         let options = CheckOptions::default();
-        check(text.as_bytes(), &options, &mut out, &mut said, Some(&mut page)).expect("check runs");
+        check(text.as_bytes(), &options, &mut out, &mut notes, Some(&mut page))
+            .expect("check runs");
         let page = String::from_utf8(page).expect("the page is UTF-8");
-        assert!(page.contains(words) && page.ends_with("</html>\n"), "{page}");
+        assert!(page.contains(expected) && page.ends_with("</html>\n"), "{page}");
     }
 }
 
 #[test]
-fn what_is_read_tells_lists_from_texts_and_logs() {
-    let read =
-        |told: &str| history(&["0 append 1 1", "1 append 2 2", &format!("2 read nil {told}")]);
-    let by_key = |add: &str, told: &str| {
-        let add = format!("0 {add} [:k_1] [:k_1]");
-        history(&[&add, &add, &format!("2 read [:k_nil] [:k_{told}]")])
+fn read_results_distinguish_list_string_and_log_models() {
+    let read = |value: &str| {
+        edn_history(&["0 append 1 1", "1 append 2 2", &format!("2 read nil {value}")])
     };
-    judge(
+    let by_key = |add: &str, value: &str| {
+        let add = format!("0 {add} [:k_1] [:k_1]");
+        edn_history(&[&add, &add, &format!("2 read [:k_nil] [:k_{value}]")])
+    };
+    assert_verdicts(
         &CheckOptions::default(),
         &[
             (&read("[1_2]"), "0", "linearizable as list"),
@@ -1010,8 +1044,8 @@ fn what_is_read_tells_lists_from_texts_and_logs() {
             (&read("[1]"), "1", "not linearizable as list: missed-value: c1 had added 2 by line 4"),
             (&read("[2_1]"), "1", "not linearizable as list: out-of-turn: c0 had appended 1 by"),
             (&read("[1_1]"), "1", "not linearizable as list: doubled-value: c2 (lines 5–6) saw 1"),
-            (&history(&["0 append :a nil", "1 get nil [:a]"]), "0", "linearizable as list"),
-            (&history(&["0 append 7 0", "1 read 0 [7]"]), "0", "linearizable as log"),
+            (&edn_history(&["0 append :a nil", "1 get nil [:a]"]), "0", "linearizable as list"),
+            (&edn_history(&["0 append 7 0", "1 read 0 [7]"]), "0", "linearizable as log"),
             (&by_key("append", "[1_1]"), "0", "linearizable as list"),
             (&by_key("append", "11"), "0", "linearizable as kv"),
             (&by_key("add", "2"), "0", "linearizable as counter"),
@@ -1020,26 +1054,41 @@ fn what_is_read_tells_lists_from_texts_and_logs() {
 }
 
 #[test]
-fn the_same_value_in_another_spelling_raises_no_alarm() {
-    judge(
+fn equivalent_value_representations_are_not_violations() {
+    assert_verdicts(
         &CheckOptions::default(),
         &[
-            (&history(&["0 write {:a_1_:b_2} nil", "0 read nil {:b_2_:a_1}"]), "0", "linearizable"),
-            (&history(&["0 write {:a_1_:b_2} nil", "0 read nil {:b_1_:a_2}"]), "1", "not linear"),
-            (&history(&["0 add {:a_1_:b_2} nil", "0 read nil [{:b_2_:a_1}]"]), "0", "linearizable"),
-            (&history(&["0 dequeue nil :empty", "0 enqueue 1 1"]), "0", "linearizable"),
-            (&history(&["0 enqueue 1 1", "0 dequeue nil :empty"]), "1", "not linear"),
-            (&history(&["0 enqueue :empty nil", "0 dequeue nil :empty"]), "0", "linearizable"),
+            (
+                &edn_history(&["0 write {:a_1_:b_2} nil", "0 read nil {:b_2_:a_1}"]),
+                "0",
+                "linearizable",
+            ),
+            (
+                &edn_history(&["0 write {:a_1_:b_2} nil", "0 read nil {:b_1_:a_2}"]),
+                "1",
+                "not linear",
+            ),
+            (
+                &edn_history(&["0 add {:a_1_:b_2} nil", "0 read nil [{:b_2_:a_1}]"]),
+                "0",
+                "linearizable",
+            ),
+            (&edn_history(&["0 dequeue nil :empty", "0 enqueue 1 1"]), "0", "linearizable"),
+            (&edn_history(&["0 enqueue 1 1", "0 dequeue nil :empty"]), "1", "not linear"),
+            (&edn_history(&["0 enqueue :empty nil", "0 dequeue nil :empty"]), "0", "linearizable"),
         ],
     );
 }
 
 #[test]
-fn what_no_model_understands_is_refused_in_the_words_of_the_file() {
-    let refused = |operations: &[&str], words: &str| {
-        let told = told(history(operations).as_bytes(), &CheckOptions::default());
-        assert!(told.contains(words), "{told}");
+fn unsupported_history_error_quotes_original_values() {
+    let assert_rejected = |operations: &[&str], expected: &str| {
+        let output = run_check(edn_history(operations).as_bytes(), &CheckOptions::default());
+        assert!(output.contains(expected), "{output}");
     };
-    refused(&["0 add :a :a", "0 read nil :a"], "expected a list, found a");
-    refused(&["0 write [1] nil", "0 append 2 2", "0 read nil [1_2]"], "both written and appended");
+    assert_rejected(&["0 add :a :a", "0 read nil :a"], "expected a list, found a");
+    assert_rejected(
+        &["0 write [1] nil", "0 append 2 2", "0 read nil [1_2]"],
+        "both written and appended",
+    );
 }

@@ -4,25 +4,26 @@
 use expect_test::{Expect, expect};
 use squall_check::format::Datum;
 use squall_check::{
-    Bank, BankAnswer, BankOp, Budget, Counter, CounterAnswer, CounterOp, GrowingList,
-    GrowingListAnswer, GrowingListOp, GrowingSet, GrowingSetAnswer, GrowingSetOp, History, Id,
-    Kafka, KafkaAnomaly, KafkaAnswer, KafkaOp, KafkaStep, KafkaTold, Linearizability, Log,
-    LogAnswer, LogOp, Model, NextId, Outcome, TextKv, TextKvAnswer, TextKvOp, UniqueIds, Verdict,
-    converged, explain, kafka, linearizable, same_total, survival,
+    Bank, BankAnswer, BankOp, Budget, Counter, CounterAnswer, CounterOp, ElementOutcome,
+    GrowingList, GrowingListAnswer, GrowingListOp, GrowingSet, GrowingSetAnswer, GrowingSetOp,
+    History, Id, Kafka, KafkaAnomaly, KafkaAnswer, KafkaOp, KafkaStep, KafkaStepResult,
+    Linearizability, Log, LogAnswer, LogOp, Model, NextId, TextKv, TextKvAnswer, TextKvOp,
+    UniqueIds, Verdict, check_convergence, check_kafka_history, check_survival,
+    check_total_balance, explain, linearizable,
 };
 
 type SetHistory = History<GrowingSetOp, GrowingSetAnswer>;
 
-fn add(history: &mut SetHistory, client: u32, element: u64, from: u64, to: u64) {
+fn record_add(history: &mut SetHistory, client: u32, element: u64, from: u64, to: u64) {
     history.complete(client, GrowingSetOp::Add(element), GrowingSetAnswer::Added, from, to);
 }
 
-fn read(history: &mut SetHistory, client: u32, seen: &[u64], from: u64, to: u64) {
-    let answer = GrowingSetAnswer::Members(seen.iter().copied().collect());
-    history.complete(client, GrowingSetOp::Read, answer, from, to);
+fn record_read(history: &mut SetHistory, client: u32, seen: &[u64], from: u64, to: u64) {
+    let result = GrowingSetAnswer::Members(seen.iter().copied().collect());
+    history.complete(client, GrowingSetOp::Read, result, from, to);
 }
 
-fn said(verdict: &Verdict) -> String {
+fn format_verdict(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Ok(_) => String::from("ok"),
         Verdict::Violated(evidence) => evidence.to_string(),
@@ -30,62 +31,63 @@ fn said(verdict: &Verdict) -> String {
     }
 }
 
-fn check<M: Model>(history: &History<M::Operation, M::Answer>, want: Expect) {
-    want.assert_eq(&said(&linearizable::<M>(history, Budget::default())));
+fn assert_verdict<M: Model>(history: &History<M::Operation, M::Answer>, want: Expect) {
+    want.assert_eq(&format_verdict(&linearizable::<M>(history, Budget::default())));
 }
 
 #[test]
-fn an_id_that_comes_twice_is_told_with_both_who_got_it() {
+fn duplicate_id_violation_names_both_clients() {
     let mut history = History::default();
     for (client, id, at) in [(1, 0, 1), (2, 1, 3), (3, 2, 5), (1, 1, 7)] {
         history.complete(client, NextId, Id(id), at, at + 1);
     }
-    check::<UniqueIds>(
+    assert_verdict::<UniqueIds>(
         &history,
-        expect!["told-twice: c2 (#3–#4) and c1 (#7–#8) were both told 1."],
+        expect!["told-twice: c2 (#3–#4) and c1 (#7–#8) both received 1."],
     );
 }
 
 #[test]
-fn sets_say_what_was_missed() {
+fn set_violation_names_missing_element() {
     let mut history = SetHistory::default();
-    add(&mut history, 1, 5, 1, 2);
-    read(&mut history, 2, &[], 3, 4);
-    check::<GrowingSet>(
+    record_add(&mut history, 1, 5, 1, 2);
+    record_read(&mut history, 2, &[], 3, 4);
+    assert_verdict::<GrowingSet>(
         &history,
         expect!["missed-value: c1 had added 5 by #2, but c2 did not see it (#3–#4)."],
     );
     let mut history = SetHistory::default();
-    add(&mut history, 1, 5, 1, 9);
-    add(&mut history, 2, 6, 1, 9);
-    read(&mut history, 3, &[5], 2, 5);
-    read(&mut history, 4, &[6], 3, 6);
-    check::<GrowingSet>(&history, expect!["fork: c3 (#2–#5) saw 5 and not 6; c4 saw 6 and not 5."]);
+    record_add(&mut history, 1, 5, 1, 9);
+    record_add(&mut history, 2, 6, 1, 9);
+    record_read(&mut history, 3, &[5], 2, 5);
+    record_read(&mut history, 4, &[6], 3, 6);
+    assert_verdict::<GrowingSet>(
+        &history,
+        expect!["fork: c3 (#2–#5) saw 5 and not 6; c4 saw 6 and not 5."],
+    );
 }
 
 #[test]
-fn logs_say_where_they_differ() {
+fn log_violation_describes_conflicting_operations() {
     let mut history = History::default();
     history.complete(1, LogOp::Append(5), LogAnswer::At(0), 1, 2);
     history.complete(2, LogOp::Append(6), LogAnswer::At(0), 3, 4);
-    check::<Log>(
+    assert_verdict::<Log>(
         &history,
-        expect!["two-entries: c1 (#1–#2) and c2 were told different entries at 0."],
+        expect!["two-entries: c1 (#1–#2) and c2 saw different entries at offset 0."],
     );
     history.operations.pop();
     history.complete(2, LogOp::Read(0), LogAnswer::Entries(vec![]), 3, 4);
-    check::<Log>(
+    assert_verdict::<Log>(
         &history,
-        expect![
-            "shorter-log: c2, which began at #3, was told of a shorter log than c1 had been by #2."
-        ],
+        expect!["shorter-log: c2, which began at #3, saw a shorter log than c1 had seen by #2."],
     );
 }
 
 #[test]
-fn long_lists_are_judged_though_their_entries_repeat() {
+fn long_list_with_repeated_entries_is_decided() {
     const LONG: u64 = 50_000;
-    let judged = |entries: Vec<u64>| {
+    let verdict_for = |entries: Vec<u64>| {
         let mut list = History::default();
         for at in 0..LONG {
             let (client, append) = ((at % 3) as u32, GrowingListOp::Append(at % 7));
@@ -98,29 +100,29 @@ fn long_lists_are_judged_though_their_entries_repeat() {
             3 * LONG,
             4 * LONG,
         );
-        said(&linearizable::<GrowingList>(&list, Budget::default()))
+        format_verdict(&linearizable::<GrowingList>(&list, Budget::default()))
     };
     let mut entries: Vec<u64> = (0..LONG).map(|at| (at ^ 1) % 7).collect();
-    assert_eq!(judged(entries.clone()), "ok");
+    assert_eq!(verdict_for(entries.clone()), "ok");
     entries.swap(40_000, 40_004);
-    assert!(judged(entries).starts_with("no-order: what c4 saw"));
+    assert!(verdict_for(entries).starts_with("no-order: what c4 saw"));
 }
 
 #[test]
-fn texts_that_grow_count_against_the_budget() {
+fn growing_strings_count_against_search_budget() {
     let mut history = History::default();
     for at in 0..1000 {
         let append = TextKvOp::Append { key: "".into(), text: "0123456789".into() };
         history.complete(1, append, TextKvAnswer::Written, 2 * at, 2 * at + 1);
     }
     // The intermediate states add up to 5 MB.
-    assert_eq!(said(&linearizable::<TextKv>(&history, Budget(10_000))), "undecided");
-    assert_eq!(said(&linearizable::<TextKv>(&history, Budget(100_000))), "ok");
+    assert_eq!(format_verdict(&linearizable::<TextKv>(&history, Budget(10_000))), "undecided");
+    assert_eq!(format_verdict(&linearizable::<TextKv>(&history, Budget(100_000))), "ok");
 }
 
 /// Each model gets a long valid history, which is then extended by one invalid operation.
 #[test]
-fn long_histories_of_what_grows_are_judged() {
+fn long_append_only_histories_are_decided() {
     const LONG: u64 = 100_000;
     let budget = Budget::default();
     let mut ids = History::default();
@@ -130,79 +132,84 @@ fn long_histories_of_what_grows_are_judged() {
         let client = (at % 3) as u32 + 1;
         ids.complete(client, NextId, Id(at), 2 * at, 2 * at + 3);
         log.complete(client, LogOp::Append(at % 7), LogAnswer::At(at), 2 * at, 2 * at + 1);
-        add(&mut set, client, at, 2 * at, 2 * at + 1);
+        record_add(&mut set, client, at, 2 * at, 2 * at + 1);
     }
     assert!(linearizable::<UniqueIds>(&ids, budget).order().is_some());
     assert!(linearizable::<Log>(&log, budget).order().is_some());
     assert!(linearizable::<GrowingSet>(&set, budget).order().is_some());
     ids.complete(1, NextId, Id(7), 2 * LONG + 4, 2 * LONG + 5);
     log.complete(1, LogOp::Read(LONG - 1), LogAnswer::Entries(vec![]), 2 * LONG, 2 * LONG + 1);
-    read(&mut set, 1, &[3], 2 * LONG, 2 * LONG + 1);
-    let told = [
+    record_read(&mut set, 1, &[3], 2 * LONG, 2 * LONG + 1);
+    let verdicts = [
         linearizable::<UniqueIds>(&ids, budget),
         linearizable::<Log>(&log, budget),
         linearizable::<GrowingSet>(&set, budget),
     ];
     assert_eq!(
-        told.map(|verdict| verdict.evidence().expect("expected a violation").reason),
+        verdicts.map(|verdict| verdict.evidence().expect("expected a violation").reason),
         ["told-twice", "shorter-log", "missed-value"]
     );
 }
 
 #[test]
-fn the_last_reads_of_sets_and_counters_have_to_converge() {
+fn final_set_and_counter_reads_must_converge() {
     let mut set = SetHistory::default();
-    add(&mut set, 1, 1, 1, 2);
-    read(&mut set, 2, &[], 3, 4);
-    read(&mut set, 2, &[1], 5, 6);
-    assert_eq!(said(&converged::<GrowingSet>(&set)), "ok");
-    read(&mut set, 3, &[], 7, 8);
+    record_add(&mut set, 1, 1, 1, 2);
+    record_read(&mut set, 2, &[], 3, 4);
+    record_read(&mut set, 2, &[1], 5, 6);
+    assert_eq!(format_verdict(&check_convergence::<GrowingSet>(&set)), "ok");
+    record_read(&mut set, 3, &[], 7, 8);
     expect!["write-lost: c3's `Read` = {} (#7) lacks 1, which c1's `Add 1` = ok (#1) had added."]
-        .assert_eq(&said(&converged::<GrowingSet>(&set)));
+        .assert_eq(&format_verdict(&check_convergence::<GrowingSet>(&set)));
     let counter = |last| {
         let mut history = History::default();
         history.complete(1, CounterOp::Add(1), CounterAnswer::Added, 1, 2);
-        history.pend(4, CounterOp::Add(-5), 2);
+        history.add_pending(4, CounterOp::Add(-5), 2);
         history.complete(2, CounterOp::Read, CounterAnswer::Value(0), 3, 4);
         history.complete(2, CounterOp::Read, CounterAnswer::Value(last), 5, 6);
-        said(&converged::<Counter>(&history))
+        format_verdict(&check_convergence::<Counter>(&history))
     };
     assert_eq!([counter(1), counter(-4)], ["ok", "ok"]);
     assert!(counter(2).starts_with("wrong-sum"), "{}", counter(2));
-    assert_eq!(said(&converged::<Counter>(&History::default())), "ok", "no reads");
+    assert_eq!(
+        format_verdict(&check_convergence::<Counter>(&History::default())),
+        "ok",
+        "no reads"
+    );
 }
 
 #[test]
-fn elements_survive_or_are_lost() {
+fn set_elements_are_classified_as_stable_lost_or_unread() {
     let mut history = SetHistory::default();
-    add(&mut history, 1, 1, 1, 2);
-    add(&mut history, 1, 2, 3, 4);
-    add(&mut history, 1, 3, 5, 6);
-    add(&mut history, 1, 4, 20, 21);
-    read(&mut history, 2, &[1, 2], 7, 8);
-    read(&mut history, 2, &[2, 3], 9, 10);
-    let found = survival::<GrowingSet>(&history).expect("a set");
-    let fates: Vec<_> = found.fates.iter().map(|fate| (fate.outcome, fate.latency)).collect();
+    record_add(&mut history, 1, 1, 1, 2);
+    record_add(&mut history, 1, 2, 3, 4);
+    record_add(&mut history, 1, 3, 5, 6);
+    record_add(&mut history, 1, 4, 20, 21);
+    record_read(&mut history, 2, &[1, 2], 7, 8);
+    record_read(&mut history, 2, &[2, 3], 9, 10);
+    let found = check_survival::<GrowingSet>(&history).expect("a set");
+    let statuses: Vec<_> =
+        found.fates.iter().map(|status| (status.outcome, status.latency)).collect();
     assert_eq!(
-        fates,
+        statuses,
         [
-            (Outcome::Lost, Some(6)),
-            (Outcome::Stable, Some(0)),
-            (Outcome::Stable, Some(2)),
-            (Outcome::NeverRead, None),
+            (ElementOutcome::Lost, Some(6)),
+            (ElementOutcome::Stable, Some(0)),
+            (ElementOutcome::Stable, Some(2)),
+            (ElementOutcome::NeverRead, None),
         ]
     );
-    assert_eq!(found.stale().map(|fate| fate.element).collect::<Vec<_>>(), [3]);
-    assert_eq!(found.latency(Outcome::Stable, 1000), Some(2));
+    assert_eq!(found.stale().map(|status| status.element).collect::<Vec<_>>(), [3]);
+    assert_eq!(found.latency(ElementOutcome::Stable, 1000), Some(2));
     expect![
         "element-lost: 1 was added by c1's `Add 1` = ok (#1) and is lost: c2's `Read` = {2, 3} (#9) missed it."
     ]
-        .assert_eq(&said(&found.verdict::<GrowingSet>(&history)));
+        .assert_eq(&format_verdict(&found.verdict::<GrowingSet>(&history)));
 }
 
 /// Returns the anomalies in a sequential, single-key Kafka history. Each step is a send (`s5@0`
 /// sends value 5 at offset 0) or a poll (`p5@0,6@1`).
-fn partitioned(script: &[(u32, &str)]) -> Vec<KafkaAnomaly> {
+fn kafka_anomalies(script: &[(u32, &str)]) -> Vec<KafkaAnomaly> {
     let mut history = History::default();
     let key = Datum::from(1);
     let entry = |text: &str| {
@@ -211,57 +218,61 @@ fn partitioned(script: &[(u32, &str)]) -> Vec<KafkaAnomaly> {
     };
     for (at, (client, step)) in (1..).zip(script) {
         let (kind, rest) = step.split_at(1);
-        let (asked, told) = match kind {
+        let (request, response) = match kind {
             "s" => {
                 let (offset, value) = entry(rest);
-                (KafkaStep::Send { key: key.clone(), value }, KafkaTold::Sent(Some(offset)))
+                (KafkaStep::Send { key: key.clone(), value }, KafkaStepResult::Sent(Some(offset)))
             }
             _ => {
                 let log = rest.split(',').map(entry).collect();
-                (KafkaStep::Poll, KafkaTold::Polled(vec![(key.clone(), log)]))
+                (KafkaStep::Poll, KafkaStepResult::Polled(vec![(key.clone(), log)]))
             }
         };
         history.complete(
             *client,
-            KafkaOp(vec![asked]),
-            KafkaAnswer(vec![told]),
+            KafkaOp(vec![request]),
+            KafkaAnswer(vec![response]),
             2 * at,
             2 * at + 1,
         );
     }
-    kafka(&history).findings.into_iter().map(|finding| finding.kind).collect()
+    check_kafka_history(&history).findings.into_iter().map(|finding| finding.kind).collect()
 }
 
 #[test]
-fn partitioned_logs_are_checked_as_jepsen_does() {
+fn kafka_anomalies_match_jepsen_definitions() {
     use KafkaAnomaly as Kind;
     let sent = [(1, "sa@0"), (1, "sb@1"), (1, "sc@3")];
-    let with = |more: &[(u32, &'static str)]| partitioned(&[&sent[..], more].concat());
-    assert_eq!(with(&[(2, "pa@0,b@1"), (2, "pc@3")]), []);
-    assert_eq!(with(&[(2, "pa@0"), (2, "pc@3")]), [Kind::LostWrite, Kind::PollSkip]);
-    assert_eq!(with(&[(2, "pa@0,b@1"), (2, "pb@1")]), [Kind::NonmonotonicPoll]);
-    assert_eq!(with(&[(2, "pb@1,a@0")]), [Kind::IntNonmonotonicPoll]);
-    assert_eq!(with(&[(2, "pa@0,c@3"), (3, "pb@1")]), [Kind::IntPollSkip]);
-    assert_eq!(with(&[(2, "pa@0,x@1")]), [Kind::InconsistentOffsets, Kind::UnwrittenRead]);
-    assert_eq!(with(&[(2, "pa@0,b@1,a@2")])[0], Kind::Duplicate);
+    let anomalies_with =
+        |more: &[(u32, &'static str)]| kafka_anomalies(&[&sent[..], more].concat());
+    assert_eq!(anomalies_with(&[(2, "pa@0,b@1"), (2, "pc@3")]), []);
+    assert_eq!(anomalies_with(&[(2, "pa@0"), (2, "pc@3")]), [Kind::LostWrite, Kind::PollSkip]);
+    assert_eq!(anomalies_with(&[(2, "pa@0,b@1"), (2, "pb@1")]), [Kind::NonmonotonicPoll]);
+    assert_eq!(anomalies_with(&[(2, "pb@1,a@0")]), [Kind::IntNonmonotonicPoll]);
+    assert_eq!(anomalies_with(&[(2, "pa@0,c@3"), (3, "pb@1")]), [Kind::IntPollSkip]);
+    assert_eq!(
+        anomalies_with(&[(2, "pa@0,x@1")]),
+        [Kind::InconsistentOffsets, Kind::UnwrittenRead]
+    );
+    assert_eq!(anomalies_with(&[(2, "pa@0,b@1,a@2")])[0], Kind::Duplicate);
 }
 
 /// Minimising this eight-operation window requires unusually long searches.
 #[test]
-fn a_window_that_is_hard_to_search_is_minimal_too() {
+fn violation_window_is_minimal_despite_expensive_search() {
     let mut history = History::default();
     let (key, value) = (Datum::from(0), |value: u64| Datum::from(value));
     let send = |sent| KafkaOp(vec![KafkaStep::Send { key: key.clone(), value: value(sent) }]);
-    let sent = |offset| KafkaAnswer(vec![KafkaTold::Sent(Some(offset))]);
+    let sent = |offset| KafkaAnswer(vec![KafkaStepResult::Sent(Some(offset))]);
     let log = [1001, 1002, 1003, 2003, 2001, 3003].map(value);
-    let polled = KafkaTold::Polled(vec![(key.clone(), (0..).zip(log).collect())]);
+    let polled = KafkaStepResult::Polled(vec![(key.clone(), (0..).zip(log).collect())]);
     history.complete(1, send(1001), sent(0), 0, 0);
     history.complete(2, send(1002), sent(1), 0, 1);
     history.complete(3, send(1003), sent(2), 1, 1);
-    history.pend(1, send(2001), 1);
+    history.add_pending(1, send(2001), 1);
     history.complete(2, KafkaOp(vec![KafkaStep::Poll]), KafkaAnswer(vec![polled]), 2, 3);
     history.complete(3, send(2003), sent(3), 2, 2);
-    history.pend(3, send(3003), 2);
+    history.add_pending(3, send(3003), 2);
     history.complete(4, send(3004), sent(5), 3, 3);
     let verdict = linearizable::<Kafka>(&history, Budget::default());
     let evidence = verdict.evidence().expect("two entries are at offset 5");
@@ -269,22 +280,23 @@ fn a_window_that_is_hard_to_search_is_minimal_too() {
     assert!(found.minimal, "{found:?}");
 }
 
-/// `same_total` checks a bank with any number of accounts. If the initial balances are known, the
-/// bank can also be checked for linearizability.
+/// `check_total_balance` checks a bank with any number of accounts. If the initial balances are
+/// known, the bank can also be checked for linearizability.
 #[test]
-fn money_is_neither_made_nor_lost() {
+fn bank_total_must_be_conserved() {
     let transfer = BankOp::Transfer { from: 0, to: 1, amount: 5 };
     let mut history = History::default();
     let balances = |balances: &[u64]| BankAnswer::Balances(balances.to_vec());
     history.complete(1, BankOp::Balances, balances(&[10, 10, 10]), 1, 2);
     history.complete(1, transfer, BankAnswer::Moved, 3, 4);
     history.complete(2, BankOp::Balances, balances(&[5, 15, 10]), 5, 6);
-    assert_eq!(said(&same_total(&history)), "ok");
-    let judge = Linearizability::<Bank<0, 0>> { first: vec![10; 3], ..Default::default() };
-    assert_eq!(judge.holds(&history), Some(true));
+    assert_eq!(format_verdict(&check_total_balance(&history)), "ok");
+    let checker = Linearizability::<Bank<0, 0>> { first: vec![10; 3], ..Default::default() };
+    assert_eq!(checker.holds(&history), Some(true));
     history.complete(2, BankOp::Balances, balances(&[5, 10, 10]), 7, 8);
     expect![
-        "wrong-total: c2's `Balances` = [5, 10, 10] (#7) has 3 accounts with 25 in all, where c1's `Balances` = [10, 10, 10] (#1) had 3 with 30."
+        "wrong-total: c2's `Balances` = [5, 10, 10] (#7) shows 3 accounts totalling 25, but c1's \
+         `Balances` = [10, 10, 10] (#1) showed 3 totalling 30."
     ]
-        .assert_eq(&said(&same_total(&history)));
+    .assert_eq(&format_verdict(&check_total_balance(&history)));
 }

@@ -18,7 +18,7 @@ mod weaker;
 /// Returns the number of histories to compare with brute force: `minimum`, or the value of the
 /// environment variable `SQUALL_HISTORIES` if that is larger.
 #[expect(clippy::disallowed_methods, reason = "the variable requests a longer test run")]
-fn at_least(few: u64) -> u64 {
-    let wanted = std::env::var("SQUALL_HISTORIES").ok().and_then(|text| text.parse().ok());
-    wanted.map_or(few, |wanted: u64| wanted.max(few))
+fn history_count(minimum: u64) -> u64 {
+    let requested = std::env::var("SQUALL_HISTORIES").ok().and_then(|text| text.parse().ok());
+    requested.map_or(minimum, |requested: u64| requested.max(minimum))
 }

@@ -1,19 +1,19 @@
 //! Tests of transaction histories that write the same value twice or write the initial value.
 
-use crate::commit_orders::{LEVELS, satisfies_axioms, show, small};
+use crate::commit_orders::{LEVELS, format_history, generate_small_history, satisfies_axioms};
 use expect_test::expect;
 use squall_check::command::{CheckOptions, check};
 use squall_check::format::{Datum, Format, read};
 use squall_check::txn::{
-    Anomaly, AnomalyFlaw, AnomalyKind, Assume, Edge, EdgeKind, Isolation, Level, LevelVerdict,
-    Reach, Report, Transactions, TxnOp, TxnOutcome, TxnRecipe, analyze, judge, pair_leniently,
-    transactions, verify_anomaly, verify_level,
+    Anomaly, AnomalyFlaw, AnomalyKind, Assumptions, CycleScope, Edge, EdgeKind, Isolation, Level,
+    LevelVerdict, Report, Transactions, TxnGenerator, TxnOp, TxnOutcome, analyze, check_level,
+    pair_leniently, transactions, verify_anomaly, verify_level,
 };
-use squall_check::{Budget, Words};
+use squall_check::{Budget, SplitMix64};
 
 /// Converts a script of serial transactions to Jepsen's EDN format. Each transaction has the form
 /// `process type ops`, and transactions are separated by semicolons.
-fn edn(script: &str) -> String {
+fn script_to_edn(script: &str) -> String {
     let mut text = String::new();
     for line in script.split(';').map(str::trim) {
         let [process, kind, ops] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else {
@@ -26,16 +26,16 @@ fn edn(script: &str) -> String {
     text
 }
 
-fn history(script: &str) -> Transactions {
-    let text = edn(script);
+fn parse_history(script: &str) -> Transactions {
+    let text = script_to_edn(script);
     let entries = read(text.as_bytes(), None).expect("valid EDN");
     transactions(&pair_leniently(entries).expect("valid entries"), Format::Edn).expect("valid ops")
 }
 
 /// Returns the output of `squall check --verify` for the script.
-fn output(script: &str, options: CheckOptions) -> String {
+fn check_output(script: &str, options: CheckOptions) -> String {
     let (mut out, options) = (Vec::new(), CheckOptions { verify: true, ..options });
-    match check(edn(script).as_bytes(), &options, &mut out, &mut Vec::new(), None) {
+    match check(script_to_edn(script).as_bytes(), &options, &mut out, &mut Vec::new(), None) {
         Ok(_) => String::from_utf8(out).expect("the output is UTF-8"),
         Err(error) => error.to_string(),
     }
@@ -43,19 +43,19 @@ fn output(script: &str, options: CheckOptions) -> String {
 
 /// Analyses the history and asserts that the verifier accepts every anomaly and order in the
 /// report.
-fn verified(history: &Transactions, name: &str) -> Report {
-    let report = analyze(history, Assume::default(), Budget::default());
+fn analyze_and_verify(history: &Transactions, name: &str) -> Report {
+    let report = analyze(history, Assumptions::default(), Budget::default());
     for anomaly in &report.anomalies {
-        let proof = verify_anomaly(history, Assume::default(), anomaly);
+        let proof = verify_anomaly(history, Assumptions::default(), anomaly);
         let is_accepted = matches!(proof, Ok(()) | Err(AnomalyFlaw::Undecided));
-        assert!(is_accepted, "{name}: {proof:?}: {anomaly:?} {}", show(history));
+        assert!(is_accepted, "{name}: {proof:?}: {anomaly:?} {}", format_history(history));
     }
-    crate::levels::prove(history, Assume::default(), &report)
-        .unwrap_or_else(|problem| panic!("{name}: {problem} {}", show(history)));
+    crate::levels::verify_level_proofs(history, Assumptions::default(), &report)
+        .unwrap_or_else(|problem| panic!("{name}: {problem} {}", format_history(history)));
     report
 }
 
-const STRICT: &str = "strongest level that holds: strict-serializable\n\
+const STRICT_SERIALIZABLE_OUTPUT: &str = "strongest level that holds: strict-serializable\n\
                       proof: accepted, an order for strict-serializable\n";
 
 #[test]
@@ -71,24 +71,34 @@ fn serial_histories_with_repeated_values_are_strictly_serializable() {
         "0 ok [:append :x 1]; 0 ok [:append :x 2] [:append :x 1]; 0 ok [:r :x [1 2 1]]",
         "0 info [:append :x 1]; 1 ok [:r :x [1]]; 1 ok [:append :x 1]",
     ] {
-        assert_eq!(output(script, CheckOptions::default()), STRICT, "{script}");
+        assert_eq!(
+            check_output(script, CheckOptions::default()),
+            STRICT_SERIALIZABLE_OUTPUT,
+            "{script}"
+        );
     }
 }
 
 #[test]
-fn the_value_given_as_initial_may_be_written_again() {
+fn initial_value_may_be_written_again() {
     let options = CheckOptions { initial: Datum::parse("{:x 0}").ok(), ..Default::default() };
-    assert_eq!(output("0 ok [:r :x 0]; 0 fail [:w :x 0]; 0 ok [:w :x 0]", options), STRICT);
+    assert_eq!(
+        check_output("0 ok [:r :x 0]; 0 fail [:w :x 0]; 0 ok [:w :x 0]", options),
+        STRICT_SERIALIZABLE_OUTPUT
+    );
 }
 
 #[test]
-fn the_text_nil_is_not_the_initial_value() {
-    let history = history("0 ok [:w :x \"nil\"]; 0 ok [:r :x nil]");
-    assert_eq!(verified(&history, "nil").at(Level::StrictSerializable), LevelVerdict::Violated);
+fn string_nil_is_distinct_from_initial_value() {
+    let history = parse_history("0 ok [:w :x \"nil\"]; 0 ok [:r :x nil]");
+    assert_eq!(
+        analyze_and_verify(&history, "nil").verdict_for(Level::StrictSerializable),
+        LevelVerdict::Violated
+    );
 }
 
 #[test]
-fn anomalies_that_hold_for_every_writer_are_reported() {
+fn anomaly_is_reported_if_all_candidate_writers_imply_it() {
     for (script, kind) in [
         ("0 fail [:w :x 1]; 0 fail [:w :x 1]; 1 ok [:r :x 1]", AnomalyKind::G1a),
         ("0 fail [:w :x 1]; 0 ok [:w :x 1] [:w :x 2]; 1 ok [:r :x 1]", AnomalyKind::G1b),
@@ -112,15 +122,19 @@ fn anomalies_that_hold_for_every_writer_are_reported() {
         ),
         ("0 ok [:r :x []] [:r :x [1]] [:append :x 1]", AnomalyKind::FutureRead),
     ] {
-        let report = verified(&history(script), script);
-        assert!(report.kinds().contains_key(&kind), "{script}: {:?}", report.kinds());
+        let report = analyze_and_verify(&parse_history(script), script);
+        assert!(
+            report.counts_by_kind().contains_key(&kind),
+            "{script}: {:?}",
+            report.counts_by_kind()
+        );
     }
 }
 
-const STALE: &str = "0 ok [:w :x 1]; 0 ok [:w :x 1]; 0 ok [:w :x 2]; 0 ok [:r :x 1]";
+const STALE_READ_SCRIPT: &str = "0 ok [:w :x 1]; 0 ok [:w :x 1]; 0 ok [:w :x 2]; 0 ok [:r :x 1]";
 
 #[test]
-fn a_level_that_every_writer_breaks_is_violated() {
+fn level_is_violated_if_all_candidate_writers_violate_it() {
     let options = CheckOptions { level: Some("causal".to_string()), ..Default::default() };
     expect![[r#"
         causal: violated
@@ -132,82 +146,89 @@ fn a_level_that_every_writer_breaks_is_violated() {
           T4: x=1
         anomalies: not-strong-session-read-atomic (1), not-strict-serializable (1)
         proof: accepted, of 2 anomalies and an order for strong-session-monotonic-atomic-view, serializable
-    "#]].assert_eq(&output(STALE, options));
+    "#]].assert_eq(&check_output(STALE_READ_SCRIPT, options));
 }
 
 #[test]
-fn an_undecided_verdict_names_the_repeated_value() {
+fn undecided_verdict_reports_repeated_value() {
     let level = Some("causal".to_string());
-    let text = output(STALE, CheckOptions { level, budget: Budget(1), ..Default::default() });
+    let text = check_output(
+        STALE_READ_SCRIPT,
+        CheckOptions { level, budget: Budget(1), ..Default::default() },
+    );
     assert!(text.starts_with("causal: undecided\n"), "{text}");
     assert!(text.contains("1 is written to x 2 times"), "{text}");
 }
 
 #[test]
-fn a_given_version_order_may_repeat_a_value() {
+fn explicit_version_order_may_repeat_values() {
     let script = "0 ok [:w :x 1]; 0 ok [:w :x 2]; 0 ok [:w :x 1]; 0 ok [:r :x 1]";
-    let with = |versions: &str| {
+    let check_with_versions = |versions: &str| {
         let (versions, level) = (Datum::parse(versions).ok(), Level::StrictSerializable);
         let level = Some(level.to_string());
-        output(script, CheckOptions { versions, level, ..Default::default() })
+        check_output(script, CheckOptions { versions, level, ..Default::default() })
     };
-    assert!(with("{:x [1 2 1]}").starts_with("strict-serializable: ok\n"));
-    assert!(with("{:x [1 1 2]}").starts_with("strict-serializable: violated\n"));
-    assert!(with("{:x [1 2]}").contains("x = 1 was committed more often than it is listed"));
+    assert!(check_with_versions("{:x [1 2 1]}").starts_with("strict-serializable: ok\n"));
+    assert!(check_with_versions("{:x [1 1 2]}").starts_with("strict-serializable: violated\n"));
+    assert!(
+        check_with_versions("{:x [1 2]}")
+            .contains("x = 1 was committed more often than it is listed")
+    );
 }
 
 #[test]
-fn the_verifier_rejects_anomalies_that_blame_one_of_several_writers() {
-    let rejects = |script: &str, kind, txns: &[u32], cycle: &[Edge]| {
+fn verifier_rejects_anomaly_with_ambiguous_writer() {
+    let assert_rejected = |script: &str, kind, txns: &[u32], cycle: &[Edge]| {
         let (txns, cycle) = (txns.to_vec(), cycle.to_vec());
         let anomaly = Anomaly { kind, txns, cycle, sentence: String::new() };
-        let proof = verify_anomaly(&history(script), Assume::default(), &anomaly);
+        let proof = verify_anomaly(&parse_history(script), Assumptions::default(), &anomaly);
         assert!(proof.is_err_and(|flaw| flaw != AnomalyFlaw::Undecided), "{script}");
     };
     let start = "0 ok [:w :x 1]; 0 ok [:r :x 1]";
-    rejects(&format!("{start}; 0 fail [:w :x 1]"), AnomalyKind::G1a, &[1, 2], &[]);
-    rejects(&format!("{start}; 0 ok [:w :x 1] [:w :x 2]"), AnomalyKind::G1b, &[1, 2], &[]);
-    rejects(&format!("{start} [:w :x 1]"), AnomalyKind::FutureRead, &[1, 1], &[]);
+    assert_rejected(&format!("{start}; 0 fail [:w :x 1]"), AnomalyKind::G1a, &[1, 2], &[]);
+    assert_rejected(&format!("{start}; 0 ok [:w :x 1] [:w :x 2]"), AnomalyKind::G1b, &[1, 2], &[]);
+    assert_rejected(&format!("{start} [:w :x 1]"), AnomalyKind::FutureRead, &[1, 1], &[]);
     let updates = format!("{start} [:w :x 1]; 0 ok [:r :x 1] [:w :x 2]");
-    rejects(&updates, AnomalyKind::LostUpdate, &[1, 2], &[]);
+    assert_rejected(&updates, AnomalyKind::LostUpdate, &[1, 2], &[]);
     let session =
         Edge { from: 1, to: 2, kind: EdgeKind::Process, key: None, before: None, after: None };
     let kind = EdgeKind::WriteRead;
     let read = Edge { from: 2, to: 1, kind, key: Some(0), before: Some(0), after: None };
-    let kind = AnomalyKind::G1c(Reach::Process);
-    rejects(&format!("{start}; 0 ok [:w :x 1]"), kind, &[2, 1], &[read, session]);
+    let kind = AnomalyKind::G1c(CycleScope::Process);
+    assert_rejected(&format!("{start}; 0 ok [:w :x 1]"), kind, &[2, 1], &[read, session]);
     let appends = "0 ok [:append :x 1]; 0 ok [:append :x 1]; 0 ok [:r :x [1 1]]";
-    rejects(appends, AnomalyKind::DuplicateElements, &[0, 1], &[]);
-    rejects(appends, AnomalyKind::DuplicateElements, &[2], &[]);
+    assert_rejected(appends, AnomalyKind::DuplicateElements, &[0, 1], &[]);
+    assert_rejected(appends, AnomalyKind::DuplicateElements, &[2], &[]);
 }
 
 /// Reduces every value modulo `modulus`. If `zero_is_nil` is true, a register value of 0 becomes
 /// `nil`.
-fn repeat_values(history: &mut Transactions, modulus: u32, nil: bool) {
+fn reduce_values_modulo(history: &mut Transactions, modulus: u32, zero_is_nil: bool) {
     for op in history.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
         match op {
             TxnOp::Append { value, .. } | TxnOp::Write { value, .. } => *value %= modulus,
             TxnOp::Read { value: Some(read), .. } => {
-                *read = read.map(|value| value % modulus).filter(|&value| !nil || value != 0);
+                *read =
+                    read.map(|value| value % modulus).filter(|&value| !zero_is_nil || value != 0);
             }
             TxnOp::List { values: Some(list), .. } => list.iter_mut().for_each(|it| *it %= modulus),
             TxnOp::Read { .. } | TxnOp::List { .. } => {}
         }
     }
     history.values = (0..modulus).map(|value| value.to_string()).collect();
-    if nil {
+    if zero_is_nil {
         history.values[0] = String::from("nil");
     }
 }
 
 /// Generates a small history with only two or three distinct values. For odd seeds, some
 /// transactions are aborted or have an unknown outcome.
-fn small_with_repeats(seed: u64, lists: bool) -> Transactions {
-    let mut words = Words::new(seed);
-    let mut history = small(seed, lists);
-    repeat_values(&mut history, 2 + words.below(2), !lists && words.below(2) == 0);
+fn generate_history_with_repeats(seed: u64, lists: bool) -> Transactions {
+    let mut rng = SplitMix64::new(seed);
+    let mut history = generate_small_history(seed, lists);
+    reduce_values_modulo(&mut history, 2 + rng.below(2), !lists && rng.below(2) == 0);
     for txn in history.txns.iter_mut().filter(|_| seed % 2 == 1) {
-        txn.outcome = match words.below(6) {
+        txn.outcome = match rng.below(6) {
             0 => TxnOutcome::Aborted,
             1 => TxnOutcome::Unknown,
             _ => continue,
@@ -226,7 +247,7 @@ fn small_with_repeats(seed: u64, lists: bool) -> Transactions {
 
 /// Enumerates every way to attribute the reads of `history` to its writes, each as a history with
 /// distinct values. Returns `None` if there are too many attributions.
-fn attributions(history: &Transactions) -> Option<Vec<Transactions>> {
+fn enumerate_attributions(history: &Transactions) -> Option<Vec<Transactions>> {
     let mut distinct = history.clone();
     // The key and original value of each write, indexed by its new distinct value. Values that were
     // read but never written are numbered after all writes.
@@ -257,7 +278,7 @@ fn attributions(history: &Transactions) -> Option<Vec<Transactions>> {
                 TxnOp::List { key, values: Some(ref list) } => {
                     let mut lists = vec![Vec::new()];
                     for &value in list {
-                        lists = extended(&lists, &sources(key, value));
+                        lists = extend_lists(&lists, &sources(key, value));
                     }
                     lists.into_iter().map(|list| TxnOp::List { key, values: Some(list) }).collect()
                 }
@@ -279,7 +300,7 @@ fn attributions(history: &Transactions) -> Option<Vec<Transactions>> {
 
 /// Extends each list by each source that the list does not contain yet. A list that already
 /// contains every source gets a duplicate.
-fn extended(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
+fn extend_lists(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
     let mut longer = Vec::new();
     for list in lists {
         let unused: Vec<u32> = sources.iter().copied().filter(|it| !list.contains(it)).collect();
@@ -293,26 +314,34 @@ fn extended(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
 /// writes.
 fn compare_with_brute_force(lists: bool) {
     let (mut held, mut violated, mut undecided) = (0, 0, 0);
-    for seed in 0..crate::at_least(600) {
-        let history = small_with_repeats(seed, lists);
-        let Some(attributions) = attributions(&history) else { continue };
-        let judged = |it: &Transactions| analyze(it, Assume::default(), Budget::default());
-        let reports: Vec<Report> = attributions.iter().map(judged).collect();
-        let report = verified(&history, &format!("seed {seed}"));
-        let all_committed = history.committed() == history.txns.len();
+    for seed in 0..crate::history_count(600) {
+        let history = generate_history_with_repeats(seed, lists);
+        let Some(attributions) = enumerate_attributions(&history) else { continue };
+        let analyze_history =
+            |it: &Transactions| analyze(it, Assumptions::default(), Budget::default());
+        let reports: Vec<Report> = attributions.iter().map(analyze_history).collect();
+        let report = analyze_and_verify(&history, &format!("seed {seed}"));
+        let all_committed = history.committed_count() == history.txns.len();
         for level in Level::ALL {
-            let verdict = report.at(level);
-            let context = || format!("seed {seed}: {level} is {verdict:?}: {}", show(&history));
-            let some = |verdict| reports.iter().any(|report| report.at(level) == verdict);
-            let is_open = some(LevelVerdict::Undecided);
+            let verdict = report.verdict_for(level);
+            let context =
+                || format!("seed {seed}: {level} is {verdict:?}: {}", format_history(&history));
+            let any_report_has =
+                |verdict| reports.iter().any(|report| report.verdict_for(level) == verdict);
+            let any_undecided = any_report_has(LevelVerdict::Undecided);
             match verdict {
-                LevelVerdict::Ok => assert!(some(LevelVerdict::Ok) || is_open, "{}", context()),
-                LevelVerdict::Violated => assert!(!some(LevelVerdict::Ok), "{}", context()),
-                LevelVerdict::Undecided => assert!(is_open, "{}", context()),
+                LevelVerdict::Ok => {
+                    assert!(any_report_has(LevelVerdict::Ok) || any_undecided, "{}", context())
+                }
+                LevelVerdict::Violated => {
+                    assert!(!any_report_has(LevelVerdict::Ok), "{}", context())
+                }
+                LevelVerdict::Undecided => assert!(any_undecided, "{}", context()),
             }
             if level as u64 == seed % Level::ALL.len() as u64 {
-                let alone = judge(&history, level, Assume::default(), Budget::default());
-                assert!(alone.verdict == verdict || is_open, "{}", context());
+                let single_level =
+                    check_level(&history, level, Assumptions::default(), Budget::default());
+                assert!(single_level.verdict == verdict || any_undecided, "{}", context());
             }
             let has_axioms = LEVELS.contains(&level) && level.covers(Level::ReadAtomic);
             if all_committed && has_axioms && verdict != LevelVerdict::Undecided {
@@ -342,7 +371,7 @@ fn lists_with_repeated_values_agree_with_brute_force() {
 }
 
 #[test]
-fn long_histories_with_few_values_keep_the_level_of_their_database() {
+fn long_histories_with_repeats_satisfy_generated_isolation_level() {
     for (lists, isolation, level) in [
         (false, Isolation::StrictSerializable, Level::StrictSerializable),
         (false, Isolation::Snapshot, Level::ReadCommitted),
@@ -350,13 +379,22 @@ fn long_histories_with_few_values_keep_the_level_of_their_database() {
         (true, Isolation::StrictSerializable, Level::StrictSerializable),
         (true, Isolation::Snapshot, Level::StrongSessionSnapshot),
     ] {
-        let recipe =
-            TxnRecipe { clients: 4, transactions: 200, lists, isolation, ..TxnRecipe::default() };
-        let mut history = recipe.make();
-        repeat_values(&mut history, 5, !lists);
-        let judgement = judge(&history, level, Assume::default(), Budget::default());
-        assert_eq!(judgement.verdict, LevelVerdict::Ok, "{recipe:?}: {:?}", judgement.against);
-        let order = judgement.order.expect("a satisfied level has a witness order");
-        assert_eq!(verify_level(&history, Assume::default(), level, &order), Ok(()), "{recipe:?}");
+        let generator = TxnGenerator {
+            clients: 4,
+            transactions: 200,
+            lists,
+            isolation,
+            ..TxnGenerator::default()
+        };
+        let mut history = generator.generate();
+        reduce_values_modulo(&mut history, 5, !lists);
+        let result = check_level(&history, level, Assumptions::default(), Budget::default());
+        assert_eq!(result.verdict, LevelVerdict::Ok, "{generator:?}: {:?}", result.against);
+        let order = result.order.expect("a satisfied level has a witness order");
+        assert_eq!(
+            verify_level(&history, Assumptions::default(), level, &order),
+            Ok(()),
+            "{generator:?}"
+        );
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
+use crate::exit::{CliError, Exit};
 use crate::json::VERSION;
 use serde_json::json;
 use std::num::NonZeroU16;
@@ -33,27 +33,27 @@ messages in flight, and forwards each message that it receives to a random node.
 also resets its timer on each message.";
 
 /// Benchmarks the selected workloads and prints one row for each.
-pub(crate) fn kernel(
+pub(crate) fn bench_kernel(
     catalogue: &Catalogue,
     options: &KernelArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, CliError> {
     let all: Vec<&str> = catalogue.workloads().map(|(name, _)| name).collect();
-    if let Some(wrong) = options.workloads.iter().find(|name| !all.contains(&name.as_str())) {
-        let there = match all.is_empty() {
+    if let Some(unknown) = options.workloads.iter().find(|name| !all.contains(&name.as_str())) {
+        let hint = match all.is_empty() {
             true => "this program has none".to_string(),
             false => format!("the workloads are {}", all.join(", ")),
         };
-        return Err(Stop::Words(format!("no workload named `{wrong}`; {there}")));
+        return Err(CliError::Usage(format!("no workload named `{unknown}`; {hint}")));
     }
     if !options.json {
-        console.line("million deliveries per second")?;
-        console.line(&format!("{:<12} {:>9} {:>9} {:>9}", "", "squall", "bare", "ratio"))?;
+        console.print_line("million deliveries per second")?;
+        console.print_line(&format!("{:<12} {:>9} {:>9} {:>9}", "", "squall", "bare", "ratio"))?;
     }
-    let chosen = catalogue.workloads().filter(|(name, _)| {
+    let selected = catalogue.workloads().filter(|(name, _)| {
         options.workloads.is_empty() || options.workloads.iter().any(|other| other == name)
     });
-    for (name, measure) in chosen {
+    for (name, measure) in selected {
         console.flush()?;
         if (console.interrupted)() {
             return Ok(Exit::Interrupted);
@@ -73,7 +73,7 @@ pub(crate) fn kernel(
                 format!("{name:<12} {squall:>9.2} {bare:>9.2} {ratio:>9.2}")
             }
         };
-        console.line(&line)?;
+        console.print_line(&line)?;
     }
     console.flush()?;
     Ok(Exit::Fine)

@@ -5,7 +5,7 @@ mod search;
 
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
+use crate::exit::{CliError, Exit};
 
 /// Arguments of `squall bench`.
 #[derive(Clone, Debug, clap::Args)]
@@ -24,13 +24,13 @@ pub(crate) enum BenchCommand {
     Kernel(kernel::KernelArgs),
 }
 
-pub(crate) fn bench(
+pub(crate) fn run_benchmark(
     catalogue: &Catalogue,
     options: &BenchArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
+) -> Result<Exit, CliError> {
     match &options.what {
-        BenchCommand::Search(options) => search::search(catalogue, options, console),
-        BenchCommand::Kernel(options) => kernel::kernel(catalogue, options, console),
+        BenchCommand::Search(options) => search::bench_search(catalogue, options, console),
+        BenchCommand::Kernel(options) => kernel::bench_kernel(catalogue, options, console),
     }
 }

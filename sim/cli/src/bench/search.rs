@@ -1,17 +1,19 @@
 //! `squall bench search`: measures how quickly each search strategy finds known bugs.
 
 use crate::catalogue::Catalogue;
-use crate::console::{Console, watchdog};
-use crate::exit::{Exit, Stop};
+use crate::console::{Console, exiting_watchdog};
+use crate::exit::{CliError, Exit};
 use crate::inputs;
 use crate::json::VERSION;
-use crate::sweep::{StrategyName, cores};
-use crate::words::number;
+use crate::sweep::{StrategyName, available_cores};
+use crate::words::format_number;
 use serde_json::{Value, json};
-use squall_explore::campaign::{Hits, Measured, Search, measure, median, wilson};
+use squall_explore::campaign::{
+    CampaignConfig, CampaignResults, HitCounts, measure_strategy, median_first_hit, wilson_interval,
+};
 use squall_explore::repro::Repro;
-use squall_explore::sweep::{Finding, Kind, Lane, Outside};
-use squall_explore::watch::{PATIENCE, Watchdog};
+use squall_explore::sweep::{Finding, StrategyKind, SweepEnvironment, Variant};
+use squall_explore::watch::{DEFAULT_TIMEOUT, Watchdog};
 use std::time::Duration;
 
 /// Arguments of `squall bench search`.
@@ -50,12 +52,12 @@ The first 256 runs of guided and portfolio are planned without feedback, so hits
 do not show how well the feedback works.";
 
 /// The host interface for a benchmark sweep. Failures are not written to disk.
-struct Machine<'a> {
+struct BenchHost<'a> {
     clock: &'a (dyn Fn() -> Duration + Sync),
     interrupted: &'a (dyn Fn() -> bool + Sync),
 }
 
-impl Outside for Machine<'_> {
+impl SweepEnvironment for BenchHost<'_> {
     fn clock(&self) -> Duration {
         (self.clock)()
     }
@@ -65,7 +67,7 @@ impl Outside for Machine<'_> {
     }
 
     fn watchdog(&self, _: usize) -> Watchdog {
-        watchdog(PATIENCE)
+        exiting_watchdog(DEFAULT_TIMEOUT)
     }
 
     fn found(&self, _: &Finding, _: &Repro) -> Result<(), String> {
@@ -74,52 +76,56 @@ impl Outside for Machine<'_> {
 }
 
 /// The measurements for one combination of scenario and strategy.
-struct Row {
+struct ResultRow {
     scenario: String,
-    strategy: Kind,
-    measured: Measured,
+    strategy: StrategyKind,
+    measured: CampaignResults,
 }
 
 /// Measures each selected strategy on each selected scenario and prints one row per pair.
-pub(crate) fn search(
+pub(crate) fn bench_search(
     catalogue: &Catalogue,
     options: &SearchArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
-    let lanes = planted(catalogue, options)?;
-    let named: Vec<Kind> = options.strategy.iter().map(|name| name.0).collect();
-    let strategies = if named.is_empty() { Kind::ALL.to_vec() } else { named };
-    let jobs = options.jobs.unwrap_or_else(cores).max(1);
-    let machine = Machine { clock: console.clock, interrupted: console.interrupted };
-    let width = lanes.iter().map(|lane| lane.called.chars().count()).max().unwrap_or(0);
+) -> Result<Exit, CliError> {
+    let variants = scenarios_with_known_bugs(catalogue, options)?;
+    let named: Vec<StrategyKind> = options.strategy.iter().map(|name| name.0).collect();
+    let strategies = if named.is_empty() { StrategyKind::ALL.to_vec() } else { named };
+    let jobs = options.jobs.unwrap_or_else(available_cores).max(1);
+    let host = BenchHost { clock: console.clock, interrupted: console.interrupted };
+    let width = variants.iter().map(|variant| variant.called.chars().count()).max().unwrap_or(0);
     if !options.json {
-        let (seeds, cap) = (number(options.seeds), number(options.cap));
-        let head = format!(
+        let (seeds, cap) = (format_number(options.seeds), format_number(options.cap));
+        let header = format!(
             "{:<width$}  {:<9}  {:>24}  first hit, median of {} campaigns of {cap}",
             "scenario",
             "strategy",
             format!("hits in {seeds} runs"),
             options.campaigns
         );
-        console.line(&head)?;
+        console.print_line(&header)?;
         console.flush()?;
     }
-    for lane in &lanes {
+    for variant in &variants {
         for strategy in &strategies {
-            let search = Search {
+            let search = CampaignConfig {
                 strategy: *strategy,
                 seeds: options.seeds,
                 campaigns: options.campaigns,
                 cap: options.cap,
                 jobs,
             };
-            let measured = measure(search, lane, &machine)?;
-            let row = Row { scenario: lane.called.clone(), strategy: *strategy, measured };
+            let measured = measure_strategy(search, variant, &host)?;
+            let row = ResultRow { scenario: variant.called.clone(), strategy: *strategy, measured };
             if (console.interrupted)() {
                 return Ok(Exit::Interrupted);
             }
-            let line = if options.json { row.json().to_string() } else { row.line(width, options) };
-            console.line(&line)?;
+            let line = if options.json {
+                row.to_json().to_string()
+            } else {
+                row.format_line(width, options)
+            };
+            console.print_line(&line)?;
             console.flush()?;
         }
     }
@@ -127,51 +133,58 @@ pub(crate) fn search(
 }
 
 /// Returns the selected scenarios that expect a violation.
-fn planted<'a>(catalogue: &'a Catalogue, options: &SearchArgs) -> Result<Vec<Lane<'a>>, Stop> {
+fn scenarios_with_known_bugs<'a>(
+    catalogue: &'a Catalogue,
+    options: &SearchArgs,
+) -> Result<Vec<Variant<'a>>, CliError> {
     let all = ["all".to_string()];
     let named = !options.scenarios.is_empty();
     let names = if named { options.scenarios.as_slice() } else { &all };
-    let mut lanes = Vec::new();
-    for chosen in inputs::chosen(catalogue, names, &[])? {
-        let expects = chosen.planner.plan(0)?.scenario.expect.is_some();
+    let mut variants = Vec::new();
+    for selected in inputs::select_scenarios(catalogue, names, &[])? {
+        let expects = selected.planner.plan(0)?.scenario.expect.is_some();
         if !expects && named {
             let message =
-                format!("{} expects no violation, so there is nothing to find", chosen.called);
-            return Err(Stop::Words(message));
+                format!("{} expects no violation, so there is nothing to find", selected.name);
+            return Err(CliError::Usage(message));
         }
         if expects {
-            lanes.push(Lane { called: chosen.called, cell: Vec::new(), planner: chosen.planner });
+            variants.push(Variant {
+                called: selected.name,
+                cell: Vec::new(),
+                planner: selected.planner,
+            });
         }
     }
-    Ok(lanes)
+    Ok(variants)
 }
 
-impl Row {
-    fn censored(&self) -> usize {
+impl ResultRow {
+    fn count_censored(&self) -> usize {
         self.measured.campaigns.iter().filter(|hits| hits.first.is_none()).count()
     }
 
-    fn line(&self, width: usize, options: &SearchArgs) -> String {
+    fn format_line(&self, width: usize, options: &SearchArgs) -> String {
         let (scenario, strategy) = (&self.scenario, self.strategy.name());
-        let Hits { runs, hits, .. } = self.measured.share;
-        let (low, high) = wilson(hits, runs);
+        let HitCounts { runs, hits, .. } = self.measured.share;
+        let (low, high) = wilson_interval(hits, runs);
         let percent = |share: f64| format!("{:.1}", 100.0 * share);
         let share = percent(hits as f64 / runs.max(1) as f64);
         let share = format!("{share} % ({} to {})", percent(low), percent(high));
-        let first = match median(&self.measured.campaigns) {
-            Some(first) => number(first),
-            None => format!("over {}", number(options.cap)),
+        let first = match median_first_hit(&self.measured.campaigns) {
+            Some(first) => format_number(first),
+            None => format!("over {}", format_number(options.cap)),
         };
-        let censored = match self.censored() {
+        let censored = match self.count_censored() {
             0 => String::new(),
             censored => format!(", {censored} censored"),
         };
         format!("{scenario:<width$}  {strategy:<9}  {share:>24}  {first}{censored}")
     }
 
-    fn json(&self) -> Value {
-        let Hits { runs, hits, .. } = self.measured.share;
-        let (low, high) = wilson(hits, runs);
+    fn to_json(&self) -> Value {
+        let HitCounts { runs, hits, .. } = self.measured.share;
+        let (low, high) = wilson_interval(hits, runs);
         json!({
             "version": VERSION,
             "kind": "search",
@@ -181,9 +194,9 @@ impl Row {
             "hits": hits,
             "low": low,
             "high": high,
-            "first_hit_median": median(&self.measured.campaigns),
+            "first_hit_median": median_first_hit(&self.measured.campaigns),
             "first_hits": self.measured.campaigns.iter().map(|hits| hits.first).collect::<Vec<_>>(),
-            "censored": self.censored(),
+            "censored": self.count_censored(),
         })
     }
 }

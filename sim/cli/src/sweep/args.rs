@@ -1,12 +1,12 @@
 //! Command-line arguments of `squall sweep` and `squall merge`.
 
 use crate::args::LimitArgs;
-use crate::exit::Stop;
+use crate::exit::CliError;
 use crate::inputs;
-use crate::words::quoted;
+use crate::words::shell_quote;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
-use squall_explore::sweep::Kind;
+use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
 
 /// Arguments of `squall sweep`.
@@ -30,7 +30,7 @@ pub(crate) struct SweepArgs {
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) stop_after: Option<u64>,
     /// The output directory.
-    #[arg(long, value_name = "DIR", default_value = OUT)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
     pub(crate) out: String,
     /// Run only one shard of the sweep: 2/8 is the second of eight. `auto` reads the shard from the
     /// job scheduler's environment.
@@ -76,29 +76,29 @@ pub(crate) struct ShrinkingArgs {
     #[arg(long)]
     pub(crate) no_shrink: bool,
     /// Stop shrinking failing runs after this long.
-    #[arg(long, value_name = "TIME", default_value = SHRINK_FOR, conflicts_with = "no_shrink")]
+    #[arg(long, value_name = "TIME", default_value = DEFAULT_SHRINK_TIME, conflicts_with = "no_shrink")]
     pub(crate) shrink_for: String,
 }
 
 impl ShrinkingArgs {
     /// Returns the time limit for shrinking, or `None` if shrinking is disabled.
-    pub(crate) fn lasts(&self) -> Result<Option<Duration>, Stop> {
-        let lasts = inputs::duration("--shrink-for", &self.shrink_for)?;
-        Ok((!self.no_shrink).then_some(lasts))
+    pub(crate) fn time_limit(&self) -> Result<Option<Duration>, CliError> {
+        let limit = inputs::parse_duration("--shrink-for", &self.shrink_for)?;
+        Ok((!self.no_shrink).then_some(limit))
     }
 }
 
 /// A search strategy, wrapped so that clap can parse it by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StrategyName(pub(crate) Kind);
+pub(crate) struct StrategyName(pub(crate) StrategyKind);
 
 impl ValueEnum for StrategyName {
     fn value_variants<'a>() -> &'a [StrategyName] {
-        const ALL: [StrategyName; Kind::ALL.len()] = {
-            let mut all = [StrategyName(Kind::Uniform); Kind::ALL.len()];
+        const ALL: [StrategyName; StrategyKind::ALL.len()] = {
+            let mut all = [StrategyName(StrategyKind::Uniform); StrategyKind::ALL.len()];
             let mut index = 0;
             while index < all.len() {
-                all[index] = StrategyName(Kind::ALL[index]);
+                all[index] = StrategyName(StrategyKind::ALL[index]);
                 index += 1;
             }
             all
@@ -111,8 +111,8 @@ impl ValueEnum for StrategyName {
     }
 }
 
-const OUT: &str = "squall-out";
-const SHRINK_FOR: &str = "1m";
+const DEFAULT_OUT_DIR: &str = "squall-out";
+const DEFAULT_SHRINK_TIME: &str = "1m";
 
 const AFTER: &str = "\
 Runs that violate the same property for the same reason form a group. When all runs have ended, the
@@ -139,36 +139,39 @@ signature, skipped.";
 
 impl SweepArgs {
     /// Formats the command that repeats this sweep.
-    pub(crate) fn command(&self, program: &str) -> String {
+    pub(crate) fn format_rerun_command(&self, program: &str) -> String {
         let names: String =
-            self.scenarios.iter().map(|name| format!(" {}", quoted(name))).collect();
+            self.scenarios.iter().map(|name| format!(" {}", shell_quote(name))).collect();
         let mut command = format!("{program} sweep{names}");
         let mut add = |option: &str, value: Option<String>| {
             if let Some(value) = value {
-                command.push_str(&format!(" {option} {}", quoted(&value)));
+                command.push_str(&format!(" {option} {}", shell_quote(&value)));
             }
         };
-        let unless = |value: &String, usual: &str| (value != usual).then(|| value.clone());
+        let non_default = |value: &String, default: &str| (value != default).then(|| value.clone());
         add("--seeds", self.seeds.clone());
         add("--for", self.lasts.clone());
         add("--jobs", self.jobs.map(|jobs| jobs.to_string()));
-        add("--stop-after", self.stop_after.map(|most| most.to_string()));
-        add("--out", unless(&self.out, OUT));
+        add("--stop-after", self.stop_after.map(|limit| limit.to_string()));
+        add("--out", non_default(&self.out, DEFAULT_OUT_DIR));
         add("--shard", self.shard.clone());
-        let strategy = (self.strategy.0 != Kind::Uniform).then(|| self.strategy.0.name());
+        let strategy = (self.strategy.0 != StrategyKind::Uniform).then(|| self.strategy.0.name());
         add("--strategy", strategy.map(str::to_string));
         add("--crash-points", self.crash_points.clone());
         add("--baseline", self.baseline.clone());
         self.sets.iter().for_each(|set| add("--set", Some(set.clone())));
-        add("--handler-timeout", unless(&self.limit.handler_timeout, LimitArgs::USUAL));
-        add("--shrink-for", unless(&self.shrinking.shrink_for, SHRINK_FOR));
+        add(
+            "--handler-timeout",
+            non_default(&self.limit.handler_timeout, LimitArgs::DEFAULT_TIMEOUT),
+        );
+        add("--shrink-for", non_default(&self.shrinking.shrink_for, DEFAULT_SHRINK_TIME));
         let switches = [
             ("--grid", self.grid),
             ("--isolate", self.limit.isolation.isolate),
             ("--no-shrink", self.shrinking.no_shrink),
         ];
-        for (option, given) in switches {
-            if given {
+        for (option, is_set) in switches {
+            if is_set {
                 command.push_str(&format!(" {option}"));
             }
         }
@@ -184,7 +187,7 @@ pub(crate) struct MergeArgs {
     #[arg(value_name = "DIR", required = true)]
     pub(crate) folders: Vec<String>,
     /// The output directory for the merged results.
-    #[arg(long, value_name = "DIR", default_value = OUT)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
     pub(crate) out: String,
     #[command(flatten)]
     pub(crate) shrinking: ShrinkingArgs,

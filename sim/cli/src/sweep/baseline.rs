@@ -3,9 +3,9 @@
 //!
 //! The entries are sorted so that diffs are easy to read.
 
-use crate::exit::Stop;
+use crate::exit::CliError;
 use serde::{Deserialize, Serialize};
-use squall_explore::sweep::{Finding, Known};
+use squall_explore::sweep::{Finding, KnownFailures};
 use squall_explore::{files, pretty};
 use std::path::Path;
 
@@ -17,31 +17,36 @@ const VERSION: u32 = 1;
 struct Baseline {
     version: u32,
     kind: String,
-    known: Known,
+    known: KnownFailures,
 }
 
 /// Returns the known failure groups in a baseline file. If `allow_missing` is true, a missing file
 /// counts as an empty baseline.
-pub(super) fn read(path: &str, written: bool) -> Result<Known, Stop> {
-    if written && !Path::new(path).exists() {
-        return Ok(Known::default());
+pub(super) fn read_baseline(path: &str, allow_missing: bool) -> Result<KnownFailures, CliError> {
+    if allow_missing && !Path::new(path).exists() {
+        return Ok(KnownFailures::default());
     }
-    let wrong = |message: String| Stop::Words(format!("{path}: {message}"));
-    let text = files::read(Path::new(path))
-        .map_err(|words| Stop::Words(format!("{words}; add --write-baseline to create it")))?;
+    let invalid = |message: String| CliError::Usage(format!("{path}: {message}"));
+    let text = files::read(Path::new(path)).map_err(|message| {
+        CliError::Usage(format!("{message}; add --write-baseline to create it"))
+    })?;
     let baseline: Baseline =
-        serde_json::from_str(&text).map_err(|error| wrong(format!("not a baseline: {error}")))?;
+        serde_json::from_str(&text).map_err(|error| invalid(format!("not a baseline: {error}")))?;
     if baseline.version != VERSION || baseline.kind != "baseline" {
         let Baseline { version, kind, .. } = baseline;
-        let want = format!("expected a baseline of version {VERSION}");
-        return Err(wrong(format!("{want}, found a {kind} of version {version}")));
+        let expected = format!("expected a baseline of version {VERSION}");
+        return Err(invalid(format!("{expected}, found a {kind} of version {version}")));
     }
     Ok(baseline.known)
 }
 
 /// Atomically writes a baseline that contains both the known and the newly found failure groups.
-pub(super) fn write(path: &str, mut known: Known, groups: &[Finding]) -> Result<(), Stop> {
-    groups.iter().filter(|group| group.is_news()).for_each(|group| known.add(group));
+pub(super) fn write_baseline(
+    path: &str,
+    mut known: KnownFailures,
+    groups: &[Finding],
+) -> Result<(), CliError> {
+    groups.iter().filter(|group| group.is_new_failure()).for_each(|group| known.add(group));
     let baseline = Baseline { version: VERSION, kind: "baseline".to_string(), known };
-    files::write(Path::new(path), pretty(&baseline) + "\n").map_err(Stop::Words)
+    files::write(Path::new(path), pretty(&baseline) + "\n").map_err(CliError::Usage)
 }

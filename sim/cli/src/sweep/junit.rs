@@ -3,15 +3,15 @@
 //! Each failure gets its own test case, because most CI systems show only one failure per case. The
 //! element's body repeats the message, because some systems ignore the `message` attribute.
 
-use super::files::lacks;
-use squall_check::markup::escaped;
-use squall_explore::sweep::{Finding, LaneSummary, Summary};
-use squall_explore::{Failures, Gap, Judgement};
+use super::files::has_unmet_expectations;
+use squall_check::markup::escape_markup;
+use squall_explore::sweep::{Finding, Summary, VariantSummary};
+use squall_explore::{Failures, Gap, RunVerdict};
 use std::fmt::Write;
 
 /// The result of a JUnit test case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum CaseStatus {
     Passed,
     Skipped,
     Failure,
@@ -20,43 +20,44 @@ enum Kind {
 }
 
 /// A `<testcase>` element of the JUnit report.
-struct Case {
+struct TestCase {
     name: String,
     seconds: f64,
-    kind: Kind,
+    status: CaseStatus,
     /// The failure's type, its message and additional details, in that order.
-    told: [String; 3],
+    failure_text: [String; 3],
 }
 
-pub(super) fn junit(summary: &Summary) -> String {
-    let cases: Vec<Case> = summary.lanes.iter().flat_map(|lane| cases(summary, lane)).collect();
-    let count = |kind: Kind| cases.iter().filter(|case| case.kind == kind).count();
-    let (failures, errors) = (count(Kind::Failure), count(Kind::Error));
+pub(super) fn format_junit_report(summary: &Summary) -> String {
+    let cases: Vec<TestCase> =
+        summary.lanes.iter().flat_map(|variant| variant_test_cases(summary, variant)).collect();
+    let count = |status: CaseStatus| cases.iter().filter(|case| case.status == status).count();
+    let (failures, errors) = (count(CaseStatus::Failure), count(CaseStatus::Error));
     let seconds: f64 = cases.iter().map(|case| case.seconds).sum();
     let mut text = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
          <testsuite name=\"squall\" tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\" \
          skipped=\"{}\" time=\"{seconds:.3}\">\n",
         cases.len(),
-        count(Kind::Skipped),
+        count(CaseStatus::Skipped),
     );
     for case in &cases {
-        let Case { name, seconds, kind, told } = case;
-        let [word, sentence, more] = told.each_ref().map(|text| xml_text(text));
-        let inside = match kind {
-            Kind::Passed => String::new(),
-            Kind::Skipped => "    <skipped/>\n".to_string(),
-            Kind::Failure | Kind::Error => {
-                let element = if *kind == Kind::Error { "error" } else { "failure" };
-                let open = format!("<{element} type=\"{word}\" message=\"{sentence}\">");
-                format!("    {open}{sentence}\n{more}</{element}>\n")
+        let TestCase { name, seconds, status, failure_text } = case;
+        let [failure_type, message, details] = failure_text.each_ref().map(|text| escape_xml(text));
+        let body = match status {
+            CaseStatus::Passed => String::new(),
+            CaseStatus::Skipped => "    <skipped/>\n".to_string(),
+            CaseStatus::Failure | CaseStatus::Error => {
+                let element = if *status == CaseStatus::Error { "error" } else { "failure" };
+                let open = format!("<{element} type=\"{failure_type}\" message=\"{message}\">");
+                format!("    {open}{message}\n{details}</{element}>\n")
             }
         };
-        let name = xml_text(name);
+        let name = escape_xml(name);
         write!(
             text,
             "  <testcase classname=\"squall\" name=\"{name}\" time=\"{seconds:.3}\">\n\
-             {inside}  </testcase>\n"
+             {body}  </testcase>\n"
         )
         .expect("writing to a String cannot fail");
     }
@@ -64,92 +65,100 @@ pub(super) fn junit(summary: &Summary) -> String {
 }
 
 /// Escapes a string as XML 1.0 character data and removes terminal escape sequences.
-fn xml_text(text: &str) -> String {
+fn escape_xml(text: &str) -> String {
     // `escaped` replaces control characters. U+FFFE and U+FFFF are the only other characters that
     // XML forbids.
-    let plain = anstream::adapter::strip_str(text).to_string();
-    escaped(&plain).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
+    let stripped = anstream::adapter::strip_str(text).to_string();
+    escape_markup(&stripped).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
 /// Returns the test cases of a scenario variant: one for each failure, or a single passing or
 /// skipped case if there are no failures.
-fn cases(summary: &Summary, lane: &LaneSummary) -> Vec<Case> {
-    let cell = lane.cell.iter().map(|(key, value)| format!(" {key}={value}"));
-    let name = format!("{}{}", lane.scenario, cell.collect::<String>());
-    let failures = lane.tally.failures.iter();
-    let mut cases: Vec<Case> = failures
-        .filter(|(_, failures)| failures.judgement != Judgement::AsExpected)
-        .filter_map(|(symptom, failures)| failed(summary, lane, &name, (symptom, failures)))
+fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCase> {
+    let cell = variant.cell.iter().map(|(key, value)| format!(" {key}={value}"));
+    let name = format!("{}{}", variant.scenario, cell.collect::<String>());
+    let failures = variant.tally.failures.iter();
+    let mut cases: Vec<TestCase> = failures
+        .filter(|(_, failures)| failures.judgement != RunVerdict::AsExpected)
+        .filter_map(|(symptom, failures)| {
+            failure_test_case(summary, variant, &name, (symptom, failures))
+        })
         .collect();
-    if lacks(lane) {
-        let missing: Vec<String> = match lane.tally.not_come() {
+    if has_unmet_expectations(variant) {
+        let missing: Vec<String> = match variant.tally.lacks_expected_violation() {
             true => vec!["the expected violation did not occur".to_string()],
-            false => lane.tally.gaps().iter().map(Gap::sentence).collect(),
+            false => variant.tally.gaps().iter().map(Gap::message).collect(),
         };
-        let told = ["vacuous".to_string(), missing.join("; "), runs(lane.tally.runs)];
-        cases.push(Case { name: name.clone(), seconds: 0.0, kind: Kind::Failure, told });
+        let failure_text =
+            ["vacuous".to_string(), missing.join("; "), run_count(variant.tally.runs)];
+        cases.push(TestCase {
+            name: name.clone(),
+            seconds: 0.0,
+            status: CaseStatus::Failure,
+            failure_text,
+        });
     }
     if cases.is_empty() {
-        let kind = if lane.tally.runs == 0 { Kind::Skipped } else { Kind::Passed };
-        cases.push(Case { name, seconds: 0.0, kind, told: Default::default() });
+        let status = if variant.tally.runs == 0 { CaseStatus::Skipped } else { CaseStatus::Passed };
+        cases.push(TestCase { name, seconds: 0.0, status, failure_text: Default::default() });
     }
-    cases[0].seconds = lane.tally.wall_ns as f64 / 1e9;
+    cases[0].seconds = variant.tally.wall_ns as f64 / 1e9;
     cases
 }
 
 /// Returns the test case for a failure, or `None` if the failure is in the baseline.
-fn failed(
+fn failure_test_case(
     summary: &Summary,
-    lane: &LaneSummary,
+    variant: &VariantSummary,
     name: &str,
     (symptom, failures): (&String, &Failures),
-) -> Option<Case> {
+) -> Option<TestCase> {
     let signature = failures.signature(symptom);
-    let is_it = |group: &&Finding| {
-        group.scenario == lane.scenario
+    let matches_failure = |group: &&Finding| {
+        group.scenario == variant.scenario
             && group.signature == signature
             && group.cause == failures.cause
     };
-    let mut groups = summary.groups.iter().filter(is_it).peekable();
-    let sentence = groups.peek().map_or(symptom.clone(), |group| group.sentence.clone());
+    let mut groups = summary.groups.iter().filter(matches_failure).peekable();
+    let message = groups.peek().map_or(symptom.clone(), |group| group.sentence.clone());
     // If several groups match, report the failure unless all of them are in the baseline.
     if groups.peek().is_some() && groups.all(|group| group.known) {
         return None;
     }
-    let kind = match failures.judgement {
-        Judgement::Undecided | Judgement::OutOfSteps => Kind::Error,
-        _ => Kind::Failure,
+    let status = match failures.judgement {
+        RunVerdict::Undecided | RunVerdict::OutOfSteps => CaseStatus::Error,
+        _ => CaseStatus::Failure,
     };
-    let more = format!("{}, such as seed {}", runs(failures.runs), failures.example);
-    let told = [signature.to_string(), sentence, more];
-    Some(Case { name: format!("{name}: {symptom}"), seconds: 0.0, kind, told })
+    let details = format!("{}, such as seed {}", run_count(failures.runs), failures.example);
+    let failure_text = [signature.to_string(), message, details];
+    Some(TestCase { name: format!("{name}: {symptom}"), seconds: 0.0, status, failure_text })
 }
 
-fn runs(runs: u64) -> String {
-    crate::words::count(runs, "run")
+fn run_count(run_count: u64) -> String {
+    crate::words::format_count(run_count, "run")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::xml_text;
+    use super::escape_xml;
 
     #[test]
-    fn escape_sequences_are_removed_whole() {
+    fn terminal_escape_sequences_are_stripped() {
         let text = "\x1b[1;31mERROR\x1b[0m \x1b]0;title\x07<b>]]> & \"é\"";
-        assert_eq!(xml_text(text), "ERROR &lt;b&gt;]]&gt; &amp; &quot;é&quot;");
+        assert_eq!(escape_xml(text), "ERROR &lt;b&gt;]]&gt; &amp; &quot;é&quot;");
     }
 
     #[test]
-    fn every_character_becomes_one_that_xml_allows() {
+    fn escaped_text_contains_only_valid_xml_characters() {
         // The `Char` production of XML 1.0, excluding markup characters.
-        let is_allowed = |letter: char| match letter {
+        let is_allowed = |ch: char| match ch {
             '<' | '>' | '"' => false,
             '\t' | '\n' | '\r' | ' '..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' => true,
-            _ => letter >= '\u{10000}',
+            _ => ch >= '\u{10000}',
         };
-        for letter in '\0'..='\u{10100}' {
-            let text = xml_text(&format!("a{letter}b"));
-            assert!(text.chars().all(is_allowed), "{letter:?} becomes {text:?}");
+        for ch in '\0'..='\u{10100}' {
+            let text = escape_xml(&format!("a{ch}b"));
+            assert!(text.chars().all(is_allowed), "{ch:?} becomes {text:?}");
         }
     }
 }

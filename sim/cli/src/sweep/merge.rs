@@ -3,92 +3,104 @@
 //! The merged results equal those of a single sweep over all seeds.
 
 use super::args::MergeArgs;
-use super::outside::Machine;
-use super::recheck::{Part, Rechecked};
-use super::report::{Telling, report};
-use super::shrinking::{Finishing, How};
-use super::{NOT_DETERMINISTIC, cores, files, github};
+use super::outside::SweepHost;
+use super::recheck::{RecheckResults, ShardResult};
+use super::report::{ReportOptions, print_sweep_report};
+use super::shrinking::{Finalizer, ShrinkMode};
+use super::{NOT_DETERMINISTIC, available_cores, files, github};
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::exit::{Exit, Stop};
-use crate::words::{number, one_line, quoted};
-use squall_explore::sweep::{Finding, Findings, Folder, Shard, State, Summary, read_folder};
-use squall_explore::watch::PATIENCE;
+use crate::exit::{CliError, Exit};
+use crate::words::{format_number, shell_quote, to_single_line};
+use squall_explore::sweep::{
+    Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
+};
+use squall_explore::watch::DEFAULT_TIMEOUT;
 use std::fs;
 use std::path::Path;
 
 /// Maximum number of missing shards to list individually.
-const MISSING_LISTED: usize = 20;
+const MAX_MISSING_LISTED: usize = 20;
 
 /// Runs `squall merge` on the result directories named in `options`.
 pub(crate) fn merge(
     catalogue: &Catalogue,
     options: &MergeArgs,
     console: &mut Console<'_>,
-) -> Result<Exit, Stop> {
-    let how = options.shrinking.lasts()?.map_or(How::Leave, How::Shrink);
-    let parts = read_parts(catalogue, options)?;
-    let mut whole = joined(&parts)?;
-    let folder = Folder::open(Path::new(&options.out))?;
-    folder.leftovers()?;
-    let machine = Machine {
-        folder: &folder,
+) -> Result<Exit, CliError> {
+    let mode = options.shrinking.time_limit()?.map_or(ShrinkMode::Disabled, ShrinkMode::Shrink);
+    let shard_results = read_shard_results(catalogue, options)?;
+    let mut merged = merge_summaries(&shard_results)?;
+    let dir = OutputDir::open(Path::new(&options.out))?;
+    dir.recover()?;
+    let host = SweepHost {
+        dir: &dir,
         clock: console.clock,
         interrupted: console.interrupted,
         deadline: None,
-        patience: PATIENCE,
+        handler_timeout: DEFAULT_TIMEOUT,
     };
-    let mut rechecked = Rechecked::default();
-    for part in &parts {
-        rechecked.add(catalogue, part, &machine)?;
+    let mut rechecked = RecheckResults::default();
+    for shard_result in &shard_results {
+        rechecked.recheck_shard(catalogue, shard_result, &host)?;
     }
-    let finishing = Finishing { catalogue, machine: &machine, jobs: cores(), how };
-    let finished = finishing.finish(&findings(&rechecked), console)?;
-    (whole.groups, whole.unshrunk) = (finished.groups, finished.unshrunk);
-    let lacking = lacking(&parts, &whole.shards);
-    let exit = match lacking.is_empty() {
-        true => files::exit(&whole),
-        false => files::exit(&whole).worse(Exit::Undecided),
+    let finalizer = Finalizer { catalogue, host: &host, jobs: available_cores(), mode };
+    let finished = finalizer.finalize(&group_findings(&rechecked), console)?;
+    (merged.groups, merged.unshrunk) = (finished.groups, finished.unshrunk);
+    let problems = describe_incomplete_shards(&shard_results, &merged.shards);
+    let exit = match problems.is_empty() {
+        true => files::sweep_exit_code(&merged),
+        false => files::sweep_exit_code(&merged).max_severity(Exit::Undecided),
     };
-    whole.exit = exit.code();
-    whole.state = if lacking.is_empty() { State::Finished } else { State::Interrupted };
-    let same = copy_recorded_traces(&whole.groups, &rechecked, &folder)
-        .and_then(|others| files::write(catalogue, &folder, &whole, &others, &machine));
-    let folders = options.folders.iter().map(|name| quoted(name));
-    let folders = folders.collect::<Vec<_>>().join(" ");
-    let command = format!("{} merge {folders} --out {}", console.program, quoted(&options.out));
-    report(&whole, &Telling { out: &options.out, json: options.json, command }, console)?;
+    merged.exit = exit.code();
+    merged.state =
+        if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
+    let reproduced = copy_recorded_traces(&merged.groups, &rechecked, &dir)
+        .and_then(|others| files::write_results(catalogue, &dir, &merged, &others, &host));
+    let dirs = options.folders.iter().map(|name| shell_quote(name));
+    let dirs = dirs.collect::<Vec<_>>().join(" ");
+    let command = format!("{} merge {dirs} --out {}", console.program, shell_quote(&options.out));
+    print_sweep_report(
+        &merged,
+        &ReportOptions { out: &options.out, json: options.json, command },
+        console,
+    )?;
     console.flush()?;
-    for remark in lacking.iter().chain(&rechecked.remarks) {
-        console.remark(&format!("squall: {}", one_line(remark)));
+    for remark in problems.iter().chain(&rechecked.warnings) {
+        console.eprint_line(&format!("squall: {}", to_single_line(remark)));
     }
-    github::tell(&whole, &options.out, console)?;
-    if !same? || rechecked.diverged {
-        console.remark(NOT_DETERMINISTIC);
-        return Ok(exit.worse(Exit::Nondeterministic));
+    github::report_to_github(&merged, &options.out, console)?;
+    if !reproduced? || rechecked.diverged {
+        console.eprint_line(NOT_DETERMINISTIC);
+        return Ok(exit.max_severity(Exit::Nondeterministic));
     }
     Ok(exit)
 }
 
 /// Reads and validates the input directories before any output is written.
-fn read_parts<'a>(catalogue: &Catalogue, options: &'a MergeArgs) -> Result<Vec<Part<'a>>, Stop> {
+fn read_shard_results<'a>(
+    catalogue: &Catalogue,
+    options: &'a MergeArgs,
+) -> Result<Vec<ShardResult<'a>>, CliError> {
     // If the output directory does not exist yet, it cannot be one of the inputs.
     let out = fs::canonicalize(&options.out).ok();
-    if out.is_some() && options.folders.iter().any(|part| fs::canonicalize(part).ok() == out) {
+    if out.is_some()
+        && options.folders.iter().any(|shard_result| fs::canonicalize(shard_result).ok() == out)
+    {
         let message = format!("--out {}: this is one of the directories to merge", options.out);
-        return Err(Stop::Words(message));
+        return Err(CliError::Usage(message));
     }
-    let mut parts = Vec::new();
+    let mut shard_results = Vec::new();
     for name in &options.folders {
-        let part = Part { name, remains: read_folder(Path::new(name))? };
-        part.check(catalogue)?;
-        parts.push(part);
+        let shard_result = ShardResult { name, remains: read_output_dir(Path::new(name))? };
+        shard_result.validate_repros(catalogue)?;
+        shard_results.push(shard_result);
     }
-    Ok(parts)
+    Ok(shard_results)
 }
 
 /// Groups the failing runs of all shards.
-fn findings(Rechecked { samples, .. }: &Rechecked<'_>) -> Findings {
+fn group_findings(RecheckResults { samples, .. }: &RecheckResults<'_>) -> Findings {
     let mut findings = Findings::default();
     for (sample, repro) in samples {
         let mut sample = sample.clone();
@@ -111,80 +123,85 @@ fn findings(Rechecked { samples, .. }: &Rechecked<'_>) -> Findings {
 /// trace would not match the summary. Returns the remaining groups.
 fn copy_recorded_traces(
     groups: &[Finding],
-    rechecked: &Rechecked<'_>,
-    folder: &Folder,
-) -> Result<Vec<Finding>, Stop> {
-    if let Some(failure) = folder.failure() {
-        return Err(Stop::Words(failure));
+    rechecked: &RecheckResults<'_>,
+    dir: &OutputDir,
+) -> Result<Vec<Finding>, CliError> {
+    if let Some(failure) = dir.first_write_error() {
+        return Err(CliError::Usage(failure));
     }
     let mut others = Vec::new();
     for group in groups {
-        let repro = folder.read_repro(&group.stem)?;
+        let repro = dir.read_repro(&group.stem)?;
         let Some((_, trace)) = rechecked.changed.iter().find(|(other, _)| **other == repro) else {
             others.push(group.clone());
             continue;
         };
         // Traces are optional for merging, so the file may be missing.
         if let Ok(bytes) = fs::read(trace) {
-            folder.write(&format!("{}.trace", group.stem), &bytes)?;
+            dir.write(&format!("{}.trace", group.stem), &bytes)?;
         }
     }
     Ok(others)
 }
 
 /// Adds up the run counts and statistics of all shards. Failure groups are merged separately.
-fn joined(parts: &[Part<'_>]) -> Result<Summary, Stop> {
-    let [first, others @ ..] = parts else { unreachable!("clap requires at least one directory") };
-    let (first, mut whole) = (first.name, first.remains.summary.clone());
-    let refused = |name: &str, reason: String| {
-        Stop::Words(format!("{name}: cannot be merged with the sweep in {first}: {reason}"))
+fn merge_summaries(shard_results: &[ShardResult<'_>]) -> Result<Summary, CliError> {
+    let [first, others @ ..] = shard_results else {
+        unreachable!("clap requires at least one directory")
     };
-    for Part { name, remains } in others {
+    let (first, mut merged) = (first.name, first.remains.summary.clone());
+    let mismatch_error = |name: &str, reason: String| {
+        CliError::Usage(format!("{name}: cannot be merged with the sweep in {first}: {reason}"))
+    };
+    for ShardResult { name, remains } in others {
         let summary = &remains.summary;
-        let lanes = |summary: &Summary| -> Vec<(String, Vec<(String, String)>)> {
-            let lanes = summary.lanes.iter();
-            lanes.map(|lane| (lane.scenario.clone(), lane.cell.clone())).collect()
+        let variant_keys = |summary: &Summary| -> Vec<(String, Vec<(String, String)>)> {
+            let variants = summary.lanes.iter();
+            variants.map(|variant| (variant.scenario.clone(), variant.cell.clone())).collect()
         };
-        if summary.swept != whole.swept || lanes(summary) != lanes(&whole) {
+        if summary.swept != merged.swept || variant_keys(summary) != variant_keys(&merged) {
             let reason = "its scenarios, seeds or settings differ".to_string();
-            return Err(refused(name, reason));
+            return Err(mismatch_error(name, reason));
         }
         for shard in &summary.shards {
-            let count = whole.shards.iter().find(|other| other.count() != shard.count());
+            let count = merged.shards.iter().find(|other| other.count() != shard.count());
             if let Some(other) = count {
-                return Err(refused(name, format!("shards {shard} and {other} have different shard counts")));
+                return Err(mismatch_error(
+                    name,
+                    format!("shards {shard} and {other} have different shard counts"),
+                ));
             }
-            if whole.shards.contains(shard) {
-                return Err(refused(name, format!("both have shard {shard}")));
+            if merged.shards.contains(shard) {
+                return Err(mismatch_error(name, format!("both have shard {shard}")));
             }
         }
-        whole.shards.extend(&summary.shards);
-        whole.runs += summary.runs;
-        for (sum, more) in whole.lanes.iter_mut().zip(&summary.lanes) {
-            sum.tally.merge(&more.tally);
+        merged.shards.extend(&summary.shards);
+        merged.runs += summary.runs;
+        for (sum, addend) in merged.lanes.iter_mut().zip(&summary.lanes) {
+            sum.tally.merge(&addend.tally);
         }
     }
-    whole.shards.sort();
-    Ok(whole)
+    merged.shards.sort();
+    Ok(merged)
 }
 
 /// Returns a message for each shard that is missing, was interrupted or was killed.
-fn lacking(parts: &[Part<'_>], shards: &[Shard]) -> Vec<String> {
+fn describe_incomplete_shards(shard_results: &[ShardResult<'_>], shards: &[Shard]) -> Vec<String> {
     let count = shards.first().map_or(1, |shard| shard.count());
-    let has = |index: u64| shards.iter().any(|shard| shard.index() == index);
-    let missing = (1..=count).filter(|index| !has(*index)).take(MISSING_LISTED);
-    let mut words: Vec<String> =
+    let has_shard = |index: u64| shards.iter().any(|shard| shard.index() == index);
+    let missing = (1..=count).filter(|index| !has_shard(*index)).take(MAX_MISSING_LISTED);
+    let mut messages: Vec<String> =
         missing.map(|index| format!("shard {index}/{count} is missing")).collect();
-    let unlisted = count - (shards.len() + words.len()) as u64;
+    let unlisted = count - (shards.len() + messages.len()) as u64;
     if unlisted > 0 {
-        words.push(format!("and {} more", number(unlisted)));
+        messages.push(format!("and {} more", format_number(unlisted)));
     }
-    for Part { name, remains } in parts {
+    for ShardResult { name, remains } in shard_results {
         match remains.summary.state {
-            State::Finished => {}
-            State::Interrupted => words.push(format!("{name}: its sweep was interrupted")),
-            State::Running => words.push(format!("{name}: its sweep was killed")),
+            SweepStatus::Finished => {}
+            SweepStatus::Interrupted => messages.push(format!("{name}: its sweep was interrupted")),
+            SweepStatus::Running => messages.push(format!("{name}: its sweep was killed")),
         }
     }
-    words
+    messages
 }

@@ -2,59 +2,66 @@
 //! otherwise.
 
 use crate::console::Console;
-use crate::words::{count, number, rate, ratio};
+use crate::words::{format_count, format_number, format_rate, format_ratio};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use squall_explore::sweep::Progress;
 use std::time::Duration;
 
 /// Interval between progress lines when stderr is not a terminal.
-const LINE_EVERY: Duration = Duration::from_secs(10);
+const LINE_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of failure groups listed below the progress bar.
-const NAMED: usize = 5;
+const MAX_GROUPS_LISTED: usize = 5;
 
 /// Updates the progress bar, or prints progress lines when stderr is not a terminal.
-pub(super) struct Teller {
+pub(super) struct ProgressReporter {
     bar: Option<ProgressBar>,
-    begun: Duration,
-    told: Duration,
+    started_at: Duration,
+    last_update: Duration,
     /// Total number of runs, if known in advance.
     runs: Option<u64>,
-    lasts: Option<Duration>,
+    time_limit: Option<Duration>,
 }
 
-impl Teller {
-    pub(super) fn new(console: &Console<'_>, runs: Option<u64>, lasts: Option<Duration>) -> Teller {
+impl ProgressReporter {
+    pub(super) fn new(
+        console: &Console<'_>,
+        runs: Option<u64>,
+        time_limit: Option<Duration>,
+    ) -> ProgressReporter {
         let bar = console.err_is_terminal.then(|| {
             let bar = ProgressBar::with_draw_target(runs, ProgressDrawTarget::stderr());
-            let whole = if runs.is_some() { "{wide_bar} " } else { "" };
-            let style = ProgressStyle::with_template(&format!("{whole}{{msg}}"));
+            let bar_template = if runs.is_some() { "{wide_bar} " } else { "" };
+            let style = ProgressStyle::with_template(&format!("{bar_template}{{msg}}"));
             bar.with_style(style.expect("the progress bar template is valid"))
         });
-        let begun = (console.clock)();
-        Teller { bar, begun, told: begun, runs, lasts }
+        let started_at = (console.clock)();
+        ProgressReporter { bar, started_at, last_update: started_at, runs, time_limit }
     }
 
     /// Returns true if it is time to update the progress display.
     pub(super) fn is_due(&self, console: &Console<'_>) -> bool {
-        self.bar.is_some() || (console.clock)().saturating_sub(self.told) >= LINE_EVERY
+        self.bar.is_some() || (console.clock)().saturating_sub(self.last_update) >= LINE_INTERVAL
     }
 
-    pub(super) fn tell(&mut self, progress: &Progress, console: &mut Console<'_>) {
-        self.told = (console.clock)();
-        let line = self.line(progress, self.told.saturating_sub(self.begun));
+    pub(super) fn update(&mut self, progress: &Progress, console: &mut Console<'_>) {
+        self.last_update = (console.clock)();
+        let line = self.format_status(progress, self.last_update.saturating_sub(self.started_at));
         match &self.bar {
-            None => console.remark(&line),
+            None => console.eprint_line(&line),
             Some(bar) => {
                 bar.set_position(progress.runs);
                 bar.set_message(
-                    std::iter::once(line).chain(below(progress)).collect::<Vec<_>>().join("\n"),
+                    std::iter::once(line)
+                        .chain(format_detail_lines(progress))
+                        .collect::<Vec<_>>()
+                        .join("\n"),
                 );
             }
         }
     }
 
     /// Removes the progress bar from the terminal.
-    pub(super) fn end(&self) {
+    pub(super) fn finish(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
@@ -62,34 +69,40 @@ impl Teller {
 
     /// Formats a status line such as `1,204 of 10,000 runs, 130/s, 1,300 s simulated/s, 2 groups,
     /// 35 min left`.
-    fn line(&self, progress: &Progress, took: Duration) -> String {
-        let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+    fn format_status(&self, progress: &Progress, elapsed: Duration) -> String {
+        let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
         let simulated = progress.tallies.iter().map(|tally| tally.simulated_ns).sum::<u64>();
         let mut parts = vec![match self.runs {
-            Some(runs) => format!("{} of {}", number(progress.runs), count(runs, "run")),
-            None => count(progress.runs, "run"),
+            Some(runs) => {
+                format!("{} of {}", format_number(progress.runs), format_count(runs, "run"))
+            }
+            None => format_count(progress.runs, "run"),
         }];
-        parts.extend(rate(progress.runs, nanos));
+        parts.extend(format_rate(progress.runs, nanos));
         if nanos > 0 {
-            parts.push(format!("{} s simulated/s", ratio(simulated, nanos)));
+            parts.push(format!("{} s simulated/s", format_ratio(simulated, nanos)));
         }
-        parts.push(count(progress.findings.count(), "group"));
-        parts.extend(self.left(progress.runs, took).map(|left| format!("{} left", about(left))));
+        parts.push(format_count(progress.findings.count(), "group"));
+        parts.extend(
+            self.estimate_remaining_time(progress.runs, elapsed)
+                .map(|remaining| format!("{} left", format_approx_duration(remaining))),
+        );
         parts.join(", ")
     }
 
-    fn left(&self, done: u64, took: Duration) -> Option<Duration> {
-        let time = self.lasts.map(|lasts| lasts.saturating_sub(took));
+    fn estimate_remaining_time(&self, done: u64, elapsed: Duration) -> Option<Duration> {
+        let time = self.time_limit.map(|time_limit| time_limit.saturating_sub(elapsed));
         let runs = self.runs.filter(|_| done > 0).map(|runs| {
-            let share = runs.saturating_sub(done) as f64 / done as f64;
-            Duration::try_from_secs_f64(took.as_secs_f64() * share).unwrap_or(Duration::MAX)
+            let remaining_ratio = runs.saturating_sub(done) as f64 / done as f64;
+            Duration::try_from_secs_f64(elapsed.as_secs_f64() * remaining_ratio)
+                .unwrap_or(Duration::MAX)
         });
         time.into_iter().chain(runs).min()
     }
 }
 
 /// Formats a wall-clock duration coarsely, such as `41 s`, `35 min` or `2.5 h`.
-fn about(time: Duration) -> String {
+fn format_approx_duration(time: Duration) -> String {
     match time.as_secs() {
         seconds @ 0..120 => format!("{seconds} s"),
         seconds @ 120..7_200 => format!("{} min", seconds / 60),
@@ -98,16 +111,19 @@ fn about(time: Duration) -> String {
 }
 
 /// Formats the lines below the progress bar: the failure groups and the number of marks reached.
-fn below(progress: &Progress) -> Vec<String> {
-    let groups = progress.findings.ranked();
+fn format_detail_lines(progress: &Progress) -> Vec<String> {
+    let groups = progress.findings.sorted_by_severity();
     let group = |group: &squall_explore::sweep::Finding| {
-        format!("  {} in {}", group.signature, count(group.runs, "run"))
+        format!("  {} in {}", group.signature, format_count(group.runs, "run"))
     };
-    let mut lines: Vec<String> = groups.iter().take(NAMED).map(group).collect();
+    let mut lines: Vec<String> = groups.iter().take(MAX_GROUPS_LISTED).map(group).collect();
     let points = || progress.tallies.iter().flat_map(|tally| tally.coverage.reached.values());
     let reached = points().filter(|seen| seen.runs > 0).count();
     if points().count() > 0 {
-        lines.push(format!("  {reached} of {} reached", count(points().count() as u64, "mark")));
+        lines.push(format!(
+            "  {reached} of {} reached",
+            format_count(points().count() as u64, "mark")
+        ));
     }
     lines
 }

@@ -1,101 +1,104 @@
 //! Shrinks the shortest failing runs of a sweep and writes them as repro files.
 
-use super::outside::Machine;
+use super::outside::SweepHost;
 use crate::catalogue::Catalogue;
 use crate::console::Console;
-use crate::exit::Stop;
+use crate::exit::CliError;
 use squall_explore::Executor;
 use squall_explore::repro::Origin;
-use squall_explore::sweep::{Divided, Finding, Findings, Kept, Outside, Shrinker, divide};
+use squall_explore::sweep::{
+    FailureGroup, Finding, Findings, ShrinkOptions, SplitGroups, SweepEnvironment, shrink_and_split,
+};
 use std::time::Duration;
 
 /// Shrinks and saves the findings after all seeds have run.
-pub(super) struct Finishing<'a> {
+pub(super) struct Finalizer<'a> {
     pub(super) catalogue: &'a Catalogue,
-    pub(super) machine: &'a Machine<'a>,
+    pub(super) host: &'a SweepHost<'a>,
     pub(super) jobs: usize,
-    pub(super) how: How,
+    pub(super) mode: ShrinkMode,
 }
 
 /// How the shortest runs of each failure group are processed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum How {
+pub(super) enum ShrinkMode {
     /// Shrink the runs, within the given time limit.
     Shrink(Duration),
     /// Save only the shortest run of each group, without shrinking it.
-    Leave,
+    Disabled,
     /// Save all sampled runs, so that `squall merge` can shrink them later.
-    Keep,
+    Deferred,
 }
 
 /// The final failure groups, and the number of runs that could not be shrunk in time.
 #[derive(Debug)]
-pub(super) struct Finished {
+pub(super) struct FinalGroups {
     pub(super) groups: Vec<Finding>,
     pub(super) unshrunk: u64,
 }
 
-impl Finishing<'_> {
+impl Finalizer<'_> {
     /// Shrinks the findings if the mode requires it, and writes their repro files.
-    pub(super) fn finish(
+    pub(super) fn finalize(
         &self,
         findings: &Findings,
         console: &mut Console<'_>,
-    ) -> Result<Finished, Stop> {
-        let lasts = match self.how {
-            How::Shrink(lasts) => lasts,
-            How::Leave => return self.as_found(findings, 1),
-            How::Keep => return self.as_found(findings, usize::MAX),
+    ) -> Result<FinalGroups, CliError> {
+        let time_limit = match self.mode {
+            ShrinkMode::Shrink(time_limit) => time_limit,
+            ShrinkMode::Disabled => return self.write_unshrunk(findings, 1),
+            ShrinkMode::Deferred => return self.write_unshrunk(findings, usize::MAX),
         };
-        let deadline = Some((self.machine.clock)().saturating_add(lasts));
-        let machine = Machine { deadline, ..*self.machine };
+        let deadline = Some((self.host.clock)().saturating_add(time_limit));
+        let host = SweepHost { deadline, ..*self.host };
         let subject =
             |plan: &squall_engine::plan::Plan| self.catalogue.subject(&plan.scenario.protocol);
-        let shrinker = Shrinker { jobs: self.jobs, subject: &subject, outside: &machine };
-        let Divided { groups, wanted, done } = divide(findings, &shrinker, &mut |done, of| {
-            console.progress(&format!("shrinking, {done} of {of} runs"));
-        });
-        console.progress("");
-        for kept in &groups {
-            self.write(kept)?;
+        let shrinker = ShrinkOptions { jobs: self.jobs, subject: &subject, outside: &host };
+        let SplitGroups { groups, wanted: total, done } =
+            shrink_and_split(findings, &shrinker, &mut |done, total_runs| {
+                console.show_progress(&format!("shrinking, {done} of {total_runs} runs"));
+            });
+        console.show_progress("");
+        for group in &groups {
+            self.write_group_repro(group)?;
         }
-        let groups = groups.into_iter().map(|kept| kept.finding).collect();
-        Ok(Finished { groups, unshrunk: wanted - done })
+        let groups = groups.into_iter().map(|group| group.finding).collect();
+        Ok(FinalGroups { groups, unshrunk: total - done })
     }
 
     /// Writes up to `limit` of each group's shortest runs without shrinking them.
-    fn as_found(&self, findings: &Findings, most: usize) -> Result<Finished, Stop> {
-        let (folder, sampled) = (self.machine.folder, findings.sampled());
+    fn write_unshrunk(&self, findings: &Findings, limit: usize) -> Result<FinalGroups, CliError> {
+        let (dir, sampled) = (self.host.dir, findings.groups_with_samples());
         for (finding, samples) in &sampled {
-            for (index, sample) in samples.iter().take(most).enumerate() {
+            for (index, sample) in samples.iter().take(limit).enumerate() {
                 let stem = match index {
                     0 => finding.stem.clone(),
                     _ => sample_stem(&finding.stem, index),
                 };
-                folder.note(folder.write_repro(&stem, &sample.repro));
+                dir.record_error(dir.write_repro(&stem, &sample.repro));
             }
-            for index in samples.len().min(most)..samples.len() {
-                folder.note(folder.remove_repro(&sample_stem(&finding.stem, index)));
+            for index in samples.len().min(limit)..samples.len() {
+                dir.record_error(dir.remove_repro(&sample_stem(&finding.stem, index)));
             }
         }
         let groups = sampled.into_iter().map(|(finding, _)| finding).collect();
-        Ok(Finished { groups, unshrunk: 0 })
+        Ok(FinalGroups { groups, unshrunk: 0 })
     }
 
-    fn write(&self, kept: &Kept) -> Result<(), Stop> {
-        let Kept { finding, repro, smaller } = kept;
+    fn write_group_repro(&self, group: &FailureGroup) -> Result<(), CliError> {
+        let FailureGroup { finding, repro, smaller } = group;
         let subject = self.catalogue.subject(&repro.plan.scenario.protocol);
         let repro = match (smaller, subject) {
             (Some(plan), Some(subject)) => {
                 let origin = Origin { seed: finding.seed.to_string(), ..repro.origin.clone() };
-                let watchdog = self.machine.watchdog(0);
-                &Executor::new(subject, self.machine.clock, watchdog)
+                let watchdog = self.host.watchdog(0);
+                &Executor::new(subject, self.host.clock, watchdog)
                     .record_repro(plan.clone(), origin)?
             }
             _ => &**repro,
         };
-        let folder = self.machine.folder;
-        folder.note(folder.write_repro(&finding.stem, repro));
+        let dir = self.host.dir;
+        dir.record_error(dir.write_repro(&finding.stem, repro));
         Ok(())
     }
 }

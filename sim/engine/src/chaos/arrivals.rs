@@ -9,23 +9,23 @@ pub(crate) struct Arrivals {
     pub(super) mean: Span,
     pub(super) at: Span,
     pub(super) end: Span,
-    pub(super) left: usize,
+    pub(super) remaining: usize,
 }
 
 impl Arrivals {
     pub(crate) fn next(&mut self) -> Option<Span> {
-        self.left = self.left.checked_sub(1)?;
+        self.remaining = self.remaining.checked_sub(1)?;
         self.at += self.stream.exponential(self.mean);
-        (self.at < self.end).then(|| legible(self.at))
+        (self.at < self.end).then(|| round_to_micros(self.at))
     }
 
-    pub(crate) fn length(&mut self, range: SpanRange) -> Span {
-        legible(self.stream.span(range))
+    pub(crate) fn sample_duration(&mut self, range: SpanRange) -> Span {
+        round_to_micros(self.stream.span(range))
     }
 }
 
 /// Rounds spans of 1 ms or more down to whole microseconds, to keep plans readable.
-fn legible(span: Span) -> Span {
+fn round_to_micros(span: Span) -> Span {
     let nanos = span.as_nanos();
     if nanos < 1_000_000 { span } else { Span::nanos(nanos - nanos % 1_000) }
 }

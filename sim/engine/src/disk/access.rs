@@ -1,10 +1,10 @@
 //! The disk API for handlers. Every change and every sync is a separate effect, so a crash can be
 //! injected before any of them.
 
-use super::{Bytes, Change, Disk, DiskError, Log, Name, Slot, SyncFate, Ticket};
+use super::{Bytes, Change, Disk, DiskError, FileName, Log, Slot, SyncOutcome, Ticket};
 use crate::effect::{PlainEffect, PlainOutbox};
-use crate::faults::slowed;
-use crate::seat::{Seat, halt};
+use crate::faults::slowed_duration;
+use crate::seat::{NodeEnv, halt};
 use crate::units::Span;
 
 /// A handler's access to its node's disk. Reads include the changes that the handler has staged.
@@ -12,32 +12,32 @@ use crate::units::Span;
 /// By default, a disk error terminates the node's process like an unhandled I/O error: the node
 /// halts, and its supervisor restarts it. To handle errors instead, use the `try_*` methods.
 pub struct DiskAccess<'a> {
-    seat: &'a mut Seat,
+    env: &'a mut NodeEnv,
     out: &'a mut dyn PlainOutbox,
 }
 
 impl std::fmt::Debug for DiskAccess<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("DiskAccess").field(&self.seat.id).finish()
+        f.debug_tuple("DiskAccess").field(&self.env.id).finish()
     }
 }
 
 impl<'a> DiskAccess<'a> {
     #[inline]
-    pub(crate) fn new(seat: &'a mut Seat, out: &'a mut dyn PlainOutbox) -> DiskAccess<'a> {
-        seat.disk.reach(seat.instant());
-        DiskAccess { seat, out }
+    pub(crate) fn new(env: &'a mut NodeEnv, out: &'a mut dyn PlainOutbox) -> DiskAccess<'a> {
+        env.disk.set_handler_time(env.handler_time());
+        DiskAccess { env, out }
     }
 
     /// Returns the contents of a file, or `None` if it does not exist. Halts the node on a disk
     /// error.
     #[must_use]
     pub fn read(&mut self, file: &str) -> Option<&[u8]> {
-        match self.look(file) {
+        match self.prepare_read(file) {
             Ok(()) => {}
             Err(error) => self.halt(error),
         }
-        self.sight(file)
+        self.visible_contents(file)
     }
 
     /// Like [`DiskAccess::read`], but returns disk errors instead of halting the node.
@@ -45,15 +45,15 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// Returns an error if the read fails or the disk detects corruption.
     pub fn try_read(&mut self, file: &str) -> Result<Option<&[u8]>, DiskError> {
-        self.look(file)?;
-        Ok(self.sight(file))
+        self.prepare_read(file)?;
+        Ok(self.visible_contents(file))
     }
 
     /// Writes `bytes` at offset `at`, extending the file with zeros if necessary. Halts the node on
     /// a disk error.
     pub fn write(&mut self, file: &str, at: u64, bytes: &[u8]) {
-        let done = self.try_write(file, at, bytes);
-        self.or_halt(done)
+        let result = self.try_write(file, at, bytes);
+        self.unwrap_or_halt(result)
     }
 
     /// Like [`DiskAccess::write`], but returns disk errors instead of halting the node.
@@ -61,15 +61,15 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// Returns an error if the write fails or the disk is full. The file is then unchanged.
     pub fn try_write(&mut self, file: &str, at: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let file = Name::from(file);
-        self.seat.disk.forget_log(&file);
-        self.put(file, at, bytes.into())
+        let file = FileName::from(file);
+        self.env.disk.invalidate_log_index(&file);
+        self.write_raw(file, at, bytes.into())
     }
 
     /// Appends `bytes` to a file. Halts the node on a disk error.
     pub fn append(&mut self, file: &str, bytes: &[u8]) {
-        let done = self.try_append(file, bytes);
-        self.or_halt(done)
+        let result = self.try_append(file, bytes);
+        self.unwrap_or_halt(result)
     }
 
     /// Like [`DiskAccess::append`], but returns disk errors instead of halting the node.
@@ -84,8 +84,8 @@ impl<'a> DiskAccess<'a> {
     /// Sets the length of a file, truncating it or extending it with zeros. Halts the node on a
     /// disk error.
     pub fn truncate(&mut self, file: &str, length: u64) {
-        let done = self.try_truncate(file, length);
-        self.or_halt(done)
+        let result = self.try_truncate(file, length);
+        self.unwrap_or_halt(result)
     }
 
     /// Like [`DiskAccess::truncate`], but returns disk errors instead of halting the node.
@@ -93,15 +93,15 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_truncate(&mut self, file: &str, length: u64) -> Result<(), DiskError> {
-        let file = Name::from(file);
-        self.seat.disk.forget_log(&file);
-        self.cut(file, length)
+        let file = FileName::from(file);
+        self.env.disk.invalidate_log_index(&file);
+        self.truncate_raw(file, length)
     }
 
     /// Renames a file, replacing any existing file named `to`. Halts the node on a disk error.
     pub fn rename(&mut self, file: &str, to: &str) {
-        let done = self.try_rename(file, to);
-        self.or_halt(done)
+        let result = self.try_rename(file, to);
+        self.unwrap_or_halt(result)
     }
 
     /// Like [`DiskAccess::rename`], but returns disk errors instead of halting the node.
@@ -109,16 +109,16 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_rename(&mut self, file: &str, to: &str) -> Result<(), DiskError> {
-        let (file, to) = (Name::from(file), Name::from(to));
-        self.seat.disk.forget_log(&file);
-        self.seat.disk.forget_log(&to);
-        self.change(Change::Rename { file, to })
+        let (file, to) = (FileName::from(file), FileName::from(to));
+        self.env.disk.invalidate_log_index(&file);
+        self.env.disk.invalidate_log_index(&to);
+        self.stage_change(Change::Rename { file, to })
     }
 
     /// Removes a file. Halts the node on a disk error.
     pub fn remove(&mut self, file: &str) {
-        let done = self.try_remove(file);
-        self.or_halt(done)
+        let result = self.try_remove(file);
+        self.unwrap_or_halt(result)
     }
 
     /// Like [`DiskAccess::remove`], but returns disk errors instead of halting the node.
@@ -126,14 +126,14 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_remove(&mut self, file: &str) -> Result<(), DiskError> {
-        let file = Name::from(file);
-        self.seat.disk.forget_log(&file);
-        self.change(Change::Remove { file })
+        let file = FileName::from(file);
+        self.env.disk.invalidate_log_index(&file);
+        self.stage_change(Change::Remove { file })
     }
 
     /// Returns the names of all files in sorted order.
     pub fn list(&self) -> impl Iterator<Item = &str> {
-        self.seat.disk.live.names().map(|name| &**name)
+        self.env.disk.live.names().map(|name| &**name)
     }
 
     /// Opens `file` as a log of typed values.
@@ -154,8 +154,8 @@ impl<'a> DiskAccess<'a> {
     /// Halts the node if the sync fails. The unsynced changes then never become durable, even
     /// though reads still return them until the node halts.
     pub fn sync(&mut self) {
-        let done = self.try_sync();
-        self.or_halt(done)
+        let result = self.try_sync();
+        self.unwrap_or_halt(result)
     }
 
     /// Like [`DiskAccess::sync`], but returns disk errors instead of halting the node.
@@ -163,15 +163,15 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// Returns an error if the sync fails. The unsynced changes then never become durable.
     pub fn try_sync(&mut self) -> Result<(), DiskError> {
-        let fate = self.wait();
-        self.out.push_plain(self.seat.offset, PlainEffect::Synced(fate));
-        outcome(fate)
+        let outcome = self.block_on_sync();
+        self.out.push_plain(self.env.offset, PlainEffect::Synced(outcome));
+        to_sync_result(outcome)
     }
 
     /// Blocks until all earlier changes to `file` are durable. Halts the node if the sync fails.
     pub fn sync_file(&mut self, file: &str) {
-        let done = self.try_sync_file(file);
-        self.or_halt(done)
+        let result = self.try_sync_file(file);
+        self.unwrap_or_halt(result)
     }
 
     /// Like [`DiskAccess::sync_file`], but returns disk errors instead of halting the node.
@@ -179,9 +179,9 @@ impl<'a> DiskAccess<'a> {
     /// # Errors
     /// Returns the same errors as [`DiskAccess::try_sync`].
     pub fn try_sync_file(&mut self, file: &str) -> Result<(), DiskError> {
-        let fate = self.wait();
-        self.out.push_plain(self.seat.offset, PlainEffect::FileSynced(file.into(), fate));
-        outcome(fate)
+        let outcome = self.block_on_sync();
+        self.out.push_plain(self.env.offset, PlainEffect::FileSynced(file.into(), outcome));
+        to_sync_result(outcome)
     }
 
     /// Starts an asynchronous sync of all earlier changes.
@@ -192,100 +192,106 @@ impl<'a> DiskAccess<'a> {
     /// is also lost, as on a file system that becomes read-only after an error. Later changes can
     /// become durable again.
     pub fn begin_sync(&mut self) -> Ticket {
-        self.seat.count_effect();
-        let after = self.duration();
-        let disk = &mut self.seat.disk;
-        let fate = disk.sync_fate();
+        self.env.count_effect();
+        let after = self.schedule_sync();
+        let disk = &mut self.env.disk;
+        let outcome = disk.sample_sync_outcome();
         disk.tickets += 1;
         let ticket = Ticket(disk.tickets);
-        if fate == SyncFate::Failed {
-            disk.untold = Some(ticket);
+        if outcome == SyncOutcome::Failed {
+            disk.unreported_failure = Some(ticket);
         }
-        self.out.push_plain(self.seat.offset, PlainEffect::SyncBegun { ticket, after, fate });
+        self.out
+            .push_plain(self.env.offset, PlainEffect::SyncBegun { ticket, after, fate: outcome });
         ticket
     }
 
     /// Advances the handler's time by the duration of a blocking sync, and returns the outcome.
-    fn wait(&mut self) -> SyncFate {
-        self.seat.count_effect();
-        let duration = self.duration();
-        let fate = self.seat.disk.sync_fate();
-        self.seat.offset += duration;
-        self.seat.disk.reach(self.seat.instant());
-        fate
+    fn block_on_sync(&mut self) -> SyncOutcome {
+        self.env.count_effect();
+        let duration = self.schedule_sync();
+        let outcome = self.env.disk.sample_sync_outcome();
+        self.env.offset += duration;
+        self.env.disk.set_handler_time(self.env.handler_time());
+        outcome
     }
 
     /// Unwraps `result`, or halts the node if it is an error.
-    pub(super) fn or_halt<T>(&mut self, done: Result<T, DiskError>) -> T {
-        match done {
+    pub(super) fn unwrap_or_halt<T>(&mut self, result: Result<T, DiskError>) -> T {
+        match result {
             Ok(value) => value,
             Err(error) => self.halt(error),
         }
     }
 
     fn halt(&mut self, error: DiskError) -> ! {
-        halt(self.seat.offset, self.out, error.describe())
+        halt(self.env.offset, self.out, error.describe())
     }
 
     /// Applies active read faults to determine the data that the next read of `file` returns.
-    fn look(&mut self, file: &str) -> Result<(), DiskError> {
-        let name = Name::from(file);
-        self.seat.disk.mistaken = self.seat.disk.seen(&[name])?;
+    fn prepare_read(&mut self, file: &str) -> Result<(), DiskError> {
+        let name = FileName::from(file);
+        self.env.disk.misread = self.env.disk.apply_read_faults(&[name])?;
         Ok(())
     }
 
-    fn sight(&self, file: &str) -> Option<&[u8]> {
-        let disk = &self.seat.disk;
-        disk.mistaken.as_ref().unwrap_or(&disk.live).get(&file.into())
+    fn visible_contents(&self, file: &str) -> Option<&[u8]> {
+        let disk = &self.env.disk;
+        disk.misread.as_ref().unwrap_or(&disk.live).get(&file.into())
     }
 
     /// Queues a sync and returns the time until it completes, including the wait for earlier syncs.
-    fn duration(&mut self) -> Span {
-        let issued = self.seat.instant();
-        let drawn = self.seat.disk.draw_sync(self.seat.sync);
-        let slowed = slowed(&self.seat.slowness, |slow| slow.disk, issued, drawn);
-        let disk = &mut self.seat.disk;
+    fn schedule_sync(&mut self) -> Span {
+        let issued = self.env.handler_time();
+        let sampled = self.env.disk.sample_sync_latency(self.env.sync);
+        let slowed = slowed_duration(&self.env.slowness, |slow| slow.disk, issued, sampled);
+        let disk = &mut self.env.disk;
         disk.issued = disk.staged;
-        let own = slowed + disk.delayed();
-        disk.idle_at = disk.idle_at.max(issued) + own;
+        let service_time = slowed + disk.sample_extra_latency();
+        disk.idle_at = disk.idle_at.max(issued) + service_time;
         disk.idle_at.since(issued)
     }
 
     /// Writes to a file without invalidating its cached log index.
     #[inline]
-    pub(super) fn put(&mut self, file: Name, at: u64, bytes: Bytes) -> Result<(), DiskError> {
-        self.change(Change::Write { file, at, bytes })
+    pub(super) fn write_raw(
+        &mut self,
+        file: FileName,
+        at: u64,
+        bytes: Bytes,
+    ) -> Result<(), DiskError> {
+        self.stage_change(Change::Write { file, at, bytes })
     }
 
     /// Truncates a file without invalidating its cached log index.
-    pub(super) fn cut(&mut self, file: Name, length: u64) -> Result<(), DiskError> {
-        self.change(Change::Truncate { file, length })
+    pub(super) fn truncate_raw(&mut self, file: FileName, length: u64) -> Result<(), DiskError> {
+        self.stage_change(Change::Truncate { file, length })
     }
 
     pub(super) fn contents(&self, file: &str) -> &[u8] {
-        self.seat.disk.live.get(&file.into()).unwrap_or_default()
+        self.env.disk.live.get(&file.into()).unwrap_or_default()
     }
 
     pub(super) fn disk(&mut self) -> &mut Disk {
-        &mut self.seat.disk
+        &mut self.env.disk
     }
 
-    fn change(&mut self, change: Change) -> Result<(), DiskError> {
-        self.seat.count_effect();
-        let disk = &mut self.seat.disk;
-        if !disk.troubles.is_empty() {
-            disk.takes(&change)?;
+    fn stage_change(&mut self, change: Change) -> Result<(), DiskError> {
+        self.env.count_effect();
+        let disk = &mut self.env.disk;
+        if !disk.faults.is_empty() {
+            disk.check_writable(&change)?;
         }
-        disk.stage(change);
-        self.out.push_plain(self.seat.offset, PlainEffect::Change);
+        disk.stage_change(change);
+        self.out.push_plain(self.env.offset, PlainEffect::Change);
         Ok(())
     }
 }
 
 /// Converts a sync outcome to the result that the node receives. A lying sync reports success.
-fn outcome(fate: SyncFate) -> Result<(), DiskError> {
-    match fate {
-        SyncFate::Durable | SyncFate::Lie => Ok(()),
-        SyncFate::Failed => Err(DiskError::Failed),
+fn to_sync_result(outcome: SyncOutcome) -> Result<(), DiskError> {
+    match outcome {
+        SyncOutcome::Durable | SyncOutcome::Lie => Ok(()),
+        SyncOutcome::Failed => Err(DiskError::Failed),
     }
 }

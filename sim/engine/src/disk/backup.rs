@@ -3,12 +3,12 @@
 //! The history is recorded only if a fault in the run needs it, because its memory use grows with
 //! every write.
 
-use super::{Change, Disk, Image};
+use super::{Change, Disk, DiskImage};
 use crate::ids::Time;
 
 /// A timestamped record of every change that became durable.
 #[derive(Debug, Default)]
-pub(super) struct Past {
+pub(super) struct DiskHistory {
     now: Time,
     changes: Vec<(Time, Change)>,
     /// The replacements of the original disk, in chronological order.
@@ -20,26 +20,26 @@ pub(super) struct Past {
 struct Replacement {
     at: Time,
     /// The number of changes that were recorded before the replacement.
-    before: usize,
-    files: Image,
+    first_change: usize,
+    files: DiskImage,
 }
 
-impl Past {
-    pub(super) fn add(&mut self, change: &Change) {
+impl DiskHistory {
+    pub(super) fn record_change(&mut self, change: &Change) {
         self.changes.push((self.now, change.clone()));
     }
 
     /// Records that the disk was replaced by a disk that contains `files`.
-    pub(super) fn replace(&mut self, files: &Image) {
-        let (at, before) = (self.now, self.changes.len());
-        self.replacements.push(Replacement { at, before, files: files.clone() });
+    pub(super) fn record_replacement(&mut self, files: &DiskImage) {
+        let (at, first_change) = (self.now, self.changes.len());
+        self.replacements.push(Replacement { at, first_change, files: files.clone() });
     }
 
     /// Reconstructs the files that were durable at `instant`.
-    fn files_at(&self, instant: Time) -> Image {
+    fn files_at(&self, instant: Time) -> DiskImage {
         let disk = self.replacements.iter().rfind(|disk| disk.at <= instant);
         let (mut files, from) =
-            disk.map_or((Image::default(), 0), |disk| (disk.files.clone(), disk.before));
+            disk.map_or((DiskImage::default(), 0), |disk| (disk.files.clone(), disk.first_change));
         let changes = self.changes[from..].iter().take_while(|(at, _)| *at <= instant);
         changes.for_each(|(_, change)| change.apply(&mut files));
         files
@@ -48,22 +48,22 @@ impl Past {
 
 impl Disk {
     /// Starts recording the history that `restore` needs.
-    pub(crate) fn keep_past(&mut self) {
-        self.past = Some(Past::default());
+    pub(crate) fn enable_history(&mut self) {
+        self.history = Some(DiskHistory::default());
     }
 
     /// Sets the timestamp for the changes that become durable next.
     #[inline]
-    pub(crate) fn note_time(&mut self, now: Time) {
-        if let Some(past) = &mut self.past {
-            past.now = now;
+    pub(crate) fn set_history_time(&mut self, now: Time) {
+        if let Some(history) = &mut self.history {
+            history.now = now;
         }
     }
 
     /// Replaces the disk with a backup of the files that were durable at `instant`. The node is not
     /// notified.
     pub(crate) fn restore(&mut self, instant: Time) {
-        let files = self.past.as_ref().map(|past| past.files_at(instant));
+        let files = self.history.as_ref().map(|history| history.files_at(instant));
         self.restored = true;
         self.replace(files.unwrap_or_default());
     }

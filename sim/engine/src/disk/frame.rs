@@ -11,22 +11,22 @@ use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 
 /// The header size in bytes: the length, the record number and two checksums, each 32 bits.
-pub(super) const HEADER: usize = 16;
+pub(super) const HEADER_LEN: usize = 16;
 /// The initial buffer capacity in bytes, which is enough for most records.
-const ROOM: usize = 80;
+const INITIAL_CAPACITY: usize = 80;
 
 struct Header {
     length: u32,
     number: u32,
-    whole: u32,
+    record_checksum: u32,
     /// The CRC state after hashing the length and the record number, ready to hash the payload.
     checksum: Hasher,
 }
 
 /// A postcard output that appends to a record buffer.
-struct Payload<'a>(&'a mut Vec<u8>);
+struct PayloadWriter<'a>(&'a mut Vec<u8>);
 
-impl Payload<'_> {
+impl PayloadWriter<'_> {
     /// Appends `bytes`. Most varints are only a few bytes long, and copying those inline is faster
     /// than calling `memcpy`.
     fn extend(&mut self, bytes: &[u8]) {
@@ -38,7 +38,7 @@ impl Payload<'_> {
     }
 }
 
-impl Flavor for Payload<'_> {
+impl Flavor for PayloadWriter<'_> {
     type Output = ();
 
     #[inline]
@@ -65,76 +65,77 @@ impl Flavor for Payload<'_> {
 ///
 /// # Panics
 /// Panics if the value cannot be serialised, which is a bug in its type.
-pub(super) fn unsealed(value: &impl Serialize) -> Bytes {
-    let mut bytes = blank();
-    let written = postcard::serialize_with_flavor(value, Payload(&mut bytes));
-    blame_protocol(|| written.expect("values stored on disk must be serialisable"));
+pub(super) fn encode_unsealed(value: &impl Serialize) -> Bytes {
+    let mut bytes = new_record_buffer();
+    let written = postcard::serialize_with_flavor(value, PayloadWriter(&mut bytes));
+    blame_protocol(|| written.expect("what is kept on disk serialises"));
     bytes
 }
 
-fn blank() -> Bytes {
+fn new_record_buffer() -> Bytes {
     let mut bytes = Bytes::default();
-    bytes.reserve(ROOM);
-    bytes.extend([0; HEADER]);
+    bytes.reserve(INITIAL_CAPACITY);
+    bytes.extend([0; HEADER_LEN]);
     bytes
 }
 
 /// Writes the length, record number and checksums into the header of a record.
 pub(super) fn seal(bytes: &mut [u8], number: u64) {
-    let length = u32::try_from(bytes.len() - HEADER).expect("a record is under 4 GiB");
+    let length = u32::try_from(bytes.len() - HEADER_LEN).expect("a record is under 4 GiB");
     let number = u32::try_from(number).expect("there are under 4 billion records");
-    let mut checksum = checksum(length, number);
+    let mut checksum = header_hasher(length, number);
     let head = checksum.clone().finalize();
-    checksum.update(&bytes[HEADER..]);
+    checksum.update(&bytes[HEADER_LEN..]);
     let header = [length, number, head, checksum.finalize()];
-    let (places, _) = bytes.as_chunks_mut();
-    places.iter_mut().zip(header).for_each(|(place, word)| *place = word.to_le_bytes());
+    let (fields, _) = bytes.as_chunks_mut();
+    fields.iter_mut().zip(header).for_each(|(field, value)| *field = value.to_le_bytes());
 }
 
 /// Returns the record number and payload of the first record in `bytes`, or `None` if that record
 /// is incomplete or corrupt.
-pub(super) fn take(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let (header, rest) = bytes.split_at_checked(HEADER)?;
-    let Header { length, number, whole, mut checksum } = Header::read(header)?;
+pub(super) fn decode_record(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (header, rest) = bytes.split_at_checked(HEADER_LEN)?;
+    let Header { length, number, record_checksum, mut checksum } = Header::parse(header)?;
     let payload = rest.get(..length as usize)?;
     checksum.update(payload);
-    (checksum.finalize() == whole).then_some((u64::from(number), payload))
+    (checksum.finalize() == record_checksum).then_some((u64::from(number), payload))
 }
 
 /// Returns true if `bytes` is empty or a prefix of record `number`, as a crash can leave it. Any
 /// other undecodable bytes indicate corruption.
 pub(super) fn is_torn(bytes: &[u8], number: usize) -> bool {
-    let Some((header, rest)) = bytes.split_at_checked(HEADER) else { return true };
-    Header::read(header).is_some_and(|header| {
+    let Some((header, rest)) = bytes.split_at_checked(HEADER_LEN) else { return true };
+    Header::parse(header).is_some_and(|header| {
         header.number as usize == number && rest.len() < header.length as usize
     })
 }
 
 /// Returns true if a single-record file has damage that a torn write cannot explain. Sectors are
 /// written atomically, so a crash cannot damage the header or a record that fits in one sector.
-pub(super) fn is_spoilt(bytes: &[u8]) -> bool {
-    let header = bytes.split_at_checked(HEADER).and_then(|(header, _)| Header::read(header));
-    let short = |header: &Header| HEADER + header.length as usize <= SECTOR as usize;
-    header.is_none_or(|header| short(&header) && take(bytes).is_none())
+pub(super) fn is_corrupt(bytes: &[u8]) -> bool {
+    let header = bytes.split_at_checked(HEADER_LEN).and_then(|(header, _)| Header::parse(header));
+    let fits_in_sector = |header: &Header| HEADER_LEN + header.length as usize <= SECTOR as usize;
+    header.is_none_or(|header| fits_in_sector(&header) && decode_record(bytes).is_none())
 }
 
 impl Header {
     /// Parses a header. Returns `None` if the header checksum does not match.
-    fn read(bytes: &[u8]) -> Option<Header> {
-        let word =
-            |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"));
-        let (length, number) = (word(0), word(4));
-        let checksum = checksum(length, number);
-        let whole = word(12);
-        let read = checksum.clone().finalize() == word(8);
-        read.then_some(Header { length, number, whole, checksum })
+    fn parse(bytes: &[u8]) -> Option<Header> {
+        let read_u32 = |at: usize| {
+            u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
+        };
+        let (length, number) = (read_u32(0), read_u32(4));
+        let checksum = header_hasher(length, number);
+        let record_checksum = read_u32(12);
+        let is_valid = checksum.clone().finalize() == read_u32(8);
+        is_valid.then_some(Header { length, number, record_checksum, checksum })
     }
 }
 
 /// Returns the CRC state after hashing the header fields. The record checksum continues from this
 /// state.
 #[inline]
-fn checksum(length: u32, number: u32) -> Hasher {
+fn header_hasher(length: u32, number: u32) -> Hasher {
     let mut hasher = Hasher::new();
     hasher.update(&(u64::from(length) | u64::from(number) << 32).to_le_bytes());
     hasher

@@ -18,15 +18,18 @@ pub use access::DiskAccess;
 pub use log::Log;
 pub use replay::Replay;
 pub use slot::Slot;
-pub use trouble::SyncFate;
-pub(crate) use trouble::Trouble;
+pub use trouble::SyncOutcome;
+
+#[doc(hidden)]
+pub use crate::compat::disk::*;
+pub(crate) use trouble::ActiveDiskFault;
 
 use crate::ids::{EventId, Time};
 use crate::scenario::fault::Unsynced;
 use crate::stream::Stream;
 use crate::units::{Span, SpanRange};
-use backup::Past;
-use image::{Bytes, Image, Name};
+use backup::DiskHistory;
+use image::{Bytes, DiskImage, FileName};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The sector size in bytes. A write within one sector is atomic and never torn.
@@ -68,28 +71,28 @@ impl DiskError {
 /// A modification of the files on a disk.
 #[derive(Clone, Debug)]
 enum Change {
-    Write { file: Name, at: u64, bytes: Bytes },
-    Truncate { file: Name, length: u64 },
-    Rename { file: Name, to: Name },
-    Remove { file: Name },
+    Write { file: FileName, at: u64, bytes: Bytes },
+    Truncate { file: FileName, length: u64 },
+    Rename { file: FileName, to: FileName },
+    Remove { file: FileName },
 }
 
 /// An asynchronous sync that is in progress.
 #[derive(Clone, Copy, Debug)]
-struct Sync {
+struct PendingSync {
     ticket: Ticket,
     /// The sync covers all changes with a lower sequence number.
     covered: u64,
-    begun: EventId,
+    start_event: EventId,
     at: Time,
-    fate: SyncFate,
+    outcome: SyncOutcome,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Synced {
+pub(crate) struct CompletedSync {
     pub(crate) ticket: Ticket,
     pub(crate) result: Result<(), DiskError>,
-    pub(crate) begun: EventId,
+    pub(crate) start_event: EventId,
 }
 
 /// A node's simulated disk.
@@ -98,16 +101,16 @@ pub struct Disk {
     /// The random stream for sync latencies.
     stream: Stream,
     /// The files as the node sees them, including all staged changes.
-    live: Image,
+    live: DiskImage,
     /// The files that survive any crash.
-    durable: Image,
+    durable: DiskImage,
     /// The changes that are not yet durable, ordered by sequence number.
     changes: VecDeque<(u64, Change)>,
     /// The sequence numbers of the next change to be staged and the next change to be performed.
     staged: u64,
     performed: u64,
     /// The asynchronous syncs in progress, oldest first.
-    syncs: VecDeque<Sync>,
+    syncs: VecDeque<PendingSync>,
     tickets: u64,
     /// Changes with a lower sequence number are covered by an issued sync, which may still be in
     /// progress.
@@ -115,27 +118,27 @@ pub struct Disk {
     /// The time at which the most recently issued sync completes.
     idle_at: Time,
     /// Log indexes and slot metadata, cached since the node booted.
-    logs: Vec<log::Known>,
-    slots: Vec<slot::Known>,
+    logs: Vec<log::LogIndex>,
+    slots: Vec<slot::SlotMetadata>,
     /// Host-side cache of [`Log::replay`]; it survives crashes and never affects the run.
-    replays: Vec<replay::Cached>,
+    replays: Vec<replay::ReplayCache>,
     /// The sequence numbers of the changes that were lost in a failed sync and will never be
     /// durable.
     failed: Vec<u64>,
     /// An asynchronous sync that has failed or will fail, and has not yet been reported to the
     /// node. Until it is reported, no change becomes durable, which keeps the durable changes in
     /// order.
-    untold: Option<Ticket>,
+    unreported_failure: Option<Ticket>,
     /// Whether the sync in `unreported_failure` has completed, so that new changes are discarded.
-    refuses: bool,
+    discards_changes: bool,
     /// The disk faults that are currently active.
-    troubles: Vec<Trouble>,
+    faults: Vec<ActiveDiskFault>,
     /// The time that the running handler has reached. Faults that end earlier no longer affect it.
-    reached: Time,
+    handler_time: Time,
     /// The wrong data that the current read returns because of a `misread` fault.
-    mistaken: Option<Image>,
+    misread: Option<DiskImage>,
     /// The history of durable changes. Recorded only if a fault in the run restores backups.
-    past: Option<Past>,
+    history: Option<DiskHistory>,
     /// Whether the disk was restored from a backup.
     restored: bool,
     /// Whether the disk is an empty replacement for a wiped disk.
@@ -147,15 +150,15 @@ pub struct Disk {
     /// Whether the disk detects lost data after a crash.
     verified: bool,
     /// Whether a write was dropped or misdirected.
-    astray: bool,
+    has_lost_write: bool,
     /// Changes with a lower sequence number were falsely reported as durable by a lying sync.
-    promised: u64,
+    falsely_synced: u64,
     /// Whether the disk has detected data loss and therefore fails all reads.
     refuses_reads: bool,
 }
 
 impl Change {
-    fn file(&self) -> &Name {
+    fn file(&self) -> &FileName {
         match self {
             Change::Write { file, .. }
             | Change::Truncate { file, .. }
@@ -164,13 +167,13 @@ impl Change {
         }
     }
 
-    fn touches(&self, name: &Name) -> bool {
+    fn touches(&self, name: &FileName) -> bool {
         self.file() == name || matches!(self, Change::Rename { to, .. } if to == name)
     }
 
-    fn apply(&self, image: &mut Image) {
+    fn apply(&self, image: &mut DiskImage) {
         match self {
-            Change::Write { file, at, bytes } => write(image.open(file), *at, bytes),
+            Change::Write { file, at, bytes } => write_at(image.open(file), *at, bytes),
             Change::Truncate { file, length } => image.open(file).resize(*length as usize, 0),
             Change::Rename { file, to } => {
                 if let Some(contents) = image.remove(file) {
@@ -185,7 +188,7 @@ impl Change {
 
     /// Returns the prefix of a write up to the sector boundary that `pick` selects, or `None` if
     /// the change is not a write that crosses a sector boundary.
-    fn torn(&self, pick: impl FnOnce(u64) -> u64) -> Option<Change> {
+    fn torn_prefix(&self, pick: impl FnOnce(u64) -> u64) -> Option<Change> {
         let Change::Write { file, at, bytes } = self else { return None };
         let end = at + bytes.len() as u64;
         let first = (at / SECTOR + 1) * SECTOR;
@@ -200,9 +203,9 @@ impl Change {
 
 /// Pairs each change with the original name of its file, so that changes after a rename stay
 /// ordered after the changes made under the old name.
-fn in_files(changes: Vec<Change>) -> Vec<(Name, Change)> {
-    let mut renamed: BTreeMap<Name, Name> = BTreeMap::new();
-    let mut in_file = |change: Change| {
+fn pair_with_original_names(changes: Vec<Change>) -> Vec<(FileName, Change)> {
+    let mut renamed: BTreeMap<FileName, FileName> = BTreeMap::new();
+    let mut with_original_name = |change: Change| {
         let name = change.file();
         let file = renamed.get(name).unwrap_or(name).clone();
         if let Change::Rename { to, .. } = &change {
@@ -210,11 +213,11 @@ fn in_files(changes: Vec<Change>) -> Vec<(Name, Change)> {
         }
         (file, change)
     };
-    changes.into_iter().map(&mut in_file).collect()
+    changes.into_iter().map(&mut with_original_name).collect()
 }
 
 #[inline(always)]
-fn write(contents: &mut Vec<u8>, at: u64, bytes: &[u8]) {
+fn write_at(contents: &mut Vec<u8>, at: u64, bytes: &[u8]) {
     let (at, end) = (at as usize, at as usize + bytes.len());
     if contents.len() == at {
         return contents.extend_from_slice(bytes);
@@ -226,21 +229,21 @@ fn write(contents: &mut Vec<u8>, at: u64, bytes: &[u8]) {
 }
 
 #[inline(always)]
-fn harden(durable: &mut Image, past: &mut Option<Past>, change: &Change) {
+fn make_durable(durable: &mut DiskImage, history: &mut Option<DiskHistory>, change: &Change) {
     change.apply(durable);
-    if let Some(past) = past {
-        past.add(change);
+    if let Some(history) = history {
+        history.record_change(change);
     }
 }
 
 impl Disk {
     /// Creates an empty disk that uses `stream` for randomness. For `verified`, see
-    /// [`tables::Disk`](crate::scenario::tables::Disk).
+    /// [`table_docs::Disk`](crate::scenario::table_docs::Disk).
     pub(crate) fn new(stream: Stream, verified: bool) -> Disk {
         Disk {
             stream,
-            live: Image::default(),
-            durable: Image::default(),
+            live: DiskImage::default(),
+            durable: DiskImage::default(),
             changes: VecDeque::new(),
             staged: 0,
             performed: 0,
@@ -252,19 +255,19 @@ impl Disk {
             slots: Vec::new(),
             replays: Vec::new(),
             failed: Vec::new(),
-            untold: None,
-            refuses: false,
-            troubles: Vec::new(),
-            reached: Time::ZERO,
-            mistaken: None,
-            past: None,
+            unreported_failure: None,
+            discards_changes: false,
+            faults: Vec::new(),
+            handler_time: Time::ZERO,
+            misread: None,
+            history: None,
             restored: false,
             replaced: false,
             rotted: false,
             unreliable: false,
             verified,
-            astray: false,
-            promised: 0,
+            has_lost_write: false,
+            falsely_synced: 0,
             refuses_reads: false,
         }
     }
@@ -279,7 +282,7 @@ impl Disk {
     /// detects: either bits have flipped, or the disk is `verified` and has had a fault that loses
     /// data.
     #[must_use]
-    pub fn is_spoilt(&self) -> bool {
+    pub fn is_corrupt(&self) -> bool {
         self.rotted || self.verified && self.unreliable
     }
 
@@ -290,7 +293,7 @@ impl Disk {
     }
 
     /// Samples the latency of one sync, excluding queueing and faults.
-    fn draw_sync(&mut self, range: SpanRange) -> Span {
+    fn sample_sync_latency(&mut self, range: SpanRange) -> Span {
         if range.low == range.high { range.low } else { self.stream.span(range) }
     }
 
@@ -298,8 +301,8 @@ impl Disk {
     /// synced.
     #[must_use]
     pub fn written(&self, file: &str) -> Option<Vec<u8>> {
-        let file = Name::from(file);
-        let mut image = self.durable.only(std::slice::from_ref(&file));
+        let file = FileName::from(file);
+        let mut image = self.durable.clone_subset(std::slice::from_ref(&file));
         if self.changes.iter().any(|(_, change)| matches!(change, Change::Rename { .. })) {
             image = self.durable.clone();
         }
@@ -313,7 +316,7 @@ impl Disk {
     /// Returns true if a change to `file` has been performed but is not yet durable.
     pub(crate) fn has_unsynced(&self, file: &str) -> bool {
         let mut performed = self.changes.iter().take_while(|(number, _)| *number < self.performed);
-        let file = Name::from(file);
+        let file = FileName::from(file);
         performed.any(|(_, change)| change.touches(&file))
     }
 
@@ -326,53 +329,53 @@ impl Disk {
     /// Returns the durable entries of a [`Log`], stopping at the first torn record.
     #[must_use]
     pub fn durable_log<T: serde::de::DeserializeOwned>(&self, file: &str) -> Vec<T> {
-        log::read(self.durable(file).unwrap_or_default()).0
+        log::decode_values(self.durable(file).unwrap_or_default()).0
     }
 
     /// Returns the durable value of a [`Slot`].
     #[must_use]
     pub fn durable_slot<T: serde::de::DeserializeOwned>(&self, file: &str) -> Option<T> {
-        slot::read(&self.durable, file)
+        slot::decode_value(&self.durable, file)
     }
 
-    fn stage(&mut self, change: Change) {
+    fn stage_change(&mut self, change: Change) {
         change.apply(&mut self.live);
-        if self.troubles.is_empty() && !self.refuses {
+        if self.faults.is_empty() && !self.discards_changes {
             self.changes.push_back((self.staged, change));
         } else {
-            self.stage_troubled(change);
+            self.stage_with_faults(change);
         }
         self.staged += 1;
     }
 
     #[cold]
-    fn stage_troubled(&mut self, change: Change) {
-        let written = self.written_as(change);
-        match self.refuses {
+    fn stage_with_faults(&mut self, change: Change) {
+        let written = self.apply_write_faults(change);
+        match self.discards_changes {
             true => self.failed.push(self.staged),
             false => self.changes.extend(written.map(|change| (self.staged, change))),
         }
     }
 
     /// Marks the next staged change as submitted to the drive.
-    pub(crate) fn perform(&mut self) {
+    pub(crate) fn perform_next_change(&mut self) {
         self.performed += 1;
     }
 
     /// Completes a blocking sync of all performed changes.
-    pub(crate) fn synced(&mut self, fate: SyncFate) {
-        self.settle(self.performed, fate);
+    pub(crate) fn complete_blocking_sync(&mut self, outcome: SyncOutcome) {
+        self.apply_sync_outcome(self.performed, outcome);
     }
 
     /// Completes a blocking sync of the performed changes to `file`, including those made under its
     /// earlier names.
-    pub(crate) fn file_synced(&mut self, file: &str, fate: SyncFate) {
-        if fate == SyncFate::Lie {
-            self.promised = self.performed;
+    pub(crate) fn complete_file_sync(&mut self, file: &str, outcome: SyncOutcome) {
+        if outcome == SyncOutcome::Lie {
+            self.falsely_synced = self.performed;
             return;
         }
-        let (mut names, mut covered) = (vec![Name::from(file)], Vec::new());
-        if self.slots.iter().any(|known| known.is_of(file)) {
+        let (mut names, mut covered) = (vec![FileName::from(file)], Vec::new());
+        if self.slots.iter().any(|slot| slot.has_name(file)) {
             let changed = self.changes.iter().map(|(_, change)| change.file());
             names.extend(changed.filter(|name| slot::is_copy(name, file)).cloned());
         }
@@ -384,36 +387,36 @@ impl Disk {
                 }
             }
         }
-        if fate == SyncFate::Failed {
+        if outcome == SyncOutcome::Failed {
             self.failed.extend(&covered);
         }
-        let Disk { changes, durable, past, .. } = self;
+        let Disk { changes, durable, history, .. } = self;
         changes.retain(|(number, change)| {
             let covered = covered.binary_search_by(|other| number.cmp(other)).is_ok();
-            if covered && fate == SyncFate::Durable {
-                harden(durable, past, change);
+            if covered && outcome == SyncOutcome::Durable {
+                make_durable(durable, history, change);
             }
             !covered
         });
     }
 
     /// Postpones the completion time of the queued syncs by `by`.
-    pub(crate) fn delay(&mut self, by: Span) {
+    pub(crate) fn postpone_syncs(&mut self, by: Span) {
         self.idle_at = self.idle_at + by;
     }
 
-    fn settle(&mut self, covered: u64, fate: SyncFate) {
-        if fate == SyncFate::Lie {
-            self.promised = self.promised.max(covered);
+    fn apply_sync_outcome(&mut self, covered: u64, outcome: SyncOutcome) {
+        if outcome == SyncOutcome::Lie {
+            self.falsely_synced = self.falsely_synced.max(covered);
             return;
         }
         while let Some((number, change)) = self.changes.front()
             && *number < covered
         {
-            match fate {
-                SyncFate::Failed => self.failed.push(*number),
-                SyncFate::Durable | SyncFate::Lie => {
-                    harden(&mut self.durable, &mut self.past, change)
+            match outcome {
+                SyncOutcome::Failed => self.failed.push(*number),
+                SyncOutcome::Durable | SyncOutcome::Lie => {
+                    make_durable(&mut self.durable, &mut self.history, change)
                 }
             }
             self.changes.pop_front();
@@ -421,30 +424,41 @@ impl Disk {
     }
 
     /// Starts an asynchronous sync that covers all changes performed so far.
-    pub(crate) fn begin(&mut self, ticket: Ticket, fate: SyncFate, (begun, at): (EventId, Time)) {
-        self.syncs.push_back(Sync { ticket, covered: self.performed, begun, at, fate });
+    pub(crate) fn begin_async_sync(
+        &mut self,
+        ticket: Ticket,
+        outcome: SyncOutcome,
+        (start_event, at): (EventId, Time),
+    ) {
+        self.syncs.push_back(PendingSync {
+            ticket,
+            covered: self.performed,
+            start_event,
+            at,
+            outcome,
+        });
     }
 
     /// Returns the start event and start time of the oldest asynchronous sync in progress.
-    pub(crate) fn first_sync(&self) -> Option<(EventId, Time)> {
-        self.syncs.front().map(|sync| (sync.begun, sync.at))
+    pub(crate) fn oldest_pending_sync(&self) -> Option<(EventId, Time)> {
+        self.syncs.front().map(|sync| (sync.start_event, sync.at))
     }
 
     /// Completes the oldest asynchronous sync, and returns its ticket, result and start event.
-    pub(crate) fn complete(&mut self) -> Option<Synced> {
-        let Sync { ticket, covered, begun, fate, .. } = self.syncs.pop_front()?;
-        let failed = fate == SyncFate::Failed;
-        self.refuses |= failed;
+    pub(crate) fn complete_async_sync(&mut self) -> Option<CompletedSync> {
+        let PendingSync { ticket, covered, start_event, outcome, .. } = self.syncs.pop_front()?;
+        let failed = outcome == SyncOutcome::Failed;
+        self.discards_changes |= failed;
         // A failed sync also loses the changes that were staged after it started.
-        self.settle(if failed { self.staged } else { covered }, fate);
+        self.apply_sync_outcome(if failed { self.staged } else { covered }, outcome);
         let result = if failed { Err(DiskError::Failed) } else { Ok(()) };
-        Some(Synced { ticket, result, begun })
+        Some(CompletedSync { ticket, result, start_event })
     }
 
     /// Records that the node has received the result of a sync.
-    pub(crate) fn acknowledge(&mut self, ticket: Ticket) {
-        if self.untold == Some(ticket) {
-            (self.untold, self.refuses) = (None, false);
+    pub(crate) fn acknowledge_sync(&mut self, ticket: Ticket) {
+        if self.unreported_failure == Some(ticket) {
+            (self.unreported_failure, self.discards_changes) = (None, false);
         }
     }
 
@@ -452,12 +466,13 @@ impl Disk {
     /// `stream` determine which unsynced changes survive. Returns the number of unsynced changes
     /// that were lost or torn.
     pub(crate) fn crash(&mut self, choice: Unsynced, stream: &mut Stream) -> u64 {
-        let mut kept: BTreeMap<Name, u64> = BTreeMap::new();
+        let mut kept: BTreeMap<FileName, u64> = BTreeMap::new();
         let mut lost = 0;
-        let promised = self.changes.front().is_some_and(|(number, _)| *number < self.promised);
+        let has_false_sync =
+            self.changes.front().is_some_and(|(number, _)| *number < self.falsely_synced);
         let changes = std::mem::take(&mut self.changes);
         let performed = changes.into_iter().take_while(|(number, _)| *number < self.performed);
-        let performed = in_files(performed.map(|(_, change)| change).collect());
+        let performed = pair_with_original_names(performed.map(|(_, change)| change).collect());
         for (file, _) in &performed {
             *kept.entry(file.clone()).or_default() += 1;
         }
@@ -478,42 +493,43 @@ impl Disk {
                 Unsynced::Random => stream.below(total + 1),
             };
             let torn = choice == Unsynced::Tear || (*count < total && stream.below(2) == 1);
-            let whole = matches!(choice, Unsynced::Drop | Unsynced::Reorder);
-            tear.insert(file.clone(), torn && !whole);
+            let never_tears = matches!(choice, Unsynced::Drop | Unsynced::Reorder);
+            tear.insert(file.clone(), torn && !never_tears);
         }
         for (file, change) in performed {
-            let left = kept.get_mut(&file).expect("every changed file was counted");
+            let remaining = kept.get_mut(&file).expect("every changed file was counted");
             let torn = tear.get_mut(&file).expect("every changed file was counted");
-            lost += u64::from(!self.survive(&change, left, torn, choice, stream));
+            lost +=
+                u64::from(!self.apply_crash_to_change(&change, remaining, torn, choice, stream));
         }
-        self.refuses_reads |= self.verified && (self.astray || promised && lost > 0);
-        self.forget();
+        self.refuses_reads |= self.verified && (self.has_lost_write || has_false_sync && lost > 0);
+        self.reset_volatile_state();
         lost
     }
 
     /// Replaces the disk with an empty one.
     pub(crate) fn wipe(&mut self) {
         self.replaced = true;
-        self.replace(Image::default());
+        self.replace(DiskImage::default());
     }
 
     /// Replaces the disk with one that contains `files`.
-    fn replace(&mut self, files: Image) {
-        (self.astray, self.refuses_reads) = (false, false);
+    fn replace(&mut self, files: DiskImage) {
+        (self.has_lost_write, self.refuses_reads) = (false, false);
         self.changes.clear();
-        if let Some(past) = &mut self.past {
-            past.replace(&files);
+        if let Some(history) = &mut self.history {
+            history.record_replacement(&files);
         }
         self.durable = files;
-        self.forget();
+        self.reset_volatile_state();
     }
 
     /// Discards all state that belonged to the node's process, including its staged changes.
-    fn forget(&mut self) {
+    fn reset_volatile_state(&mut self) {
         self.live = self.durable.clone();
         (self.performed, self.issued) = (self.staged, self.staged);
         self.failed.clear();
-        (self.untold, self.refuses) = (None, false);
+        (self.unreported_failure, self.discards_changes) = (None, false);
         self.syncs.clear();
         self.idle_at = Time::ZERO;
         self.logs.clear();
@@ -523,28 +539,28 @@ impl Disk {
     /// Keeps, tears or drops one unsynced change in a crash. Returns true if the change survives
     /// intact. `remaining` is the number of changes to the file that still survive, and `torn` is
     /// whether the next change after those survives partially.
-    fn survive(
+    fn apply_crash_to_change(
         &mut self,
         change: &Change,
-        left: &mut u64,
+        remaining: &mut u64,
         torn: &mut bool,
         choice: Unsynced,
         stream: &mut Stream,
     ) -> bool {
-        let tear_here = *torn && (*left == 0 || choice == Unsynced::Tear);
+        let tear_here = *torn && (*remaining == 0 || choice == Unsynced::Tear);
         if tear_here {
-            if let Some(part) = change.torn(|boundaries| stream.below(boundaries)) {
-                harden(&mut self.durable, &mut self.past, &part);
-                (*left, *torn) = (0, false);
+            if let Some(part) = change.torn_prefix(|boundaries| stream.below(boundaries)) {
+                make_durable(&mut self.durable, &mut self.history, &part);
+                (*remaining, *torn) = (0, false);
                 return false;
             }
             *torn = choice == Unsynced::Tear;
         }
-        if *left == 0 {
+        if *remaining == 0 {
             return false;
         }
-        *left -= 1;
-        harden(&mut self.durable, &mut self.past, change);
+        *remaining -= 1;
+        make_durable(&mut self.durable, &mut self.history, change);
         true
     }
 }

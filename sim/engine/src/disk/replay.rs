@@ -4,7 +4,7 @@
 //! cache never affects the run, because it is used only while the file starts with exactly the
 //! cached bytes.
 
-use super::{Disk, DiskError, Log, Name, frame};
+use super::{Disk, DiskError, FileName, Log, frame};
 use serde::de::DeserializeOwned;
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -33,8 +33,8 @@ where
 
 /// The result of the last replay of one file.
 #[derive(Debug)]
-pub(super) struct Cached {
-    file: Name,
+pub(super) struct ReplayCache {
+    file: FileName,
     /// The raw bytes of the records that have been applied.
     bytes: Vec<u8>,
     /// The end offset of each applied record.
@@ -43,32 +43,33 @@ pub(super) struct Cached {
     states: Box<dyn Any>,
 }
 
-struct States<S> {
+struct ReplayStates<S> {
     initial: S,
     current: S,
 }
 
-impl Cached {
-    fn new<S: Replay>(file: Name, initial: S) -> Cached {
-        let states = Box::new(States { current: initial.clone(), initial });
-        Cached { file, bytes: Vec::new(), ends: Vec::new(), states }
+impl ReplayCache {
+    fn new<S: Replay>(file: FileName, initial: S) -> ReplayCache {
+        let states = Box::new(ReplayStates { current: initial.clone(), initial });
+        ReplayCache { file, bytes: Vec::new(), ends: Vec::new(), states }
     }
 
     fn is_valid_for<S: Replay>(&self, initial: &S, contents: &[u8]) -> bool {
-        let states = self.states.downcast_ref::<States<S>>();
+        let states = self.states.downcast_ref::<ReplayStates<S>>();
         states.is_some_and(|states| states.initial == *initial) && contents.starts_with(&self.bytes)
     }
 
     /// Applies the records after the cached prefix, stopping at the first torn record, and returns
     /// the new state.
-    fn advance<S: Replay>(&mut self, contents: &[u8]) -> S {
-        let states = self.states.downcast_mut::<States<S>>().expect("the cache is of this type");
+    fn apply_new_records<S: Replay>(&mut self, contents: &[u8]) -> S {
+        let states =
+            self.states.downcast_mut::<ReplayStates<S>>().expect("the cache is of this type");
         let mut at = self.bytes.len();
-        while let Some((number, payload)) = frame::take(&contents[at..]) {
+        while let Some((number, payload)) = frame::decode_record(&contents[at..]) {
             let record = postcard::from_bytes(payload);
             let (true, Ok(record)) = (number == self.ends.len() as u64, record) else { break };
             states.current.apply(record);
-            at += frame::HEADER + payload.len();
+            at += frame::HEADER_LEN + payload.len();
             self.ends.push(at as u64);
         }
         self.bytes.extend_from_slice(&contents[self.bytes.len()..at]);
@@ -79,7 +80,7 @@ impl Cached {
 impl Disk {
     /// Returns the end offsets of the leading records in `contents` whose checksums an earlier
     /// replay has verified.
-    pub(super) fn verified_ends(&self, file: &Name, contents: &[u8]) -> &[u64] {
+    pub(super) fn verified_ends(&self, file: &FileName, contents: &[u8]) -> &[u64] {
         let cached = self.replays.iter().find(|cached| cached.file == *file);
         match cached {
             Some(cached) if contents.starts_with(&cached.bytes) => &cached.ends,
@@ -95,7 +96,7 @@ impl<T: DeserializeOwned> Log<'_, T> {
     #[must_use]
     pub fn replay<S: Replay<Record = T>>(&mut self, initial: S) -> S {
         let state = self.try_replay(initial);
-        self.disk.or_halt(state)
+        self.disk.unwrap_or_halt(state)
     }
 
     /// Like [`Log::replay`], but returns disk errors instead of halting the node.
@@ -103,7 +104,7 @@ impl<T: DeserializeOwned> Log<'_, T> {
     /// # Errors
     /// Returns the same errors as [`Log::try_read`].
     pub fn try_replay<S: Replay<Record = T>>(&mut self, initial: S) -> Result<S, DiskError> {
-        let file = Name::from(self.file);
+        let file = FileName::from(self.file);
         let replays = &mut self.disk.disk().replays;
         let index = replays.iter().position(|cached| cached.file == file);
         let cached = index.map(|index| replays.swap_remove(index));
@@ -111,14 +112,14 @@ impl<T: DeserializeOwned> Log<'_, T> {
         let contents = self.disk.try_read(self.file)?.unwrap_or_default();
         let mut cached = match cached {
             Some(cached) if cached.is_valid_for(&initial, contents) => cached,
-            _ => Cached::new(file, initial),
+            _ => ReplayCache::new(file, initial),
         };
-        let state = cached.advance::<S>(contents);
+        let state = cached.apply_new_records::<S>(contents);
         if !frame::is_torn(&contents[cached.bytes.len()..], cached.ends.len()) {
             return Err(DiskError::Corrupt);
         }
         self.disk.disk().replays.push(cached);
-        self.known()?;
+        self.index()?;
         Ok(state)
     }
 }

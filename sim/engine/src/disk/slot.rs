@@ -4,23 +4,23 @@
 //! overwrites the copy with the newest durable value, or a copy that a pending sync will make
 //! durable.
 
-use super::{Bytes, Disk, DiskAccess, DiskError, Image, Name, frame};
+use super::{Bytes, Disk, DiskAccess, DiskError, DiskImage, FileName, frame};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
 
 /// The cached metadata of a slot.
 #[derive(Debug)]
-pub(super) struct Known {
+pub(super) struct SlotMetadata {
     file: &'static str,
     /// The file name of each copy, indexed by copy number.
-    names: Vec<Name>,
+    names: Vec<FileName>,
     /// The copies that contain the newest durable value or may do so later, oldest first.
-    held: Vec<Copy>,
+    in_use: Vec<SlotCopy>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Copy {
+struct SlotCopy {
     number: u64,
     version: u64,
     /// The sequence number of the change that wrote this copy, or `None` if it predates the last
@@ -37,13 +37,13 @@ pub struct Slot<'a, T> {
     value: PhantomData<T>,
 }
 
-impl Known {
-    pub(super) fn is_of(&self, file: &str) -> bool {
+impl SlotMetadata {
+    pub(super) fn has_name(&self, file: &str) -> bool {
         self.file == file
     }
 
     /// Returns the file name of the copy with the given number.
-    fn name(&mut self, number: usize) -> Name {
+    fn copy_name(&mut self, number: usize) -> FileName {
         while self.names.len() <= number {
             self.names.push(format!("{}.{}", self.file, self.names.len()).as_str().into());
         }
@@ -63,7 +63,7 @@ impl<T: DeserializeOwned> Slot<'_, T> {
     #[must_use]
     pub fn read(&mut self) -> Option<T> {
         let value = self.try_read();
-        self.disk.or_halt(value)
+        self.disk.unwrap_or_halt(value)
     }
 
     /// Like [`Slot::read`], but returns disk errors instead of halting the node.
@@ -74,12 +74,12 @@ impl<T: DeserializeOwned> Slot<'_, T> {
     pub fn try_read(&mut self) -> Result<Option<T>, DiskError> {
         let (disk, file) = (self.disk.disk(), self.file);
         let copies = disk.live.names().filter(|name| is_copy(name, file)).cloned();
-        let copies: Vec<Name> = copies.collect();
-        let mistaken = disk.seen(&copies)?;
-        let image = mistaken.as_ref().unwrap_or(&disk.live);
-        let value = read(image, file);
-        let spoilt = copies.iter().filter_map(|copy| image.get(copy)).any(frame::is_spoilt);
-        match spoilt || value.is_none() && copies.len() > 1 {
+        let copies: Vec<FileName> = copies.collect();
+        let misread = disk.apply_read_faults(&copies)?;
+        let image = misread.as_ref().unwrap_or(&disk.live);
+        let value = decode_value(image, file);
+        let corrupt = copies.iter().filter_map(|copy| image.get(copy)).any(frame::is_corrupt);
+        match corrupt || value.is_none() && copies.len() > 1 {
             true => Err(DiskError::Corrupt),
             false => Ok(value),
         }
@@ -93,8 +93,8 @@ impl<T: Serialize> Slot<'_, T> {
     /// # Panics
     /// Panics if the value cannot be serialised, which is a bug in its type.
     pub fn write(&mut self, value: &T) {
-        let done = self.try_write(value);
-        self.disk.or_halt(done)
+        let result = self.try_write(value);
+        self.disk.unwrap_or_halt(result)
     }
 
     /// Like [`Slot::write`], but returns disk errors instead of halting the node.
@@ -105,7 +105,7 @@ impl<T: Serialize> Slot<'_, T> {
     /// # Panics
     /// Panics if the value cannot be serialised.
     pub fn try_write(&mut self, value: &T) -> Result<(), DiskError> {
-        self.disk.write_copy(self.file, frame::unsealed(value))
+        self.disk.write_copy(self.file, frame::encode_unsealed(value))
     }
 }
 
@@ -113,23 +113,23 @@ impl DiskAccess<'_> {
     /// Assigns the next version to `record` and writes it to a free copy of the slot.
     fn write_copy(&mut self, file: &'static str, mut record: Bytes) -> Result<(), DiskError> {
         let disk = self.disk();
-        let place = disk.slots.iter().position(|known| known.is_of(file));
-        let place = place.unwrap_or_else(|| disk.survey_slot(file));
-        disk.let_go(place);
-        let (known, issued) = (&mut disk.slots[place], disk.issued);
-        let version = known.held.last().map_or(0, |newest| newest.version) + 1;
+        let index = disk.slots.iter().position(|slot| slot.has_name(file));
+        let index = index.unwrap_or_else(|| disk.load_slot_metadata(file));
+        disk.release_old_copies(index);
+        let (slot, issued) = (&mut disk.slots[index], disk.issued);
+        let version = slot.in_use.last().map_or(0, |newest| newest.version) + 1;
         // The latest copy can be overwritten if no sync has been issued since it was written.
-        let replaces = |last: &Copy| last.change.is_some_and(|change| change >= issued);
-        let kept = known.held.len() - usize::from(known.held.last().is_some_and(replaces));
-        let taken = |number: u64| known.held[..kept].iter().any(|copy| copy.number == number);
+        let replaces = |last: &SlotCopy| last.change.is_some_and(|change| change >= issued);
+        let kept = slot.in_use.len() - usize::from(slot.in_use.last().is_some_and(replaces));
+        let taken = |number: u64| slot.in_use[..kept].iter().any(|copy| copy.number == number);
         let number = (0..).find(|number| !taken(*number)).expect("some copy number is always free");
-        let name = known.name(number as usize);
+        let name = slot.copy_name(number as usize);
         frame::seal(&mut record, version);
-        self.put(name, 0, record)?;
+        self.write_raw(name, 0, record)?;
         let disk = self.disk();
-        let held = &mut disk.slots[place].held;
-        held.truncate(kept);
-        held.push(Copy { number, version, change: Some(disk.staged - 1) });
+        let in_use = &mut disk.slots[index].in_use;
+        in_use.truncate(kept);
+        in_use.push(SlotCopy { number, version, change: Some(disk.staged - 1) });
         Ok(())
     }
 }
@@ -137,23 +137,23 @@ impl DiskAccess<'_> {
 impl Disk {
     /// Finds the newest copy of a slot, caches its metadata, and returns the index in `self.slots`.
     #[cold]
-    fn survey_slot(&mut self, file: &'static str) -> usize {
-        let newest = newest(&self.live, file);
-        let copy = newest.map(|(number, version, _)| Copy { number, version, change: None });
-        let held = copy.into_iter().collect();
-        self.slots.push(Known { file, names: Vec::new(), held });
+    fn load_slot_metadata(&mut self, file: &'static str) -> usize {
+        let newest = find_newest_copy(&self.live, file);
+        let copy = newest.map(|(number, version, _)| SlotCopy { number, version, change: None });
+        let in_use = copy.into_iter().collect();
+        self.slots.push(SlotMetadata { file, names: Vec::new(), in_use });
         self.slots.len() - 1
     }
 
     /// Frees the copies of a slot that are older than its newest durable copy.
-    fn let_go(&mut self, place: usize) {
+    fn release_old_copies(&mut self, index: usize) {
         let Disk { changes, failed, slots, .. } = self;
-        let held = &mut slots[place].held;
+        let in_use = &mut slots[index].in_use;
         let find = |change| changes.binary_search_by_key(&change, |(number, _)| *number);
         let settled = |change| find(change).is_err() && !failed.contains(&change);
-        let durable = |copy: &Copy| copy.change.is_none_or(settled);
-        if let Some(newest) = held.iter().rposition(durable) {
-            held.drain(..newest);
+        let durable = |copy: &SlotCopy| copy.change.is_none_or(settled);
+        if let Some(newest) = in_use.iter().rposition(durable) {
+            in_use.drain(..newest);
         }
     }
 }
@@ -169,16 +169,16 @@ fn copy_number(name: &str, file: &str) -> Option<u64> {
 }
 
 /// Returns the copy number, version and payload of the newest intact copy.
-fn newest<'a>(image: &'a Image, file: &str) -> Option<(u64, u64, &'a [u8])> {
+fn find_newest_copy<'a>(image: &'a DiskImage, file: &str) -> Option<(u64, u64, &'a [u8])> {
     let copies = image.files(file).filter_map(|(name, contents)| {
         let number = copy_number(name, file)?;
-        let (version, payload) = frame::take(contents)?;
+        let (version, payload) = frame::decode_record(contents)?;
         Some((number, version, payload))
     });
     copies.max_by_key(|(_, version, _)| *version)
 }
 
 /// Decodes the newest intact value of the slot `file` in `image`.
-pub(super) fn read<T: DeserializeOwned>(image: &Image, file: &str) -> Option<T> {
-    postcard::from_bytes(newest(image, file)?.2).ok()
+pub(super) fn decode_value<T: DeserializeOwned>(image: &DiskImage, file: &str) -> Option<T> {
+    postcard::from_bytes(find_newest_copy(image, file)?.2).ok()
 }

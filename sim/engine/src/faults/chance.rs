@@ -1,13 +1,13 @@
 //! The `chance` fault, which enables the fault points that a protocol declares.
 
-use super::{Drawn, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage, named};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
+use crate::chaos::{ChaosContext, Intensity, named_fault};
 use crate::ids::NodeId;
 use crate::scenario::ScenarioError;
 use crate::scenario::fault::{Fault, Target};
 use crate::scenario::tree::steps;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,61 +26,70 @@ pub struct Chance {
     pub taken: Ratio,
 }
 
-const QUARTER: Ratio = Ratio::ppm(250_000);
+const DEFAULT_PROBABILITY: Ratio = Ratio::ppm(250_000);
 
-fn quarter() -> Ratio {
-    QUARTER
+fn default_probability() -> Ratio {
+    DEFAULT_PROBABILITY
 }
 
 impl Default for Chance {
     fn default() -> Chance {
-        Chance { points: Vec::new(), enabled: QUARTER, taken: QUARTER }
+        Chance { points: Vec::new(), enabled: DEFAULT_PROBABILITY, taken: DEFAULT_PROBABILITY }
     }
 }
 
 /// Checks that the protocol has fault points and declares every name in `points`.
-fn check_points(table: &TableCheck<'_>, points: &[String]) -> Result<(), ScenarioError> {
-    let facts = table.facts();
-    if facts.chances.is_empty() {
-        return table.wrong_key(&[], format!("{} has no fault points", facts.protocol));
+fn check_points(table: &TableValidator<'_>, points: &[String]) -> Result<(), ScenarioError> {
+    let info = table.protocol_info();
+    if info.chances.is_empty() {
+        return table.key_error(&[], format!("{} has no fault points", info.protocol));
     }
     for (index, name) in points.iter().enumerate() {
-        if !facts.chances.contains(&name.as_str()) {
-            let message = format!("{} has no fault point `{name}`", facts.protocol);
-            return table.unknown(&steps!["points", index], message, name, &facts.chances);
+        if !info.chances.contains(&name.as_str()) {
+            let message = format!("{} has no fault point `{name}`", info.protocol);
+            return table.unknown_name_error(
+                &steps!["points", index],
+                message,
+                name,
+                &info.chances,
+            );
         }
     }
     Ok(())
 }
 
 /// The nodes on which the fault has enabled fault points.
-struct Enabled(Vec<NodeId>);
+struct ActiveChance(Vec<NodeId>);
 
-impl Kind for Chance {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+impl FaultBehaviour for Chance {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         check_points(table, &self.points)
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let points = scene.system.points().to_vec();
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        state: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        let points = state.system.points().to_vec();
         for (point, name) in points.iter().enumerate() {
-            let wanted = self.points.is_empty() || self.points.iter().any(|other| other == name);
+            let selected = self.points.is_empty() || self.points.iter().any(|other| other == name);
             // Sample for every fault point, so that selecting fewer points does not affect the
             // others.
-            if scene.effect.chance(self.enabled) && wanted {
-                for node in aim.chosen() {
-                    scene.system.enable_point(*node, scene.number, point as u32, self.taken);
+            if state.effect_stream.chance(self.enabled) && selected {
+                for node in targets.selected_nodes() {
+                    state.system.enable_point(*node, state.fault_index, point as u32, self.taken);
                 }
             }
         }
-        Some(Box::new(Enabled(aim.chosen().to_vec())))
+        Some(Box::new(ActiveChance(targets.selected_nodes().to_vec())))
     }
 }
 
-impl InForce for Enabled {
-    fn end(&mut self, scene: &mut Scene<'_>) {
+impl ActiveFault for ActiveChance {
+    fn end(&mut self, state: &mut FaultContext<'_>) {
         for node in &self.0 {
-            scene.system.disable_points(*node, scene.number);
+            state.system.disable_points(*node, state.fault_index);
         }
     }
 }
@@ -100,46 +109,46 @@ pub struct ChaosChance {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub points: Vec<String>,
     /// The probability that each point is enabled when such a fault begins.
-    #[serde(default = "quarter")]
+    #[serde(default = "default_probability")]
     pub enabled: Ratio,
     /// The probability that an enabled point is taken, each time the code reaches it.
-    #[serde(default = "quarter")]
+    #[serde(default = "default_probability")]
     pub taken: Ratio,
 }
 
-impl Drawn for ChaosChance {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosChance {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         check_points(table, &self.points)
     }
 
     /// Generates the faults. Each fault chooses its enabled points later, when it begins.
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        let mut arrivals = stage.arrivals("chance", self.every);
+    fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        let mut arrivals = context.arrivals("chance", self.every);
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
-            let lasts = arrivals.length(self.lasts);
+            let lasts = arrivals.sample_duration(self.lasts);
             let (points, enabled, taken) = (self.points.clone(), self.enabled, self.taken);
             faults.push(Fault {
                 at: Some(SpanRange::exactly(at)),
                 lasts: Some(SpanRange::exactly(lasts)),
                 nodes: Some(Target::One("all".to_string())),
                 chance: Some(Chance { points, enabled, taken }),
-                ..named("chance", faults.len())
+                ..named_fault("chance", faults.len())
             });
         }
         faults
     }
 
-    fn with(self, intensity: Intensity) -> Self {
-        let Intensity { lasts, worse, .. } = intensity;
+    fn with_intensity(self, intensity: Intensity) -> Self {
+        let Intensity { lasts, severity, .. } = intensity;
         ChaosChance {
-            every: intensity.gap(self.every),
-            lasts: lasts.of_spans(self.lasts),
-            taken: worse.of_ratio(self.taken),
+            every: intensity.scale_interval(self.every),
+            lasts: lasts.scale_spans(self.lasts),
+            taken: severity.scale_ratio(self.taken),
             ..self
         }
     }
@@ -147,12 +156,12 @@ impl Drawn for ChaosChance {
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn only_wanted_points_are_enabled() {
-        let played = storm_on_paper(
+    fn only_selected_fault_points_are_enabled() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '1s'
@@ -165,6 +174,6 @@ mod tests {
             2s: chance-1 ends
             2s: n1 takes no points
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

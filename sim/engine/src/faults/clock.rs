@@ -1,13 +1,13 @@
 //! The `clock` fault, which makes clocks drift or jump.
 
-use super::{Drawn, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
+use crate::chaos::{ChaosContext, Intensity};
 use crate::clock;
 use crate::ids::NodeId;
 use crate::scenario::ScenarioError;
 use crate::scenario::fault::Fault;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::stream::Stream;
 use crate::units::{DriftRange, NonZeroSpan, OffsetRange, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
@@ -44,12 +44,12 @@ pub struct Strobe {
     pub period: Span,
 }
 
-const NOTHING_WRONG: &str = "expected one or more of `drift`, `offset`, `jump` and `strobe`";
+const EMPTY_FAULT_ERROR: &str = "expected one or more of `drift`, `offset`, `jump` and `strobe`";
 
 /// The clock changes to undo when the fault ends, one for each targeted node or client.
-struct Disturbed(Vec<Disturbance>);
+struct ActiveClockFault(Vec<ClockSkew>);
 
-struct Disturbance {
+struct ClockSkew {
     node: NodeId,
     /// The added drift, in parts per billion.
     drift: i64,
@@ -57,43 +57,47 @@ struct Disturbance {
     offset: i64,
 }
 
-impl Kind for Clock {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        if *self == Clock::default() { table.wrong(&[], NOTHING_WRONG) } else { Ok(()) }
+impl FaultBehaviour for Clock {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        if *self == Clock::default() { table.value_error(&[], EMPTY_FAULT_ERROR) } else { Ok(()) }
     }
 
-    fn takes_clients(&self) -> bool {
+    fn accepts_clients(&self) -> bool {
         true
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let mut disturbed = Vec::new();
-        for node in aim.chosen().iter().copied() {
-            let drift = self.drift.map_or(0, |range| scene.effect.drift(range));
-            let offset = self.offset.map_or(0, |range| scene.effect.offset(range));
-            let jump = self.jump.map_or(0, |range| scene.effect.offset(range));
-            let since = scene.system.now();
-            let clock = scene.system.clock(node);
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        state: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        let mut skews = Vec::new();
+        for node in targets.selected_nodes().iter().copied() {
+            let drift = self.drift.map_or(0, |range| state.effect_stream.drift(range));
+            let offset = self.offset.map_or(0, |range| state.effect_stream.offset(range));
+            let jump = self.jump.map_or(0, |range| state.effect_stream.offset(range));
+            let since = state.system.now();
+            let clock = state.system.clock(node);
             clock.jump(offset.wrapping_add(jump));
             if let Some(strobe) = self.strobe {
-                let by = scene.effect.offset(strobe.by);
+                let by = state.effect_stream.offset(strobe.by);
                 let strobe = clock::Strobe { since, by, period: strobe.period };
-                clock.strobe(scene.number, strobe);
+                clock.start_strobe(state.fault_index, strobe);
             }
-            scene.system.drift(node, drift);
-            disturbed.push(Disturbance { node, drift, offset });
+            state.system.drift(node, drift);
+            skews.push(ClockSkew { node, drift, offset });
         }
-        Some(Box::new(Disturbed(disturbed)))
+        Some(Box::new(ActiveClockFault(skews)))
     }
 }
 
-impl InForce for Disturbed {
-    fn end(&mut self, scene: &mut Scene<'_>) {
-        for Disturbance { node, drift, offset } in &self.0 {
-            let clock = scene.system.clock(*node);
+impl ActiveFault for ActiveClockFault {
+    fn end(&mut self, state: &mut FaultContext<'_>) {
+        for ClockSkew { node, drift, offset } in &self.0 {
+            let clock = state.system.clock(*node);
             clock.jump(offset.wrapping_neg());
-            clock.steady(scene.number);
-            scene.system.drift(*node, -drift);
+            clock.stop_strobe(state.fault_index);
+            state.system.drift(*node, -drift);
         }
     }
 }
@@ -128,7 +132,7 @@ impl ChaosClock {
     /// Returns a separate clock fault for each of `drift`, `offset`, `jump` and `strobe` that is
     /// set.
     #[must_use]
-    pub fn ways(&self) -> Vec<Clock> {
+    pub fn variants(&self) -> Vec<Clock> {
         let drift = self.drift.map(|drift| Clock { drift: Some(drift), ..Clock::default() });
         let offset = self.offset.map(|offset| Clock { offset: Some(offset), ..Clock::default() });
         let jump = self.jump.map(|jump| Clock { jump: Some(jump), ..Clock::default() });
@@ -137,32 +141,32 @@ impl ChaosClock {
     }
 }
 
-impl Drawn for ChaosClock {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosClock {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        if self.ways().is_empty() { table.wrong(&[], NOTHING_WRONG) } else { Ok(()) }
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        if self.variants().is_empty() { table.value_error(&[], EMPTY_FAULT_ERROR) } else { Ok(()) }
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        let ways = self.ways();
-        stage.on_one_node("clock", self.every, self.lasts, |stream| {
-            let way = &ways[stream.below(ways.len() as u64) as usize];
-            Fault { clock: Some(one_value(way, stream)), ..Fault::default() }
+    fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        let variants = self.variants();
+        context.generate_node_faults("clock", self.every, self.lasts, |stream| {
+            let variant = &variants[stream.below(variants.len() as u64) as usize];
+            Fault { clock: Some(sample_clock_fault(variant, stream)), ..Fault::default() }
         })
     }
 
-    fn with(self, intensity: Intensity) -> Self {
-        let Intensity { lasts, worse, .. } = intensity;
-        let strobe = |strobe: Strobe| Strobe { by: worse.of_offsets(strobe.by), ..strobe };
+    fn with_intensity(self, intensity: Intensity) -> Self {
+        let Intensity { lasts, severity, .. } = intensity;
+        let strobe = |strobe: Strobe| Strobe { by: severity.scale_offsets(strobe.by), ..strobe };
         ChaosClock {
-            every: intensity.gap(self.every),
-            lasts: lasts.of_spans(self.lasts),
-            drift: self.drift.map(|drift| worse.of_drifts(drift)),
-            offset: self.offset.map(|offset| worse.of_offsets(offset)),
-            jump: self.jump.map(|jump| worse.of_offsets(jump)),
+            every: intensity.scale_interval(self.every),
+            lasts: lasts.scale_spans(self.lasts),
+            drift: self.drift.map(|drift| severity.scale_drifts(drift)),
+            offset: self.offset.map(|offset| severity.scale_offsets(offset)),
+            jump: self.jump.map(|jump| severity.scale_offsets(jump)),
             strobe: self.strobe.map(strobe),
         }
     }
@@ -170,33 +174,33 @@ impl Drawn for ChaosClock {
 
 /// Replaces each range in `variant` with one sampled value. Large values are rounded to whole parts
 /// per million or microseconds.
-fn one_value(way: &Clock, stream: &mut Stream) -> Clock {
+fn sample_clock_fault(variant: &Clock, stream: &mut Stream) -> Clock {
     let mut offset = |range: OffsetRange| {
-        let drawn = stream.offset(range);
-        let legible = if drawn.abs() < 1_000_000 { drawn } else { drawn - drawn % 1_000 };
-        OffsetRange { low: legible, high: legible }
+        let sampled = stream.offset(range);
+        let rounded = if sampled.abs() < 1_000_000 { sampled } else { sampled - sampled % 1_000 };
+        OffsetRange { low: rounded, high: rounded }
     };
     let drift = |range: DriftRange| {
         let OffsetRange { low, high } = offset(OffsetRange { low: range.low, high: range.high });
         DriftRange { low, high }
     };
-    let drift = way.drift.map(drift);
+    let drift = variant.drift.map(drift);
     Clock {
         drift,
-        offset: way.offset.map(&mut offset),
-        jump: way.jump.map(&mut offset),
-        strobe: way.strobe.map(|strobe| Strobe { by: offset(strobe.by), ..strobe }),
+        offset: variant.offset.map(&mut offset),
+        jump: variant.jump.map(&mut offset),
+        strobe: variant.strobe.map(|strobe| Strobe { by: offset(strobe.by), ..strobe }),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn a_jump_stays_and_an_offset_goes() {
-        let played = storm_on_paper(
+    fn jump_persists_but_offset_is_undone_at_end() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '1s'
@@ -222,6 +226,6 @@ mod tests {
             4s: the clock of n1, 7s ahead, is set
             4s: the clock of n1 drifts by 0 ppb more
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -1,11 +1,11 @@
 //! The `clog` fault, which delays the transmission of messages until the fault ends.
 
-use super::links::{Ends, on_links, worsen};
-use super::{Drawn, InForce, Kind, Scene, Whom};
-use crate::chaos::{Intensity, Stage, Struck};
-use crate::network::Worsening;
+use super::links::{LinkEndpoints, degrade_links, on_links};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, TargetSpec};
+use crate::chaos::{ChaosContext, Intensity, LinkTargets};
+use crate::network::Degradation;
 use crate::scenario::fault::{Fault, Target};
-use crate::storm::Aim;
+use crate::storm::ResolvedTargets;
 use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,14 +15,18 @@ on_links! {
     Clog {}
 }
 
-impl Kind for Clog {
-    fn whom(&self) -> Whom<'_> {
-        Whom::Links(self.ends())
+impl FaultBehaviour for Clog {
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::Links(self.ends())
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let until = scene.until;
-        worsen(aim, scene, Worsening::Clog { until })
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        state: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        let until = state.until;
+        degrade_links(targets, state, Degradation::Clog { until })
     }
 }
 
@@ -39,21 +43,26 @@ pub struct ChaosClog {
     pub lasts: SpanRange,
 }
 
-impl Drawn for ChaosClog {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosClog {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        stage.on_links("clog", self.every, self.lasts, |_, Struck { nodes, from, to }| {
-            let clog = Clog { from, to, between: None };
-            Fault { nodes, clog: Some(clog), ..Fault::default() }
-        })
+    fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        context.generate_link_faults(
+            "clog",
+            self.every,
+            self.lasts,
+            |_, LinkTargets { nodes, from, to }| {
+                let clog = Clog { from, to, between: None };
+                Fault { nodes, clog: Some(clog), ..Fault::default() }
+            },
+        )
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.lasts = intensity.lasts.of_spans(self.lasts);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.lasts = intensity.lasts.scale_spans(self.lasts);
         self
     }
 }

@@ -1,14 +1,14 @@
 //! The `crash` fault, which stops nodes. They lose their memory and possibly their unsynced writes.
 
-use super::{Drawn, Held, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage, named, pick};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, HeldNodes};
+use crate::chaos::{ChaosContext, Intensity, named_fault, pick_index};
 use crate::ids::NodeId;
 use crate::scenario::ScenarioError;
-use crate::scenario::budget::{Claim, DRAWN};
+use crate::scenario::budget::{BudgetCategory, CHAOS_PREFIX};
 use crate::scenario::fault::{Fault, Target};
 use crate::scenario::tree::steps;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::stream::Stream;
 use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
@@ -45,40 +45,52 @@ pub enum Unsynced {
     Tear,
 }
 
-impl Kind for Crash {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+impl FaultBehaviour for Crash {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         if self.for_good && self.down.is_some() {
             let message = "`down` cannot be combined with `for_good`";
-            return table.wrong_key(&steps!["down"], message);
+            return table.key_error(&steps!["down"], message);
         }
-        table.has_no_for()
+        table.reject_for_key()
     }
 
-    fn claims(&self) -> &'static [Claim] {
-        if self.for_good { &[Claim::Down, Claim::Wiped] } else { &[Claim::Down] }
+    fn budget_claims(&self) -> &'static [BudgetCategory] {
+        if self.for_good {
+            &[BudgetCategory::Down, BudgetCategory::Wiped]
+        } else {
+            &[BudgetCategory::Down]
+        }
     }
 
-    fn length(&self, _: Option<SpanRange>) -> Option<SpanRange> {
+    fn duration(&self, _: Option<SpanRange>) -> Option<SpanRange> {
         self.down
     }
 
-    fn set_length(&mut self, length: Option<SpanRange>) -> bool {
+    fn set_duration(&mut self, length: Option<SpanRange>) -> bool {
         self.down = length;
         true
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        for node in aim.chosen() {
-            if !scene.system.is_member(*node) {
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        state: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes() {
+            if !state.system.is_member(*node) {
                 continue;
             }
             if self.for_good {
-                scene.system.bury(*node);
+                state.system.bury(*node);
             }
-            scene.system.crash(*node, self.unsynced, scene.effect, scene.cause);
-            scene.system.hold(*node, scene.number);
+            state.system.crash(*node, self.unsynced, state.effect_stream, state.cause);
+            state.system.hold(*node, state.fault_index);
         }
-        if self.for_good { None } else { Some(Box::new(Held(aim.chosen().to_vec()))) }
+        if self.for_good {
+            None
+        } else {
+            Some(Box::new(HeldNodes(targets.selected_nodes().to_vec())))
+        }
     }
 }
 
@@ -117,71 +129,71 @@ pub enum Extent {
 }
 
 /// The probability that a generated crash is triggered by a step instead of a time.
-const AT_STEP: Ratio = Ratio::ppm(250_000);
+const STEP_TRIGGER_PROBABILITY: Ratio = Ratio::ppm(250_000);
 
-impl Drawn for ChaosCrash {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosCrash {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         match self.whom.iter().position(|extent| *extent == Extent::Zone) {
-            Some(index) => table.needs_zones(&steps!["whom", index]),
+            Some(index) => table.require_zones(&steps!["whom", index]),
             None => Ok(()),
         }
     }
 
     /// Generates the crashes. A step-triggered crash can occur at any time, so all such crashes
     /// target one random node, for which budget is reserved for the whole storm.
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        let mut arrivals = stage.arrivals("crash", self.every);
-        let mut budget = stage.room(&[Claim::Down]);
-        let victim = stage.roster.draw_server(&mut arrivals.stream);
+    fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        let mut arrivals = context.arrivals("crash", self.every);
+        let mut budget = context.capacity(&[BudgetCategory::Down]);
+        let victim = context.roster.random_server(&mut arrivals.stream);
         // A reserved node cannot crash in a group, so step triggers require single-node crashes.
         let single = self.whom.is_empty() || self.whom.contains(&Extent::Node);
-        let steps = arrivals.stream.below(2) == 1 && single && budget.reserve(victim);
+        let use_steps = arrivals.stream.below(2) == 1 && single && budget.reserve(victim);
         let mut step = 0;
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
-            let placed = arrivals.stream.chance(AT_STEP);
-            let gap = step_gap(&mut arrivals.stream);
-            let down = arrivals.length(self.down);
-            let word = arrivals.stream.word();
-            let extent = self.extent(&mut arrivals.stream);
+            let at_step = arrivals.stream.chance(STEP_TRIGGER_PROBABILITY);
+            let gap = sample_step_gap(&mut arrivals.stream);
+            let down = arrivals.sample_duration(self.down);
+            let random_bits = arrivals.stream.next_u32();
+            let extent = self.sample_extent(&mut arrivals.stream);
             let for_good = extent == Extent::Node
                 && self.for_good != Ratio::ZERO
                 && arrivals.stream.chance(self.for_good);
-            let mut fault = named("crash", faults.len());
+            let mut fault = named_fault("crash", faults.len());
             let lasts = (!for_good).then_some(SpanRange::exactly(down));
             fault.crash = Some(Crash { down: lasts, for_good, unsynced: self.unsynced });
-            if let Some((target, nodes)) = together(stage, extent, word) {
-                if budget.take_all(&nodes, at, at + down) {
+            if let Some((target, nodes)) = select_group(context, extent, random_bits) {
+                if budget.acquire_all(&nodes, at, at + down) {
                     fault.at = Some(SpanRange::exactly(at));
                     fault.nodes = Some(target);
                     faults.push(fault);
                 }
                 continue;
             }
-            let node = if placed && steps {
+            let node = if at_step && use_steps {
                 step += gap;
                 fault.step = Some(step);
                 Some(victim)
             } else {
                 fault.at = Some(SpanRange::exactly(at));
-                budget.take_any(word, at, at + down)
+                budget.acquire_any(random_bits, at, at + down)
             };
             let Some(node) = node else { continue };
-            fault.nodes = Some(Target::One(stage.roster.name(node)));
+            fault.nodes = Some(Target::One(context.roster.name(node)));
             faults.push(fault);
         }
-        let mut faults = stage.affordable("crash", faults);
-        faults.extend(self.spared(stage));
+        let mut faults = context.limit_to_wipe_budget("crash", faults);
+        faults.extend(self.crashes_for_exempt_kinds(context));
         faults
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.down = intensity.lasts.of_spans(self.down);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.down = intensity.lasts.scale_spans(self.down);
         self
     }
 }
@@ -189,15 +201,15 @@ impl Drawn for ChaosCrash {
 impl ChaosCrash {
     /// Generates one crash for each node kind that is too small for the budget to allow any. These
     /// crashes are skipped, which makes the run report why no node of that kind went down.
-    fn spared(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        let node_of = |kind: usize| stage.roster.members(kind).next();
+    fn crashes_for_exempt_kinds(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        let node_of = |kind: usize| context.roster.members(kind).next();
         let crash = |node: NodeId| {
-            let name = stage.roster.name(node);
+            let name = context.roster.name(node);
             Fault {
-                name: format!("{DRAWN}crash-{name}"),
+                name: format!("{CHAOS_PREFIX}crash-{name}"),
                 // Schedule the crash at the very end, so that the ids of other storm events do not
                 // change.
-                at: Some(SpanRange::exactly(stage.last_moment())),
+                at: Some(SpanRange::exactly(context.latest_start())),
                 nodes: Some(Target::One(name)),
                 crash: Some(Crash {
                     down: Some(SpanRange::exactly(self.down.low)),
@@ -206,11 +218,11 @@ impl ChaosCrash {
                 ..Fault::default()
             }
         };
-        stage.spared(Claim::Down).filter_map(node_of).map(crash).collect()
+        context.exempt_kinds(BudgetCategory::Down).filter_map(node_of).map(crash).collect()
     }
 
     /// Chooses the scope of a crash. Consumes no randomness if there is only one option.
-    fn extent(&self, stream: &mut Stream) -> Extent {
+    fn sample_extent(&self, stream: &mut Stream) -> Extent {
         match self.whom.as_slice() {
             [] => Extent::Node,
             [only] => *only,
@@ -221,33 +233,37 @@ impl ChaosCrash {
 
 /// Returns the target spec and the nodes of a zone or cluster crash, or `None` for a single-node
 /// crash.
-fn together(stage: &Stage<'_>, extent: Extent, word: u32) -> Option<(Target, Vec<NodeId>)> {
-    let roster = stage.roster;
+fn select_group(
+    context: &ChaosContext<'_>,
+    extent: Extent,
+    random_bits: u32,
+) -> Option<(Target, Vec<NodeId>)> {
+    let roster = context.roster;
     match extent {
         Extent::Node => None,
         Extent::Cluster => Some((Target::One("all".to_string()), roster.nodes().collect())),
         Extent::Zone => {
-            let zone = pick(word, roster.zones().len());
-            Some((Target::One(roster.zones().get(zone)?.clone()), roster.in_zone(zone)))
+            let zone = pick_index(random_bits, roster.zones().len());
+            Some((Target::One(roster.zones().get(zone)?.clone()), roster.zone_members(zone)))
         }
     }
 }
 
 /// Samples the number of steps between two step-triggered crashes, from 1 to 1,024 on a roughly
 /// logarithmic scale.
-fn step_gap(stream: &mut Stream) -> u64 {
+fn sample_step_gap(stream: &mut Stream) -> u64 {
     let magnitude = stream.below(11);
     1 + stream.below(1 << magnitude)
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn nodes_stay_down_until_the_crash_ends() {
-        let played = storm_on_paper(
+    fn nodes_stay_down_until_crash_fault_ends() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             nodes = ['n1', 'n3']
@@ -263,12 +279,12 @@ mod tests {
             3s: n1 is released by 0
             3s: n3 is released by 0
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 
     #[test]
-    fn a_crash_for_good_never_ends() {
-        let played = storm_on_paper(
+    fn permanent_crash_never_restarts_node() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             nodes = 'n2'
@@ -280,6 +296,6 @@ mod tests {
             1s: n2 crashes, unsynced writes: Random
             1s: n2 is held by 0
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -1,14 +1,14 @@
 //! The `degrade` fault, which temporarily lowers the quality of links.
 
-use super::links::{Ends, on_links, worsen};
-use super::{Drawn, InForce, Kind, Scene, Whom};
-use crate::chaos::{Intensity, Stage, Struck};
-use crate::network::{Partial, Worsening};
+use super::links::{LinkEndpoints, degrade_links, on_links};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, TargetSpec};
+use crate::chaos::{ChaosContext, Intensity, LinkTargets};
+use crate::network::{Degradation, LinkOverrides};
 use crate::scenario::ScenarioError;
 use crate::scenario::fault::{Fault, Target};
 use crate::scenario::tables::{Bandwidth, Latency, Reordering};
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::stream::Stream;
 use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
@@ -38,7 +38,7 @@ on_links! {
     }
 }
 
-const NOTHING_WORSE: &str = "choose at least one link setting to degrade, such as `loss`";
+const EMPTY_FAULT_ERROR: &str = "choose at least one link setting to degrade, such as `loss`";
 
 impl Degrade {
     /// Returns true if no link setting is overridden.
@@ -49,17 +49,21 @@ impl Degrade {
     }
 }
 
-impl Kind for Degrade {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        if self.is_empty() { table.wrong(&[], NOTHING_WORSE) } else { Ok(()) }
+impl FaultBehaviour for Degrade {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        if self.is_empty() { table.value_error(&[], EMPTY_FAULT_ERROR) } else { Ok(()) }
     }
 
-    fn whom(&self) -> Whom<'_> {
-        Whom::Links(self.ends())
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::Links(self.ends())
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        worsen(aim, scene, Worsening::Degrade(Partial::of_fault(self)))
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        state: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        degrade_links(targets, state, Degradation::Degrade(LinkOverrides::from_fault(self)))
     }
 }
 
@@ -98,7 +102,7 @@ pub struct ChaosDegrade {
 impl ChaosDegrade {
     /// Returns the most severe degradation that this table can generate.
     #[must_use]
-    pub fn worst(&self) -> Degrade {
+    pub fn worst_case(&self) -> Degrade {
         Degrade {
             loss: self.loss,
             duplication: self.duplication,
@@ -111,14 +115,14 @@ impl ChaosDegrade {
     }
 
     /// Samples one degradation, with each share between zero and its configured maximum.
-    fn drawn(&self, stream: &mut Stream) -> Degrade {
-        let mut share = |most: Ratio| {
-            let parts = stream.below(u64::from(most.as_ppm()) + 1) as u32;
+    fn sample_degradation(&self, stream: &mut Stream) -> Degrade {
+        let mut share = |max: Ratio| {
+            let parts = stream.below(u64::from(max.as_ppm()) + 1) as u32;
             // Round down to multiples of 0.1% to keep plans readable, unless the maximum is below
             // 1%.
-            Ratio::ppm(if most.as_ppm() < 10_000 { parts } else { parts - parts % 1_000 })
+            Ratio::ppm(if max.as_ppm() < 10_000 { parts } else { parts - parts % 1_000 })
         };
-        let worst = self.worst();
+        let worst = self.worst_case();
         let loss = worst.loss.map(&mut share);
         let duplication = worst.duplication.map(&mut share);
         let mut reordering = worst.reordering;
@@ -130,32 +134,44 @@ impl ChaosDegrade {
     }
 }
 
-impl Drawn for ChaosDegrade {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosDegrade {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        if self.worst().is_empty() { table.wrong(&[], NOTHING_WORSE) } else { Ok(()) }
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        if self.worst_case().is_empty() {
+            table.value_error(&[], EMPTY_FAULT_ERROR)
+        } else {
+            Ok(())
+        }
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        stage.on_links("degrade", self.every, self.lasts, |stream, Struck { nodes, from, to }| {
-            let degrade = Degrade { from, to, ..self.drawn(stream) };
-            Fault { nodes, degrade: Some(degrade), ..Fault::default() }
-        })
+    fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        context.generate_link_faults(
+            "degrade",
+            self.every,
+            self.lasts,
+            |stream, LinkTargets { nodes, from, to }| {
+                let degrade = Degrade { from, to, ..self.sample_degradation(stream) };
+                Fault { nodes, degrade: Some(degrade), ..Fault::default() }
+            },
+        )
     }
 
-    fn with(self, intensity: Intensity) -> Self {
-        let Intensity { lasts, worse, .. } = intensity;
-        let held = |held: Reordering| Reordering { share: worse.of_ratio(held.share), ..held };
+    fn with_intensity(self, intensity: Intensity) -> Self {
+        let Intensity { lasts, severity, .. } = intensity;
+        let scale_reordering = |scale_reordering: Reordering| Reordering {
+            share: severity.scale_ratio(scale_reordering.share),
+            ..scale_reordering
+        };
         ChaosDegrade {
-            every: intensity.gap(self.every),
-            lasts: lasts.of_spans(self.lasts),
-            loss: self.loss.map(|share| worse.of_ratio(share)),
-            duplication: self.duplication.map(|share| worse.of_ratio(share)),
-            reordering: self.reordering.map(held),
-            corruption: self.corruption.map(|share| worse.of_ratio(share)),
+            every: intensity.scale_interval(self.every),
+            lasts: lasts.scale_spans(self.lasts),
+            loss: self.loss.map(|share| severity.scale_ratio(share)),
+            duplication: self.duplication.map(|share| severity.scale_ratio(share)),
+            reordering: self.reordering.map(scale_reordering),
+            corruption: self.corruption.map(|share| severity.scale_ratio(share)),
             ..self
         }
     }

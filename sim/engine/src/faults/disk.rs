@@ -1,15 +1,15 @@
 //! The `disk` fault, which makes disks return errors, lose or misdirect writes, fill up or slow
 //! down.
 
-use super::{Drawn, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
+use crate::chaos::{ChaosContext, Intensity};
 use crate::ids::NodeId;
 use crate::scenario::ScenarioError;
-use crate::scenario::budget::Claim;
+use crate::scenario::budget::BudgetCategory;
 use crate::scenario::fault::Fault;
 use crate::scenario::tree::steps;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -58,46 +58,50 @@ pub struct Stall {
 impl Disk {
     /// Returns true if the fault silently loses or changes data that the disk reported as durable.
     #[must_use]
-    pub fn loses(&self) -> bool {
+    pub fn loses_data(&self) -> bool {
         let shares = [self.miswrite, self.phantom, self.lie];
         self.rot > 0 || shares.iter().any(|share| *share != Ratio::ZERO)
     }
 }
 
-const HARMLESS: &str = "choose at least one disk fault, such as `write_error`";
+const EMPTY_FAULT_ERROR: &str = "choose at least one disk fault, such as `write_error`";
 /// The maximum value of `rot`. All bits are flipped within one event, so no other limit bounds that
 /// work.
 const ROT_MAX: u32 = 1_000_000;
-const TOO_MUCH_ROT: &str = "`rot` must be at most 1,000,000";
+const ROT_LIMIT_ERROR: &str = "`rot` must be at most 1,000,000";
 
 /// The nodes whose disks the fault affects until it ends.
-struct Troubled(Vec<NodeId>);
+struct FaultyDisks(Vec<NodeId>);
 
-impl Kind for Disk {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+impl FaultBehaviour for Disk {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         if *self == Disk::default() {
-            return table.wrong(&[], HARMLESS);
+            return table.value_error(&[], EMPTY_FAULT_ERROR);
         }
-        if self.rot > ROT_MAX { table.wrong(&steps!["rot"], TOO_MUCH_ROT) } else { Ok(()) }
+        if self.rot > ROT_MAX { table.value_error(&steps!["rot"], ROT_LIMIT_ERROR) } else { Ok(()) }
     }
 
-    fn claims(&self) -> &'static [Claim] {
-        if self.loses() { &[Claim::Wiped] } else { &[] }
+    fn budget_claims(&self) -> &'static [BudgetCategory] {
+        if self.loses_data() { &[BudgetCategory::Wiped] } else { &[] }
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        for node in aim.chosen() {
-            scene.system.trouble_disk(*node, scene.number, self, scene.effect);
-            scene.system.expect_relief(*node, scene.number, scene.until);
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        state: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes() {
+            state.system.trouble_disk(*node, state.fault_index, self, state.effect_stream);
+            state.system.expect_relief(*node, state.fault_index, state.until);
         }
-        Some(Box::new(Troubled(aim.chosen().to_vec())))
+        Some(Box::new(FaultyDisks(targets.selected_nodes().to_vec())))
     }
 }
 
-impl InForce for Troubled {
-    fn end(&mut self, scene: &mut Scene<'_>) {
+impl ActiveFault for FaultyDisks {
+    fn end(&mut self, state: &mut FaultContext<'_>) {
         for node in &self.0 {
-            scene.system.relieve_disk(*node, scene.number);
+            state.system.relieve_disk(*node, state.fault_index);
         }
     }
 }
@@ -119,67 +123,67 @@ pub struct ChaosDisk {
     pub ways: Vec<Disk>,
 }
 
-impl Drawn for ChaosDisk {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosDisk {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         if self.ways.is_empty() {
-            return table.wrong(&steps!["ways"], HARMLESS);
+            return table.value_error(&steps!["ways"], EMPTY_FAULT_ERROR);
         }
-        if let Some(index) = self.ways.iter().position(|way| way.rot > ROT_MAX) {
-            return table.wrong(&steps!["ways", index, "rot"], TOO_MUCH_ROT);
+        if let Some(index) = self.ways.iter().position(|variant| variant.rot > ROT_MAX) {
+            return table.value_error(&steps!["ways", index, "rot"], ROT_LIMIT_ERROR);
         }
-        match self.ways.iter().position(|way| *way == Disk::default()) {
-            Some(index) => table.wrong(&steps!["ways", index], HARMLESS),
+        match self.ways.iter().position(|variant| *variant == Disk::default()) {
+            Some(index) => table.value_error(&steps!["ways", index], EMPTY_FAULT_ERROR),
             None => Ok(()),
         }
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        let faults = stage.on_minority("disk", self.every, self.lasts, |stream| {
-            let way = stream.below(self.ways.len() as u64) as usize;
-            Fault { disk: Some(self.ways[way].clone()), ..Fault::default() }
+    fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        let faults = context.generate_minority_faults("disk", self.every, self.lasts, |stream| {
+            let index = stream.below(self.ways.len() as u64) as usize;
+            Fault { disk: Some(self.ways[index].clone()), ..Fault::default() }
         });
-        stage.affordable("disk", faults)
+        context.limit_to_wipe_budget("disk", faults)
     }
 
-    fn with(self, intensity: Intensity) -> Self {
-        let Intensity { lasts, worse, .. } = intensity;
+    fn with_intensity(self, intensity: Intensity) -> Self {
+        let Intensity { lasts, severity, .. } = intensity;
         let stall = |stall: Stall| Stall {
-            share: worse.of_ratio(stall.share),
-            by: worse.of_spans(stall.by),
+            share: severity.scale_ratio(stall.share),
+            by: severity.scale_spans(stall.by),
         };
-        let way = |way: Disk| Disk {
-            rot: worse.of(way.rot),
-            misread: worse.of_ratio(way.misread),
-            miswrite: worse.of_ratio(way.miswrite),
-            phantom: worse.of_ratio(way.phantom),
-            read_error: worse.of_ratio(way.read_error),
-            write_error: worse.of_ratio(way.write_error),
-            sync_error: worse.of_ratio(way.sync_error),
-            lie: worse.of_ratio(way.lie),
-            full: way.full,
-            latency: way.latency.map(|latency| worse.of_spans(latency)),
-            stall: way.stall.map(stall),
+        let scale_variant = |scale_variant: Disk| Disk {
+            rot: severity.scale(scale_variant.rot),
+            misread: severity.scale_ratio(scale_variant.misread),
+            miswrite: severity.scale_ratio(scale_variant.miswrite),
+            phantom: severity.scale_ratio(scale_variant.phantom),
+            read_error: severity.scale_ratio(scale_variant.read_error),
+            write_error: severity.scale_ratio(scale_variant.write_error),
+            sync_error: severity.scale_ratio(scale_variant.sync_error),
+            lie: severity.scale_ratio(scale_variant.lie),
+            full: scale_variant.full,
+            latency: scale_variant.latency.map(|latency| severity.scale_spans(latency)),
+            stall: scale_variant.stall.map(stall),
         };
         ChaosDisk {
-            every: intensity.gap(self.every),
-            lasts: lasts.of_spans(self.lasts),
-            ways: self.ways.into_iter().map(way).collect(),
+            every: intensity.scale_interval(self.every),
+            lasts: lasts.scale_spans(self.lasts),
+            ways: self.ways.into_iter().map(scale_variant).collect(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn a_disk_is_in_trouble_until_the_fault_ends() {
-        let played = storm_on_paper(
+    fn disk_fault_is_removed_when_it_ends() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '1s'
@@ -192,6 +196,6 @@ mod tests {
             2s: disk-1 ends
             2s: the disk of n1 is relieved by 0
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

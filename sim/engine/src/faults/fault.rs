@@ -1,13 +1,13 @@
 //! The code shared by all fault kinds, including the macros that generate the `[[faults]]` and
 //! `[chaos]` types from the list of kinds.
 
-use super::{Ends, Fault, FaultKind, Kind, Whom};
+use super::{Fault, FaultBehaviour, FaultKind, LinkEndpoints, TargetSpec};
 use crate::scenario::fault::Target;
 use crate::scenario::tables::Scenario;
 use crate::units::SpanRange;
 
-/// Generates [`Fault`] and [`FaultKind`]. Each entry consists of a doc comment for `squall
-/// describe`, the scenario key and the type of its table.
+/// Generates [`Fault`] and [`FaultKind`]. Each entry consists of a doc comment for
+/// `squall describe`, the scenario key and the type of its table.
 macro_rules! fault_kinds {
     ($($(#[$about:meta])* $key:ident: $Kind:ident,)+) => {
         /// One entry of `[[faults]]`: the common keys and exactly one kind of fault.
@@ -88,7 +88,7 @@ macro_rules! fault_kinds {
                 }
             }
 
-            pub(crate) fn behaviour(self) -> &'a dyn Kind {
+            pub(crate) fn behaviour(self) -> &'a dyn FaultBehaviour {
                 match self {
                     $(FaultKind::$Kind(kind) => kind,)+
                 }
@@ -105,7 +105,7 @@ macro_rules! fault_kinds {
                 [$(self.$key.as_ref().map(FaultKind::$Kind)),+].into_iter().flatten().collect()
             }
 
-            fn behaviour_mut(&mut self) -> Option<&mut dyn Kind> {
+            fn behaviour_mut(&mut self) -> Option<&mut dyn FaultBehaviour> {
                 $(
                     if let Some(kind) = &mut self.$key {
                         return Some(kind);
@@ -141,7 +141,7 @@ macro_rules! chaos_kinds {
             #[must_use]
             pub fn rates(&self) -> Vec<(&'static str, Span)> {
                 let rates = [
-                    $(self.$key.as_ref().map(|table| (stringify!($key), table.every()))),+
+                    $(self.$key.as_ref().map(|table| (stringify!($key), table.mean_interval()))),+
                 ];
                 rates.into_iter().flatten().collect()
             }
@@ -150,11 +150,11 @@ macro_rules! chaos_kinds {
             /// context for a key.
             pub(crate) fn check<'t>(
                 &self,
-                table: impl Fn(&'static str) -> TableCheck<'t>,
+                table: impl Fn(&'static str) -> TableValidator<'t>,
             ) -> Result<(), ScenarioError> {
                 $(
                     if let Some(kind) = &self.$key {
-                        kind.check(&table(stringify!($key)))?;
+                        kind.validate(&table(stringify!($key)))?;
                     }
                 )+
                 Ok(())
@@ -165,16 +165,16 @@ macro_rules! chaos_kinds {
             pub(crate) fn swarm(&self, seed: u64) -> Chaos {
                 Chaos {
                     swarm: false,
-                    $($key: switched_on(&self.$key, stringify!($key), seed),)+
+                    $($key: sample_swarm_table(&self.$key, stringify!($key), seed),)+
                 }
             }
 
             /// Generates the faults of all enabled kinds for one run.
-            pub(crate) fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
+            pub(crate) fn draw(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
                 let mut faults = Vec::new();
                 $(
                     if let Some(kind) = &self.$key {
-                        faults.extend(kind.draw(stage));
+                        faults.extend(kind.generate(stage));
                     }
                 )+
                 faults
@@ -188,8 +188,8 @@ impl FaultKind<'_> {
     /// Returns true if this kind of fault targets links, which its table may specify instead of
     /// `nodes`.
     #[must_use]
-    pub fn is_of_links(&self) -> bool {
-        matches!(self.behaviour().whom(), Whom::Links(_))
+    pub fn targets_links(&self) -> bool {
+        matches!(self.behaviour().target_spec(), TargetSpec::Links(_))
     }
 }
 
@@ -201,10 +201,10 @@ impl Fault {
     }
 
     /// Returns all target selectors of the fault, from `nodes` and from its kind-specific table.
-    pub fn words(&self) -> impl Iterator<Item = &str> {
-        let own = self.kinds().into_iter().flat_map(|kind| kind.behaviour().words());
-        let words = self.nodes.iter().flat_map(Target::words).chain(own);
-        words.chain(self.link_ends().words()).map(String::as_str)
+    pub fn selectors(&self) -> impl Iterator<Item = &str> {
+        let kind_selectors = self.kinds().into_iter().flat_map(|kind| kind.behaviour().selectors());
+        let selectors = self.nodes.iter().flat_map(Target::selectors).chain(kind_selectors);
+        selectors.chain(self.link_ends().selectors()).map(String::as_str)
     }
 
     /// Returns the kind of the fault.
@@ -217,53 +217,53 @@ impl Fault {
     }
 
     /// Returns the implementation of the fault's kind.
-    pub(crate) fn behaviour(&self) -> &dyn Kind {
+    pub(crate) fn behaviour(&self) -> &dyn FaultBehaviour {
         self.kind().behaviour()
     }
 
     /// Returns the link endpoints in the kind-specific table. They are empty unless the fault
     /// targets links.
     #[must_use]
-    pub fn link_ends(&self) -> Ends<'_> {
+    pub fn link_ends(&self) -> LinkEndpoints<'_> {
         let kind = self.kinds().into_iter().next();
-        match kind.map(|kind| kind.behaviour().whom()) {
-            Some(Whom::Links(ends)) => ends,
-            Some(Whom::Nodes | Whom::Own(_)) | None => Ends::default(),
+        match kind.map(|kind| kind.behaviour().target_spec()) {
+            Some(TargetSpec::Links(ends)) => ends,
+            Some(TargetSpec::Nodes | TargetSpec::OwnKeys(_)) | None => LinkEndpoints::default(),
         }
     }
 
     /// Returns the duration of the fault, or `None` if it lasts until the calm.
     #[must_use]
     pub fn length(&self) -> Option<SpanRange> {
-        self.behaviour().length(self.lasts)
+        self.behaviour().duration(self.lasts)
     }
 
     /// Sets the duration of the fault, in `for` or in the key that its kind uses instead.
     pub fn set_length(&mut self, length: Option<SpanRange>) {
-        let said = self.behaviour_mut().is_some_and(|kind| kind.set_length(length));
-        if !said {
+        let handled = self.behaviour_mut().is_some_and(|kind| kind.set_duration(length));
+        if !handled {
             self.lasts = length;
         }
     }
 
     /// Returns the node whose steps are counted if the fault is triggered by a step.
     #[must_use]
-    pub fn counted(&self) -> Option<&str> {
-        let own = self.nodes.as_ref().and_then(|target| target.words().first());
-        self.of.as_ref().or(own).map(String::as_str)
+    pub fn step_node(&self) -> Option<&str> {
+        let first_target = self.nodes.as_ref().and_then(|target| target.selectors().first());
+        self.of.as_ref().or(first_target).map(String::as_str)
     }
 
     /// Returns true if the fault has a duration or ends on its own, instead of lasting until the
     /// calm.
     #[must_use]
-    pub fn ends(&self) -> bool {
-        self.behaviour().ends_by_itself() || self.length().is_some()
+    pub fn has_end(&self) -> bool {
+        self.behaviour().ends_on_completion() || self.length().is_some()
     }
 }
 
 /// Names each unnamed fault after its kind and position (`crash-1`). A fault without a kind gets a
 /// name like `fault-1`, and is later rejected by validation.
-pub fn name_faults(scenario: &mut Scenario) {
+pub fn assign_default_names(scenario: &mut Scenario) {
     for (index, fault) in scenario.faults.iter_mut().enumerate() {
         if fault.name.is_empty() {
             let kind = fault.kinds().first().map_or("fault", FaultKind::name);

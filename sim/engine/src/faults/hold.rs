@@ -1,12 +1,12 @@
 //! The `hold` fault, which buffers messages at the receiving end of a link and delivers them in a
 //! burst when the fault ends.
 
-use super::links::{Ends, on_links, worsen};
-use super::{Drawn, InForce, Kind, Scene, Whom};
-use crate::chaos::{Intensity, Stage, Struck};
-use crate::network::Worsening;
+use super::links::{LinkEndpoints, degrade_links, on_links};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, TargetSpec};
+use crate::chaos::{ChaosContext, Intensity, LinkTargets};
+use crate::network::Degradation;
 use crate::scenario::fault::{Fault, Target};
-use crate::storm::Aim;
+use crate::storm::ResolvedTargets;
 use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,14 +17,18 @@ on_links! {
     Hold {}
 }
 
-impl Kind for Hold {
-    fn whom(&self) -> Whom<'_> {
-        Whom::Links(self.ends())
+impl FaultBehaviour for Hold {
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::Links(self.ends())
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let until = scene.until;
-        worsen(aim, scene, Worsening::Hold { until })
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        state: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        let until = state.until;
+        degrade_links(targets, state, Degradation::Hold { until })
     }
 }
 
@@ -42,21 +46,26 @@ pub struct ChaosHold {
     pub lasts: SpanRange,
 }
 
-impl Drawn for ChaosHold {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosHold {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        stage.on_links("hold", self.every, self.lasts, |_, Struck { nodes, from, to }| {
-            let hold = Hold { from, to, between: None };
-            Fault { nodes, hold: Some(hold), ..Fault::default() }
-        })
+    fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+        context.generate_link_faults(
+            "hold",
+            self.every,
+            self.lasts,
+            |_, LinkTargets { nodes, from, to }| {
+                let hold = Hold { from, to, between: None };
+                Fault { nodes, hold: Some(hold), ..Fault::default() }
+            },
+        )
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.lasts = intensity.lasts.of_spans(self.lasts);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.lasts = intensity.lasts.scale_spans(self.lasts);
         self
     }
 }

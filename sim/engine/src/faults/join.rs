@@ -1,10 +1,10 @@
 //! The `join` fault: boots spare nodes and adds them to the cluster permanently.
 
-use super::{InForce, Kind, Scene};
+use super::{ActiveFault, FaultBehaviour, FaultContext};
 use crate::scenario::ScenarioError;
-use crate::scenario::target::Word;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::target::Selector;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::units::SpanRange;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -15,61 +15,65 @@ use serde::{Deserialize, Serialize};
 pub struct Join {}
 
 /// An injected `join` fault. Ending the fault does not remove the nodes.
-struct Joined;
+struct ActiveJoin;
 
-impl Kind for Join {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        for word in table.fault().words() {
-            let is_spare = match table.meaning(word) {
-                Some(Word::Spare) => true,
+impl FaultBehaviour for Join {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        for selector in table.fault().selectors() {
+            let is_spare = match table.parse_selector(selector) {
+                Some(Selector::Spare) => true,
                 // `spare` may have resolved to a removed node, which a pinned plan lists by name.
-                Some(Word::Name(id)) => table.roster().is_spare(id) || table.is_planned(),
+                Some(Selector::Name(id)) => table.roster().is_spare(id) || table.is_in_plan(),
                 _ => false,
             };
             if !is_spare {
-                let message = format!("`{word}` is not a spare, and only spares can join");
-                return table.wrong_beside("nodes", message);
+                let message = format!("`{selector}` is not a spare, and only spares can join");
+                return table.fault_value_error("nodes", message);
             }
         }
         if table.fault().lasts.is_some() {
             let message = "`join` is permanent, so it does not accept `for`";
-            return table.wrong_key_beside("for", message);
+            return table.fault_key_error("for", message);
         }
         Ok(())
     }
 
-    fn takes_spares(&self) -> bool {
+    fn accepts_spares(&self) -> bool {
         true
     }
 
-    fn length(&self, _: Option<SpanRange>) -> Option<SpanRange> {
+    fn duration(&self, _: Option<SpanRange>) -> Option<SpanRange> {
         Some(SpanRange::default())
     }
 
-    fn set_length(&mut self, _: Option<SpanRange>) -> bool {
+    fn set_duration(&mut self, _: Option<SpanRange>) -> bool {
         true
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        for node in aim.chosen() {
-            scene.system.join(*node, scene.cause);
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes() {
+            cx.system.join(*node, cx.cause);
         }
-        Some(Box::new(Joined))
+        Some(Box::new(ActiveJoin))
     }
 }
 
-impl InForce for Joined {
-    fn end(&mut self, _: &mut Scene<'_>) {}
+impl ActiveFault for ActiveJoin {
+    fn end(&mut self, _: &mut FaultContext<'_>) {}
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn a_spare_joins_and_stays() {
-        let played = storm_on_paper(
+    fn spare_node_joins_permanently() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             nodes = 'spare'
@@ -80,6 +84,6 @@ mod tests {
             1s: n4 joins
             1s: join-1 ends
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -1,14 +1,14 @@
 //! The `lag` fault: a latency spike on selected links.
 
-use super::links::{Ends, on_links, worsen};
-use super::{Drawn, InForce, Kind, Scene, Whom};
-use crate::chaos::{Intensity, Stage, Struck};
-use crate::network::Worsening;
+use super::links::{LinkEndpoints, degrade_links, on_links};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, TargetSpec};
+use crate::chaos::{ChaosContext, Intensity, LinkTargets};
+use crate::network::Degradation;
 use crate::scenario::ScenarioError;
 use crate::scenario::fault::{Fault, Target};
 use crate::scenario::tree::steps;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::stream::name_id;
 use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
@@ -22,14 +22,18 @@ on_links! {
     }
 }
 
-impl Kind for Lag {
-    fn whom(&self) -> Whom<'_> {
-        Whom::Links(self.ends())
+impl FaultBehaviour for Lag {
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::Links(self.ends())
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let key = name_id(scene.name);
-        worsen(aim, scene, Worsening::Lag { by: self.by, key })
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        let key = name_id(cx.name);
+        degrade_links(targets, cx, Degradation::Lag { by: self.by, key })
     }
 }
 
@@ -48,38 +52,47 @@ pub struct ChaosLag {
     pub by: SpanRange,
 }
 
-impl Drawn for ChaosLag {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosLag {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        let none = self.by.high == Span::ZERO;
-        if none { table.wrong(&steps!["by"], "`by` must be longer than 0s") } else { Ok(()) }
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        let is_zero = self.by.high == Span::ZERO;
+        if is_zero {
+            table.value_error(&steps!["by"], "`by` must be longer than 0s")
+        } else {
+            Ok(())
+        }
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        stage.on_links("lag", self.every, self.lasts, |_, Struck { nodes, from, to }| {
-            let lag = Lag { from, to, between: None, by: self.by };
-            Fault { nodes, lag: Some(lag), ..Fault::default() }
-        })
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
+        stage.generate_link_faults(
+            "lag",
+            self.every,
+            self.lasts,
+            |_, LinkTargets { nodes, from, to }| {
+                let lag = Lag { from, to, between: None, by: self.by };
+                Fault { nodes, lag: Some(lag), ..Fault::default() }
+            },
+        )
     }
 
-    fn with(self, intensity: Intensity) -> Self {
-        let Intensity { lasts, worse, .. } = intensity;
-        let every = intensity.gap(self.every);
-        ChaosLag { every, lasts: lasts.of_spans(self.lasts), by: worse.of_spans(self.by) }
+    fn with_intensity(self, intensity: Intensity) -> Self {
+        let Intensity { lasts, severity: worse, .. } = intensity;
+        let every = intensity.scale_interval(self.every);
+        ChaosLag { every, lasts: lasts.scale_spans(self.lasts), by: worse.scale_spans(self.by) }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn links_are_named_by_their_ends() {
-        let played = storm_on_paper(
+    fn lag_event_lists_link_endpoints() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '1s'
@@ -96,6 +109,6 @@ mod tests {
             3s: lag-2 lag n1 -> n2, n3
             4s: lag-2 ends
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -1,10 +1,10 @@
 //! Code shared by link faults, which degrade a set of links and restore them when the fault ends.
 
-use super::{InForce, Scene};
+use super::{ActiveFault, FaultContext};
 use crate::ids::NodeId;
-use crate::network::{LinkSet, Worsening};
+use crate::network::{Degradation, LinkSet};
 use crate::scenario::fault::{Fault, Target};
-use crate::storm::{Aim, Search};
+use crate::storm::{ResolvedTargets, TargetResolver};
 
 /// Defines the config struct of a link fault, adding the keys `between`, `from` and `to`.
 macro_rules! on_links {
@@ -29,9 +29,9 @@ macro_rules! on_links {
         impl $Kind {
             /// Returns the link endpoints given by `between`, `from` and `to`.
             #[must_use]
-            pub fn ends(&self) -> Ends<'_> {
+            pub fn ends(&self) -> LinkEndpoints<'_> {
                 let between = self.between.as_deref();
-                Ends { between, from: self.from.as_ref(), to: self.to.as_ref() }
+                LinkEndpoints { between, from: self.from.as_ref(), to: self.to.as_ref() }
             }
         }
     };
@@ -40,7 +40,7 @@ pub(super) use on_links;
 
 /// The link endpoints specified in a fault's table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ends<'a> {
+pub struct LinkEndpoints<'a> {
     /// The two endpoints of a bidirectional link set.
     pub between: Option<&'a [Target]>,
     /// The senders of a one-way link set.
@@ -49,66 +49,74 @@ pub struct Ends<'a> {
     pub to: Option<&'a Target>,
 }
 
-impl<'a> Ends<'a> {
+impl<'a> LinkEndpoints<'a> {
     /// Returns true if any of `between`, `from` and `to` is set.
     #[must_use]
-    pub fn any(&self) -> bool {
+    pub fn is_specified(&self) -> bool {
         self.between.is_some() || self.from.is_some() || self.to.is_some()
     }
 
     /// Returns the selectors of all endpoints.
-    pub fn words(self) -> impl Iterator<Item = &'a String> {
+    pub fn selectors(self) -> impl Iterator<Item = &'a String> {
         let targets = self.between.into_iter().flatten().chain(self.from).chain(self.to);
-        targets.flat_map(Target::words)
+        targets.flat_map(Target::selectors)
     }
 
     /// Resolves the endpoints to a set of links. Without endpoints, selects all links of the
     /// fault's `nodes`. Returns `None` if a selector currently matches no participant.
-    pub(super) fn aim(self, fault: &Fault, search: &mut Search<'_>) -> Option<Aim> {
+    pub(super) fn resolve_links(
+        self,
+        fault: &Fault,
+        search: &mut TargetResolver<'_>,
+    ) -> Option<ResolvedTargets> {
         let system = search.system;
         let roster = system.roster();
-        let everybody: Vec<NodeId> = roster.everybody().collect();
-        let mut end = |target: Option<&Target>| match target {
-            Some(target) => search.participants(target.words()),
-            None => Some(everybody.clone()),
+        let participants: Vec<NodeId> = roster.participants().collect();
+        let mut resolve = |target: Option<&Target>| match target {
+            Some(target) => search.resolve_participants(target.selectors()),
+            None => Some(participants.clone()),
         };
-        let (first, second, both) = if let Some([first, second]) = self.between {
-            (end(Some(first))?, end(Some(second))?, true)
+        let (first, second, bidirectional) = if let Some([first, second]) = self.between {
+            (resolve(Some(first))?, resolve(Some(second))?, true)
         } else if self.from.is_none() && self.to.is_none() {
-            (end(fault.nodes.as_ref())?, end(None)?, true)
+            (resolve(fault.nodes.as_ref())?, resolve(None)?, true)
         } else {
-            (end(self.from)?, end(self.to)?, false)
+            (resolve(self.from)?, resolve(self.to)?, false)
         };
-        let names = |end: &[NodeId]| {
-            if end.len() == everybody.len() {
+        let names = |ids: &[NodeId]| {
+            if ids.len() == participants.len() {
                 return "all".to_string();
             }
-            end.iter().map(|id| roster.name(*id)).collect::<Vec<_>>().join(", ")
+            ids.iter().map(|id| roster.name(*id)).collect::<Vec<_>>().join(", ")
         };
-        let arrow = if both { "<->" } else { "->" };
-        let words = format!("{} {arrow} {}", names(&first), names(&second));
-        let places = |end: &[NodeId]| end.iter().map(|id| roster.place(*id)).collect::<Vec<_>>();
-        let links = LinkSet::new(everybody.len(), &places(&first), &places(&second), both);
-        Some(Aim::Links { links, words, chosen: first })
+        let arrow = if bidirectional { "<->" } else { "->" };
+        let description = format!("{} {arrow} {}", names(&first), names(&second));
+        let indices =
+            |ids: &[NodeId]| ids.iter().map(|id| roster.participant_index(*id)).collect::<Vec<_>>();
+        let links =
+            LinkSet::new(participants.len(), &indices(&first), &indices(&second), bidirectional);
+        Some(ResolvedTargets::Links { links, description, chosen: first })
     }
 }
 
 /// An active link fault, which restores its links when it ends.
-struct Worsened;
+struct ActiveLinkFault;
 
 /// Applies `degradation` to the targeted links until the fault ends.
-pub(super) fn worsen(
-    aim: Aim,
-    scene: &mut Scene<'_>,
-    worsening: Worsening,
-) -> Option<Box<dyn InForce>> {
-    let Aim::Links { links, .. } = aim else { unreachable!("a link fault always targets links") };
-    scene.system.network_mut().worsen(scene.number, links, worsening);
-    Some(Box::new(Worsened))
+pub(super) fn degrade_links(
+    targets: ResolvedTargets,
+    cx: &mut FaultContext<'_>,
+    degradation: Degradation,
+) -> Option<Box<dyn ActiveFault>> {
+    let ResolvedTargets::Links { links, .. } = targets else {
+        unreachable!("a link fault always targets links")
+    };
+    cx.system.network_mut().degrade(cx.fault_index, links, degradation);
+    Some(Box::new(ActiveLinkFault))
 }
 
-impl InForce for Worsened {
-    fn end(&mut self, scene: &mut Scene<'_>) {
-        scene.system.network_mut().heal(scene.number);
+impl ActiveFault for ActiveLinkFault {
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
+        cx.system.network_mut().heal(cx.fault_index);
     }
 }

@@ -1,14 +1,16 @@
 //! The `membership` fault: a simulated operator asks the cluster to add or remove nodes.
 
-use super::{Drawn, InForce, Kind, Scene, Whom, nobody};
-use crate::chaos::{Intensity, Stage, named};
+use super::{
+    ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, TargetSpec, no_target_reason,
+};
+use crate::chaos::{ChaosContext, Intensity, named_fault};
 use crate::ids::NodeId;
 use crate::protocol::Change;
 use crate::scenario::ScenarioError;
 use crate::scenario::fault::{Fault, Target};
 use crate::scenario::tree::steps;
-use crate::scenario::validate::TableCheck;
-use crate::storm::{Aim, Operator, Search, System, Wanted};
+use crate::scenario::validate::TableValidator;
+use crate::storm::{Operator, PendingChange, ResolvedTargets, System, TargetResolver};
 use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -59,124 +61,137 @@ impl Membership {
 
     /// Returns, for each node, whether this fault may add or remove it. At the minimum cluster
     /// size, only permanently lost nodes may be removed.
-    fn changeable(&self, system: &dyn System, operator: &Operator) -> Vec<bool> {
-        let (small, large) = (self.is_small(system, operator), self.is_large(operator));
-        let may = |node| {
-            if operator.knows(node) {
-                self.remove.is_some() && (!small || system.is_lost(node))
+    fn eligible_nodes(&self, system: &dyn System, operator: &Operator) -> Vec<bool> {
+        let (at_min, at_max) =
+            (self.is_at_min_size(system, operator), self.is_at_max_size(operator));
+        let is_eligible = |node| {
+            if operator.is_member(node) {
+                self.remove.is_some() && (!at_min || system.is_lost(node))
             } else {
-                self.add.is_some() && !large
+                self.add.is_some() && !at_max
             }
         };
-        system.roster().nodes().map(may).collect()
+        system.roster().nodes().map(is_eligible).collect()
     }
 
     /// Returns true if the number of healthy members is at or below `least` (default 1).
-    fn is_small(&self, system: &dyn System, operator: &Operator) -> bool {
-        operator.has_few(self.least.unwrap_or(1), system)
+    fn is_at_min_size(&self, system: &dyn System, operator: &Operator) -> bool {
+        operator.is_at_min_size(self.least.unwrap_or(1), system)
     }
 
-    fn is_large(&self, operator: &Operator) -> bool {
+    fn is_at_max_size(&self, operator: &Operator) -> bool {
         self.most.is_some_and(|most| operator.is_full(most))
     }
 }
 
-fn check_protocol(table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-    if table.facts().membership {
+fn check_membership_supported(table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+    if table.protocol_info().membership {
         return Ok(());
     }
-    let message = format!("{} does not support membership changes", table.facts().protocol);
-    table.wrong_key(&[], message)
+    let message = format!("{} does not support membership changes", table.protocol_info().protocol);
+    table.key_error(&[], message)
 }
 
 /// An active `membership` fault. The operator retries its request until the fault ends.
-struct Asking;
+struct ActiveMembershipChange;
 
-impl Kind for Membership {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        check_protocol(table)?;
+impl FaultBehaviour for Membership {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        check_membership_supported(table)?;
         match (&self.add, &self.remove) {
             (Some(target), None) => table.check_target(&steps!["add"], target)?,
             (None, Some(target)) => table.check_target(&steps!["remove"], target)?,
-            _ => return table.wrong(&[], "expected exactly one of `add` and `remove`"),
+            _ => return table.value_error(&[], "expected exactly one of `add` and `remove`"),
         }
         if self.remove.is_none() && self.stop {
-            return table.wrong_key(&steps!["stop"], "`stop` requires `remove`");
+            return table.key_error(&steps!["stop"], "`stop` requires `remove`");
         }
         if self.remove.is_none() && self.least.is_some() {
-            return table.wrong_key(&steps!["least"], "`least` requires `remove`");
+            return table.key_error(&steps!["least"], "`least` requires `remove`");
         }
         if self.add.is_none() && self.most.is_some() {
-            return table.wrong_key(&steps!["most"], "`most` requires `add`");
+            return table.key_error(&steps!["most"], "`most` requires `add`");
         }
         Ok(())
     }
 
-    fn whom(&self) -> Whom<'_> {
-        Whom::Own("`add` or `remove`")
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::OwnKeys("`add` or `remove`")
     }
 
-    fn words(&self) -> Vec<&String> {
-        self.targets().flat_map(Target::words).collect()
+    fn selectors(&self) -> Vec<&String> {
+        self.targets().flat_map(Target::selectors).collect()
     }
 
-    fn takes_spares(&self) -> bool {
+    fn accepts_spares(&self) -> bool {
         self.add.is_some()
     }
 
-    fn ends_by_itself(&self) -> bool {
+    fn ends_on_completion(&self) -> bool {
         true
     }
 
     /// Selects non-members to add or members to remove, based on the operator's view of the
     /// cluster.
-    fn aim(&self, _: &Fault, search: &mut Search<'_>) -> Option<Aim> {
+    fn resolve_targets(
+        &self,
+        _: &Fault,
+        search: &mut TargetResolver<'_>,
+    ) -> Option<ResolvedTargets> {
         let (system, operator) = (search.system, search.operator);
-        let changeable = self.changeable(system, operator);
-        if !changeable.contains(&true) {
+        let eligible = self.eligible_nodes(system, operator);
+        if !eligible.contains(&true) {
             return None;
         }
-        let words = self.targets().flat_map(Target::words);
-        let outside = |node: &NodeId| !operator.knows(*node) && !system.is_lost(*node);
-        let spare = system.roster().nodes().find(outside);
-        let chosen = search.among(words, &|node| changeable[node.index()], spare)?;
+        let selectors = self.targets().flat_map(Target::selectors);
+        let is_available = |node: &NodeId| !operator.is_member(*node) && !system.is_lost(*node);
+        let spare = system.roster().nodes().find(is_available);
+        let chosen = search.resolve_in_pool(selectors, &|node| eligible[node.index()], spare)?;
         // The minimum cluster size also protects nodes that are selected by name or role.
-        let needed = |node: &NodeId| operator.knows(*node) && !changeable[node.index()];
-        if self.add.is_none() && chosen.iter().any(needed) {
+        let is_protected = |node: &NodeId| operator.is_member(*node) && !eligible[node.index()];
+        if self.add.is_none() && chosen.iter().any(is_protected) {
             return None;
         }
-        Some(Aim::Nodes(chosen))
+        Some(ResolvedTargets::Nodes(chosen))
     }
 
-    fn why_nobody(&self, fault: &Fault, system: &dyn System, operator: &Operator) -> &'static str {
-        let bounded = if self.remove.is_some() {
-            self.is_small(system, operator)
+    fn skip_reason(&self, fault: &Fault, system: &dyn System, operator: &Operator) -> &'static str {
+        let at_limit = if self.remove.is_some() {
+            self.is_at_min_size(system, operator)
         } else {
-            self.is_large(operator)
+            self.is_at_max_size(operator)
         };
-        if bounded { "the cluster is at its minimum or maximum size" } else { nobody(fault) }
+        if at_limit {
+            "the cluster is at its minimum or maximum size"
+        } else {
+            no_target_reason(fault)
+        }
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        for node in aim.chosen().iter().copied() {
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes().iter().copied() {
             let change = if self.add.is_some() {
-                scene.system.join(node, scene.cause);
+                cx.system.join(node, cx.cause);
                 Change::Add(node)
             } else {
                 Change::Remove(node)
             };
-            let (fault, cause) = (scene.number, scene.cause);
-            let wanted = Wanted { fault, cause, change, stop: self.stop, retry: self.retry };
-            scene.operator.want(wanted);
+            let (fault, cause) = (cx.fault_index, cx.cause);
+            let wanted = PendingChange { fault, cause, change, stop: self.stop, retry: self.retry };
+            cx.operator.enqueue_change(wanted);
         }
-        scene.operator.ask_next(scene.system);
-        Some(Box::new(Asking))
+        cx.operator.start_next_change(cx.system);
+        Some(Box::new(ActiveMembershipChange))
     }
 }
 
-impl InForce for Asking {
-    fn end(&mut self, scene: &mut Scene<'_>) {
-        scene.operator.forget(scene.system, scene.number);
+impl ActiveFault for ActiveMembershipChange {
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
+        cx.operator.cancel_changes(cx.system, cx.fault_index);
     }
 }
 
@@ -192,7 +207,7 @@ pub struct ChaosMembership {
     #[serde(rename = "for")]
     pub lasts: SpanRange,
     /// The minimum cluster size. No node is removed at or below this size.
-    #[serde(default = "three")]
+    #[serde(default = "default_min_size")]
     pub least: u32,
     /// The maximum cluster size. Default: all spare nodes may join.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -202,37 +217,37 @@ pub struct ChaosMembership {
     pub stop: bool,
 }
 
-fn three() -> u32 {
+fn default_min_size() -> u32 {
     3
 }
 
-impl Drawn for ChaosMembership {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosMembership {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        check_protocol(table)?;
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        check_membership_supported(table)?;
         if self.most.is_some_and(|most| most < self.least) {
             let message = format!("`most` must be at least {}, the value of `least`", self.least);
-            return table.wrong(&steps!["most"], message);
+            return table.value_error(&steps!["most"], message);
         }
         Ok(())
     }
 
     /// Chooses between adding and removing before the run. The node is selected, and the size
     /// limits are checked, only when the change begins.
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("membership", self.every);
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
-            let lasts = arrivals.length(self.lasts);
-            let word = |word: &str| Some(Target::One(word.to_string()));
+            let lasts = arrivals.sample_duration(self.lasts);
+            let selector = |selector: &str| Some(Target::One(selector.to_string()));
             let membership = if arrivals.stream.below(2) == 0 {
-                Membership { add: word("spare"), most: self.most, ..Membership::default() }
+                Membership { add: selector("spare"), most: self.most, ..Membership::default() }
             } else {
                 Membership {
-                    remove: word("random 1"),
+                    remove: selector("random 1"),
                     least: Some(self.least),
                     stop: self.stop,
                     ..Membership::default()
@@ -242,27 +257,27 @@ impl Drawn for ChaosMembership {
                 at: Some(SpanRange::exactly(at)),
                 lasts: Some(SpanRange::exactly(lasts)),
                 membership: Some(membership),
-                ..named("membership", faults.len())
+                ..named_fault("membership", faults.len())
             });
         }
         faults
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.lasts = intensity.lasts.of_spans(self.lasts);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.lasts = intensity.lasts.scale_spans(self.lasts);
         self
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn the_operator_asks_until_its_fault_ends() {
-        let played = storm_on_paper(
+    fn operator_retries_until_fault_ends() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '1200ms'
@@ -275,12 +290,12 @@ mod tests {
             2s: the operator asks n3: Remove(n2)
             2200ms: membership-1 ends
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 
     #[test]
-    fn a_small_cluster_loses_nobody() {
-        let played = storm_on_paper(
+    fn removal_is_skipped_at_minimum_cluster_size() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             membership = { remove = 'n2', least = 3 }",
@@ -288,6 +303,6 @@ mod tests {
         expect![[r#"
             1s: membership-1 skipped: the cluster is at its minimum or maximum size
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

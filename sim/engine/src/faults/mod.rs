@@ -27,27 +27,27 @@ pub use clog::{ChaosClog, Clog};
 pub use crash::{ChaosCrash, Crash, Extent, Unsynced};
 pub use degrade::{ChaosDegrade, Degrade};
 pub use disk::{ChaosDisk, Disk, Stall};
-pub use fault::name_faults;
+pub use fault::assign_default_names;
 pub use hold::{ChaosHold, Hold};
 pub use join::Join;
 pub use lag::{ChaosLag, Lag};
-pub use links::Ends;
+pub use links::LinkEndpoints;
 pub use membership::{ChaosMembership, Membership};
 pub use partition::{ChaosPartition, ClientSide, Partition, Shape};
 pub use pause::{ChaosPause, Pause};
 pub use restart::{ChaosRestart, Restart};
+pub(crate) use slow::{ActiveSlowdowns, slowed_duration};
 pub use slow::{ChaosSlow, Slow, Slowness};
-pub(crate) use slow::{Speeds, slowed};
 pub use wipe::{ChaosWipe, Wipe};
 
-use crate::chaos::{Intensity, Stage, switched_on};
+use crate::chaos::{ChaosContext, Intensity, sample_swarm_table};
 use crate::event::EventKind;
 use crate::ids::{EventId, NodeId, Time};
 use crate::scenario::ScenarioError;
-use crate::scenario::budget::Claim;
+use crate::scenario::budget::BudgetCategory;
 use crate::scenario::fault::{Target, Trigger};
-use crate::scenario::validate::TableCheck;
-use crate::storm::{Aim, Alarm, Operator, Search, System};
+use crate::scenario::validate::TableValidator;
+use crate::storm::{Alarm, Operator, ResolvedTargets, System, TargetResolver};
 use crate::stream::Stream;
 use crate::units::{Span, SpanRange, not_zero};
 use fault::{chaos_kinds, fault_kinds};
@@ -122,125 +122,135 @@ chaos_kinds! {
 }
 
 /// The validation and run-time behaviour of one kind of fault.
-pub(crate) trait Kind {
+pub(crate) trait FaultBehaviour {
     /// Validates the constraints that deserialization does not enforce.
-    fn check(&self, _table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    fn validate(&self, _table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         Ok(())
     }
 
     /// Returns the `[budget]` limits that the fault counts against, if any.
-    fn claims(&self) -> &'static [Claim] {
+    fn budget_claims(&self) -> &'static [BudgetCategory] {
         &[]
     }
 
     /// Returns which config keys specify the fault's targets.
-    fn whom(&self) -> Whom<'_> {
-        Whom::Nodes
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::Nodes
     }
 
     /// Returns the selectors in the kind's own keys, excluding link endpoints.
-    fn words(&self) -> Vec<&String> {
+    fn selectors(&self) -> Vec<&String> {
         Vec::new()
     }
 
     /// Returns true if `nodes` may name clients.
-    fn takes_clients(&self) -> bool {
+    fn accepts_clients(&self) -> bool {
         false
     }
 
     /// Returns true if the fault may target nodes that are not cluster members.
-    fn takes_spares(&self) -> bool {
+    fn accepts_spares(&self) -> bool {
         false
     }
 
     /// Returns the fault's duration, given the value of `for` in `lasts`. `None` means that the
     /// fault lasts until the calm.
-    fn length(&self, lasts: Option<SpanRange>) -> Option<SpanRange> {
+    fn duration(&self, lasts: Option<SpanRange>) -> Option<SpanRange> {
         lasts
     }
 
     /// Stores the duration in the kind's own keys. Returns false if the kind uses `for` instead.
-    fn set_length(&mut self, _length: Option<SpanRange>) -> bool {
+    fn set_duration(&mut self, _duration: Option<SpanRange>) -> bool {
         false
     }
 
     /// Returns true if the fault ends when its work is complete rather than after a fixed duration.
-    fn ends_by_itself(&self) -> bool {
+    fn ends_on_completion(&self) -> bool {
         false
     }
 
     /// Resolves the fault's targets. Returns `None` if a selector currently matches no participant.
-    fn aim(&self, fault: &Fault, search: &mut Search<'_>) -> Option<Aim> {
-        match self.whom() {
-            Whom::Links(ends) => ends.aim(fault, search),
-            Whom::Nodes | Whom::Own(_) => {
-                let words = fault.nodes.as_ref().map_or(&[][..], Target::words);
-                search.members(words, self.takes_clients()).map(Aim::Nodes)
+    fn resolve_targets(
+        &self,
+        fault: &Fault,
+        search: &mut TargetResolver<'_>,
+    ) -> Option<ResolvedTargets> {
+        match self.target_spec() {
+            TargetSpec::Links(ends) => ends.resolve_links(fault, search),
+            TargetSpec::Nodes | TargetSpec::OwnKeys(_) => {
+                let selectors = fault.nodes.as_ref().map_or(&[][..], Target::selectors);
+                search
+                    .resolve_members(selectors, self.accepts_clients())
+                    .map(ResolvedTargets::Nodes)
             }
         }
     }
 
     /// Returns the reason to report when the fault is skipped because it has no target.
-    fn why_nobody(&self, fault: &Fault, _: &dyn System, _: &Operator) -> &'static str {
-        nobody(fault)
+    fn skip_reason(&self, fault: &Fault, _: &dyn System, _: &Operator) -> &'static str {
+        no_target_reason(fault)
     }
 
     /// Injects the fault. Returns the state needed to end it, or `None` if it never ends.
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>>;
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>>;
 }
 
 /// The config keys in which a fault kind specifies its targets.
-pub(crate) enum Whom<'a> {
+pub(crate) enum TargetSpec<'a> {
     /// The targets are given in the common `nodes` key.
     Nodes,
     /// The targets are given in the kind's own keys, which the string lists for error messages.
-    Own(&'static str),
+    OwnKeys(&'static str),
     /// The targets are links: those between the given endpoints, or else all links of `nodes`.
-    Links(Ends<'a>),
+    Links(LinkEndpoints<'a>),
 }
 
 /// A `[chaos]` table, which generates random faults of one kind.
-pub(crate) trait Drawn: Clone {
+pub(crate) trait FaultGenerator: Clone {
     /// Returns the mean interval between two faults.
-    fn every(&self) -> Span;
+    fn mean_interval(&self) -> Span;
 
     /// Validates the constraints that deserialization does not enforce.
-    fn check(&self, _table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    fn validate(&self, _table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         Ok(())
     }
 
     /// Generates the faults for one run, using only this kind's random stream.
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault>;
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault>;
 
     /// Scales the table for one swarm seed. Durations and severity never exceed the configured
     /// values.
-    fn with(self, intensity: Intensity) -> Self;
+    fn with_intensity(self, intensity: Intensity) -> Self;
 }
 
 /// Returns the default skip reason for a fault whose selectors match no node.
-fn nobody(fault: &Fault) -> &'static str {
-    let spare = fault.words().any(|word| word == "spare");
+fn no_target_reason(fault: &Fault) -> &'static str {
+    let spare = fault.selectors().any(|selector| selector == "spare");
     if spare { "no spare is left" } else { "no node is in that role" }
 }
 
 /// A fault that has been injected and has not yet ended.
-pub(crate) trait InForce {
+pub(crate) trait ActiveFault {
     /// Handles an alarm that the fault set earlier. Returns true if the fault is now finished.
-    fn go_on(&mut self, _alarm: u32, _scene: &mut Scene<'_>) -> bool {
+    fn on_alarm(&mut self, _alarm: u32, _cx: &mut FaultContext<'_>) -> bool {
         false
     }
 
     /// Undoes the fault's effects.
-    fn end(&mut self, scene: &mut Scene<'_>);
+    fn end(&mut self, cx: &mut FaultContext<'_>);
 }
 
 /// The context passed to a fault when it is injected, handles an alarm or ends.
-pub(crate) struct Scene<'a> {
+pub(crate) struct FaultContext<'a> {
     pub(crate) system: &'a mut dyn System,
     pub(crate) operator: &'a mut Operator,
-    pub(crate) speeds: &'a mut Speeds,
+    pub(crate) slowdowns: &'a mut ActiveSlowdowns,
     /// The fault's index in the plan, which identifies its effects in the system.
-    pub(crate) number: u32,
+    pub(crate) fault_index: u32,
     pub(crate) name: &'a str,
     /// The hash of the fault's name, as recorded in the digest.
     pub(crate) id: u64,
@@ -249,32 +259,32 @@ pub(crate) struct Scene<'a> {
     /// The latest time at which the fault ends.
     pub(crate) until: Time,
     /// The random stream for choosing targets.
-    pub(crate) whom: &'a mut Stream,
+    pub(crate) target_stream: &'a mut Stream,
     /// The random stream for the fault's parameters, such as durations and slowdown factors.
-    pub(crate) effect: &'a mut Stream,
+    pub(crate) effect_stream: &'a mut Stream,
 }
 
-impl Scene<'_> {
+impl FaultContext<'_> {
     /// Schedules a call to [`ActiveFault::on_alarm`] after the given delay.
     pub(crate) fn set_alarm(&mut self, after: Span, alarm: u32) {
         let at = self.system.now() + after;
-        self.system.schedule(at, Alarm::GoOn { fault: self.number, alarm });
+        self.system.schedule(at, Alarm::GoOn { fault: self.fault_index, alarm });
     }
 
     /// Emits an event recording that the fault has entered a new phase.
-    pub(crate) fn record_turn(&mut self, words: fmt::Arguments<'_>) {
-        let (kind, name) = (EventKind::Turn { fault: self.number }, self.name);
-        self.system.emit(kind, self.cause, self.id, format_args!("{name} turns: {words}"));
+    pub(crate) fn record_phase_change(&mut self, description: fmt::Arguments<'_>) {
+        let (kind, name) = (EventKind::Turn { fault: self.fault_index }, self.name);
+        self.system.emit(kind, self.cause, self.id, format_args!("{name} turns: {description}"));
     }
 }
 
 /// Nodes that a fault keeps down or paused until it ends.
-struct Held(Vec<NodeId>);
+struct HeldNodes(Vec<NodeId>);
 
-impl InForce for Held {
-    fn end(&mut self, scene: &mut Scene<'_>) {
+impl ActiveFault for HeldNodes {
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
         for node in &self.0 {
-            scene.system.release(*node, scene.number, scene.cause);
+            cx.system.release(*node, cx.fault_index, cx.cause);
         }
     }
 }

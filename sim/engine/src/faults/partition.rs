@@ -1,18 +1,18 @@
 //! The `partition` fault: blocks links between groups of nodes and clients.
 
-use super::{Drawn, InForce, Kind, Scene, Whom};
-use crate::chaos::{Arrivals, Intensity, Room, Stage, named, pick};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, TargetSpec};
+use crate::chaos::{Arrivals, Capacity, ChaosContext, Intensity, named_fault, pick_index};
 use crate::ids::NodeId;
 use crate::network::{ALL_SIDES, Cut, EVERYWHERE, GROUPS_MAX, Graph, Ring};
 use crate::scenario::ScenarioError;
-use crate::scenario::budget::Claim;
+use crate::scenario::budget::BudgetCategory;
 use crate::scenario::fault::{Fault, Target};
-use crate::scenario::forms::{exactly_one, one_of_keys};
+use crate::scenario::forms::{exactly_one, require_one_of_keys};
 use crate::scenario::roster::Roster;
-use crate::scenario::target::Word;
-use crate::scenario::tree::{Step, steps};
-use crate::scenario::validate::TableCheck;
-use crate::storm::{Aim, Search, System, describe_cut};
+use crate::scenario::target::Selector;
+use crate::scenario::tree::{PathSegment, steps};
+use crate::scenario::validate::TableValidator;
+use crate::storm::{ResolvedTargets, System, TargetResolver, describe_cut};
 use crate::stream::Stream;
 use crate::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -64,20 +64,20 @@ impl Partition {
 
     /// Creates a partition with the given shape and default settings.
     #[must_use]
-    pub fn shaped(shape: Shape) -> Partition {
+    pub fn from_shape(shape: Shape) -> Partition {
         Partition { shape: Some(shape), ..Partition::default() }
     }
 
     /// Returns the duration of each phase, or `None` if the partition does not change over time.
     #[must_use]
-    pub fn phases(&self) -> Option<SpanRange> {
-        let changes = self.shape.is_some_and(Shape::changes);
-        self.period.or(changes.then_some(Partition::PERIOD))
+    pub fn phase_duration(&self) -> Option<SpanRange> {
+        let is_dynamic = self.shape.is_some_and(Shape::is_dynamic);
+        self.period.or(is_dynamic.then_some(Partition::PERIOD))
     }
 
     /// Returns the selectors in `isolate`, `among`, `groups` and `one_way`.
-    pub fn words(&self) -> impl Iterator<Item = &String> {
-        let targets = self.isolate.iter().chain(&self.among).flat_map(Target::words);
+    pub fn selectors(&self) -> impl Iterator<Item = &String> {
+        let targets = self.isolate.iter().chain(&self.among).flat_map(Target::selectors);
         targets.chain(self.groups.iter().chain(&self.one_way).flatten())
     }
 }
@@ -138,13 +138,13 @@ impl Shape {
 
     /// Returns true if the set of blocked links changes while the partition is active.
     #[must_use]
-    pub fn changes(self) -> bool {
+    pub fn is_dynamic(self) -> bool {
         matches!(self, Shape::Flapping | Shape::Rolling | Shape::Swizzle)
     }
 
     /// Returns true if the shape isolates individual nodes, which `among` can restrict.
     #[must_use]
-    pub fn singles_out(self) -> bool {
+    pub fn isolates_nodes(self) -> bool {
         match self {
             Shape::IsolateOne
             | Shape::OneWay
@@ -208,27 +208,27 @@ struct PartitionTable {
 
 impl<'de> Deserialize<'de> for Partition {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Partition, D::Error> {
-        struct Forms;
-        impl<'de> Visitor<'de> for Forms {
+        struct PartitionVisitor;
+        impl<'de> Visitor<'de> for PartitionVisitor {
             type Value = Partition;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a shape such as \"halves\", or a table such as { isolate = \"n1\" }")
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Partition, E> {
                 let shape = Shape::deserialize(StrDeserializer::new(text))?;
-                Ok(Partition::shaped(shape))
+                Ok(Partition::from_shape(shape))
             }
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Partition, A::Error> {
                 let table = PartitionTable::deserialize(MapAccessDeserializer::new(map))?;
-                one_cut(&table)
+                partition_from_table(&table)
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(PartitionVisitor)
     }
 }
 
-fn one_cut<E: Error>(table: &PartitionTable) -> Result<Partition, E> {
-    let blank = || Partition {
+fn partition_from_table<E: Error>(table: &PartitionTable) -> Result<Partition, E> {
+    let base = || Partition {
         among: table.among.clone(),
         share: table.share,
         connected: table.connected,
@@ -237,10 +237,10 @@ fn one_cut<E: Error>(table: &PartitionTable) -> Result<Partition, E> {
         ..Partition::default()
     };
     let isolate =
-        table.isolate.clone().map(|isolate| Partition { isolate: Some(isolate), ..blank() });
-    let groups = table.groups.clone().map(|groups| Partition { groups, ..blank() });
-    let one_way = table.one_way.clone().map(|one_way| Partition { one_way, ..blank() });
-    let shape = table.shape.map(|shape| Partition { shape: Some(shape), ..blank() });
+        table.isolate.clone().map(|isolate| Partition { isolate: Some(isolate), ..base() });
+    let groups = table.groups.clone().map(|groups| Partition { groups, ..base() });
+    let one_way = table.one_way.clone().map(|one_way| Partition { one_way, ..base() });
+    let shape = table.shape.map(|shape| Partition { shape: Some(shape), ..base() });
     let found = [isolate, groups, one_way, shape].into_iter().flatten().collect();
     exactly_one(found, "`isolate`, `groups`, `one_way` and `shape`")
 }
@@ -250,24 +250,24 @@ impl JsonSchema for Partition {
         "Partition".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let bare = generator.subschema_for::<Shape>();
+        let shape_schema = generator.subschema_for::<Shape>();
         let mut table = PartitionTable::json_schema(generator);
-        one_of_keys(&mut table, &["isolate", "groups", "one_way", "shape"]);
+        require_one_of_keys(&mut table, &["isolate", "groups", "one_way", "shape"]);
         json_schema!({
             "description": "A network partition: a shape, or a table with one of `isolate`, \
                             `groups`, `one_way` and `shape`.",
-            "anyOf": [bare, table]
+            "anyOf": [shape_schema, table]
         })
     }
 }
 
-impl Kind for Partition {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+impl FaultBehaviour for Partition {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         self.check_shape(table)?;
         if let Some(target) = &self.isolate {
             table.check_target(&steps!["isolate"], target)?;
             return match self.clients {
-                ClientSide::Both if !table.is_planned() => check_somebody_left(table, target),
+                ClientSide::Both if !table.is_in_plan() => check_not_all_isolated(table, target),
                 ClientSide::Both | ClientSide::Stay | ClientSide::Follow => Ok(()),
             };
         }
@@ -275,139 +275,155 @@ impl Kind for Partition {
             if self.one_way.len() != 2 {
                 let found = self.one_way.len();
                 let message = format!("`one_way` needs two groups (from and to), found {found}");
-                return table.wrong(&steps!["one_way"], message);
+                return table.value_error(&steps!["one_way"], message);
             }
             return check_groups(table, "one_way", &self.one_way);
         }
         if self.shape.is_none() && self.groups.len() < 2 {
             let message = "`groups` needs at least two groups; `others` selects all unlisted nodes";
-            return table.wrong(&steps!["groups"], message);
+            return table.value_error(&steps!["groups"], message);
         }
         check_groups(table, "groups", &self.groups)
     }
 
-    fn claims(&self) -> &'static [Claim] {
-        &[Claim::Cut]
+    fn budget_claims(&self) -> &'static [BudgetCategory] {
+        &[BudgetCategory::Cut]
     }
 
-    fn whom(&self) -> Whom<'_> {
-        Whom::Own("`isolate` or `groups`")
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::OwnKeys("`isolate` or `groups`")
     }
 
-    fn words(&self) -> Vec<&String> {
-        Partition::words(self).collect()
+    fn selectors(&self) -> Vec<&String> {
+        Partition::selectors(self).collect()
     }
 
-    fn aim(&self, _: &Fault, search: &mut Search<'_>) -> Option<Aim> {
+    fn resolve_targets(
+        &self,
+        _: &Fault,
+        search: &mut TargetResolver<'_>,
+    ) -> Option<ResolvedTargets> {
         if let Some(target) = &self.isolate {
-            let alone = search.participants(target.words())?;
-            return Some(isolated(search.system, &alone, self.clients));
+            let isolated_ids = search.resolve_participants(target.selectors())?;
+            return Some(isolate_participants(search.system, &isolated_ids, self.clients));
         }
         if let Some(shape) = self.shape {
             let pool = match &self.among {
-                Some(target) => search.nodes(target.words())?,
+                Some(target) => search.resolve_nodes(target.selectors())?,
                 None => search.system.roster().servers().collect(),
             };
             if pool.iter().all(|node| !search.system.is_member(*node)) {
                 return None;
             }
-            return Some(self.shaped_cut(shape, pool, search));
+            return Some(self.resolve_shape(shape, pool, search));
         }
         let one_way = !self.one_way.is_empty();
         let groups = if one_way { &self.one_way } else { &self.groups };
-        let (sides, chosen) = sides_of_groups(search, groups)?;
-        let sides = place_clients(search.system, sides, self.clients);
+        let (sides, chosen) = assign_group_sides(search, groups)?;
+        let sides = assign_client_sides(search.system, sides, self.clients);
         let cut = if one_way { Cut::one_way(sides) } else { Cut::between(sides) };
-        Some(Aim::Cut { cut, chosen, pool: Vec::new() })
+        Some(ResolvedTargets::Cut { cut, chosen, pool: Vec::new() })
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let Aim::Cut { cut, pool, .. } = aim else { unreachable!("a partition always targets a cut") };
-        let changes = self.phases().map(|period| {
-            let way = match self.shape {
-                Some(Shape::Rolling) => Way::Rolling { order: pool, next: 0 },
-                Some(Shape::Swizzle) => Way::swizzle(pool, self.among.is_some(), scene.whom),
-                _ => Way::Flapping { cut: cut.clone(), whole: false },
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        let ResolvedTargets::Cut { cut, pool, .. } = targets else {
+            unreachable!("a partition always targets a cut")
+        };
+        let schedule = self.phase_duration().map(|period| {
+            let pattern = match self.shape {
+                Some(Shape::Rolling) => PhasePattern::Rolling { order: pool, next: 0 },
+                Some(Shape::Swizzle) => {
+                    PhasePattern::start_swizzle(pool, self.among.is_some(), cx.target_stream)
+                }
+                _ => PhasePattern::Flapping { cut: cut.clone(), healed: false },
             };
-            Changes { period, clients: self.clients, way }
+            PhaseSchedule { period, clients: self.clients, pattern }
         });
-        if let Some(changes) = &changes {
-            changes.schedule_next(scene);
+        if let Some(schedule) = &schedule {
+            schedule.schedule_next_phase(cx);
         }
-        scene.system.network_mut().cut(scene.number, cut);
-        Some(Box::new(Partitioned(changes)))
+        cx.system.network_mut().partition(cx.fault_index, cut);
+        Some(Box::new(ActivePartition(schedule)))
     }
 }
 
 impl Partition {
     /// Validates the keys that apply only to certain shapes.
-    fn check_shape(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        let graph = self.shape == Some(Shape::RandomGraph);
-        let own = [("share", self.share.is_some()), ("connected", self.connected.is_some())];
-        for (key, there) in own {
-            if there && !graph {
+    fn check_shape(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        let is_graph = self.shape == Some(Shape::RandomGraph);
+        let graph_keys = [("share", self.share.is_some()), ("connected", self.connected.is_some())];
+        for (key, is_set) in graph_keys {
+            if is_set && !is_graph {
                 let message = format!("only the shape `random-graph` has `{key}`");
-                return table.wrong_key(&steps![key], message);
+                return table.key_error(&steps![key], message);
             }
         }
         if self.shape == Some(Shape::Zone) {
-            table.needs_zones(&[])?;
+            table.require_zones(&[])?;
         }
         let Some(among) = &self.among else { return Ok(()) };
-        if !self.shape.is_some_and(Shape::singles_out) {
+        if !self.shape.is_some_and(Shape::isolates_nodes) {
             let message = "`among` requires a shape that isolates nodes, such as `isolate-one`";
-            return table.wrong_key(&steps!["among"], message);
+            return table.key_error(&steps!["among"], message);
         }
         table.check_target(&steps!["among"], among)
     }
 }
 
 /// Rejects an `isolate` target that covers every node, if that can be determined before the run.
-fn check_somebody_left(table: &TableCheck<'_>, target: &Target) -> Result<(), ScenarioError> {
+fn check_not_all_isolated(
+    table: &TableValidator<'_>,
+    target: &Target,
+) -> Result<(), ScenarioError> {
     let mut named: Vec<NodeId> = Vec::new();
-    for word in target.words() {
-        match table.meaning(word) {
-            Some(Word::All) => named.extend(table.roster().nodes()),
-            Some(Word::Name(id)) if !id.is_client() => named.push(id),
+    for selector in target.selectors() {
+        match table.parse_selector(selector) {
+            Some(Selector::All) => named.extend(table.roster().nodes()),
+            Some(Selector::Name(id)) if !id.is_client() => named.push(id),
             _ => return Ok(()),
         }
     }
     if table.roster().nodes().all(|node| named.contains(&node)) {
-        return table.wrong(&steps!["isolate"], "cannot isolate all nodes; leave at least one out");
+        return table
+            .value_error(&steps!["isolate"], "cannot isolate all nodes; leave at least one out");
     }
     Ok(())
 }
 
 fn check_groups(
-    table: &TableCheck<'_>,
+    table: &TableValidator<'_>,
     key: &str,
     groups: &[Vec<String>],
 ) -> Result<(), ScenarioError> {
     if groups.len() > GROUPS_MAX {
         let message = format!("expected at most {GROUPS_MAX} groups, found {}", groups.len());
-        return table.wrong(&steps![key], message);
+        return table.value_error(&steps![key], message);
     }
-    let mut others = false;
-    for (number, group) in groups.iter().enumerate() {
-        let at: [Step; 2] = steps![key, number];
+    let mut has_others = false;
+    for (index, group) in groups.iter().enumerate() {
+        let at: [PathSegment; 2] = steps![key, index];
         if group.is_empty() {
-            return table.wrong(&at, "a group needs at least 1 member");
+            return table.value_error(&at, "a group needs at least 1 member");
         }
-        if groups[..number].contains(group) {
-            return table.wrong(&at, "this group is listed twice");
+        if groups[..index].contains(group) {
+            return table.value_error(&at, "this group is listed twice");
         }
         let mut seen = Vec::new();
-        for (position, word) in group.iter().enumerate() {
-            let at = steps![key, number, position];
-            let meaning = table.check_word(&at, word)?;
-            if seen.contains(&meaning) && !matches!(meaning, Word::Random(_)) {
-                return table.wrong(&at, format!("`{word}` is in the group twice"));
+        for (position, selector) in group.iter().enumerate() {
+            let at = steps![key, index, position];
+            let parsed = table.check_selector(&at, selector)?;
+            if seen.contains(&parsed) && !matches!(parsed, Selector::Random(_)) {
+                return table.value_error(&at, format!("`{selector}` is in the group twice"));
             }
-            if others && meaning == Word::Others {
-                return table.wrong(&at, "`others` can be in one group only");
+            if has_others && parsed == Selector::Others {
+                return table.value_error(&at, "`others` can be in one group only");
             }
-            others |= meaning == Word::Others;
-            seen.push(meaning);
+            has_others |= parsed == Selector::Others;
+            seen.push(parsed);
         }
     }
     Ok(())
@@ -415,71 +431,90 @@ fn check_groups(
 
 impl Partition {
     /// Builds a partition of the given shape from nodes chosen at random from `pool`.
-    fn shaped_cut(&self, shape: Shape, mut pool: Vec<NodeId>, search: &mut Search<'_>) -> Aim {
+    fn resolve_shape(
+        &self,
+        shape: Shape,
+        mut pool: Vec<NodeId>,
+        search: &mut TargetResolver<'_>,
+    ) -> ResolvedTargets {
         let (system, clients) = (search.system, self.clients);
         let nodes = system.roster().node_count();
         let minority = (system.roster().servers().count() as u64 - 1) / 2;
-        let draws = &mut *search.draws;
-        draws.shuffle(&mut pool);
+        let rng = &mut *search.rng;
+        rng.shuffle(&mut pool);
         pool.retain(|node| system.is_member(*node));
         // Sampled for every shape, so that changing the shape does not change the node order.
-        let outward = draws.below(2) != 0;
+        let outbound = rng.below(2) != 0;
         let size = pool.len() as u64;
         let count = match shape {
             Shape::Halves | Shape::Bridge => pool.len() / 2,
-            Shape::RandomSplit => 1 + draws.below(size.saturating_sub(1)) as usize,
-            Shape::Minority => 1 + draws.below(minority.clamp(1, size)) as usize,
+            Shape::RandomSplit => 1 + rng.below(size.saturating_sub(1)) as usize,
+            Shape::Minority => 1 + rng.below(minority.clamp(1, size)) as usize,
             Shape::IsolateOne
             | Shape::OneWay
             | Shape::OneWaySend
             | Shape::OneWayReceive
             | Shape::Flapping => 1,
-            Shape::MajoritiesRing => return ring(system, &pool, clients),
+            Shape::MajoritiesRing => return majorities_ring_cut(system, &pool, clients),
             Shape::RandomGraph => {
-                let key = draws.long();
-                let parents = parents(draws, &pool, nodes);
-                return self.graph(system, key, parents);
+                let key = rng.next_u64();
+                let parents = random_spanning_tree(rng, &pool, nodes);
+                return self.random_graph_cut(system, key, parents);
             }
             Shape::Zone => {
-                let zone = draws.below(system.roster().zones().len() as u64) as usize;
-                return isolated(system, &system.roster().in_zone(zone), clients);
+                let zone = rng.below(system.roster().zones().len() as u64) as usize;
+                return isolate_participants(system, &system.roster().zone_members(zone), clients);
             }
-            Shape::Rolling | Shape::Swizzle => return last_of(system, pool, clients),
+            Shape::Rolling | Shape::Swizzle => return isolate_last_node(system, pool, clients),
         };
         let bridge = pool.last().copied();
         pool.truncate(count);
         match shape {
-            Shape::OneWay => muted(system, pool, outward, clients),
-            Shape::OneWaySend => muted(system, pool, true, clients),
-            Shape::OneWayReceive => muted(system, pool, false, clients),
-            Shape::Bridge => apart(system, pool, bridge, clients),
-            _ => apart(system, pool, None, clients),
+            Shape::OneWay => one_way_cut(system, pool, outbound, clients),
+            Shape::OneWaySend => one_way_cut(system, pool, true, clients),
+            Shape::OneWayReceive => one_way_cut(system, pool, false, clients),
+            Shape::Bridge => two_sided_cut(system, pool, bridge, clients),
+            _ => two_sided_cut(system, pool, None, clients),
         }
     }
 
-    fn graph(&self, system: &dyn System, key: u64, parents: Vec<u32>) -> Aim {
+    fn random_graph_cut(
+        &self,
+        system: &dyn System,
+        key: u64,
+        parents: Vec<u32>,
+    ) -> ResolvedTargets {
         let graph = Graph {
-            places: places(system, self.clients),
+            places: anchor_nodes(system, self.clients),
             key,
             share: self.share.unwrap_or(Partition::SHARE),
             parents: if self.connected.unwrap_or(true) { parents } else { Vec::new() },
         };
-        Aim::Cut { cut: Cut::graph(graph), chosen: Vec::new(), pool: Vec::new() }
+        ResolvedTargets::Cut { cut: Cut::graph(graph), chosen: Vec::new(), pool: Vec::new() }
     }
 }
 
 /// Isolates the last node of `pool`, and keeps the pool for later phases.
-fn last_of(system: &dyn System, pool: Vec<NodeId>, clients: ClientSide) -> Aim {
+fn isolate_last_node(
+    system: &dyn System,
+    pool: Vec<NodeId>,
+    clients: ClientSide,
+) -> ResolvedTargets {
     let chosen: Vec<NodeId> = pool.last().copied().into_iter().collect();
-    let cut = Cut::between(sides_of(system, &chosen, clients));
-    Aim::Cut { cut, chosen, pool }
+    let cut = Cut::between(assign_two_sides(system, &chosen, clients));
+    ResolvedTargets::Cut { cut, chosen, pool }
 }
 
 /// Blocks messages from `nodes` to the other nodes if `outbound` is true, or else the reverse
 /// direction.
-fn muted(system: &dyn System, nodes: Vec<NodeId>, outward: bool, clients: ClientSide) -> Aim {
-    let mut sides = sides_of(system, &nodes, clients);
-    if !outward {
+fn one_way_cut(
+    system: &dyn System,
+    nodes: Vec<NodeId>,
+    outbound: bool,
+    clients: ClientSide,
+) -> ResolvedTargets {
+    let mut sides = assign_two_sides(system, &nodes, clients);
+    if !outbound {
         for side in &mut sides {
             *side = match *side {
                 1 => 2,
@@ -488,48 +523,56 @@ fn muted(system: &dyn System, nodes: Vec<NodeId>, outward: bool, clients: Client
             };
         }
     }
-    Aim::Cut { cut: Cut::one_way(sides), chosen: nodes, pool: Vec::new() }
+    ResolvedTargets::Cut { cut: Cut::one_way(sides), chosen: nodes, pool: Vec::new() }
 }
 
 /// Separates `nodes` from the other nodes. The `bridge` node, if any, is on both sides.
-fn apart(
+fn two_sided_cut(
     system: &dyn System,
     mut nodes: Vec<NodeId>,
     bridge: Option<NodeId>,
     clients: ClientSide,
-) -> Aim {
+) -> ResolvedTargets {
     nodes.sort();
-    let mut sides = sides_of(system, &nodes, clients);
+    let mut sides = assign_two_sides(system, &nodes, clients);
     if let Some(bridge) = bridge {
         sides[bridge.index()] = 3;
     }
-    Aim::Cut { cut: Cut::between(sides), chosen: nodes, pool: Vec::new() }
+    ResolvedTargets::Cut { cut: Cut::between(sides), chosen: nodes, pool: Vec::new() }
 }
 
 /// Separates the given nodes and clients from all other participants.
-fn isolated(system: &dyn System, alone: &[NodeId], clients: ClientSide) -> Aim {
-    let cut = Cut::between(sides_of(system, alone, clients));
-    let chosen = alone.iter().copied().filter(|node| !node.is_client()).collect();
-    Aim::Cut { cut, chosen, pool: Vec::new() }
+fn isolate_participants(
+    system: &dyn System,
+    isolated_ids: &[NodeId],
+    clients: ClientSide,
+) -> ResolvedTargets {
+    let cut = Cut::between(assign_two_sides(system, isolated_ids, clients));
+    let chosen = isolated_ids.iter().copied().filter(|node| !node.is_client()).collect();
+    ResolvedTargets::Cut { cut, chosen, pool: Vec::new() }
 }
 
-fn ring(system: &dyn System, order: &[NodeId], clients: ClientSide) -> Aim {
+fn majorities_ring_cut(
+    system: &dyn System,
+    order: &[NodeId],
+    clients: ClientSide,
+) -> ResolvedTargets {
     let mut ring = vec![EVERYWHERE; system.roster().node_count() as usize];
-    for (place, node) in order.iter().enumerate() {
-        ring[node.index()] = place as u32;
+    for (position, node) in order.iter().enumerate() {
+        ring[node.index()] = position as u32;
     }
-    let places = places(system, clients).into_iter();
-    let places = places.map(|node| ring.get(node as usize).copied().unwrap_or(EVERYWHERE));
-    let ring = Ring { places: places.collect(), size: order.len() as u32 };
-    Aim::Cut { cut: Cut::ring(ring), chosen: Vec::new(), pool: Vec::new() }
+    let positions = anchor_nodes(system, clients).into_iter();
+    let positions = positions.map(|node| ring.get(node as usize).copied().unwrap_or(EVERYWHERE));
+    let ring = Ring { places: positions.collect(), size: order.len() as u32 };
+    ResolvedTargets::Cut { cut: Cut::ring(ring), chosen: Vec::new(), pool: Vec::new() }
 }
 
 /// Returns the parent of each node in a random spanning tree. Every node except the first gets a
 /// parent that precedes it in `order`.
-fn parents(draws: &mut Stream, order: &[NodeId], nodes: u32) -> Vec<u32> {
+fn random_spanning_tree(rng: &mut Stream, order: &[NodeId], nodes: u32) -> Vec<u32> {
     let mut parents: Vec<u32> = (0..nodes).collect();
-    for (place, node) in order.iter().enumerate().skip(1) {
-        let parent = order[draws.below(place as u64) as usize];
+    for (position, node) in order.iter().enumerate().skip(1) {
+        let parent = order[rng.below(position as u64) as usize];
         parents[node.index()] = parent.raw();
     }
     parents
@@ -538,62 +581,62 @@ fn parents(draws: &mut Stream, order: &[NodeId], nodes: u32) -> Vec<u32> {
 /// Maps each participant to the node whose connectivity it shares in a ring or graph partition. A
 /// client that cannot reach all nodes maps to the node it last contacted, or initially to the first
 /// server.
-fn places(system: &dyn System, clients: ClientSide) -> Vec<u32> {
+fn anchor_nodes(system: &dyn System, clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
-    let stand = |client: NodeId| match clients {
+    let client_anchor = |client: NodeId| match clients {
         ClientSide::Both => EVERYWHERE,
         ClientSide::Stay | ClientSide::Follow => {
             system.last_asked(client).or_else(|| roster.servers().next()).map_or(0, NodeId::raw)
         }
     };
-    let place = |id: NodeId| {
+    let anchor = |id: NodeId| {
         if id.is_client() {
-            stand(roster.program_of(id).unwrap_or(id))
+            client_anchor(roster.client_program_for(id).unwrap_or(id))
         } else if roster.is_client_program(id) {
-            stand(id)
+            client_anchor(id)
         } else {
             id.raw()
         }
     };
-    roster.everybody().map(place).collect()
+    roster.participants().map(anchor).collect()
 }
 
 /// Returns side bitmasks that put the given participants on the first side and all other nodes on
 /// the second.
-fn sides_of(system: &dyn System, alone: &[NodeId], clients: ClientSide) -> Vec<u32> {
+fn assign_two_sides(system: &dyn System, isolated_ids: &[NodeId], clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
-    let mut sides = vec![0; roster.everybody().count()];
+    let mut sides = vec![0; roster.participants().count()];
     for server in roster.servers() {
         sides[server.index()] = 2;
     }
-    for id in alone {
-        sides[roster.place(*id)] = 1;
+    for id in isolated_ids {
+        sides[roster.participant_index(*id)] = 1;
     }
     fill_empty_side(roster, &mut sides, 2);
-    place_clients(system, sides, clients)
+    assign_client_sides(system, sides, clients)
 }
 
 /// Assigns each group its own side. Returns the side bitmasks and the nodes that are only in the
 /// first group, or `None` if a selector matches no participant.
-fn sides_of_groups(
-    search: &mut Search<'_>,
+fn assign_group_sides(
+    search: &mut TargetResolver<'_>,
     groups: &[Vec<String>],
 ) -> Option<(Vec<u32>, Vec<NodeId>)> {
     let system = search.system;
     let roster = system.roster();
-    let mut sides = vec![0; roster.everybody().count()];
+    let mut sides = vec![0; roster.participants().count()];
     let mut others = 0;
-    for (group, words) in groups.iter().enumerate() {
+    for (group, selectors) in groups.iter().enumerate() {
         let (rest, named): (Vec<&String>, Vec<&String>) =
-            words.iter().partition(|word| *word == "others");
+            selectors.iter().partition(|selector| *selector == "others");
         if !rest.is_empty() {
             others = 1 << group;
         }
         if named.is_empty() {
             continue;
         }
-        for member in search.participants(named)? {
-            sides[roster.place(member)] |= 1 << group;
+        for member in search.resolve_participants(named)? {
+            sides[roster.participant_index(member)] |= 1 << group;
         }
     }
     for server in roster.servers() {
@@ -614,35 +657,40 @@ fn fill_empty_side(roster: &Roster, sides: &mut [u32], side: u32) {
         return;
     }
     for program in roster.nodes().filter(|node| roster.is_client_program(*node)) {
-        let mut own = roster.clients().filter(|client| roster.program_of(*client) == Some(program));
-        if sides[program.index()] == 0 && own.all(|client| sides[roster.place(client)] == 0) {
+        let mut program_clients =
+            roster.clients().filter(|client| roster.client_program_for(*client) == Some(program));
+        if sides[program.index()] == 0
+            && program_clients.all(|client| sides[roster.participant_index(client)] == 0)
+        {
             sides[program.index()] = side;
         }
     }
 }
 
 /// Assigns a side to each client and client program that is not listed in a group.
-fn place_clients(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) -> Vec<u32> {
+fn assign_client_sides(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
-    let on = |bit: u32| {
+    let servers_on = |bit: u32| {
         let servers = roster.servers().map(|server| sides[server.index()]);
         servers.filter(|side| *side != ALL_SIDES && side & bit != 0).count()
     };
-    let used = (0..32).map(|bit| 1 << bit).filter(|bit| on(*bit) > 0);
-    let largest = used.max_by_key(|bit| (on(*bit), Reverse(*bit))).unwrap_or(ALL_SIDES);
+    let used = (0..32).map(|bit| 1 << bit).filter(|bit| servers_on(*bit) > 0);
+    let largest = used.max_by_key(|bit| (servers_on(*bit), Reverse(*bit))).unwrap_or(ALL_SIDES);
     // A client is never separated from its program, so listing either one assigns both.
-    let pairs = || roster.clients().filter_map(|client| Some((client, roster.program_of(client)?)));
+    let pairs =
+        || roster.clients().filter_map(|client| Some((client, roster.client_program_for(client)?)));
     for (client, program) in pairs() {
         if sides[program.index()] == 0 {
-            sides[program.index()] = sides[roster.place(client)];
+            sides[program.index()] = sides[roster.participant_index(client)];
         }
     }
-    for client in roster.everybody().filter(|id| id.is_client() || roster.is_client_program(*id)) {
-        let place = roster.place(client);
-        if sides[place] != 0 {
+    for client in roster.participants().filter(|id| id.is_client() || roster.is_client_program(*id))
+    {
+        let index = roster.participant_index(client);
+        if sides[index] != 0 {
             continue;
         }
-        sides[place] = match clients {
+        sides[index] = match clients {
             ClientSide::Both => ALL_SIDES,
             ClientSide::Stay => largest,
             ClientSide::Follow => {
@@ -651,115 +699,121 @@ fn place_clients(system: &dyn System, mut sides: Vec<u32>, clients: ClientSide) 
         };
     }
     for (client, program) in pairs() {
-        sides[roster.place(client)] = sides[program.index()];
+        sides[roster.participant_index(client)] = sides[program.index()];
     }
     sides
 }
 
 /// An active partition, with its phase schedule if it changes over time.
-struct Partitioned(Option<Changes>);
+struct ActivePartition(Option<PhaseSchedule>);
 
 /// The timing and pattern of a partition that changes over time.
-struct Changes {
+struct PhaseSchedule {
     period: SpanRange,
     clients: ClientSide,
-    way: Way,
+    pattern: PhasePattern,
 }
 
-enum Way {
+enum PhasePattern {
     /// The partition is alternately applied and healed.
-    Flapping { cut: Cut, whole: bool },
+    Flapping { cut: Cut, healed: bool },
     /// Each node in `order` is isolated in turn.
     Rolling { order: Vec<NodeId>, next: usize },
     /// Some nodes of `pool` are cut off one by one, then reconnected one by one.
-    Swizzle { pool: Vec<NodeId>, all: bool, to_cut: Vec<NodeId>, out: Vec<NodeId> },
+    Swizzle { pool: Vec<NodeId>, use_all: bool, to_cut: Vec<NodeId>, cut_off: Vec<NodeId> },
 }
 
-impl Way {
+impl PhasePattern {
     /// Starts the first swizzle round, in which the last node of `pool` is already cut off.
-    fn swizzle(pool: Vec<NodeId>, all: bool, draws: &mut Stream) -> Way {
-        let mut to_cut = swizzle_round(&pool, all, draws);
-        let out = to_cut.pop().into_iter().collect();
-        Way::Swizzle { pool, all, to_cut, out }
+    fn start_swizzle(pool: Vec<NodeId>, use_all: bool, rng: &mut Stream) -> PhasePattern {
+        let mut to_cut = choose_swizzle_nodes(&pool, use_all, rng);
+        let cut_off = to_cut.pop().into_iter().collect();
+        PhasePattern::Swizzle { pool, use_all, to_cut, cut_off }
     }
 
     /// Advances to the next phase and returns it.
-    fn next(&mut self, draws: &mut Stream) -> Phase {
+    fn next_phase(&mut self, rng: &mut Stream) -> PartitionPhase {
         match self {
-            Way::Flapping { cut, whole } => {
-                *whole = !*whole;
-                if *whole { Phase::Apart(Vec::new()) } else { Phase::Cut(cut.clone()) }
+            PhasePattern::Flapping { cut, healed } => {
+                *healed = !*healed;
+                if *healed {
+                    PartitionPhase::Isolate(Vec::new())
+                } else {
+                    PartitionPhase::Cut(cut.clone())
+                }
             }
-            Way::Rolling { order, next } => {
+            PhasePattern::Rolling { order, next } => {
                 let node = order[*next];
                 *next = (*next + 1) % order.len();
-                Phase::Apart(vec![node])
+                PartitionPhase::Isolate(vec![node])
             }
-            Way::Swizzle { pool, all, to_cut, out } => {
+            PhasePattern::Swizzle { pool, use_all, to_cut, cut_off } => {
                 if let Some(node) = to_cut.pop() {
-                    out.push(node);
-                } else if !out.is_empty() {
-                    out.swap_remove(draws.below(out.len() as u64) as usize);
+                    cut_off.push(node);
+                } else if !cut_off.is_empty() {
+                    cut_off.swap_remove(rng.below(cut_off.len() as u64) as usize);
                 }
-                if to_cut.is_empty() && out.is_empty() {
-                    draws.shuffle(pool);
-                    *to_cut = swizzle_round(pool, *all, draws);
+                if to_cut.is_empty() && cut_off.is_empty() {
+                    rng.shuffle(pool);
+                    *to_cut = choose_swizzle_nodes(pool, *use_all, rng);
                 }
-                Phase::Apart(out.clone())
+                PartitionPhase::Isolate(cut_off.clone())
             }
         }
     }
 }
 
 /// One phase of a partition that changes over time.
-enum Phase {
+enum PartitionPhase {
     Cut(Cut),
     /// The listed nodes are separated from the others. An empty list means the network is healed.
-    Apart(Vec<NodeId>),
+    Isolate(Vec<NodeId>),
 }
 
 /// Returns the nodes to cut off in one swizzle round: a random suffix of `pool`, or the entire pool
 /// if `use_all` is true.
-fn swizzle_round(pool: &[NodeId], all: bool, draws: &mut Stream) -> Vec<NodeId> {
-    let first = draws.below(pool.len() as u64) as usize;
-    pool[if all { 0 } else { first }..].to_vec()
+fn choose_swizzle_nodes(pool: &[NodeId], use_all: bool, rng: &mut Stream) -> Vec<NodeId> {
+    let first = rng.below(pool.len() as u64) as usize;
+    pool[if use_all { 0 } else { first }..].to_vec()
 }
 
-impl Changes {
-    fn schedule_next(&self, scene: &mut Scene<'_>) {
-        let after = scene.effect.span(self.period);
-        scene.set_alarm(after, 0);
+impl PhaseSchedule {
+    fn schedule_next_phase(&self, cx: &mut FaultContext<'_>) {
+        let after = cx.effect_stream.span(self.period);
+        cx.set_alarm(after, 0);
     }
 
     /// Advances to the next phase and returns its cut, or `None` if the network is healed.
-    fn next(&mut self, scene: &mut Scene<'_>) -> Option<Cut> {
-        match self.way.next(scene.whom) {
-            Phase::Cut(cut) => Some(cut),
-            Phase::Apart(nodes) if nodes.is_empty() => None,
-            Phase::Apart(nodes) => Some(Cut::between(sides_of(scene.system, &nodes, self.clients))),
+    fn next_cut(&mut self, cx: &mut FaultContext<'_>) -> Option<Cut> {
+        match self.pattern.next_phase(cx.target_stream) {
+            PartitionPhase::Cut(cut) => Some(cut),
+            PartitionPhase::Isolate(nodes) if nodes.is_empty() => None,
+            PartitionPhase::Isolate(nodes) => {
+                Some(Cut::between(assign_two_sides(cx.system, &nodes, self.clients)))
+            }
         }
     }
 }
 
-impl InForce for Partitioned {
-    fn go_on(&mut self, _: u32, scene: &mut Scene<'_>) -> bool {
-        let Some(changes) = &mut self.0 else { return false };
-        let next = changes.next(scene);
-        scene.system.network_mut().heal(scene.number);
-        let words = match &next {
-            Some(cut) => describe_cut(scene.system, cut),
+impl ActiveFault for ActivePartition {
+    fn on_alarm(&mut self, _: u32, cx: &mut FaultContext<'_>) -> bool {
+        let Some(schedule) = &mut self.0 else { return false };
+        let next = schedule.next_cut(cx);
+        cx.system.network_mut().heal(cx.fault_index);
+        let description = match &next {
+            Some(cut) => describe_cut(cx.system, cut),
             None => "whole".to_string(),
         };
         if let Some(cut) = next {
-            scene.system.network_mut().cut(scene.number, cut);
+            cx.system.network_mut().partition(cx.fault_index, cut);
         }
-        scene.record_turn(format_args!("{words}"));
-        changes.schedule_next(scene);
+        cx.record_phase_change(format_args!("{description}"));
+        schedule.schedule_next_phase(cx);
         false
     }
 
-    fn end(&mut self, scene: &mut Scene<'_>) {
-        scene.system.network_mut().heal(scene.number);
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
+        cx.system.network_mut().heal(cx.fault_index);
     }
 }
 
@@ -785,114 +839,117 @@ pub struct ChaosPartition {
     pub clients: ClientSide,
 }
 
-impl Drawn for ChaosPartition {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosPartition {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         match self.shapes.iter().position(|shape| *shape == Shape::Zone) {
-            Some(index) => table.needs_zones(&steps!["shapes", index]),
+            Some(index) => table.require_zones(&steps!["shapes", index]),
             None => Ok(()),
         }
     }
 
     /// Isolates at most a minority of each node kind at a time. Ring and graph partitions isolate
     /// no particular node, so they are generated only while no other node is isolated.
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("partition", self.every);
         let zones = !stage.roster.zones().is_empty();
         let all = Shape::ALL.into_iter().filter(|shape| zones || *shape != Shape::Zone);
         let all: Vec<Shape> = all.collect();
         let shapes = if self.shapes.is_empty() { &all } else { &self.shapes };
-        let mut room = stage.room(&[Claim::Cut]);
+        let mut budget = stage.capacity(&[BudgetCategory::Cut]);
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
-            let lasts = arrivals.length(self.lasts);
+            let lasts = arrivals.sample_duration(self.lasts);
             let shape = shapes[arrivals.stream.below(shapes.len() as u64) as usize];
-            let Some(mut partition) = drawn(stage, shape, &mut arrivals, &mut room, at, at + lasts)
+            let Some(mut partition) =
+                generate_partition(stage, shape, &mut arrivals, &mut budget, at, at + lasts)
             else {
                 continue;
             };
             partition.clients = self.clients;
-            if partition.phases().is_some() {
+            if partition.phase_duration().is_some() {
                 partition.period = self.period;
             }
             faults.push(Fault {
                 at: Some(SpanRange::exactly(at)),
                 lasts: Some(SpanRange::exactly(lasts)),
                 partition: Some(partition),
-                ..named("partition", faults.len())
+                ..named_fault("partition", faults.len())
             });
         }
         faults
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.lasts = intensity.lasts.of_spans(self.lasts);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.lasts = intensity.lasts.scale_spans(self.lasts);
         self
     }
 }
 
 /// Generates a partition of the given shape, or returns `None` if the budget does not allow it.
-fn drawn(
-    stage: &Stage<'_>,
+fn generate_partition(
+    stage: &ChaosContext<'_>,
     shape: Shape,
     arrivals: &mut Arrivals,
-    room: &mut Room<'_>,
+    budget: &mut Capacity<'_>,
     at: Span,
     until: Span,
 ) -> Option<Partition> {
     let roster = stage.roster;
-    let word = arrivals.stream.word();
-    let outward = arrivals.stream.below(2) == 1;
+    let bits = arrivals.stream.next_u32();
+    let outbound = arrivals.stream.below(2) == 1;
     let name = |node: &NodeId| roster.name(*node);
-    let one = |room: &mut Room<'_>| room.take_any(word, at, until).map(|node| name(&node));
-    let singled = |names: Vec<String>| {
+    let reserve_one =
+        |budget: &mut Capacity<'_>| budget.acquire_any(bits, at, until).map(|node| name(&node));
+    let shape_among = |names: Vec<String>| {
         let among = (!names.is_empty()).then_some(Target::Many(names))?;
-        Some(Partition { among: Some(among), ..Partition::shaped(shape) })
+        Some(Partition { among: Some(among), ..Partition::from_shape(shape) })
     };
-    let isolated =
-        |word: String| Some(Partition { isolate: Some(Target::One(word)), ..Partition::default() });
+    let isolate = |selector: String| {
+        Some(Partition { isolate: Some(Target::One(selector)), ..Partition::default() })
+    };
     match shape {
         Shape::Halves | Shape::RandomSplit | Shape::Minority | Shape::Bridge => {
-            let cut = room.take_minority(&mut arrivals.stream, at, until);
-            drawn_sides(stage, shape, cut, word, &mut arrivals.stream)
+            let cut = budget.acquire_minority(&mut arrivals.stream, at, until);
+            generate_two_sided_partition(stage, shape, cut, bits, &mut arrivals.stream)
         }
-        Shape::OneWay => Some(drawn_one_way(one(room)?, outward)),
-        Shape::OneWaySend => Some(drawn_one_way(one(room)?, true)),
-        Shape::OneWayReceive => Some(drawn_one_way(one(room)?, false)),
-        Shape::IsolateOne => isolated(one(room)?),
-        Shape::Flapping => singled(vec![one(room)?]),
+        Shape::OneWay => Some(one_way_partition(reserve_one(budget)?, outbound)),
+        Shape::OneWaySend => Some(one_way_partition(reserve_one(budget)?, true)),
+        Shape::OneWayReceive => Some(one_way_partition(reserve_one(budget)?, false)),
+        Shape::IsolateOne => isolate(reserve_one(budget)?),
+        Shape::Flapping => shape_among(vec![reserve_one(budget)?]),
         Shape::Swizzle => {
-            let cut = room.take_minority(&mut arrivals.stream, at, until);
-            singled(cut.iter().map(name).collect())
+            let cut = budget.acquire_minority(&mut arrivals.stream, at, until);
+            shape_among(cut.iter().map(name).collect())
         }
         Shape::Rolling => {
-            let nodes = room.take_one_by_one(at, until)?;
-            singled(nodes.iter().map(name).collect())
+            let nodes = budget.acquire_rolling(at, until)?;
+            shape_among(nodes.iter().map(name).collect())
         }
         Shape::MajoritiesRing | Shape::RandomGraph => {
-            room.take_alone(at, until).then(|| Partition::shaped(shape))
+            budget.acquire_exclusive(at, until).then(|| Partition::from_shape(shape))
         }
         Shape::Zone => {
-            let zone = pick(word, roster.zones().len());
-            if !room.take_all(&roster.in_zone(zone), at, until) {
+            let zone = pick_index(bits, roster.zones().len());
+            if !budget.acquire_all(&roster.zone_members(zone), at, until) {
                 return None;
             }
-            isolated(roster.zones()[zone].clone())
+            isolate(roster.zones()[zone].clone())
         }
     }
 }
 
 /// Generates a partition between the minority `cut` (or a subset of it) and the other nodes. For
 /// the `bridge` shape, one node is on both sides.
-fn drawn_sides(
-    stage: &Stage<'_>,
+fn generate_two_sided_partition(
+    stage: &ChaosContext<'_>,
     shape: Shape,
     mut cut: Vec<NodeId>,
-    word: u32,
+    bits: u32,
     stream: &mut Stream,
 ) -> Option<Partition> {
     let roster = stage.roster;
@@ -904,19 +961,19 @@ fn drawn_sides(
             let bridge = if rest.is_empty() {
                 // The budget covers every node, so make one the bridge and cut off half of the
                 // rest.
-                let bridge = cut.remove(pick(word, cut.len()));
+                let bridge = cut.remove(pick_index(bits, cut.len()));
                 stream.shuffle(&mut cut);
                 cut.truncate(cut.len() / 2);
                 bridge
             } else {
-                rest[pick(word, rest.len())]
+                rest[pick_index(bits, rest.len())]
             };
             let bridge = roster.name(bridge);
             sides.iter_mut().for_each(|side| side.push(bridge.clone()));
         }
         Shape::RandomSplit | Shape::Minority if !cut.is_empty() => {
             stream.shuffle(&mut cut);
-            cut.truncate(1 + pick(word, cut.len()));
+            cut.truncate(1 + pick_index(bits, cut.len()));
         }
         _ => {}
     }
@@ -927,20 +984,20 @@ fn drawn_sides(
 
 /// Returns a partition that blocks the named node's outbound messages if `outbound` is true, or
 /// else its inbound messages.
-fn drawn_one_way(name: String, outward: bool) -> Partition {
+fn one_way_partition(name: String, outbound: bool) -> Partition {
     let (names, others) = (vec![name], vec!["others".to_string()]);
-    let one_way = if outward { vec![names, others] } else { vec![others, names] };
+    let one_way = if outbound { vec![names, others] } else { vec![others, names] };
     Partition { one_way, ..Partition::default() }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn a_partition_names_its_sides() {
-        let played = storm_on_paper(
+    fn partition_event_lists_nodes_on_each_side() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '1s'
@@ -956,12 +1013,12 @@ mod tests {
             3s: partition-2 partition n1 -x-> n2, n3, n4
             4s: partition-2 ends
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 
     #[test]
-    fn a_rolling_cut_goes_round() {
-        let played = storm_on_paper(
+    fn rolling_partition_isolates_each_node_in_turn() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '3500ms'
@@ -974,6 +1031,6 @@ mod tests {
             4s: partition-1 turns: n3 | n1, n2, n4
             4500ms: partition-1 ends
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -1,10 +1,10 @@
 //! The `pause` fault: suspends nodes temporarily. They keep their memory, and their clocks keep
 //! running.
 
-use super::{Drawn, Held, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, HeldNodes};
+use crate::chaos::{ChaosContext, Intensity};
 use crate::scenario::fault::Fault;
-use crate::storm::Aim;
+use crate::storm::ResolvedTargets;
 use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -14,15 +14,19 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct Pause {}
 
-impl Kind for Pause {
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        for node in aim.chosen() {
-            if scene.system.is_up(*node) {
-                scene.system.pause(*node, scene.cause);
-                scene.system.hold(*node, scene.number);
+impl FaultBehaviour for Pause {
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes() {
+            if cx.system.is_up(*node) {
+                cx.system.pause(*node, cx.cause);
+                cx.system.hold(*node, cx.fault_index);
             }
         }
-        Some(Box::new(Held(aim.chosen().to_vec())))
+        Some(Box::new(HeldNodes(targets.selected_nodes().to_vec())))
     }
 }
 
@@ -39,33 +43,33 @@ pub struct ChaosPause {
     pub lasts: SpanRange,
 }
 
-impl Drawn for ChaosPause {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosPause {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        stage.on_minority("pause", self.every, self.lasts, |_| Fault {
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
+        stage.generate_minority_faults("pause", self.every, self.lasts, |_| Fault {
             pause: Some(Pause::default()),
             ..Fault::default()
         })
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.lasts = intensity.lasts.of_spans(self.lasts);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.lasts = intensity.lasts.scale_spans(self.lasts);
         self
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn a_node_that_is_down_is_not_paused() {
-        let played = storm_on_paper(
+    fn pause_skips_crashed_nodes() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             nodes = 'n2'
@@ -92,6 +96,6 @@ mod tests {
             20s: crash-1 ends
             20s: n2 is released by 0
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -1,14 +1,14 @@
 //! The `restart` fault: shuts nodes down cleanly, either in sequence or all together, and restarts
 //! them with a new configuration.
 
-use super::{Drawn, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
+use crate::chaos::{ChaosContext, Intensity};
 use crate::ids::NodeId;
 use crate::scenario::ScenarioError;
-use crate::scenario::budget::Claim;
+use crate::scenario::budget::BudgetCategory;
 use crate::scenario::fault::Fault;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -35,7 +35,7 @@ impl Default for Restart {
 }
 
 /// The state of a restart that is in progress.
-struct Rolling {
+struct ActiveRestart {
     restart: Restart,
     /// Nodes that have not been stopped yet.
     waiting: VecDeque<NodeId>,
@@ -44,68 +44,72 @@ struct Rolling {
 }
 
 /// The alarm value that stops the next node. Any other value is the index of a node to boot.
-const NEXT: u32 = u32::MAX;
+const STOP_NEXT_ALARM: u32 = u32::MAX;
 
-impl Kind for Restart {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        table.has_no_for()
+impl FaultBehaviour for Restart {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        table.reject_for_key()
     }
 
-    fn claims(&self) -> &'static [Claim] {
-        &[Claim::Down]
+    fn budget_claims(&self) -> &'static [BudgetCategory] {
+        &[BudgetCategory::Down]
     }
 
-    fn length(&self, _: Option<SpanRange>) -> Option<SpanRange> {
+    fn duration(&self, _: Option<SpanRange>) -> Option<SpanRange> {
         None
     }
 
-    fn ends_by_itself(&self) -> bool {
+    fn ends_on_completion(&self) -> bool {
         true
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        let waiting = aim.chosen().iter().copied().collect();
-        let mut rolling = Rolling { restart: self.clone(), waiting, down: Vec::new() };
-        rolling.stop_next(scene);
-        Some(Box::new(rolling))
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        let waiting = targets.selected_nodes().iter().copied().collect();
+        let mut active = ActiveRestart { restart: self.clone(), waiting, down: Vec::new() };
+        active.stop_next_node(cx);
+        Some(Box::new(active))
     }
 }
 
-impl Rolling {
+impl ActiveRestart {
     /// Stops the next node, or all remaining nodes if no `gap` is configured.
-    fn stop_next(&mut self, scene: &mut Scene<'_>) {
+    fn stop_next_node(&mut self, cx: &mut FaultContext<'_>) {
         while let Some(node) = self.waiting.pop_front() {
             self.down.push(node);
-            let down = scene.effect.span(self.restart.down);
-            scene.system.configure(node, &self.restart.config);
-            scene.system.stop(node, scene.cause);
-            scene.system.hold(node, scene.number);
-            scene.set_alarm(down, node.raw());
+            let down = cx.effect_stream.span(self.restart.down);
+            cx.system.configure(node, &self.restart.config);
+            cx.system.stop(node, cx.cause);
+            cx.system.hold(node, cx.fault_index);
+            cx.set_alarm(down, node.raw());
             if let Some(gap) = self.restart.gap
                 && !self.waiting.is_empty()
             {
-                return scene.set_alarm(gap, NEXT);
+                return cx.set_alarm(gap, STOP_NEXT_ALARM);
             }
         }
     }
 }
 
-impl InForce for Rolling {
-    fn go_on(&mut self, alarm: u32, scene: &mut Scene<'_>) -> bool {
-        if alarm == NEXT {
-            self.stop_next(scene);
+impl ActiveFault for ActiveRestart {
+    fn on_alarm(&mut self, alarm: u32, cx: &mut FaultContext<'_>) -> bool {
+        if alarm == STOP_NEXT_ALARM {
+            self.stop_next_node(cx);
             return false;
         }
         let node = NodeId::node(alarm);
         self.down.retain(|other| *other != node);
-        scene.system.release(node, scene.number, scene.cause);
+        cx.system.release(node, cx.fault_index, cx.cause);
         self.down.is_empty() && self.waiting.is_empty()
     }
 
-    fn end(&mut self, scene: &mut Scene<'_>) {
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
         self.down.sort();
         for node in &self.down {
-            scene.system.release(*node, scene.number, scene.cause);
+            cx.system.release(*node, cx.fault_index, cx.cause);
         }
     }
 }
@@ -125,33 +129,33 @@ pub struct ChaosRestart {
     pub config: BTreeMap<String, serde_json::Value>,
 }
 
-impl Drawn for ChaosRestart {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosRestart {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        stage.downs("restart", self.every, self.down, |down| Fault {
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
+        stage.generate_outages("restart", self.every, self.down, |down| Fault {
             restart: Some(Restart { down, gap: None, config: self.config.clone() }),
             ..Fault::default()
         })
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.down = intensity.lasts.of_spans(self.down);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.down = intensity.lasts.scale_spans(self.down);
         self
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn nodes_restart_one_after_another() {
-        let played = storm_on_paper(
+    fn restart_with_gap_stops_nodes_sequentially() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             nodes = 'all'
@@ -173,12 +177,12 @@ mod tests {
             8s: n3 is released by 0
             8s: restart-1 ends
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 
     #[test]
-    fn the_calm_brings_back_who_is_down() {
-        let played = storm_on_paper(
+    fn stopped_nodes_restart_when_calm_begins() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '18s'
             nodes = 'all'
@@ -200,6 +204,6 @@ mod tests {
             20s: n2 is released by 0
             20s: n3 is released by 0
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

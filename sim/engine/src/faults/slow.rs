@@ -1,14 +1,14 @@
 //! The `slow` fault: slows down the CPU, the disk or both on selected nodes.
 
-use super::{Drawn, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
+use crate::chaos::{ChaosContext, Intensity};
 use crate::ids::{NodeId, Time};
 use crate::scenario::ScenarioError;
 use crate::scenario::fault::Fault;
-use crate::scenario::validate::TableCheck;
-use crate::storm::{Aim, System};
+use crate::scenario::validate::TableValidator;
+use crate::storm::{ResolvedTargets, System};
 use crate::units::{
-    FactorRange, NonZeroSpan, ONCE, Span, SpanRange, not_zero, stretched, unstretched,
+    FACTOR_ONE, FactorRange, NonZeroSpan, Span, SpanRange, not_zero, scale_span, unscale_span,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -25,16 +25,16 @@ pub struct Slow {
     pub disk: Option<FactorRange>,
 }
 
-const NOTHING_SLOW: &str = "expected `cpu`, `disk` or both";
+const MISSING_FACTOR_ERROR: &str = "expected `cpu`, `disk` or both";
 
 /// The slowdowns of all active `slow` faults. Overlapping faults use the largest factor, because
 /// multiplying the factors could keep a sync running long after the storm.
 #[derive(Debug, Default)]
-pub(crate) struct Speeds(Vec<Speed>);
+pub(crate) struct ActiveSlowdowns(Vec<NodeSlowdown>);
 
 /// The slowdown that one fault applies to one node.
 #[derive(Clone, Copy, Debug)]
-struct Speed {
+struct NodeSlowdown {
     fault: u32,
     node: NodeId,
     slowness: Slowness,
@@ -53,23 +53,23 @@ pub struct Slowness {
 
 /// Returns the duration of work that starts at `begin` and takes `time` at full speed. `factor_of`
 /// selects the CPU or disk factor of each slowdown.
-pub(crate) fn slowed(
+pub(crate) fn slowed_duration(
     slowness: &[Slowness],
-    part: fn(&Slowness) -> u32,
+    factor_of: fn(&Slowness) -> u32,
     begin: Time,
     time: Span,
 ) -> Span {
     if slowness.is_empty() {
         return time;
     }
-    let (mut now, mut left) = (begin, time);
+    let (mut now, mut remaining) = (begin, time);
     loop {
-        let in_force = || slowness.iter().filter(|slow| slow.until > now);
-        let factor = in_force().map(part).max().unwrap_or(ONCE);
-        let done = now + stretched(left, factor);
-        match in_force().map(|slow| slow.until).min() {
+        let active = || slowness.iter().filter(|slow| slow.until > now);
+        let factor = active().map(factor_of).max().unwrap_or(FACTOR_ONE);
+        let done = now + scale_span(remaining, factor);
+        match active().map(|slow| slow.until).min() {
             Some(until) if until < done => {
-                left = left.saturating_sub(unstretched(until.since(now), factor));
+                remaining = remaining.saturating_sub(unscale_span(until.since(now), factor));
                 now = until;
             }
             Some(_) | None => return done.since(begin),
@@ -77,38 +77,42 @@ pub(crate) fn slowed(
     }
 }
 
-impl Speeds {
-    fn set(&self, system: &mut dyn System, node: NodeId) {
-        let speeds = self.0.iter().filter(|speed| speed.node == node);
-        system.set_slowness(node, &speeds.map(|speed| speed.slowness).collect::<Vec<_>>());
+impl ActiveSlowdowns {
+    fn apply_to_node(&self, system: &mut dyn System, node: NodeId) {
+        let slowdowns = self.0.iter().filter(|slowdown| slowdown.node == node);
+        system.set_slowness(node, &slowdowns.map(|slowdown| slowdown.slowness).collect::<Vec<_>>());
     }
 }
 
 /// An active `slow` fault and the nodes that it affects.
-struct Slowed(Vec<NodeId>);
+struct ActiveSlowFault(Vec<NodeId>);
 
-impl Kind for Slow {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        if *self == Slow::default() { table.wrong(&[], NOTHING_SLOW) } else { Ok(()) }
+impl FaultBehaviour for Slow {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        if *self == Slow::default() { table.value_error(&[], MISSING_FACTOR_ERROR) } else { Ok(()) }
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        for node in aim.chosen() {
-            let cpu = self.cpu.map_or(ONCE, |range| scene.effect.factor(range));
-            let disk = self.disk.map_or(ONCE, |range| scene.effect.factor(range));
-            let slowness = Slowness { cpu, disk, until: scene.until };
-            scene.speeds.0.push(Speed { fault: scene.number, node: *node, slowness });
-            scene.speeds.set(scene.system, *node);
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes() {
+            let cpu = self.cpu.map_or(FACTOR_ONE, |range| cx.effect_stream.factor(range));
+            let disk = self.disk.map_or(FACTOR_ONE, |range| cx.effect_stream.factor(range));
+            let slowness = Slowness { cpu, disk, until: cx.until };
+            cx.slowdowns.0.push(NodeSlowdown { fault: cx.fault_index, node: *node, slowness });
+            cx.slowdowns.apply_to_node(cx.system, *node);
         }
-        Some(Box::new(Slowed(aim.chosen().to_vec())))
+        Some(Box::new(ActiveSlowFault(targets.selected_nodes().to_vec())))
     }
 }
 
-impl InForce for Slowed {
-    fn end(&mut self, scene: &mut Scene<'_>) {
-        scene.speeds.0.retain(|speed| speed.fault != scene.number);
+impl ActiveFault for ActiveSlowFault {
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
+        cx.slowdowns.0.retain(|slowdown| slowdown.fault != cx.fault_index);
         for node in &self.0 {
-            scene.speeds.set(scene.system, *node);
+            cx.slowdowns.apply_to_node(cx.system, *node);
         }
     }
 }
@@ -132,43 +136,43 @@ pub struct ChaosSlow {
     pub disk: Option<FactorRange>,
 }
 
-impl Drawn for ChaosSlow {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosSlow {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        let nothing = self.cpu.is_none() && self.disk.is_none();
-        if nothing { table.wrong(&[], NOTHING_SLOW) } else { Ok(()) }
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        let is_empty = self.cpu.is_none() && self.disk.is_none();
+        if is_empty { table.value_error(&[], MISSING_FACTOR_ERROR) } else { Ok(()) }
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        stage.on_one_node("slow", self.every, self.lasts, |stream| {
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
+        stage.generate_node_faults("slow", self.every, self.lasts, |stream| {
             let mut factor = |range| FactorRange::exactly(stream.factor(range));
             let (cpu, disk) = (self.cpu.map(&mut factor), self.disk.map(&mut factor));
             Fault { slow: Some(Slow { cpu, disk }), ..Fault::default() }
         })
     }
 
-    fn with(self, intensity: Intensity) -> Self {
-        let Intensity { lasts, worse, .. } = intensity;
+    fn with_intensity(self, intensity: Intensity) -> Self {
+        let Intensity { lasts, severity: worse, .. } = intensity;
         ChaosSlow {
-            every: intensity.gap(self.every),
-            lasts: lasts.of_spans(self.lasts),
-            cpu: self.cpu.map(|factor| worse.of_factors(factor)),
-            disk: self.disk.map(|factor| worse.of_factors(factor)),
+            every: intensity.scale_interval(self.every),
+            lasts: lasts.scale_spans(self.lasts),
+            cpu: self.cpu.map(|factor| worse.scale_factors(factor)),
+            disk: self.disk.map(|factor| worse.scale_factors(factor)),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn a_node_is_as_slow_as_its_worst_fault() {
-        let played = storm_on_paper(
+    fn overlapping_slow_faults_use_largest_factor() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             for = '5s'
@@ -190,6 +194,6 @@ mod tests {
             6s: slow-1 ends
             6s: n1 takes 1000/1000 of its time, its disk 1000/1000
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -1,12 +1,12 @@
 //! The `wipe` fault: crashes nodes and erases their disks.
 
-use super::{Drawn, Held, InForce, Kind, Scene};
-use crate::chaos::{Intensity, Stage};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, HeldNodes};
+use crate::chaos::{ChaosContext, Intensity};
 use crate::scenario::ScenarioError;
-use crate::scenario::budget::Claim;
+use crate::scenario::budget::BudgetCategory;
 use crate::scenario::fault::Fault;
-use crate::scenario::validate::TableCheck;
-use crate::storm::Aim;
+use crate::scenario::validate::TableValidator;
+use crate::storm::ResolvedTargets;
 use crate::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -30,35 +30,39 @@ impl Wipe {
     }
 }
 
-impl Kind for Wipe {
-    fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
-        table.has_no_for()
+impl FaultBehaviour for Wipe {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        table.reject_for_key()
     }
 
-    fn claims(&self) -> &'static [Claim] {
-        &[Claim::Down, Claim::Wiped]
+    fn budget_claims(&self) -> &'static [BudgetCategory] {
+        &[BudgetCategory::Down, BudgetCategory::Wiped]
     }
 
-    fn length(&self, _: Option<SpanRange>) -> Option<SpanRange> {
+    fn duration(&self, _: Option<SpanRange>) -> Option<SpanRange> {
         self.down
     }
 
-    fn set_length(&mut self, length: Option<SpanRange>) -> bool {
+    fn set_duration(&mut self, length: Option<SpanRange>) -> bool {
         self.down = length;
         true
     }
 
-    fn strike(&self, aim: Aim, scene: &mut Scene<'_>) -> Option<Box<dyn InForce>> {
-        for node in aim.chosen() {
-            if scene.system.is_member(*node) {
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes() {
+            if cx.system.is_member(*node) {
                 match self.backup {
-                    None => scene.system.wipe(*node, scene.cause),
-                    Some(age) => scene.system.restore(*node, age, scene.cause),
+                    None => cx.system.wipe(*node, cx.cause),
+                    Some(age) => cx.system.restore(*node, age, cx.cause),
                 }
-                scene.system.hold(*node, scene.number);
+                cx.system.hold(*node, cx.fault_index);
             }
         }
-        Some(Box::new(Held(aim.chosen().to_vec())))
+        Some(Box::new(HeldNodes(targets.selected_nodes().to_vec())))
     }
 }
 
@@ -74,34 +78,34 @@ pub struct ChaosWipe {
     pub down: SpanRange,
 }
 
-impl Drawn for ChaosWipe {
-    fn every(&self) -> Span {
+impl FaultGenerator for ChaosWipe {
+    fn mean_interval(&self) -> Span {
         self.every
     }
 
-    fn draw(&self, stage: &Stage<'_>) -> Vec<Fault> {
-        let wipes = stage.downs("wipe", self.every, self.down, |down| Fault {
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
+        let wipes = stage.generate_outages("wipe", self.every, self.down, |down| Fault {
             wipe: Some(Wipe { down: Some(down), backup: None }),
             ..Fault::default()
         });
-        stage.affordable("wipe", wipes)
+        stage.limit_to_wipe_budget("wipe", wipes)
     }
 
-    fn with(mut self, intensity: Intensity) -> Self {
-        self.every = intensity.gap(self.every);
-        self.down = intensity.lasts.of_spans(self.down);
+    fn with_intensity(mut self, intensity: Intensity) -> Self {
+        self.every = intensity.scale_interval(self.every);
+        self.down = intensity.lasts.scale_spans(self.down);
         self
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::storm::storm_on_paper;
+    use crate::storm::run_faults_on_mock;
     use expect_test::expect;
 
     #[test]
-    fn a_wipe_empties_the_disk() {
-        let played = storm_on_paper(
+    fn wipe_crashes_node_and_erases_disk() {
+        let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'
             nodes = 'n2'
@@ -114,6 +118,6 @@ mod tests {
             20s: wipe-1 ends
             20s: n2 is released by 0
         "#]]
-        .assert_eq(&played);
+        .assert_eq(&transcript);
     }
 }

@@ -4,15 +4,15 @@
 //! them. Its memory use is therefore linear in the number of participants, however many links it
 //! blocks.
 
-use crate::stream::hashed;
+use crate::stream::philox_hash;
 use crate::units::Ratio;
 
 /// The set of links blocked by an active partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cut(Rule);
+pub struct Cut(CutRule);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Rule {
+enum CutRule {
     /// A bitmask of sides for each participant (nodes first, then clients). Two participants that
     /// share no side cannot reach each other.
     Sides(Vec<u32>),
@@ -48,16 +48,16 @@ impl Ring {
     /// form a majority. A ring of three nodes would be fully connected, so one of its links is
     /// blocked.
     fn blocks(&self, from: usize, to: usize) -> bool {
-        let (from, to) = (place(&self.places, from), place(&self.places, to));
+        let (from, to) = (position_of(&self.places, from), position_of(&self.places, to));
         if from == EVERYWHERE || to == EVERYWHERE {
             return false;
         }
-        let apart = from.abs_diff(to);
+        let distance = from.abs_diff(to);
         if self.size <= 3 {
-            return self.size == 3 && apart == 2;
+            return self.size == 3 && distance == 2;
         }
         let majority = self.size / 2 + 1;
-        apart.min(self.size - apart) > majority / 2
+        distance.min(self.size - distance) > majority / 2
     }
 }
 
@@ -78,7 +78,7 @@ pub struct Graph {
 
 impl Graph {
     fn blocks(&self, from: usize, to: usize) -> bool {
-        let (from, to) = (place(&self.places, from), place(&self.places, to));
+        let (from, to) = (position_of(&self.places, from), position_of(&self.places, to));
         if from == EVERYWHERE || to == EVERYWHERE || from == to {
             return false;
         }
@@ -87,38 +87,38 @@ impl Graph {
             return false;
         }
         let (low, high) = (from.min(to), from.max(to));
-        self.share.takes(hashed([low, high, 0, 0], self.key)[0])
+        self.share.sample_bool(philox_hash([low, high, 0, 0], self.key)[0])
     }
 }
 
 /// Returns a participant's position. Unlisted participants, such as the operator, reach all others.
-fn place(places: &[u32], participant: usize) -> u32 {
-    places.get(participant).copied().unwrap_or(EVERYWHERE)
+fn position_of(positions: &[u32], participant: usize) -> u32 {
+    positions.get(participant).copied().unwrap_or(EVERYWHERE)
 }
 
 impl Cut {
     /// Creates a cut between sides, given one bitmask of sides per participant.
     #[must_use]
     pub fn between(sides: Vec<u32>) -> Cut {
-        Cut(Rule::Sides(sides))
+        Cut(CutRule::Sides(sides))
     }
 
     /// Creates a cut that blocks only messages from side 1 to side 2.
     #[must_use]
     pub fn one_way(sides: Vec<u32>) -> Cut {
-        Cut(Rule::OneWay(sides))
+        Cut(CutRule::OneWay(sides))
     }
 
     /// Creates a cut that leaves the nodes connected in a ring.
     #[must_use]
     pub fn ring(ring: Ring) -> Cut {
-        Cut(Rule::Ring(ring))
+        Cut(CutRule::Ring(ring))
     }
 
     /// Creates a cut that blocks randomly chosen links.
     #[must_use]
     pub fn graph(graph: Graph) -> Cut {
-        Cut(Rule::Graph(graph))
+        Cut(CutRule::Graph(graph))
     }
 
     /// Returns true if messages from `from` to `to` are blocked. Both are participant indices.
@@ -126,37 +126,39 @@ impl Cut {
     pub fn blocks(&self, from: usize, to: usize) -> bool {
         let side = |sides: &[u32], at: usize| sides.get(at).copied().unwrap_or(ALL_SIDES);
         match &self.0 {
-            Rule::Sides(sides) => side(sides, from) & side(sides, to) == 0,
-            Rule::OneWay(sides) => side(sides, from) == 1 && side(sides, to) == 2,
-            Rule::Ring(ring) => ring.blocks(from, to),
-            Rule::Graph(graph) => graph.blocks(from, to),
+            CutRule::Sides(sides) => side(sides, from) & side(sides, to) == 0,
+            CutRule::OneWay(sides) => side(sides, from) == 1 && side(sides, to) == 2,
+            CutRule::Ring(ring) => ring.blocks(from, to),
+            CutRule::Graph(graph) => graph.blocks(from, to),
         }
     }
 
     /// Returns true if only one direction is blocked.
     #[must_use]
     pub fn is_one_way(&self) -> bool {
-        matches!(self.0, Rule::OneWay(_))
+        matches!(self.0, CutRule::OneWay(_))
     }
 
     /// Returns true if the cut divides participants into sides, unlike a ring or a graph.
     #[must_use]
     pub fn has_sides(&self) -> bool {
-        matches!(self.0, Rule::Sides(_) | Rule::OneWay(_))
+        matches!(self.0, CutRule::Sides(_) | CutRule::OneWay(_))
     }
 
     /// Returns the bitmask of the sides that a participant is on.
     #[must_use]
-    pub(crate) fn sides_of(&self, participant: usize) -> u32 {
-        let (Rule::Sides(sides) | Rule::OneWay(sides)) = &self.0 else { return ALL_SIDES };
+    pub(crate) fn side_mask(&self, participant: usize) -> u32 {
+        let (CutRule::Sides(sides) | CutRule::OneWay(sides)) = &self.0 else { return ALL_SIDES };
         sides.get(participant).copied().unwrap_or(ALL_SIDES)
     }
 
     /// Returns the labels (`A`, `B`, …) of a participant's sides. The string is empty if the
     /// participant is on every side or the cut has no sides.
     #[must_use]
-    pub fn letters(&self, participant: usize) -> String {
-        let (Rule::Sides(sides) | Rule::OneWay(sides)) = &self.0 else { return String::new() };
+    pub fn side_labels(&self, participant: usize) -> String {
+        let (CutRule::Sides(sides) | CutRule::OneWay(sides)) = &self.0 else {
+            return String::new();
+        };
         let side = sides.get(participant).copied().unwrap_or(ALL_SIDES);
         if side == ALL_SIDES {
             return String::new();

@@ -12,22 +12,25 @@ mod profile;
 mod zones;
 
 pub use cut::{ALL_SIDES, Cut, EVERYWHERE, GROUPS_MAX, Graph, Ring};
-pub use links::{LinkSet, Worsening};
-pub use profile::Partial;
+pub use links::{Degradation, LinkSet};
+pub use profile::LinkOverrides;
+
+#[doc(hidden)]
+pub use crate::compat::network::*;
 
 use crate::ids::{NodeId, Time};
 use crate::scenario::roster::Roster;
 use crate::scenario::tables;
-use crate::stream::hashed;
+use crate::stream::philox_hash;
 use crate::units::Ratio;
-use links::{Overrides, Worse};
+use links::{LinkFault, ProfileTable};
 use priorities::Priorities;
-use profile::Profile;
+use profile::LinkProfile;
 use std::collections::BTreeMap;
 
 /// The decision on whether, when and in what form a message is delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Fate<M> {
+pub struct DeliveryDecision<M> {
     /// The delivery delay in nanoseconds, or the reason why the message is lost.
     pub arrival: Result<u64, Loss>,
     /// The delay in nanoseconds of an unmodified duplicate, if there is one.
@@ -53,15 +56,20 @@ pub struct Envelope<'a, M> {
 /// decision for any message.
 ///
 /// An implementation may keep state, but must take all randomness from the message's random values,
-/// so that a run remains a function of its plan. Use [`hashed`] to derive more values.
+/// so that a run remains a function of its plan. Use [`philox_hash`] to derive more values.
 pub trait NetworkModel<M> {
     /// Returns the final delivery decision for a message, given the built-in network's `decision`.
-    fn fate(&mut self, envelope: Envelope<'_, M>, words: [u32; 4], fate: Fate<M>) -> Fate<M>;
+    fn fate(
+        &mut self,
+        envelope: Envelope<'_, M>,
+        random: [u32; 4],
+        decision: DeliveryDecision<M>,
+    ) -> DeliveryDecision<M>;
 }
 
 /// The outcome of sending a message over a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Course {
+pub struct LinkOutcome {
     /// The delivery delay in nanoseconds, or the reason why the message is lost.
     pub arrival: Result<u64, Loss>,
     /// The delay in nanoseconds of a duplicate, if there is one.
@@ -122,7 +130,7 @@ impl Loss {
 
 /// The sender and recipient of a message in transit.
 #[derive(Clone, Copy, Debug)]
-pub struct Passage {
+pub struct Transit {
     /// The sender of the message.
     pub from: NodeId,
     /// The recipient of the message.
@@ -130,86 +138,86 @@ pub struct Passage {
 }
 
 /// The key for hashing a message's random bits to decide whether it is corrupted.
-const CORRUPTION: u64 = 0x636f_7272_7570_7431;
+const CORRUPTION_KEY: u64 = 0x636f_7272_7570_7431;
 
 /// The state of all links: their `[network]` settings and the active faults.
 #[derive(Clone, Debug)]
 pub struct Network {
-    base: Profile,
-    overrides: Option<Box<Overrides>>,
+    base: LinkProfile,
+    overrides: Option<Box<ProfileTable>>,
     cuts: Vec<(u32, Cut)>,
-    worse: Vec<Worse>,
+    link_faults: Vec<LinkFault>,
     priorities: Option<Box<Priorities>>,
     /// The time until which each bandwidth-limited link is busy. Unused links have no entry.
-    busy: BTreeMap<(u32, u32), Time>,
+    busy_until: BTreeMap<(u32, u32), Time>,
     nodes: usize,
     /// Whether the fast path applies: all links are identical and use only latency, loss,
     /// duplication and reordering.
-    plain: bool,
+    fast_path: bool,
 }
 
 impl Network {
     /// Creates a fault-free network from the `[network]` table.
     #[must_use]
     pub fn new(table: &tables::Network, roster: &Roster) -> Network {
-        let base = Profile::new(table);
+        let base = LinkProfile::new(table);
         let mut network = Network {
-            overrides: Overrides::new(table, roster, &base).map(Box::new),
+            overrides: ProfileTable::new(table, roster, &base).map(Box::new),
             base,
             cuts: Vec::new(),
-            worse: Vec::new(),
+            link_faults: Vec::new(),
             priorities: table.priorities.as_ref().map(Priorities::new).map(Box::new),
-            busy: BTreeMap::new(),
+            busy_until: BTreeMap::new(),
             nodes: roster.node_count() as usize,
-            plain: false,
+            fast_path: false,
         };
-        network.refresh();
+        network.update_fast_path();
         network
     }
 
     /// Replaces the link profiles with those of `other`, keeping the active faults.
-    pub(crate) fn become_like(&mut self, other: Network) {
+    pub(crate) fn replace_profiles(&mut self, other: Network) {
         (self.base, self.overrides) = (other.base, other.overrides);
-        self.refresh();
+        self.update_fast_path();
     }
 
-    fn refresh(&mut self) {
-        self.plain = self.cuts.is_empty()
-            && self.worse.is_empty()
+    fn update_fast_path(&mut self) {
+        self.fast_path = self.cuts.is_empty()
+            && self.link_faults.is_empty()
             && self.overrides.is_none()
             && self.priorities.is_none()
-            && self.base.is_plain();
+            && self.base.supports_fast_path();
     }
 
     /// Returns a participant's index among all participants, with nodes first and then clients.
     #[must_use]
-    pub fn place(&self, id: NodeId) -> usize {
+    pub fn participant_index(&self, id: NodeId) -> usize {
         if id.is_client() { self.nodes + id.index() } else { id.index() }
     }
 
     /// Activates a cut on behalf of the fault `fault_index`.
-    pub fn cut(&mut self, number: u32, cut: Cut) {
-        self.cuts.push((number, cut));
-        self.refresh();
+    pub fn partition(&mut self, fault_index: u32, partition: Cut) {
+        self.cuts.push((fault_index, partition));
+        self.update_fast_path();
     }
 
     /// Degrades a set of links on behalf of the fault `fault_index`.
-    pub fn worsen(&mut self, number: u32, links: LinkSet, worsening: Worsening) {
-        self.worse.push(Worse { number, links, worsening });
-        self.refresh();
+    pub fn degrade(&mut self, fault_index: u32, links: LinkSet, degradation: Degradation) {
+        self.link_faults.push(LinkFault { fault_index, links, degradation });
+        self.update_fast_path();
     }
 
     /// Removes the cuts and link degradations of the fault `fault_index`.
-    pub fn heal(&mut self, number: u32) {
-        self.cuts.retain(|(other, _)| *other != number);
-        self.worse.retain(|other| other.number != number);
-        self.refresh();
+    pub fn heal(&mut self, fault_index: u32) {
+        self.cuts.retain(|(other, _)| *other != fault_index);
+        self.link_faults.retain(|other| other.fault_index != fault_index);
+        self.update_fast_path();
     }
 
     /// Disables link priorities.
-    pub fn level(&mut self) {
+    pub fn clear_priorities(&mut self) {
         self.priorities = None;
-        self.refresh();
+        self.update_fast_path();
     }
 
     /// Returns the active cuts, oldest first.
@@ -219,8 +227,8 @@ impl Network {
 
     /// Returns true if an active cut blocks messages from the sender to the recipient.
     #[must_use]
-    pub fn blocked(&self, passage: Passage) -> bool {
-        let (from, to) = (self.place(passage.from), self.place(passage.to));
+    pub fn is_blocked(&self, transit: Transit) -> bool {
+        let (from, to) = (self.participant_index(transit.from), self.participant_index(transit.to));
         self.cuts.iter().any(|(_, cut)| cut.blocks(from, to))
     }
 
@@ -231,96 +239,98 @@ impl Network {
     /// only if the link is bandwidth-limited.
     #[inline]
     #[must_use]
-    pub fn course(
+    pub fn transmit(
         &mut self,
-        passage: Passage,
+        transit: Transit,
         now: Time,
-        words: [u32; 4],
+        random: [u32; 4],
         size: impl FnOnce() -> u64,
-    ) -> Course {
-        if passage.from == passage.to {
-            return Course { arrival: Ok(0), copy: None, corrupted: false };
+    ) -> LinkOutcome {
+        if transit.from == transit.to {
+            return LinkOutcome { arrival: Ok(0), copy: None, corrupted: false };
         }
-        if self.plain {
-            return self.base.link().course(words);
+        if self.fast_path {
+            return self.base.effective_link().decide_outcome(random);
         }
         let mut size = Some(size);
-        self.uneven(passage, now, words, &mut || size.take().map_or(0, |size| size()))
+        self.transmit_slow_path(transit, now, random, &mut || size.take().map_or(0, |size| size()))
     }
 
     /// Fast path for [`Network::transmit`], which covers most messages. Returns the delay in
     /// nanoseconds if the message is simply delivered once and the link's state does not change.
     #[inline(always)]
-    pub(crate) fn plain_arrival(&self, passage: Passage, words: [u32; 4]) -> Option<u64> {
-        if passage.from == passage.to {
+    pub(crate) fn fast_path_delay(&self, transit: Transit, random: [u32; 4]) -> Option<u64> {
+        if transit.from == transit.to {
             return Some(0);
         }
-        let profile = if self.plain { &self.base } else { self.plain_profile(passage)? };
-        profile.plain_arrival(words)
+        let profile = if self.fast_path { &self.base } else { self.stateless_profile(transit)? };
+        profile.fast_path_delay(random)
     }
 
     /// Returns the link's profile if outcomes on the link depend only on a message's random values.
     #[inline]
-    fn plain_profile(&self, passage: Passage) -> Option<&Profile> {
-        let (from, to) = (self.place(passage.from), self.place(passage.to));
-        let faults = !self.cuts.is_empty() || !self.worse.is_empty();
-        if self.priorities.is_some() || (faults && self.is_held(from, to)) {
+    fn stateless_profile(&self, transit: Transit) -> Option<&LinkProfile> {
+        let (from, to) = (self.participant_index(transit.from), self.participant_index(transit.to));
+        let faults = !self.cuts.is_empty() || !self.link_faults.is_empty();
+        if self.priorities.is_some() || (faults && self.has_active_fault(from, to)) {
             return None;
         }
         let profile = self.overrides.as_ref().and_then(|overrides| overrides.profile(from, to));
-        Some(profile.unwrap_or(&self.base)).filter(|profile| profile.is_plain())
+        Some(profile.unwrap_or(&self.base)).filter(|profile| profile.supports_fast_path())
     }
 
     /// Returns true if a cut or a link fault affects the link between the given participant
     /// indices.
-    fn is_held(&self, from: usize, to: usize) -> bool {
+    fn has_active_fault(&self, from: usize, to: usize) -> bool {
         self.cuts.iter().any(|(_, cut)| cut.blocks(from, to))
-            || self.worse.iter().any(|worse| worse.links.covers(from, to))
+            || self.link_faults.iter().any(|fault| fault.links.covers(from, to))
     }
 
     /// Slow path for [`Network::transmit`], which handles faults, per-link profiles, priorities,
     /// bandwidth limits and corruption.
-    fn uneven(
+    fn transmit_slow_path(
         &mut self,
-        passage: Passage,
+        transit: Transit,
         now: Time,
-        words: [u32; 4],
+        random: [u32; 4],
         size: &mut dyn FnMut() -> u64,
-    ) -> Course {
-        let lost = |loss| Course { arrival: Err(loss), copy: None, corrupted: false };
-        if !self.cuts.is_empty() && self.blocked(passage) {
+    ) -> LinkOutcome {
+        let lost = |loss| LinkOutcome { arrival: Err(loss), copy: None, corrupted: false };
+        if !self.cuts.is_empty() && self.is_blocked(transit) {
             return lost(Loss::Cut);
         }
-        let (from, to) = (self.place(passage.from), self.place(passage.to));
-        let waits = self.priorities.as_mut().map_or(0, |priorities| priorities.wait(from, to));
+        let (from, to) = (self.participant_index(transit.from), self.participant_index(transit.to));
+        let priority_delay =
+            self.priorities.as_mut().map_or(0, |priorities| priorities.next_delay(from, to));
         let profile = self.overrides.as_ref().and_then(|overrides| overrides.profile(from, to));
-        let mut link = profile.unwrap_or(&self.base).link();
-        let worse = || self.worse.iter().filter(|worse| worse.links.covers(from, to));
-        worse().for_each(|worse| worse.worsening.change(&mut link));
+        let mut link = profile.unwrap_or(&self.base).effective_link();
+        let matching =
+            || self.link_faults.iter().filter(|matching| matching.links.covers(from, to));
+        matching().for_each(|fault| fault.degradation.apply_to_link(&mut link));
         let mut queued = 0;
         if let Some(bandwidth) = link.bandwidth {
-            let key = (passage.from.raw(), passage.to.raw());
-            let busy = self.busy.get(&key).copied().unwrap_or(Time::ZERO);
-            match bandwidth.enqueue(busy, now, size()) {
+            let key = (transit.from.raw(), transit.to.raw());
+            let busy_until = self.busy_until.get(&key).copied().unwrap_or(Time::ZERO);
+            match bandwidth.enqueue(busy_until, now, size()) {
                 Ok(until) => {
                     queued = until.since(now).as_nanos();
-                    self.busy.insert(key, until);
+                    self.busy_until.insert(key, until);
                 }
                 Err(loss) => return lost(loss),
             }
         }
-        let mut course = link.course(words);
-        course.corrupted =
-            link.corruption != Ratio::ZERO && link.corruption.takes(hashed(words, CORRUPTION)[0]);
-        let later = |after: u64| {
-            let start = after.saturating_add(queued).saturating_add(waits);
-            self.worse
+        let mut outcome = link.decide_outcome(random);
+        outcome.corrupted = link.corruption != Ratio::ZERO
+            && link.corruption.sample_bool(philox_hash(random, CORRUPTION_KEY)[0]);
+        let add_delays = |delay: u64| {
+            let start = delay.saturating_add(queued).saturating_add(priority_delay);
+            self.link_faults
                 .iter()
-                .filter(|worse| worse.links.covers(from, to))
-                .fold(start, |after, worse| worse.worsening.put_off(after, now, words))
+                .filter(|fault| fault.links.covers(from, to))
+                .fold(start, |delay, fault| fault.degradation.adjust_delay(delay, now, random))
         };
-        course.arrival = course.arrival.map(later);
-        course.copy = course.copy.map(later);
-        course
+        outcome.arrival = outcome.arrival.map(add_delays);
+        outcome.copy = outcome.copy.map(add_delays);
+        outcome
     }
 }

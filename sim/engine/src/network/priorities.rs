@@ -6,7 +6,7 @@
 
 use crate::ids::Time;
 use crate::scenario::tables;
-use crate::stream::{StreamKind, keyed_words};
+use crate::stream::{StreamKind, keyed_random_values};
 
 /// The priority order of all links, and the links that have been demoted.
 #[derive(Clone, Debug)]
@@ -17,33 +17,33 @@ pub(super) struct Priorities {
     /// The number of messages sent so far.
     sent: u64,
     /// The demoted links, in the order of their first demotion.
-    fallen: Vec<(usize, usize)>,
+    demoted: Vec<(usize, usize)>,
 }
 
 impl Priorities {
     pub(super) fn new(table: &tables::Priorities) -> Priorities {
         let demote = table.demote.iter().map(|message| message.get()).collect();
         let (hold, order) = (table.hold.as_nanos(), table.order);
-        Priorities { hold, order, demote, sent: 0, fallen: Vec::new() }
+        Priorities { hold, order, demote, sent: 0, demoted: Vec::new() }
     }
 
     /// Counts an outgoing message and returns its extra delay in nanoseconds.
-    pub(super) fn wait(&mut self, from: usize, to: usize) -> u64 {
+    pub(super) fn next_delay(&mut self, from: usize, to: usize) -> u64 {
         self.sent += 1;
-        if self.demote.contains(&self.sent) && !self.fallen.contains(&(from, to)) {
-            self.fallen.push((from, to));
+        if self.demote.contains(&self.sent) && !self.demoted.contains(&(from, to)) {
+            self.demoted.push((from, to));
         }
         let hold = u128::from(self.hold);
-        let place = self.fallen.iter().position(|link| *link == (from, to));
-        let wait = match place {
-            Some(place) => hold * (place as u128 + 1),
+        let position = self.demoted.iter().position(|link| *link == (from, to));
+        let delay = match position {
+            Some(position) => hold * (position as u128 + 1),
             None => {
                 let link = ((from as u64) << 32) | to as u64;
-                let rank = keyed_words(self.order, StreamKind::Network, link, 0)[0];
+                let rank = keyed_random_values(self.order, StreamKind::Network, link, 0)[0];
                 (hold * u128::from(rank)) >> 32
             }
         };
-        u64::try_from(wait).unwrap_or(Time::MAX.as_nanos())
+        u64::try_from(delay).unwrap_or(Time::MAX.as_nanos())
     }
 }
 
@@ -54,16 +54,16 @@ mod tests {
     use std::num::NonZeroU64;
 
     #[test]
-    fn a_link_keeps_its_rank_until_it_falls_below_all() {
+    fn link_delay_is_constant_until_demotion() {
         let demote = [3, 5].into_iter().filter_map(NonZeroU64::new).collect();
         let table = tables::Priorities { hold: Span::millis(10), order: 4, demote };
         let mut priorities = Priorities::new(&table);
         let hold = Span::millis(10).as_nanos();
-        let (here, there) = (priorities.wait(0, 1), priorities.wait(1, 0));
-        assert!(here < hold && there < hold && here != there, "{here} {there}");
-        assert_eq!(priorities.wait(0, 1), hold);
-        assert_eq!(priorities.wait(1, 0), there);
-        assert_eq!(priorities.wait(1, 0), 2 * hold);
-        assert_eq!(priorities.wait(0, 1), hold);
+        let (forward, backward) = (priorities.next_delay(0, 1), priorities.next_delay(1, 0));
+        assert!(forward < hold && backward < hold && forward != backward, "{forward} {backward}");
+        assert_eq!(priorities.next_delay(0, 1), hold);
+        assert_eq!(priorities.next_delay(1, 0), backward);
+        assert_eq!(priorities.next_delay(1, 0), 2 * hold);
+        assert_eq!(priorities.next_delay(0, 1), hold);
     }
 }

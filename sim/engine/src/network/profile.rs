@@ -1,6 +1,6 @@
 //! Link profiles: the settings of one link, with `[network]` supplying any that are not overridden.
 
-use super::{Course, Loss};
+use super::{LinkOutcome, Loss};
 use crate::ids::Time;
 use crate::latency::LatencyTable;
 use crate::scenario::tables::{self, Bandwidth, Latency, Reordering};
@@ -9,7 +9,7 @@ use std::rc::Rc;
 
 /// The complete settings of a link.
 #[derive(Clone, Debug)]
-pub(super) struct Profile {
+pub(super) struct LinkProfile {
     latency: Rc<LatencyTable>,
     loss: Ratio,
     duplication: Ratio,
@@ -20,7 +20,7 @@ pub(super) struct Profile {
 
 /// Settings that override a link's profile, either permanently or during a fault.
 #[derive(Clone, Debug, Default)]
-pub struct Partial {
+pub struct LinkOverrides {
     latency: Option<Rc<LatencyTable>>,
     loss: Option<Ratio>,
     duplication: Option<Ratio>,
@@ -29,16 +29,16 @@ pub struct Partial {
     bandwidth: Option<Bandwidth>,
 }
 
-impl Partial {
+impl LinkOverrides {
     /// Creates overrides that set only the latency.
-    pub(super) fn latency(latency: &Latency) -> Partial {
-        let latency = Some(Rc::new(LatencyTable::new(latency)));
-        Partial { latency, ..Partial::default() }
+    pub(super) fn link_latency(link_latency: &Latency) -> LinkOverrides {
+        let latency = Some(Rc::new(LatencyTable::new(link_latency)));
+        LinkOverrides { latency, ..LinkOverrides::default() }
     }
 
     /// Creates overrides from a `[[network.links]]` entry.
-    pub(super) fn of_link(link: &tables::Link) -> Partial {
-        Partial {
+    pub(super) fn from_link(link: &tables::Link) -> LinkOverrides {
+        LinkOverrides {
             latency: link.latency.as_ref().map(|latency| Rc::new(LatencyTable::new(latency))),
             loss: link.loss,
             duplication: link.duplication,
@@ -50,8 +50,8 @@ impl Partial {
 
     /// Creates overrides from a `degrade` fault.
     #[must_use]
-    pub fn of_fault(fault: &crate::scenario::fault::Degrade) -> Partial {
-        Partial {
+    pub fn from_fault(fault: &crate::scenario::fault::Degrade) -> LinkOverrides {
+        LinkOverrides {
             latency: fault.latency.as_ref().map(|latency| Rc::new(LatencyTable::new(latency))),
             loss: fault.loss,
             duplication: fault.duplication,
@@ -62,8 +62,8 @@ impl Partial {
     }
 
     /// Returns a copy of `profile` with these overrides applied.
-    pub(super) fn over(&self, profile: &Profile) -> Profile {
-        Profile {
+    pub(super) fn merge_with_profile(&self, profile: &LinkProfile) -> LinkProfile {
+        LinkProfile {
             latency: self.latency.clone().unwrap_or_else(|| profile.latency.clone()),
             loss: self.loss.unwrap_or(profile.loss),
             duplication: self.duplication.unwrap_or(profile.duplication),
@@ -73,7 +73,7 @@ impl Partial {
         }
     }
 
-    pub(super) fn change<'a>(&'a self, link: &mut Link<'a>) {
+    pub(super) fn apply_to_link<'a>(&'a self, link: &mut EffectiveLink<'a>) {
         link.latency = self.latency.as_deref().unwrap_or(link.latency);
         link.loss = self.loss.unwrap_or(link.loss);
         link.duplication = self.duplication.unwrap_or(link.duplication);
@@ -83,9 +83,9 @@ impl Partial {
     }
 }
 
-impl Profile {
-    pub(super) fn new(table: &tables::Network) -> Profile {
-        Profile {
+impl LinkProfile {
+    pub(super) fn new(table: &tables::Network) -> LinkProfile {
+        LinkProfile {
             latency: Rc::new(LatencyTable::new(&table.latency)),
             loss: table.loss,
             duplication: table.duplication,
@@ -96,21 +96,23 @@ impl Profile {
     }
 
     /// Returns true if the link has neither corruption nor a bandwidth limit.
-    pub(super) fn is_plain(&self) -> bool {
+    pub(super) fn supports_fast_path(&self) -> bool {
         self.corruption == Ratio::ZERO && self.bandwidth.is_none()
     }
 
     /// Returns a message's latency, or `None` if the message is lost, reordered or duplicated.
     #[inline(always)]
-    pub(super) fn plain_arrival(&self, words: [u32; 4]) -> Option<u64> {
-        let link = self.link();
-        let plain = !link.loses(words) && !link.holds_back(words) && !link.copies(words);
-        if plain { Some(self.latency.sample(words[1])) } else { None }
+    pub(super) fn fast_path_delay(&self, random: [u32; 4]) -> Option<u64> {
+        let link = self.effective_link();
+        let is_simple = !link.should_drop(random)
+            && !link.should_reorder(random)
+            && !link.should_duplicate(random);
+        if is_simple { Some(self.latency.sample(random[1])) } else { None }
     }
 
     #[inline(always)]
-    pub(super) fn link(&self) -> Link<'_> {
-        Link {
+    pub(super) fn effective_link(&self) -> EffectiveLink<'_> {
+        EffectiveLink {
             latency: &self.latency,
             loss: self.loss,
             duplication: self.duplication,
@@ -123,7 +125,7 @@ impl Profile {
 
 /// The effective settings of a link at one point in time.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Link<'a> {
+pub(super) struct EffectiveLink<'a> {
     latency: &'a LatencyTable,
     loss: Ratio,
     duplication: Ratio,
@@ -132,59 +134,59 @@ pub(super) struct Link<'a> {
     pub(super) bandwidth: Option<Bandwidth>,
 }
 
-impl Link<'_> {
+impl EffectiveLink<'_> {
     #[inline]
-    fn loses(&self, words: [u32; 4]) -> bool {
-        self.loss.takes(words[0])
+    fn should_drop(&self, random: [u32; 4]) -> bool {
+        self.loss.sample_bool(random[0])
     }
 
     #[inline]
-    fn holds_back(&self, words: [u32; 4]) -> bool {
+    fn should_reorder(&self, random: [u32; 4]) -> bool {
         let share = self.reordering.share;
-        share != Ratio::ZERO && share.takes(words[2] << 16 | words[3] & 0xffff)
+        share != Ratio::ZERO && share.sample_bool(random[2] << 16 | random[3] & 0xffff)
     }
 
     #[inline]
-    fn copies(&self, words: [u32; 4]) -> bool {
-        self.duplication != Ratio::ZERO && self.duplication.takes(words[2])
+    fn should_duplicate(&self, random: [u32; 4]) -> bool {
+        self.duplication != Ratio::ZERO && self.duplication.sample_bool(random[2])
     }
 
     /// Decides a message's loss, latency, duplication and reordering from its random values.
-    pub(super) fn course(&self, words: [u32; 4]) -> Course {
-        if self.loses(words) {
-            return Course { arrival: Err(Loss::Dropped), copy: None, corrupted: false };
+    pub(super) fn decide_outcome(&self, random: [u32; 4]) -> LinkOutcome {
+        if self.should_drop(random) {
+            return LinkOutcome { arrival: Err(Loss::Dropped), copy: None, corrupted: false };
         }
-        let latency = self.latency.sample(words[1]);
-        let mut course = Course { arrival: Ok(latency), copy: None, corrupted: false };
-        if self.holds_back(words) {
+        let latency = self.latency.sample(random[1]);
+        let mut outcome = LinkOutcome { arrival: Ok(latency), copy: None, corrupted: false };
+        if self.should_reorder(random) {
             let by = self.reordering.by;
-            course.arrival = Ok(latency.saturating_add(by.at(words[3]).as_nanos()));
+            outcome.arrival = Ok(latency.saturating_add(by.at(random[3]).as_nanos()));
         }
-        if self.copies(words) {
-            course.copy = Some(self.latency.sample(words[3]));
+        if self.should_duplicate(random) {
+            outcome.copy = Some(self.latency.sample(random[3]));
         }
-        course
+        outcome
     }
 }
 
 impl Bandwidth {
     /// Returns the time at which a message of `size` bytes has been transmitted if it starts at
     /// `start`.
-    fn enqueue_until(&self, free: Time, size: u64) -> Time {
+    fn transmission_end(&self, start: Time, size: u64) -> Time {
         let nanos = u128::from(size) * 1_000_000_000;
         let nanos = nanos.div_ceil(u128::from(self.rate.as_bytes_per_second()));
-        free + Span::nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+        start + Span::nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
     /// Queues a message of `size` bytes on a link, and returns the new time until which the link is
     /// busy. An idle link accepts any message; a busy link rejects one that would overflow its
     /// queue.
-    pub(super) fn enqueue(&self, busy: Time, now: Time, size: u64) -> Result<Time, Loss> {
-        let waiting = u128::from(busy.since(now).as_nanos());
+    pub(super) fn enqueue(&self, busy_until: Time, now: Time, size: u64) -> Result<Time, Loss> {
+        let waiting = u128::from(busy_until.since(now).as_nanos());
         let backlog = waiting * u128::from(self.rate.as_bytes_per_second()) / 1_000_000_000;
         if waiting > 0 && backlog + u128::from(size) > u128::from(self.queue.count()) {
             return Err(Loss::Congested);
         }
-        Ok(self.enqueue_until(busy.max(now), size))
+        Ok(self.transmission_end(busy_until.max(now), size))
     }
 }

@@ -11,44 +11,47 @@
 //!   <https://acomputerscientistlearnsaws.blogspot.com/2017/04/aws-regions.html>.
 
 use super::links::LinkSet;
-use super::profile::Partial;
+use super::profile::LinkOverrides;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{self, Latency, ZoneLatencies};
 use crate::units::{Span, SpanRange};
 
 /// Round-trip times in microseconds, within a zone and for the zone pairs (1, 2), (1, 3) and (2,
 /// 3).
-struct RoundTrips {
+struct RoundTripTimes {
     within: u64,
     between: [u64; 3],
 }
 
-fn round_trips(preset: ZoneLatencies) -> RoundTrips {
+fn preset_round_trip_times(preset: ZoneLatencies) -> RoundTripTimes {
     match preset {
-        ZoneLatencies::OneDatacentre => RoundTrips { within: 446, between: [446; 3] },
-        ZoneLatencies::ThreeZones => RoundTrips { within: 446, between: [1_328, 2_112, 2_112] },
+        ZoneLatencies::OneDatacentre => RoundTripTimes { within: 446, between: [446; 3] },
+        ZoneLatencies::ThreeZones => RoundTripTimes { within: 446, between: [1_328, 2_112, 2_112] },
         ZoneLatencies::ThreeContinents => {
-            RoundTrips { within: 446, between: [80_550, 145_300, 212_400] }
+            RoundTripTimes { within: 446, between: [80_550, 145_300, 212_400] }
         }
     }
 }
 
 /// Returns the latency overrides for the links within and between zones.
-pub(super) fn entries(table: &tables::Network, roster: &Roster) -> Vec<(LinkSet, Partial)> {
+pub(super) fn latency_overrides(
+    table: &tables::Network,
+    roster: &Roster,
+) -> Vec<(LinkSet, LinkOverrides)> {
     let Some(preset) = table.zones else { return Vec::new() };
-    let trips = round_trips(preset);
-    let count = roster.everybody().count();
+    let trips = preset_round_trip_times(preset);
+    let count = roster.participants().count();
     let all: Vec<usize> = (0..count).collect();
-    let mut entries = vec![(LinkSet::new(count, &all, &all, false), one_way(trips.within))];
-    let places = |zone: usize| -> Vec<usize> {
-        roster.in_zone(zone).into_iter().map(|id| roster.place(id)).collect()
+    let mut entries = vec![(LinkSet::new(count, &all, &all, false), one_way_latency(trips.within))];
+    let indices = |zone: usize| -> Vec<usize> {
+        roster.zone_members(zone).into_iter().map(|id| roster.participant_index(id)).collect()
     };
-    let [first, second, third] = in_order(preset, roster);
+    let [first, second, third] = assign_zones_to_regions(preset, roster);
     let pairs = [(first, second), (first, third), (second, third)].into_iter().zip(trips.between);
     if preset != ZoneLatencies::OneDatacentre {
         entries.extend(pairs.map(|((one, other), trip)| {
-            let set = LinkSet::new(count, &places(one), &places(other), true);
-            (set, one_way(trip))
+            let set = LinkSet::new(count, &indices(one), &indices(other), true);
+            (set, one_way_latency(trip))
         }));
     }
     entries
@@ -59,20 +62,20 @@ const REGIONS: [[&str; 2]; 3] = [["us", "virginia"], ["eu", "ireland"], ["asia",
 
 /// Returns the zone indices in the order of the preset's figures. A zone named after a region is
 /// assigned to that region, and the other zones fill the remaining regions in listed order.
-fn in_order(preset: ZoneLatencies, roster: &Roster) -> [usize; 3] {
+fn assign_zones_to_regions(preset: ZoneLatencies, roster: &Roster) -> [usize; 3] {
     if preset != ZoneLatencies::ThreeContinents {
         return [0, 1, 2];
     }
     let find =
         |names: &[&str; 2]| roster.zones().iter().position(|zone| names.contains(&zone.as_str()));
-    let known = REGIONS.each_ref().map(find);
-    let mut others = (0..known.len()).filter(|zone| !known.contains(&Some(*zone)));
-    known.map(|zone| zone.or_else(|| others.next()).expect("as many zones as regions"))
+    let named_zones = REGIONS.each_ref().map(find);
+    let mut others = (0..named_zones.len()).filter(|zone| !named_zones.contains(&Some(*zone)));
+    named_zones.map(|zone| zone.or_else(|| others.next()).expect("as many zones as regions"))
 }
 
-fn one_way(round_trip: u64) -> Partial {
+fn one_way_latency(round_trip: u64) -> LinkOverrides {
     let half = Span::micros(round_trip) / 2;
-    Partial::latency(&Latency::Uniform(SpanRange::new(half * 9 / 10, half * 11 / 10)))
+    LinkOverrides::link_latency(&Latency::Uniform(SpanRange::new(half * 9 / 10, half * 11 / 10)))
 }
 
 #[cfg(test)]
@@ -81,11 +84,11 @@ mod tests {
     use crate::scenario::tables::{Cluster, Nodes, Zones};
 
     #[test]
-    fn zones_that_are_called_after_regions_have_their_latencies() {
+    fn zones_named_after_regions_map_to_those_regions() {
         let order = |preset, names: [&str; 3]| {
             let zones = Zones::Dealt(names.map(str::to_string).to_vec());
             let cluster = Cluster { zones, ..Cluster::new(Nodes::Count(3), 0) };
-            in_order(preset, &Roster::new(&cluster, &[]))
+            assign_zones_to_regions(preset, &Roster::new(&cluster, &[]))
         };
         assert_eq!(order(ZoneLatencies::ThreeContinents, ["eu", "us", "asia"]), [1, 0, 2]);
         assert_eq!(order(ZoneLatencies::ThreeContinents, ["tokyo", "eu", "us"]), [2, 1, 0]);

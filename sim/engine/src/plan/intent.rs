@@ -2,11 +2,11 @@
 //! contain no record of faults that `[chaos]` requests but cannot generate.
 
 use super::Planner;
-use crate::scenario::budget::{Claim, DRAWN};
+use crate::scenario::budget::{BudgetCategory, CHAOS_PREFIX};
 use crate::scenario::fault::Fault;
 use crate::scenario::tables::{Consistency, Isolation, Scenario};
 use crate::scenario::tree::steps;
-use crate::scenario::{Facts, Roster, Waiver};
+use crate::scenario::{ProtocolInfo, Roster, Waiver};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +63,7 @@ pub struct OperationKind {
 impl Intent {
     /// Computes the intent of the planner's scenario.
     #[must_use]
-    pub fn of(planner: &Planner<'_>) -> Intent {
+    pub fn from_planner(planner: &Planner<'_>) -> Intent {
         let (document, subject) = (planner.document(), planner.subject());
         let facts = subject.facts();
         let kinds = facts.operations.iter().map(|kind| OperationKind {
@@ -77,10 +77,10 @@ impl Intent {
         for document in std::iter::once(document).chain(&variations) {
             let Ok((scenario, _)) = subject.typed(document) else { continue };
             intent.waivers.extend(&scenario.checks.allow);
-            intent.checks_history |= checks_history(&scenario, &facts);
+            intent.checks_history |= is_history_checked(&scenario, &facts);
             intent.omits_clients &= !facts.operations.is_empty()
                 && scenario.cluster.clients == 0
-                && !document.has(&steps!["cluster", "clients"]);
+                && !document.contains_path(&steps!["cluster", "clients"]);
             for fault in &scenario.faults {
                 intent.faults.insert(fault.name.clone(), None);
             }
@@ -88,19 +88,22 @@ impl Intent {
             for (kind, _) in scenario.chaos.rates() {
                 // Crashes and partitions are generated regardless of the budget, and are later
                 // skipped or have no effect.
-                let claim = [("crash", Claim::Down), ("partition", Claim::Cut)];
+                let claim = [("crash", BudgetCategory::Down), ("partition", BudgetCategory::Cut)];
                 let claim = claim.into_iter().find(|(name, _)| *name == kind).map(|(_, it)| it);
-                let (without, with) =
-                    claim.map(|it| by_room(&scenario, &roster, it)).unwrap_or_default();
-                intent.faults.entry(chaos_source(kind)).or_insert_with(|| match claim {
-                    Some(Claim::Cut) if roster.node_count() == 1 => Some(Obstacle::Cluster),
-                    Some(claim) if with.is_empty() && !without.is_empty() => {
+                let (protected, eligible) = claim
+                    .map(|it| partition_kinds_by_budget(&scenario, &roster, it))
+                    .unwrap_or_default();
+                intent.faults.entry(chaos_source_key(kind)).or_insert_with(|| match claim {
+                    Some(BudgetCategory::Cut) if roster.node_count() == 1 => {
+                        Some(Obstacle::Cluster)
+                    }
+                    Some(claim) if eligible.is_empty() && !protected.is_empty() => {
                         Some(Obstacle::Budget(vec![format!("{} = 1", claim.key())]))
                     }
-                    _ => obstacle(planner, &scenario, kind, roster.node_count()),
+                    _ => find_obstacle(planner, &scenario, kind, roster.node_count()),
                 });
-                if claim == Some(Claim::Down) && !with.is_empty() {
-                    intent.never_crashed.extend(without);
+                if claim == Some(BudgetCategory::Down) && !eligible.is_empty() {
+                    intent.never_crashed.extend(protected);
                 }
             }
         }
@@ -111,33 +114,38 @@ impl Intent {
     /// generated fault, or the fault's name for an explicit one.
     #[must_use]
     pub fn source_of(fault: &Fault) -> String {
-        if fault.name.starts_with(DRAWN) {
-            chaos_source(fault.kind().name())
+        if fault.name.starts_with(CHAOS_PREFIX) {
+            chaos_source_key(fault.kind().name())
         } else {
             fault.name.clone()
         }
     }
 }
 
-fn chaos_source(kind: &str) -> String {
+fn chaos_source_key(kind: &str) -> String {
     format!("chaos.{kind}")
 }
 
 /// Splits the server kinds into those that the default budget protects from `claim` and those that
 /// it allows faults on. Both lists are empty if the scenario sets this limit explicitly.
-fn by_room(scenario: &Scenario, roster: &Roster, claim: Claim) -> (Vec<String>, Vec<String>) {
-    let (mut without, mut with) = (Vec::new(), Vec::new());
+fn partition_kinds_by_budget(
+    scenario: &Scenario,
+    roster: &Roster,
+    claim: BudgetCategory,
+) -> (Vec<String>, Vec<String>) {
+    let (mut protected, mut eligible) = (Vec::new(), Vec::new());
     for (index, kind) in roster.kinds().enumerate() {
         let has_servers = roster.members(index).any(|node| !roster.is_client_program(node));
         if has_servers && scenario.budget.limit(claim).is_none() {
-            let has_room = scenario.budget.most(claim, index, kind, true, roster) != Some(0);
-            if has_room { &mut with } else { &mut without }.push(kind.to_string());
+            let is_eligible =
+                scenario.budget.max_affected(claim, index, kind, true, roster) != Some(0);
+            if is_eligible { &mut eligible } else { &mut protected }.push(kind.to_string());
         }
     }
-    (without, with)
+    (protected, eligible)
 }
 
-fn checks_history(scenario: &Scenario, facts: &Facts) -> bool {
+fn is_history_checked(scenario: &Scenario, facts: &ProtocolInfo) -> bool {
     let consistency = scenario.checks.consistency.or(facts.consistencies.first().copied());
     let isolation = scenario.checks.isolation.or(facts.isolation);
     consistency.is_some_and(|level| level != Consistency::None)
@@ -146,38 +154,39 @@ fn checks_history(scenario: &Scenario, facts: &Facts) -> bool {
 
 /// Finds out why no fault of `kind` is generated. Tries each possible fix, so that the suggested
 /// fix is known to work.
-fn obstacle(
+fn find_obstacle(
     planner: &Planner<'_>,
     scenario: &Scenario,
     kind: &str,
     nodes: u32,
 ) -> Option<Obstacle> {
-    let source = chaos_source(kind);
-    let draws = |planner: &Planner<'_>| {
+    let source = chaos_source_key(kind);
+    let generates_fault = |planner: &Planner<'_>| {
         let mut plans = (0..PROBE_SEEDS).filter_map(|seed| planner.plan(seed).ok());
         plans.any(|plan| plan.faults.iter().any(|fault| Intent::source_of(fault) == source))
     };
-    let draws_with = |settings: &[String]| {
+    let generates_fault_with = |settings: &[String]| {
         let mut document = planner.document().clone();
         let mut settings = settings.iter().map(String::as_str).chain(["chaos.swarm=false"]);
         settings.all(|setting| document.set(setting).is_ok())
-            && Planner::new(planner.subject(), document).is_ok_and(|planner| draws(&planner))
+            && Planner::new(planner.subject(), document)
+                .is_ok_and(|planner| generates_fault(&planner))
     };
-    if draws(planner) || draws_with(&[]) {
+    if generates_fault(planner) || generates_fault_with(&[]) {
         return None;
     }
     let storm = scenario.scenario.duration.saturating_sub(scenario.scenario.calm);
     if storm.as_nanos() == 0 {
         return Some(Obstacle::NoStorm);
     }
-    if draws_with(&[format!("{source}.every={}ns", storm.as_nanos().div_ceil(10))]) {
+    if generates_fault_with(&[format!("{source}.every={}ns", storm.as_nanos().div_ceil(10))]) {
         return Some(Obstacle::Interval);
     }
-    let remedies: [&[&str]; 4] = [&["down"], &["cut"], &["wiped"], &["down", "wiped"]];
+    let budget_keys: [&[&str]; 4] = [&["down"], &["cut"], &["wiped"], &["down", "wiped"]];
     for limit in [1, nodes] {
-        for keys in remedies {
+        for keys in budget_keys {
             let settings: Vec<_> = keys.iter().map(|key| format!("budget.{key}={limit}")).collect();
-            if draws_with(&settings) {
+            if generates_fault_with(&settings) {
                 let limits = keys.iter().map(|key| format!("{key} = {limit}"));
                 return Some(Obstacle::Budget(limits.collect()));
             }

@@ -7,13 +7,16 @@ mod operations;
 mod planner;
 
 pub use intent::{Intent, Obstacle, OperationKind};
-pub(crate) use operations::trim;
+pub(crate) use operations::trim_trailing_empty;
 pub use planner::Planner;
+
+#[doc(hidden)]
+pub use crate::compat::plan::*;
 
 use crate::scenario::budget::Budget;
 use crate::scenario::fault::Fault;
 use crate::scenario::tables::{
-    Bounds, Checks, Clocks, Cluster, Disk, Heading, Limits, Network, Scenario, Workload,
+    Bounds, Checks, Clocks, Cluster, Disk, Limits, Network, Scenario, ScenarioHeader, Workload,
 };
 use crate::units::Span;
 use schemars::JsonSchema;
@@ -38,7 +41,7 @@ pub struct Plan {
     /// The keys and values that `[vary]` chose for this seed.
     pub varied: Vec<(String, String)>,
     /// The `[scenario]` table: protocol, duration, calm and expected violation.
-    pub scenario: Heading,
+    pub scenario: ScenarioHeader,
     /// The protocol's configuration.
     pub config: serde_json::Value,
     /// The nodes and clients.
@@ -114,7 +117,7 @@ pub struct Override {
     /// The 1-based position of the message among those of this kind from `from` to `to`.
     pub nth: u64,
     /// Whether the message is dropped or delivered, and with what latency.
-    pub fate: NamedFate,
+    pub fate: NamedDelivery,
     /// The delay after which a duplicate of the message arrives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<Span>,
@@ -123,7 +126,7 @@ pub struct Override {
 /// The forced outcome of a message that a plan overrides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum NamedFate {
+pub enum NamedDelivery {
     /// The message is dropped.
     Drop,
     /// The message is delivered after this delay.

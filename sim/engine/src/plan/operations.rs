@@ -14,12 +14,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use std::fmt;
 
-type Lists = Vec<Vec<PlannedOperation>>;
+type OperationLists = Vec<Vec<PlannedOperation>>;
 
 /// An operation together with the client that issues it.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Addressed {
+pub(super) struct ClientOperation {
     /// The client that issues the operation, such as `c1`.
     client: String,
     /// The time at which the operation is issued, even if earlier ones are still pending. If
@@ -34,26 +34,26 @@ pub(super) struct Addressed {
 }
 
 pub(super) fn serialize<S: Serializer>(
-    lists: &Option<Lists>,
+    lists: &Option<OperationLists>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     let Some(lists) = lists else { return serializer.serialize_none() };
-    let mut all: Vec<Addressed> = Vec::new();
+    let mut all: Vec<ClientOperation> = Vec::new();
     for (index, list) in lists.iter().enumerate() {
         let client = NodeId::client(index as u32).to_string();
-        let addressed = |planned: &PlannedOperation| Addressed {
+        let with_client = |planned: &PlannedOperation| ClientOperation {
             client: client.clone(),
             at: planned.at,
             not_before: planned.not_before,
             operation: planned.operation.clone(),
         };
-        all.extend(list.iter().map(addressed));
+        all.extend(list.iter().map(with_client));
     }
     // Sort by time, but preserve the order of each client's operations.
     let mut latest: std::collections::BTreeMap<String, Span> = Default::default();
-    all.sort_by_cached_key(|one| {
-        let latest = latest.entry(one.client.clone()).or_default();
-        *latest = one.at.or(one.not_before).unwrap_or_default().max(*latest);
+    all.sort_by_cached_key(|entry| {
+        let latest = latest.entry(entry.client.clone()).or_default();
+        *latest = entry.at.or(entry.not_before).unwrap_or_default().max(*latest);
         *latest
     });
     all.serialize(serializer)
@@ -61,52 +61,54 @@ pub(super) fn serialize<S: Serializer>(
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(
     deserializer: D,
-) -> Result<Option<Lists>, D::Error> {
-    let entries = Vec::<Entry>::deserialize(deserializer)?;
-    let alone = entries.iter().any(|entry| matches!(entry, Entry::One(_)));
-    let mut lists: Lists = Vec::new();
+) -> Result<Option<OperationLists>, D::Error> {
+    let entries = Vec::<OperationEntry>::deserialize(deserializer)?;
+    let is_flat = entries.iter().any(|entry| matches!(entry, OperationEntry::Single(_)));
+    let mut lists: OperationLists = Vec::new();
     for entry in entries {
         match entry {
-            Entry::List(list) if !alone => lists.push(list),
-            Entry::List(_) => {
-                return Err(D::Error::custom("either all operations must name their client, or none"));
+            OperationEntry::List(list) if !is_flat => lists.push(list),
+            OperationEntry::List(_) => {
+                return Err(D::Error::custom(
+                    "either all operations must name their client, or none",
+                ));
             }
-            Entry::One(one) => {
-                let index = client_index(&one.client).map_err(D::Error::custom)?;
+            OperationEntry::Single(single) => {
+                let index = parse_client_index(&single.client).map_err(D::Error::custom)?;
                 lists.resize(lists.len().max(index + 1), Vec::new());
-                let Addressed { at, not_before, operation, .. } = one;
+                let ClientOperation { at, not_before, operation, .. } = single;
                 lists[index].push(PlannedOperation { at, not_before, operation });
             }
         }
     }
-    trim(&mut lists);
+    trim_trailing_empty(&mut lists);
     Ok(Some(lists))
 }
 
 /// Removes trailing empty lists. A client without a list has no operations.
-pub(crate) fn trim(lists: &mut Lists) {
+pub(crate) fn trim_trailing_empty(lists: &mut OperationLists) {
     while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
 /// The highest client number allowed in a plan file.
 const CLIENTS_MAX: usize = 1_000_000;
 
-fn client_index(name: &str) -> Result<usize, String> {
+fn parse_client_index(name: &str) -> Result<usize, String> {
     let number = name.strip_prefix('c').and_then(|number| number.parse::<usize>().ok());
-    let known = number.filter(|number| (1..=CLIENTS_MAX).contains(number));
-    known
+    let in_range = number.filter(|number| (1..=CLIENTS_MAX).contains(number));
+    in_range
         .map(|number| number - 1)
         .ok_or_else(|| format!("`{name}` is not a valid client name such as `c1`"))
 }
 
 /// An element of the serialized list: a single operation, or all operations of one client.
-enum Entry {
-    One(Addressed),
+enum OperationEntry {
+    Single(ClientOperation),
     List(Vec<PlannedOperation>),
 }
 
-impl<'de> Deserialize<'de> for Entry {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entry, D::Error> {
+impl<'de> Deserialize<'de> for OperationEntry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<OperationEntry, D::Error> {
         deserializer.deserialize_any(EntryVisitor)
     }
 }
@@ -114,17 +116,17 @@ impl<'de> Deserialize<'de> for Entry {
 struct EntryVisitor;
 
 impl<'de> Visitor<'de> for EntryVisitor {
-    type Value = Entry;
+    type Value = OperationEntry;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an operation with its client, or the operations of one client")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Entry, A::Error> {
-        Addressed::deserialize(MapAccessDeserializer::new(map)).map(Entry::One)
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<OperationEntry, A::Error> {
+        ClientOperation::deserialize(MapAccessDeserializer::new(map)).map(OperationEntry::Single)
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Entry, A::Error> {
-        Vec::deserialize(SeqAccessDeserializer::new(list)).map(Entry::List)
+    fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<OperationEntry, A::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(list)).map(OperationEntry::List)
     }
 }

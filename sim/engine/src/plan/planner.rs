@@ -2,9 +2,9 @@
 
 use super::Plan;
 use crate::chaos;
-use crate::consistency::quieten;
+use crate::consistency::add_read_only_phases;
 use crate::misuse::blame_planner;
-use crate::scenario::facts::Facts;
+use crate::scenario::facts::ProtocolInfo;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::Scenario;
 use crate::scenario::{Document, ScenarioError};
@@ -15,7 +15,7 @@ use serde_json::Value;
 pub struct Planner<'a> {
     subject: &'a dyn Subject,
     document: Document,
-    facts: Facts,
+    facts: ProtocolInfo,
     /// The cached scenario and configuration, if the document has no `[vary]` keys.
     fixed: Option<(Scenario, Value)>,
 }
@@ -63,15 +63,15 @@ impl<'a> Planner<'a> {
                 (scenario, config, varied)
             }
         };
-        quieten(&mut scenario, &self.facts);
+        add_read_only_phases(&mut scenario, &self.facts);
         let checks = &mut scenario.checks;
         for limit in [&mut checks.final_reads, &mut checks.recovers_within].into_iter().flatten() {
-            *limit = limit.resolved(&scenario.workload);
+            *limit = limit.resolve_default(&scenario.workload);
         }
         let roster = Roster::new(&scenario.cluster, &self.facts.kinds);
         let name = self.document.name();
         let name = name.strip_suffix(".toml").unwrap_or(name);
-        let storm = blame_planner(name, seed, || chaos::storm(&scenario, &roster, seed));
+        let storm = blame_planner(name, seed, || chaos::generate_faults(&scenario, &roster, seed));
         Ok(Plan::new(name, seed, scenario, config, storm, varied))
     }
 }

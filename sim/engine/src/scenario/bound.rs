@@ -57,9 +57,9 @@ impl Number {
         self.0
     }
 
-    fn decimal(number: f64) -> Option<Number> {
-        let plain = number.is_finite() && number.abs() <= DECIMAL_MAX;
-        plain.then(|| Number(libm::round(number * 1e6) as i64))
+    fn from_f64(number: f64) -> Option<Number> {
+        let in_range = number.is_finite() && number.abs() <= DECIMAL_MAX;
+        in_range.then(|| Number(libm::round(number * 1e6) as i64))
     }
 }
 
@@ -67,8 +67,8 @@ impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let sign = if self.0 < 0 { "-" } else { "" };
         let million = MILLION.unsigned_abs();
-        let (whole, part) = (self.0.unsigned_abs() / million, self.0.unsigned_abs() % million);
-        let text = format!("{sign}{whole}.{part:06}");
+        let (whole, fraction) = (self.0.unsigned_abs() / million, self.0.unsigned_abs() % million);
+        let text = format!("{sign}{whole}.{fraction:06}");
         f.pad(text.trim_end_matches('0').trim_end_matches('.'))
     }
 }
@@ -134,13 +134,13 @@ impl Serialize for Bound {
 
 impl<'de> Deserialize<'de> for Bound {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Bound, D::Error> {
-        deserializer.deserialize_any(Written)
+        deserializer.deserialize_any(BoundVisitor)
     }
 }
 
-struct Written;
+struct BoundVisitor;
 
-impl de::Visitor<'_> for Written {
+impl de::Visitor<'_> for BoundVisitor {
     type Value = Bound;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -160,22 +160,24 @@ impl de::Visitor<'_> for Written {
     }
 
     fn visit_u64<E: de::Error>(self, number: u64) -> Result<Bound, E> {
-        let signed = i64::try_from(number).map_err(|_| E::custom(too_far(number)))?;
+        let signed = i64::try_from(number).map_err(|_| E::custom(out_of_range_message(number)))?;
         self.visit_i64(signed)
     }
 
     fn visit_i64<E: de::Error>(self, number: i64) -> Result<Bound, E> {
-        let millionths = number.checked_mul(MILLION).ok_or_else(|| E::custom(too_far(number)))?;
+        let millionths =
+            number.checked_mul(MILLION).ok_or_else(|| E::custom(out_of_range_message(number)))?;
         Ok(Bound::Number(Number(millionths)))
     }
 
     fn visit_f64<E: de::Error>(self, number: f64) -> Result<Bound, E> {
-        let read = Number::decimal(number).ok_or_else(|| E::custom(too_far(number)))?;
-        Ok(Bound::Number(read))
+        let parsed =
+            Number::from_f64(number).ok_or_else(|| E::custom(out_of_range_message(number)))?;
+        Ok(Bound::Number(parsed))
     }
 }
 
-fn too_far(number: impl fmt::Display) -> String {
+fn out_of_range_message(number: impl fmt::Display) -> String {
     format!("the number {number} is out of range for a bound")
 }
 

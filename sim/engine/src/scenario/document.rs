@@ -3,20 +3,23 @@
 //!
 //! Invariant: only [`Document::set`] and [`Document::vary`] change the contents of a document.
 
-use super::error::{Position, ScenarioError, help as suggest};
+use super::error::{Position, ScenarioError, suggest_fix as suggest};
 use super::fault::Fault;
 use super::path;
-use super::read::{Misread, Reader, table_name};
+use super::read::{DeserializeError, ValueDeserializer, describe_table};
 use super::tables::Scenario;
-use super::tree::{self, Entry, Node, Place, Step, Table, Value, steps};
-use super::vary::{self, Wrong};
+use super::tree::{self, Entry, PathSegment, SourceLocation, Table, Value, ValueKind, steps};
+use super::vary::{self, LocatedError};
 use crate::units::Span;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::scenario_document::*;
+
 /// Top-level tables that are not fields of [`Scenario`].
-const BESIDE: [&str; 2] = ["config", "vary"];
+const EXTRA_TABLES: [&str; 2] = ["config", "vary"];
 
 /// A parsed scenario file. It is cheap enough to clone for every seed.
 ///
@@ -43,13 +46,13 @@ const BESIDE: [&str; 2] = ["config", "vary"];
 /// ```
 #[derive(Clone, Debug)]
 pub struct Document {
-    sources: Arc<Vec<Source>>,
+    sources: Arc<Vec<ValueSource>>,
     root: Value,
 }
 
 /// One combination of `[vary]` values in a grid.
 #[derive(Clone, Debug)]
-pub struct Cell {
+pub struct GridCell {
     /// The varied keys and their values, in file order.
     pub keys: Vec<(String, String)>,
     /// The document with these values applied.
@@ -61,7 +64,7 @@ pub const CELLS_MAX: usize = 10_000;
 
 /// The origin of a value: the scenario file, or a command-line option, which has no `text`.
 #[derive(Clone, Debug)]
-struct Source {
+struct ValueSource {
     name: String,
     text: Option<String>,
 }
@@ -77,11 +80,11 @@ impl Document {
         let text = &text.replace("\r\n", "\n");
         let root = tree::parse(text, 0).map_err(|(message, offset)| ScenarioError {
             name: name.to_string(),
-            position: Some(Position::of(text, offset)),
+            position: Some(Position::from_offset(text, offset)),
             message,
             help: None,
         })?;
-        let source = Source { name: name.to_string(), text: Some(text.to_string()) };
+        let source = ValueSource { name: name.to_string(), text: Some(text.to_string()) };
         Ok(Document { sources: Arc::new(vec![source]), root })
     }
 
@@ -96,20 +99,24 @@ impl Document {
         protocol: &str,
     ) -> Result<Document, ScenarioError> {
         let mut document = Document::parse(name, text)?;
-        document.supply(&["format"], Node::Integer(1));
-        document.supply(&["scenario", "protocol"], Node::Text(protocol.to_string()));
-        document.supply(&["scenario", "duration"], Node::Text("30s".to_string()));
-        let duration = document.text_at(&steps!["scenario", "duration"]).map(str::parse::<Span>);
+        document.set_if_absent(&["format"], ValueKind::Integer(1));
+        document.set_if_absent(&["scenario", "protocol"], ValueKind::Text(protocol.to_string()));
+        document.set_if_absent(&["scenario", "duration"], ValueKind::Text("30s".to_string()));
+        let duration = document.string_at(&steps!["scenario", "duration"]).map(str::parse::<Span>);
         let third = duration.and_then(Result::ok).map_or(Span::ZERO, |duration| duration / 3);
         let calm = Span::secs(10).min(third);
-        document.supply(&["scenario", "calm"], Node::Text(calm.to_string()));
+        document.set_if_absent(&["scenario", "calm"], ValueKind::Text(calm.to_string()));
         Ok(document)
     }
 
     /// Creates an empty document for reporting errors in a plan, which have no line numbers.
     pub(crate) fn without_text(name: &str) -> Document {
-        let root = tree::parse("", 0).unwrap_or_else(|_| unreachable!("an empty string is valid TOML"));
-        Document { sources: Arc::new(vec![Source { name: name.to_string(), text: None }]), root }
+        let root =
+            tree::parse("", 0).unwrap_or_else(|_| unreachable!("an empty string is valid TOML"));
+        Document {
+            sources: Arc::new(vec![ValueSource { name: name.to_string(), text: None }]),
+            root,
+        }
     }
 
     /// Returns the file name.
@@ -130,11 +137,11 @@ impl Document {
     /// Returns an error if `scenario.protocol` is missing or is not a string.
     pub fn protocol(&self) -> Result<&str, ScenarioError> {
         let steps = steps!["scenario", "protocol"];
-        let Some(value) = self.root.at(&steps) else {
+        let Some(value) = self.root.get_path(&steps) else {
             return Err(self.error(&steps[..1], "missing key `protocol` in [scenario]"));
         };
-        let found = || format!("expected a string in quotes, found {}", value.described());
-        value.as_text().ok_or_else(|| self.error(&steps, found()))
+        let found = || format!("expected a string in quotes, found {}", value.describe());
+        value.as_str().ok_or_else(|| self.error(&steps, found()))
     }
 
     /// Returns the error to report when the scenario's protocol is not in `known`.
@@ -158,28 +165,30 @@ impl Document {
     /// value is malformed TOML. Unknown keys are only detected later, when the document is
     /// deserialized.
     pub fn set(&mut self, assignment: &str) -> Result<(), ScenarioError> {
-        let refused = |key: &str, message: String, help: Option<String>| {
+        let set_error = |key: &str, message: String, help: Option<String>| {
             let name = format!("--set {key}");
             ScenarioError { name, position: None, message, help }
         };
         let Some((key, text)) = assignment.split_once('=') else {
             let message = "expected KEY=VALUE, such as network.loss=5%".to_string();
-            return Err(refused(assignment, message, None));
+            return Err(set_error(assignment, message, None));
         };
         let (key, text) = (key.trim(), text.trim());
-        let names = path::names(key).map_err(|message| refused(key, message, None))?;
+        let names = path::split_segments(key).map_err(|message| set_error(key, message, None))?;
         if names[0] == "vary" {
             let message = "[vary] cannot be set; set the key that it varies".to_string();
-            return Err(refused(key, message, None));
+            return Err(set_error(key, message, None));
         }
-        let number = u32::try_from(self.sources.len()).expect("the number of options fits in a u32");
-        let value = bare_or_toml(text, number).map_err(|message| refused(key, message, None))?;
-        let steps = path::steps(&self.root, &names)
-            .map_err(|(message, help)| refused(key, message, help))?;
-        path::put(&mut self.root, &steps, value.place, value)
-            .map_err(|message| refused(key, message, None))?;
-        vary::forget(&mut self.root, &names);
-        let source = Source { name: format!("--set {key}"), text: None };
+        let source_index =
+            u32::try_from(self.sources.len()).expect("the number of options fits in a u32");
+        let value = parse_option_value(text, source_index)
+            .map_err(|message| set_error(key, message, None))?;
+        let steps = path::resolve_steps(&self.root, &names)
+            .map_err(|(message, help)| set_error(key, message, help))?;
+        path::set_value(&mut self.root, &steps, value.location, value)
+            .map_err(|message| set_error(key, message, None))?;
+        vary::remove_variations(&mut self.root, &names);
+        let source = ValueSource { name: format!("--set {key}"), text: None };
         Arc::make_mut(&mut self.sources).push(source);
         Ok(())
     }
@@ -190,13 +199,15 @@ impl Document {
     /// # Errors
     /// Returns an error if a path cannot be resolved or a variation is neither a list nor a range.
     pub fn vary(&mut self, seed: u64) -> Result<Vec<(String, String)>, ScenarioError> {
-        let mut drawn = Vec::new();
-        for variation in vary::all(&self.root).map_err(|wrong| self.locate(wrong))? {
-            let value = variation.draw(seed).map_err(|wrong| self.locate(wrong))?;
-            drawn.push((variation.key.clone(), value.written()));
-            self.put_variation(&variation, value)?;
+        let mut chosen = Vec::new();
+        for variation in
+            vary::parse_variations(&self.root).map_err(|error| self.locate_error(error))?
+        {
+            let value = variation.sample(seed).map_err(|error| self.locate_error(error))?;
+            chosen.push((variation.key.clone(), value.to_cli_string()));
+            self.apply_variation(&variation, value)?;
         }
-        Ok(drawn)
+        Ok(chosen)
     }
 
     /// Returns one copy of the document for each value that `[vary]` can choose (both ends of a
@@ -206,10 +217,12 @@ impl Document {
     /// Returns an error in the same cases as [`Document::vary`].
     pub fn variations(&self) -> Result<Vec<Document>, ScenarioError> {
         let mut documents = Vec::new();
-        for variation in vary::all(&self.root).map_err(|wrong| self.locate(wrong))? {
-            for value in variation.ends().map_err(|wrong| self.locate(wrong))? {
+        for variation in
+            vary::parse_variations(&self.root).map_err(|error| self.locate_error(error))?
+        {
+            for value in variation.boundary_values().map_err(|error| self.locate_error(error))? {
                 let mut document = self.clone();
-                document.put_variation(&variation, value)?;
+                document.apply_variation(&variation, value)?;
                 documents.push(document);
             }
         }
@@ -222,29 +235,30 @@ impl Document {
     /// # Errors
     /// Returns an error in the same cases as [`Document::vary`], or if nothing is varied, a
     /// variation is a range, or there are more than [`CELLS_MAX`] combinations.
-    pub fn cells(&self) -> Result<Vec<Cell>, ScenarioError> {
-        let variations = vary::all(&self.root).map_err(|wrong| self.locate(wrong))?;
+    pub fn grid_cells(&self) -> Result<Vec<GridCell>, ScenarioError> {
+        let variations =
+            vary::parse_variations(&self.root).map_err(|error| self.locate_error(error))?;
         if variations.is_empty() {
             return Err(self.error(&steps!["vary"], "a grid needs a [vary] with lists in it"));
         }
-        let mut cells = vec![Cell { keys: Vec::new(), document: self.clone() }];
+        let mut cells = vec![GridCell { keys: Vec::new(), document: self.clone() }];
         for variation in &variations {
-            let items = variation.items().map_err(|wrong| self.locate(wrong))?;
+            let items = variation.list_values().map_err(|error| self.locate_error(error))?;
             if cells.len().saturating_mul(items.len()) > CELLS_MAX {
                 let message = format!("a grid has at most {CELLS_MAX} cells");
-                return Err(self.locate(Wrong::at(variation.place, message)));
+                return Err(self.locate_error(LocatedError::new(variation.location, message)));
             }
-            let mut finer = Vec::new();
-            for Cell { keys, document } in &cells {
+            let mut expanded = Vec::new();
+            for GridCell { keys, document } in &cells {
                 for item in items {
-                    let mut cell = Cell { keys: keys.clone(), document: document.clone() };
-                    cell.keys.push((variation.key.clone(), item.written()));
-                    cell.document.put_variation(variation, item.clone())?;
-                    vary::forget(&mut cell.document.root, &variation.names);
-                    finer.push(cell);
+                    let mut cell = GridCell { keys: keys.clone(), document: document.clone() };
+                    cell.keys.push((variation.key.clone(), item.to_cli_string()));
+                    cell.document.apply_variation(variation, item.clone())?;
+                    vary::remove_variations(&mut cell.document.root, &variation.segments);
+                    expanded.push(cell);
                 }
             }
-            cells = finer;
+            cells = expanded;
         }
         Ok(cells)
     }
@@ -255,9 +269,9 @@ impl Document {
     /// Returns an error if a key is unknown, missing or duplicated, or if a value is invalid.
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
         self.check_format()?;
-        let read = Scenario::deserialize(Reader::new(&self.root, &BESIDE));
-        let mut scenario = read.map_err(|error| self.misread(&error, &[]))?;
-        super::fault::name_faults(&mut scenario);
+        let result = Scenario::deserialize(ValueDeserializer::new(&self.root, &EXTRA_TABLES));
+        let mut scenario = result.map_err(|error| self.locate_deserialize_error(&error, &[]))?;
+        super::fault::assign_default_names(&mut scenario);
         Ok(scenario)
     }
 
@@ -267,9 +281,9 @@ impl Document {
     /// Returns an error in the same cases as [`Document::scenario`].
     pub fn config<C: DeserializeOwned + Default>(&self) -> Result<C, ScenarioError> {
         let steps = steps!["config"];
-        let Some(value) = self.root.at(&steps) else { return Ok(C::default()) };
-        let read = C::deserialize(Reader::new(value, &[]));
-        read.map_err(|error| self.misread(&error, &steps))
+        let Some(value) = self.root.get_path(&steps) else { return Ok(C::default()) };
+        let result = C::deserialize(ValueDeserializer::new(value, &[]));
+        result.map_err(|error| self.locate_deserialize_error(&error, &steps))
     }
 
     /// Like [`Document::config`], but the keys of the table at `steps` override those of
@@ -278,125 +292,148 @@ impl Document {
     /// # Errors
     /// Returns an error in the same cases as [`Document::scenario`]. An error in an override points
     /// to the overriding key.
-    pub(crate) fn config_with<C: DeserializeOwned + Default>(
+    pub(crate) fn config_with_overrides<C: DeserializeOwned + Default>(
         &self,
-        steps: &[Step],
+        steps: &[PathSegment],
     ) -> Result<C, ScenarioError> {
-        let empty = Value { place: Place::default(), node: Node::Table(Table::default()) };
-        let mut config = self.root.at(&steps!["config"]).cloned().unwrap_or(empty);
-        if let Some(over) = self.root.at(steps) {
-            config.overlay(over);
+        let empty =
+            Value { location: SourceLocation::default(), node: ValueKind::Table(Table::default()) };
+        let mut config = self.root.get_path(&steps!["config"]).cloned().unwrap_or(empty);
+        if let Some(overrides) = self.root.get_path(steps) {
+            config.overlay(overrides);
         }
-        let read = C::deserialize(Reader::new(&config, &[]));
-        read.map_err(|error| self.misread(&error, &steps!["config"]))
+        let result = C::deserialize(ValueDeserializer::new(&config, &[]));
+        result.map_err(|error| self.locate_deserialize_error(&error, &steps!["config"]))
     }
 
     fn check_format(&self) -> Result<(), ScenarioError> {
-        match self.root.at(&steps!["format"]).map(|value| &value.node) {
-            Some(Node::Integer(format)) if *format != 1 => {
-                let message = format!("format {format} is not supported; this squall reads format 1");
+        match self.root.get_path(&steps!["format"]).map(|value| &value.node) {
+            Some(ValueKind::Integer(format)) if *format != 1 => {
+                let message =
+                    format!("format {format} is not supported; this squall reads format 1");
                 Err(self.error(&steps!["format"], message))
             }
             _ => Ok(()),
         }
     }
 
-    fn put_variation(
+    fn apply_variation(
         &mut self,
         variation: &vary::Variation,
         value: Value,
     ) -> Result<(), ScenarioError> {
-        let place = variation.place;
-        let steps = path::steps(&self.root, &variation.names)
-            .map_err(|(message, help)| self.locate(Wrong { place, message, help }))?;
-        path::put(&mut self.root, &steps, place, value)
-            .map_err(|message| self.locate(Wrong::at(place, message)))
+        let location = variation.location;
+        let steps =
+            path::resolve_steps(&self.root, &variation.segments).map_err(|(message, help)| {
+                self.locate_error(LocatedError { location, message, help })
+            })?;
+        path::set_value(&mut self.root, &steps, location, value)
+            .map_err(|message| self.locate_error(LocatedError::new(location, message)))
     }
 
-    fn supply(&mut self, keys: &[&str], node: Node) {
-        let steps: Vec<Step> = keys.iter().map(|key| Step::from(*key)).collect();
-        if self.root.at(&steps).is_none() {
-            let place = Place::default();
+    fn set_if_absent(&mut self, keys: &[&str], node: ValueKind) {
+        let steps: Vec<PathSegment> = keys.iter().map(|key| PathSegment::from(*key)).collect();
+        if self.root.get_path(&steps).is_none() {
+            let location = SourceLocation::default();
             // If a parent is not a table, deserialization reports the error later.
-            let _ = path::put(&mut self.root, &steps, place, Value { place, node });
+            let _ = path::set_value(&mut self.root, &steps, location, Value { location, node });
         }
     }
 
     /// Returns true if the document has a value at `steps`.
-    pub(crate) fn has(&self, steps: &[Step]) -> bool {
-        self.root.at(steps).is_some()
+    pub(crate) fn contains_path(&self, steps: &[PathSegment]) -> bool {
+        self.root.get_path(steps).is_some()
     }
 
     /// Returns the string at `steps`, if there is one.
-    pub(crate) fn text_at(&self, steps: &[Step]) -> Option<&str> {
-        self.root.at(steps).and_then(Value::as_text)
+    pub(crate) fn string_at(&self, steps: &[PathSegment]) -> Option<&str> {
+        self.root.get_path(steps).and_then(Value::as_str)
     }
 
-    fn misread(&self, error: &Misread, base: &[Step]) -> ScenarioError {
-        let (message, help) = error.explain(base, &BESIDE);
-        self.locate(Wrong { place: error.place.unwrap_or_default(), message, help })
+    fn locate_deserialize_error(
+        &self,
+        error: &DeserializeError,
+        base: &[PathSegment],
+    ) -> ScenarioError {
+        let (message, help) = error.message_and_help(base, &EXTRA_TABLES);
+        self.locate_error(LocatedError {
+            location: error.location.unwrap_or_default(),
+            message,
+            help,
+        })
     }
 
     /// Creates an error located at the value at `steps`, or at its closest existing ancestor.
-    pub(crate) fn error(&self, steps: &[Step], message: impl Into<String>) -> ScenarioError {
-        self.locate(Wrong::at(self.value_place(steps), self.with_plan_key(steps, message.into())))
+    pub(crate) fn error(&self, steps: &[PathSegment], message: impl Into<String>) -> ScenarioError {
+        self.locate_error(LocatedError::new(
+            self.value_location(steps),
+            self.prefix_plan_key(steps, message.into()),
+        ))
     }
 
     /// Prefixes the message with the key, as in `plan.faults[0].at: `, if the document is a plan
     /// and therefore has no line numbers.
-    fn with_plan_key(&self, steps: &[Step], message: String) -> String {
+    fn prefix_plan_key(&self, steps: &[PathSegment], message: String) -> String {
         if self.sources[0].text.is_some() {
             return message;
         }
-        let segment = |step: &Step| match step {
-            Step::Key(key) => format!(".{key}"),
-            Step::Item(index) => format!("[{index}]"),
+        let segment = |step: &PathSegment| match step {
+            PathSegment::Key(key) => format!(".{key}"),
+            PathSegment::Index(index) => format!("[{index}]"),
         };
         format!("plan{}: {message}", steps.iter().map(segment).collect::<String>())
     }
 
     /// Creates an error located at the key at `steps` rather than at its value.
-    pub(crate) fn key_error(&self, steps: &[Step], message: impl Into<String>) -> ScenarioError {
-        let place = match steps.split_last() {
-            Some((Step::Key(key), above)) => self
+    pub(crate) fn key_error(
+        &self,
+        steps: &[PathSegment],
+        message: impl Into<String>,
+    ) -> ScenarioError {
+        let location = match steps.split_last() {
+            Some((PathSegment::Key(key), parent)) => self
                 .root
-                .at(above)
+                .get_path(parent)
                 .and_then(Value::as_table)
                 .and_then(|table| table.entry(key))
-                .map(|entry| entry.place),
+                .map(|entry| entry.location),
             _ => None,
         };
-        let place = place.unwrap_or_else(|| self.value_place(steps));
-        self.locate(Wrong::at(place, self.with_plan_key(steps, message.into())))
+        let location = location.unwrap_or_else(|| self.value_location(steps));
+        self.locate_error(LocatedError::new(location, self.prefix_plan_key(steps, message.into())))
     }
 
     /// Creates an error for a key that is missing from the table at `steps`.
-    pub(crate) fn missing(&self, steps: &[Step], key: &str) -> ScenarioError {
-        self.error(steps, format!("missing key `{key}` {}", table_name(steps)))
+    pub(crate) fn missing_key_error(&self, steps: &[PathSegment], key: &str) -> ScenarioError {
+        self.error(steps, format!("missing key `{key}` {}", describe_table(steps)))
     }
 
-    fn value_place(&self, steps: &[Step]) -> Place {
-        let known = (0..=steps.len()).rev().find_map(|length| self.root.at(&steps[..length]));
-        known.map(|value| value.place).unwrap_or_default()
+    fn value_location(&self, steps: &[PathSegment]) -> SourceLocation {
+        let closest =
+            (0..=steps.len()).rev().find_map(|length| self.root.get_path(&steps[..length]));
+        closest.map(|value| value.location).unwrap_or_default()
     }
 
     /// Resolves the error's location to a line and column, or to the option that set the value.
-    fn locate(&self, Wrong { place, message, help }: Wrong) -> ScenarioError {
-        let source = &self.sources[(place.text as usize).min(self.sources.len() - 1)];
-        let start = place.start as usize;
-        let position = source.text.as_ref().map(|text| Position::of(text, start));
+    fn locate_error(
+        &self,
+        LocatedError { location, message, help }: LocatedError,
+    ) -> ScenarioError {
+        let source = &self.sources[(location.source as usize).min(self.sources.len() - 1)];
+        let start = location.offset as usize;
+        let position = source.text.as_ref().map(|text| Position::from_offset(text, start));
         ScenarioError { name: source.name.clone(), position, message, help }
     }
 }
 
 /// Parses `text` as a TOML value, falling back to an unquoted string.
-fn bare_or_toml(text: &str, number: u32) -> Result<Value, String> {
-    match tree::parse_value(text, number) {
+fn parse_option_value(text: &str, source_index: u32) -> Result<Value, String> {
+    match tree::parse_value(text, source_index) {
         Ok(value) => Ok(value),
         Err((message, _)) if text.starts_with(['[', '{', '"', '\'']) => Err(message),
         Err(_) => {
-            let place = Place { text: number, start: 0 };
-            Ok(Value { place, node: Node::Text(text.to_string()) })
+            let location = SourceLocation { source: source_index, offset: 0 };
+            Ok(Value { location, node: ValueKind::Text(text.to_string()) })
         }
     }
 }
@@ -404,7 +441,7 @@ fn bare_or_toml(text: &str, number: u32) -> Result<Value, String> {
 /// Returns the name by which a path addresses an element of an array of tables: its `name` key or,
 /// for an unnamed fault, its kind and position.
 pub(crate) fn element_name(table: &Table, index: usize) -> Option<String> {
-    if let Some(name) = table.get("name").and_then(Value::as_text) {
+    if let Some(name) = table.get("name").and_then(Value::as_str) {
         return Some(name.to_string());
     }
     let kind = |entry: &&Entry| Fault::KINDS.contains(&entry.key.as_str());

@@ -4,6 +4,9 @@
 
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::scenario_error::*;
+
 /// An error in a scenario, detected before any run starts.
 ///
 /// Example: `raft/cut.toml:9:1: unknown key `latancy` in [network]; did you mean `latency`?`.
@@ -31,26 +34,26 @@ pub struct Position {
 impl Position {
     /// Returns the position of the byte at `offset` in `text`.
     #[must_use]
-    pub fn of(text: &str, offset: usize) -> Position {
+    pub fn from_offset(text: &str, offset: usize) -> Position {
         let offset = (0..=offset.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
         let before = &text[..offset.expect("0 is a boundary")];
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
         let column = before[line_start..].chars().count() + 1;
-        let small = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
-        Position { line: small(line), column: small(column) }
+        let saturate = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+        Position { line: saturate(line), column: saturate(column) }
     }
 }
 
 impl fmt::Display for ScenarioError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&one_line(&self.name))?;
+        f.write_str(&escape_control_chars(&self.name))?;
         if let Some(Position { line, column }) = self.position {
             write!(f, ":{line}:{column}")?;
         }
-        write!(f, ": {}", one_line(&self.message))?;
+        write!(f, ": {}", escape_control_chars(&self.message))?;
         match &self.help {
-            Some(help) => write!(f, "; {}", one_line(help)),
+            Some(help) => write!(f, "; {}", escape_control_chars(help)),
             None => Ok(()),
         }
     }
@@ -59,13 +62,13 @@ impl fmt::Display for ScenarioError {
 impl std::error::Error for ScenarioError {}
 
 /// Escapes control characters, which would break the line or move the cursor.
-fn one_line(text: &str) -> String {
+fn escape_control_chars(text: &str) -> String {
     let mut line = String::with_capacity(text.len());
-    for letter in text.chars() {
-        if letter.is_control() {
-            line.extend(letter.escape_default());
+    for character in text.chars() {
+        if character.is_control() {
+            line.extend(character.escape_default());
         } else {
-            line.push(letter);
+            line.push(character);
         }
     }
     line
@@ -73,28 +76,31 @@ fn one_line(text: &str) -> String {
 
 /// Returns the entry of `known` that is closest to `input`, if `input` is a plausible typo of it.
 #[must_use]
-pub fn nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let plain = |text: &str| text.to_lowercase().replace(['-', ' '], "_");
-    let wanted = plain(word);
-    let near = (wanted.chars().count() / 3).clamp(1, 3);
-    let distance = |name: &str| strsim::damerau_levenshtein(&wanted, &plain(name));
-    let measured = known.into_iter().map(|name| (distance(name), name));
-    measured.filter(|(far, _)| *far <= near).min_by_key(|(far, _)| *far).map(|(_, name)| name)
+pub fn closest_match<'a>(input: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let normalize = |text: &str| text.to_lowercase().replace(['-', ' '], "_");
+    let normalized = normalize(input);
+    let max_distance = (normalized.chars().count() / 3).clamp(1, 3);
+    let distance = |name: &str| strsim::damerau_levenshtein(&normalized, &normalize(name));
+    let candidates = known.into_iter().map(|name| (distance(name), name));
+    candidates
+        .filter(|(edits, _)| *edits <= max_distance)
+        .min_by_key(|(edits, _)| *edits)
+        .map(|(_, name)| name)
 }
 
 /// Returns a "did you mean" suggestion, or lists the expected values if none is similar.
-pub(crate) fn help(word: &str, known: &[&str]) -> Option<String> {
-    if let Some(name) = nearest(word, known.iter().copied()) {
+pub(crate) fn suggest_fix(input: &str, known: &[&str]) -> Option<String> {
+    if let Some(name) = closest_match(input, known.iter().copied()) {
         return Some(format!("did you mean `{name}`?"));
     }
     match known {
         [] => None,
-        _ => Some(format!("expected {}", either(known))),
+        _ => Some(format!("expected {}", format_alternatives(known))),
     }
 }
 
 /// Formats names as a list of alternatives, such as `` `a`, `b` or `c` ``.
-pub(crate) fn either(names: &[&str]) -> String {
+pub(crate) fn format_alternatives(names: &[&str]) -> String {
     let quoted: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
     match quoted.split_last() {
         None => "nothing".to_string(),

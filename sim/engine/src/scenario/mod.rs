@@ -20,22 +20,27 @@ mod trigger;
 mod vary;
 mod waiver;
 
-pub use document::{CELLS_MAX, Cell, Document};
+pub use document::{CELLS_MAX, Document, GridCell};
 pub use error::{Position, ScenarioError};
-pub use facts::Facts;
+pub use facts::ProtocolInfo;
 pub use roster::Roster;
 pub use tables::Scenario;
 pub use validate::validate;
 pub(crate) use validate::validate_plan;
 pub use waiver::Waiver;
 
+#[doc(hidden)]
+pub use crate::compat::scenario::*;
+
 /// Fault definitions: the kind, start time, targets and duration of each fault.
 pub mod fault {
     pub use super::target::Target;
-    pub use super::trigger::{Point, TOLD, Trigger};
+    pub use super::trigger::{HANDLER_EVENTS, Point, Trigger};
+    #[doc(hidden)]
+    pub use crate::compat::scenario_fault::*;
     pub use crate::faults::{
-        Chance, ClientSide, Clock, Clog, Crash, Degrade, Disk, Ends, Fault, FaultKind, Hold, Join,
-        Lag, Membership, Partition, Pause, Restart, Shape, Slow, Stall, Strobe, Unsynced, Wipe,
-        name_faults,
+        Chance, ClientSide, Clock, Clog, Crash, Degrade, Disk, Fault, FaultKind, Hold, Join, Lag,
+        LinkEndpoints, Membership, Partition, Pause, Restart, Shape, Slow, Stall, Strobe, Unsynced,
+        Wipe, assign_default_names,
     };
 }

@@ -4,14 +4,14 @@
 //! [`set_value`] creates.
 
 use super::document::element_name;
-use super::error::help as suggest;
-use super::tree::{self, Entry, Node, Place, Step, Table, Value};
+use super::error::suggest_fix as suggest;
+use super::tree::{self, Entry, PathSegment, SourceLocation, Table, Value, ValueKind};
 
 /// Splits a dotted path into its segments. A segment that contains a dot must be quoted.
 ///
 /// # Errors
 /// Returns an error message if the path is not a valid TOML key.
-pub(crate) fn names(path: &str) -> Result<Vec<String>, String> {
+pub(crate) fn split_segments(path: &str) -> Result<Vec<String>, String> {
     let bad = || format!("`{path}` is not a key such as `network.loss` or `faults.cut.at`");
     if path.contains('\n') {
         return Err(bad());
@@ -19,7 +19,7 @@ pub(crate) fn names(path: &str) -> Result<Vec<String>, String> {
     let tree = tree::parse(&format!("{path} = 0"), 0).map_err(|_| bad())?;
     let mut names = Vec::new();
     let mut value = &tree;
-    while let Node::Table(table) = &value.node {
+    while let ValueKind::Table(table) = &value.node {
         let [entry] = table.entries.as_slice() else { return Err(bad()) };
         names.push(entry.key.clone());
         value = &entry.value;
@@ -28,13 +28,13 @@ pub(crate) fn names(path: &str) -> Result<Vec<String>, String> {
 }
 
 /// Joins segments into a dotted path. This is the inverse of [`split_segments`].
-pub(crate) fn joined(names: &[String]) -> String {
-    let bare = |name: &str| {
-        let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
-        !name.is_empty() && name.chars().all(plain)
+pub(crate) fn join_segments(names: &[String]) -> String {
+    let is_bare = |name: &str| {
+        let is_bare_char = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+        !name.is_empty() && name.chars().all(is_bare_char)
     };
     let quoted =
-        names.iter().map(|name| if bare(name) { name.clone() } else { format!("{name:?}") });
+        names.iter().map(|name| if is_bare(name) { name.clone() } else { format!("{name:?}") });
     quoted.collect::<Vec<_>>().join(".")
 }
 
@@ -42,20 +42,25 @@ pub(crate) fn joined(names: &[String]) -> String {
 ///
 /// # Errors
 /// Returns a message and an optional suggestion if the path cannot be resolved.
-pub(crate) fn steps(root: &Value, names: &[String]) -> Result<Vec<Step>, (String, Option<String>)> {
+pub(crate) fn resolve_steps(
+    root: &Value,
+    names: &[String],
+) -> Result<Vec<PathSegment>, (String, Option<String>)> {
     let mut steps = Vec::with_capacity(names.len());
     let mut value = Some(root);
     for (depth, name) in names.iter().enumerate() {
-        let above = joined(&names[..depth]);
+        let parent = join_segments(&names[..depth]);
         let step = match value.map(|value| &value.node) {
-            Some(Node::List(items)) => Step::Item(element(&above, items, name)?),
-            None if is_list(&above) => return Err(unknown_element(&above, name, &[])),
-            None | Some(Node::Table(_)) => Step::from(name),
+            Some(ValueKind::List(items)) => {
+                PathSegment::Index(find_element_index(&parent, items, name)?)
+            }
+            None if is_list_path(&parent) => return Err(unknown_element_error(&parent, name, &[])),
+            None | Some(ValueKind::Table(_)) => PathSegment::from(name),
             Some(_) => {
-                return Err((format!("`{above}` is not a table; it has no key `{name}`"), None));
+                return Err((format!("`{parent}` is not a table; it has no key `{name}`"), None));
             }
         };
-        value = value.and_then(|value| value.at(std::slice::from_ref(&step)));
+        value = value.and_then(|value| value.get_path(std::slice::from_ref(&step)));
         steps.push(step);
     }
     Ok(steps)
@@ -65,10 +70,10 @@ pub(crate) fn steps(root: &Value, names: &[String]) -> Result<Vec<Step>, (String
 ///
 /// # Errors
 /// Returns an error if a parent exists but is not a table.
-pub(crate) fn put(
+pub(crate) fn set_value(
     root: &mut Value,
-    steps: &[Step],
-    place: Place,
+    steps: &[PathSegment],
+    location: SourceLocation,
     value: Value,
 ) -> Result<(), String> {
     let Some((step, rest)) = steps.split_first() else {
@@ -76,40 +81,46 @@ pub(crate) fn put(
         return Ok(());
     };
     match (&mut root.node, step) {
-        (Node::List(items), Step::Item(item)) => put(&mut items[*item], rest, place, value),
-        (Node::Table(table), Step::Key(key)) if rest.is_empty() => {
-            table.put(Entry { key: key.clone(), place, value });
+        (ValueKind::List(items), PathSegment::Index(item)) => {
+            set_value(&mut items[*item], rest, location, value)
+        }
+        (ValueKind::Table(table), PathSegment::Key(key)) if rest.is_empty() => {
+            table.insert(Entry { key: key.clone(), location, value });
             Ok(())
         }
-        (Node::Table(table), Step::Key(key)) => {
-            let empty = || Value { place, node: Node::Table(Table::default()) };
-            let absent = || Entry { key: key.clone(), place, value: empty() };
-            put(table.get_or(key, absent), rest, place, value)
+        (ValueKind::Table(table), PathSegment::Key(key)) => {
+            let empty = || Value { location, node: ValueKind::Table(Table::default()) };
+            let absent = || Entry { key: key.clone(), location, value: empty() };
+            set_value(table.get_or_insert_with(key, absent), rest, location, value)
         }
         _ => Err("a parent of this key is not a table".to_string()),
     }
 }
 
-fn is_list(path: &str) -> bool {
+fn is_list_path(path: &str) -> bool {
     matches!(path, "faults" | "workload.phases")
 }
 
-fn element(list: &str, items: &[Value], name: &str) -> Result<usize, (String, Option<String>)> {
+fn find_element_index(
+    list: &str,
+    items: &[Value],
+    name: &str,
+) -> Result<usize, (String, Option<String>)> {
     let named = |(index, item): (usize, &Value)| element_name(item.as_table()?, index);
     let known: Vec<Option<String>> = items.iter().enumerate().map(named).collect();
     let found = known.iter().position(|known| known.as_deref() == Some(name));
     found.ok_or_else(|| {
         let known: Vec<&str> = known.iter().flatten().map(String::as_str).collect();
-        unknown_element(list, name, &known)
+        unknown_element_error(list, name, &known)
     })
 }
 
-fn unknown_element(list: &str, name: &str, known: &[&str]) -> (String, Option<String>) {
-    let what = match list {
+fn unknown_element_error(list: &str, name: &str, known: &[&str]) -> (String, Option<String>) {
+    let noun = match list {
         "faults" => "fault",
         "workload.phases" => "phase",
         _ => "element",
     };
     let help = suggest(name, known).unwrap_or_else(|| "there are none".to_string());
-    (format!("unknown {what} `{name}`"), Some(help))
+    (format!("unknown {noun} `{name}`"), Some(help))
 }

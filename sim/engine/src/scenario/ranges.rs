@@ -1,44 +1,44 @@
 //! Checks the integers of a configuration against the `minimum` and `maximum` in its JSON schema.
 
-use super::schema::{alternatives, integer_bound};
-use super::tree::Step;
+use super::schema::{integer_bound, schema_alternatives};
+use super::tree::PathSegment;
 use serde_json::Value;
 
 /// An error for a configuration integer that is outside its allowed range.
 #[derive(Debug, PartialEq)]
 pub(crate) struct OutOfRange {
     /// The path from the `[config]` table to the integer.
-    pub(crate) steps: Vec<Step>,
+    pub(crate) steps: Vec<PathSegment>,
     /// The error message, which includes the dotted key.
     pub(crate) message: String,
 }
 
 /// Returns an error for the first integer in `config` that is outside its range in `schema`.
 /// Missing keys are ignored.
-pub(crate) fn check(schema: &Value, config: &Value) -> Result<(), OutOfRange> {
-    walk(schema, schema, config, &mut Vec::new())
+pub(crate) fn check_ranges(schema: &Value, config: &Value) -> Result<(), OutOfRange> {
+    check_value(schema, schema, config, &mut Vec::new())
 }
 
-fn walk(
+fn check_value(
     root: &Value,
     schema: &Value,
     value: &Value,
-    path: &mut Vec<Step>,
+    path: &mut Vec<PathSegment>,
 ) -> Result<(), OutOfRange> {
-    for form in alternatives(root, schema) {
+    for alternative in schema_alternatives(root, schema) {
         let mut children = Vec::new();
         match value {
-            Value::Number(number) => check_integer(form, number.as_i128(), path)?,
+            Value::Number(number) => check_integer(alternative, number.as_i128(), path)?,
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate() {
-                    children.push((Step::Item(index), form.get("items"), item));
+                    children.push((PathSegment::Index(index), alternative.get("items"), item));
                 }
             }
             Value::Object(table) => {
                 for (key, item) in table {
-                    let property = form.get("properties").and_then(|keys| keys.get(key));
-                    let schema = property.or(form.get("additionalProperties"));
-                    children.push((Step::from(key.as_str()), schema, item));
+                    let property = alternative.get("properties").and_then(|keys| keys.get(key));
+                    let schema = property.or(alternative.get("additionalProperties"));
+                    children.push((PathSegment::from(key.as_str()), schema, item));
                 }
             }
             Value::Null | Value::Bool(_) | Value::String(_) => {}
@@ -46,23 +46,27 @@ fn walk(
         for (step, schema, item) in children {
             let Some(schema) = schema else { continue };
             path.push(step);
-            walk(root, schema, item, path)?;
+            check_value(root, schema, item, path)?;
             path.pop();
         }
     }
     Ok(())
 }
 
-fn check_integer(form: &Value, value: Option<i128>, path: &[Step]) -> Result<(), OutOfRange> {
+fn check_integer(
+    schema: &Value,
+    value: Option<i128>,
+    path: &[PathSegment],
+) -> Result<(), OutOfRange> {
     let Some(value) = value else { return Ok(()) };
-    let limit = match (integer_bound(form, "minimum"), integer_bound(form, "maximum")) {
+    let limit = match (integer_bound(schema, "minimum"), integer_bound(schema, "maximum")) {
         (Some(min), _) if value < min => format!("at least {min}"),
         (_, Some(max)) if value > max => format!("at most {max}"),
         _ => return Ok(()),
     };
     let keys = path.iter().filter_map(|step| match step {
-        Step::Key(key) => Some(key.as_str()),
-        Step::Item(_) => None,
+        PathSegment::Key(key) => Some(key.as_str()),
+        PathSegment::Index(_) => None,
     });
     let key = keys.collect::<Vec<_>>().join(".");
     let message = format!("`{key}` must be {limit}, not {value}");
@@ -84,15 +88,15 @@ mod tests {
         nested: Option<Box<Config>>,
     }
 
-    fn message(config: &Value) -> Option<String> {
+    fn range_error_message(config: &Value) -> Option<String> {
         let schema = schemars::schema_for!(Config).to_value();
-        check(&schema, config).err().map(|error| error.message)
+        check_ranges(&schema, config).err().map(|error| error.message)
     }
 
     #[test]
     fn ranges_are_inclusive() {
         assert_eq!(
-            message(&json!({ "size": 10, "weights": [0, 5], "nested": { "size": 2 } })),
+            range_error_message(&json!({ "size": 10, "weights": [0, 5], "nested": { "size": 2 } })),
             None
         );
     }
@@ -105,7 +109,7 @@ mod tests {
             (json!({ "nested": { "size": 11 } }), "`nested.size` must be at most 10, not 11"),
         ];
         for (config, expected) in cases {
-            assert_eq!(message(&config).as_deref(), Some(expected));
+            assert_eq!(range_error_message(&config).as_deref(), Some(expected));
         }
     }
 }

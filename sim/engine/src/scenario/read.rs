@@ -4,9 +4,9 @@
 //! Invariant: an error's location is that of the innermost key or value that serde rejected, and
 //! its steps lead from the root value to the enclosing table.
 
-use super::error::{either, help};
-use super::schema::fault_keys;
-use super::tree::{Entry, Node, Place, Step, Value, steps};
+use super::error::{format_alternatives, suggest_fix};
+use super::schema::common_fault_key_docs;
+use super::tree::{Entry, PathSegment, SourceLocation, Value, ValueKind, steps};
 use serde::de::{
     self, DeserializeSeed, EnumAccess, Expected, IntoDeserializer, MapAccess, SeqAccess,
     Unexpected, VariantAccess, Visitor,
@@ -15,62 +15,72 @@ use std::fmt;
 
 /// An error from deserializing a TOML value into the expected type.
 #[derive(Debug)]
-pub(crate) struct Misread {
+pub(crate) struct DeserializeError {
     /// The source location, or `None` until an enclosing value fills it in.
-    pub(crate) place: Option<Place>,
+    pub(crate) location: Option<SourceLocation>,
     /// The path between the root value and the invalid value, innermost step first.
-    pub(crate) steps: Vec<Step>,
-    what: What,
+    pub(crate) steps: Vec<PathSegment>,
+    kind: ErrorKind,
 }
 
 #[derive(Debug)]
-enum What {
+enum ErrorKind {
     UnknownKey { key: String, known: Vec<&'static str> },
-    UnknownWord { word: String, known: Vec<&'static str> },
+    UnknownVariant { name: String, known: Vec<&'static str> },
     MissingKey(&'static str),
     Message(String),
 }
 
-impl Misread {
-    fn new(what: What) -> Misread {
-        Misread { place: None, steps: Vec::new(), what }
+impl DeserializeError {
+    fn new(kind: ErrorKind) -> DeserializeError {
+        DeserializeError { location: None, steps: Vec::new(), kind }
     }
 
-    fn within(mut self, place: Place, step: Option<Step>) -> Misread {
-        self.place.get_or_insert(place);
+    fn with_context(
+        mut self,
+        location: SourceLocation,
+        step: Option<PathSegment>,
+    ) -> DeserializeError {
+        self.location.get_or_insert(location);
         self.steps.extend(step);
         self
     }
 
     /// Returns the message and suggestion for an error in the value at `base`. `extra_keys` lists
     /// the top-level keys that are valid although the deserialized type has no such fields.
-    pub(crate) fn explain(&self, base: &[Step], beside: &[&str]) -> (String, Option<String>) {
+    pub(crate) fn message_and_help(
+        &self,
+        base: &[PathSegment],
+        extra_keys: &[&str],
+    ) -> (String, Option<String>) {
         let mut path = base.to_vec();
         path.extend(self.steps.iter().rev().cloned());
-        match &self.what {
-            What::UnknownKey { key, known } => {
+        match &self.kind {
+            ErrorKind::UnknownKey { key, known } => {
                 let mut known: Vec<&str> = known.clone();
                 if path.is_empty() {
-                    known.extend(beside);
+                    known.extend(extra_keys);
                 }
-                let help = fault_help(key, &path).or_else(|| help(key, &known));
-                (format!("unknown key `{key}` {}", table_name(&path)), help)
+                let help = suggest_fault_key_fix(key, &path).or_else(|| suggest_fix(key, &known));
+                (format!("unknown key `{key}` {}", describe_table(&path)), help)
             }
-            What::UnknownWord { word, known } => {
-                let message = match keys(&path).last() {
-                    Some(key) => format!("`{word}` is not a valid value for `{key}`"),
-                    None => format!("unknown value `{word}`"),
+            ErrorKind::UnknownVariant { name, known } => {
+                let message = match path_keys(&path).last() {
+                    Some(key) => format!("`{name}` is not a valid value for `{key}`"),
+                    None => format!("unknown value `{name}`"),
                 };
-                (message, help(word, known))
+                (message, suggest_fix(name, known))
             }
-            What::MissingKey(key) => {
+            ErrorKind::MissingKey(key) => {
                 let help = (path.is_empty() && *key == "format").then_some("add `format = 1`");
-                let message = format!("missing key `{key}` {}", table_name(&path));
+                let message = format!("missing key `{key}` {}", describe_table(&path));
                 (message, help.map(str::to_string))
             }
-            What::Message(message) => {
-                let help = self.header_help(&path).or_else(|| struck_help(message, &path));
-                match keys(&path).last() {
+            ErrorKind::Message(message) => {
+                let help = self
+                    .suggest_double_brackets(&path)
+                    .or_else(|| suggest_nodes_key(message, &path));
+                match path_keys(&path).last() {
                     // The type that enforces the limit does not know its key, so prepend the key
                     // here.
                     Some(key) if message.starts_with("must ") => {
@@ -83,30 +93,38 @@ impl Misread {
     }
 
     /// Suggests `[[table]]` syntax if an array of tables was written with single brackets.
-    fn header_help(&self, path: &[Step]) -> Option<String> {
-        let of_tables = *path == steps!["faults"] || *path == steps!["workload", "phases"];
-        let single = matches!(&self.what, What::Message(text) if text == LIST_NOT_TABLE);
-        (of_tables && single).then(|| format!("write [[{}]] above each entry", keys(path).join(".")))
+    fn suggest_double_brackets(&self, path: &[PathSegment]) -> Option<String> {
+        let is_table_array = *path == steps!["faults"] || *path == steps!["workload", "phases"];
+        let has_single_brackets =
+            matches!(&self.kind, ErrorKind::Message(text) if text == LIST_NOT_TABLE);
+        (is_table_array && has_single_brackets)
+            .then(|| format!("write [[{}]] above each entry", path_keys(path).join(".")))
     }
 }
 
 const LIST_NOT_TABLE: &str = "expected a list, found a table";
 
 /// Returns the fault kind if `path` points to the kind's table within a fault.
-fn kind_of_fault(path: &[Step]) -> Option<&str> {
+fn fault_kind_at(path: &[PathSegment]) -> Option<&str> {
     match path {
-        [Step::Key(faults), Step::Item(_), Step::Key(kind)] if faults == "faults" => Some(kind),
+        [PathSegment::Key(faults), PathSegment::Index(_), PathSegment::Key(kind)]
+            if faults == "faults" =>
+        {
+            Some(kind)
+        }
         _ => None,
     }
 }
 
 /// Returns a suggestion for an unknown key that belongs elsewhere in a fault.
-fn fault_help(key: &str, path: &[Step]) -> Option<String> {
-    match (path, kind_of_fault(path)) {
-        ([Step::Key(faults), Step::Item(_)], _) if faults == "faults" && key == "kind" => {
+fn suggest_fault_key_fix(key: &str, path: &[PathSegment]) -> Option<String> {
+    match (path, fault_kind_at(path)) {
+        ([PathSegment::Key(faults), PathSegment::Index(_)], _)
+            if faults == "faults" && key == "kind" =>
+        {
             Some("a fault's kind is a key: `crash = {}`".to_string())
         }
-        (_, Some(kind)) if fault_keys().keys.iter().any(|common| common.name == key) => {
+        (_, Some(kind)) if common_fault_key_docs().keys.iter().any(|common| common.name == key) => {
             Some(format!("`{key}` belongs next to `{kind}`, not inside it"))
         }
         _ => None,
@@ -114,79 +132,89 @@ fn fault_help(key: &str, path: &[Step]) -> Option<String> {
 }
 
 /// Suggests the `nodes` key if node names were given instead of a fault's table.
-fn struck_help(message: &str, path: &[Step]) -> Option<String> {
-    let kind = kind_of_fault(path)?;
+fn suggest_nodes_key(message: &str, path: &[PathSegment]) -> Option<String> {
+    let kind = fault_kind_at(path)?;
     let found = message.strip_prefix("expected a table, found the text `")?;
     let nodes = found.strip_suffix('`').filter(|text| text.starts_with(char::is_alphabetic))?;
     Some(format!("write `{kind} = {{}}` with a separate `nodes = \"{nodes}\"`"))
 }
 
-fn keys(path: &[Step]) -> Vec<&str> {
+fn path_keys(path: &[PathSegment]) -> Vec<&str> {
     let mut keys = Vec::new();
     for step in path {
         match step {
-            Step::Key(key) => keys.push(key.as_str()),
-            Step::Item(_) => {}
+            PathSegment::Key(key) => keys.push(key.as_str()),
+            PathSegment::Index(_) => {}
         }
     }
     keys
 }
 
-/// Describes a table for error messages, as in `in [network]`, `in [[faults]]` or `at the top
-/// level`.
-pub(crate) fn table_name(path: &[Step]) -> String {
-    let keys = keys(path).join(".");
+/// Describes a table for error messages, as in `in [network]`, `in [[faults]]` or
+/// `at the top level`.
+pub(crate) fn describe_table(path: &[PathSegment]) -> String {
+    let keys = path_keys(path).join(".");
     match path.last() {
         None => "at the top level".to_string(),
-        Some(Step::Key(_)) => format!("in [{keys}]"),
-        Some(Step::Item(_)) => format!("in [[{keys}]]"),
+        Some(PathSegment::Key(_)) => format!("in [{keys}]"),
+        Some(PathSegment::Index(_)) => format!("in [[{keys}]]"),
     }
 }
 
-impl fmt::Display for Misread {
+impl fmt::Display for DeserializeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.explain(&[], &[]).0)
+        f.write_str(&self.message_and_help(&[], &[]).0)
     }
 }
 
-impl std::error::Error for Misread {}
+impl std::error::Error for DeserializeError {}
 
-impl de::Error for Misread {
-    fn custom<T: fmt::Display>(message: T) -> Misread {
-        Misread::new(What::Message(message.to_string()))
+impl de::Error for DeserializeError {
+    fn custom<T: fmt::Display>(message: T) -> DeserializeError {
+        DeserializeError::new(ErrorKind::Message(message.to_string()))
     }
 
-    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Misread {
-        Misread::custom(format!("expected {}, found {}", wanted(expected), shown(found)))
+    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> DeserializeError {
+        DeserializeError::custom(format!(
+            "expected {}, found {}",
+            describe_expected(expected),
+            describe_unexpected(found)
+        ))
     }
 
-    fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Misread {
-        Misread::invalid_type(found, expected)
+    fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> DeserializeError {
+        DeserializeError::invalid_type(found, expected)
     }
 
-    fn invalid_length(length: usize, expected: &dyn Expected) -> Misread {
-        Misread::custom(format!("expected {}, found {length} of them", wanted(expected)))
+    fn invalid_length(length: usize, expected: &dyn Expected) -> DeserializeError {
+        DeserializeError::custom(format!(
+            "expected {}, found {length} of them",
+            describe_expected(expected)
+        ))
     }
 
-    fn unknown_variant(word: &str, known: &'static [&'static str]) -> Misread {
-        Misread::new(What::UnknownWord { word: word.to_string(), known: known.to_vec() })
+    fn unknown_variant(name: &str, known: &'static [&'static str]) -> DeserializeError {
+        DeserializeError::new(ErrorKind::UnknownVariant {
+            name: name.to_string(),
+            known: known.to_vec(),
+        })
     }
 
-    fn unknown_field(key: &str, known: &'static [&'static str]) -> Misread {
-        Misread::new(What::UnknownKey { key: key.to_string(), known: known.to_vec() })
+    fn unknown_field(key: &str, known: &'static [&'static str]) -> DeserializeError {
+        DeserializeError::new(ErrorKind::UnknownKey { key: key.to_string(), known: known.to_vec() })
     }
 
-    fn missing_field(key: &'static str) -> Misread {
-        Misread::new(What::MissingKey(key))
+    fn missing_field(key: &'static str) -> DeserializeError {
+        DeserializeError::new(ErrorKind::MissingKey(key))
     }
 
-    fn duplicate_field(key: &'static str) -> Misread {
-        Misread::custom(format!("duplicate key `{key}`"))
+    fn duplicate_field(key: &'static str) -> DeserializeError {
+        DeserializeError::custom(format!("duplicate key `{key}`"))
     }
 }
 
 /// Describes the type that serde expected in the terms of the scenario format.
-fn wanted(expected: &dyn Expected) -> String {
+fn describe_expected(expected: &dyn Expected) -> String {
     let text = expected.to_string();
     let integer = |low: i128, high: u128| format!("an integer from {low} to {high}");
     match text.as_str() {
@@ -209,9 +237,9 @@ fn wanted(expected: &dyn Expected) -> String {
     }
 }
 
-fn shown(found: Unexpected<'_>) -> String {
+fn describe_unexpected(found: Unexpected<'_>) -> String {
     match found {
-        Unexpected::Bool(truth) => format!("`{truth}`"),
+        Unexpected::Bool(flag) => format!("`{flag}`"),
         Unexpected::Unsigned(number) => format!("the integer {number}"),
         Unexpected::Signed(number) => format!("the integer {number}"),
         Unexpected::Float(number) => format!("the number {number:?}"),
@@ -226,51 +254,53 @@ fn shown(found: Unexpected<'_>) -> String {
 }
 
 /// A deserializer for one TOML value that ignores the keys in `skipped`.
-pub(crate) struct Reader<'a> {
+pub(crate) struct ValueDeserializer<'a> {
     value: &'a Value,
     skipped: &'a [&'a str],
 }
 
-impl<'a> Reader<'a> {
-    pub(crate) fn new(value: &'a Value, skipped: &'a [&'a str]) -> Reader<'a> {
-        Reader { value, skipped }
+impl<'a> ValueDeserializer<'a> {
+    pub(crate) fn new(value: &'a Value, skipped: &'a [&'a str]) -> ValueDeserializer<'a> {
+        ValueDeserializer { value, skipped }
     }
 
-    fn inner(value: &'a Value) -> Reader<'a> {
-        Reader { value, skipped: &[] }
+    fn for_child(value: &'a Value) -> ValueDeserializer<'a> {
+        ValueDeserializer { value, skipped: &[] }
     }
 
-    fn visit<'de, V: Visitor<'de>>(&self, visitor: V) -> Result<V::Value, Misread>
+    fn visit_value<'de, V: Visitor<'de>>(&self, visitor: V) -> Result<V::Value, DeserializeError>
     where
         'a: 'de,
     {
         match &self.value.node {
-            Node::Text(text) => visitor.visit_borrowed_str(text),
-            Node::Datetime(text) => visitor.visit_borrowed_str(text),
-            Node::Truth(truth) => visitor.visit_bool(*truth),
-            Node::Decimal(number) => visitor.visit_f64(*number),
-            Node::Integer(number) => match (u64::try_from(*number), i64::try_from(*number)) {
+            ValueKind::Text(text) => visitor.visit_borrowed_str(text),
+            ValueKind::Datetime(text) => visitor.visit_borrowed_str(text),
+            ValueKind::Bool(flag) => visitor.visit_bool(*flag),
+            ValueKind::Float(number) => visitor.visit_f64(*number),
+            ValueKind::Integer(number) => match (u64::try_from(*number), i64::try_from(*number)) {
                 (Ok(number), _) => visitor.visit_u64(number),
                 (_, Ok(number)) => visitor.visit_i64(number),
                 _ => Err(de::Error::custom(format!("the integer {number} is out of range"))),
             },
-            Node::List(items) => visitor.visit_seq(Items { items: items.iter(), index: 0 }),
-            Node::Table(table) => {
+            ValueKind::List(items) => {
+                visitor.visit_seq(ListAccess { items: items.iter(), index: 0 })
+            }
+            ValueKind::Table(table) => {
                 let entries = table.entries.iter();
-                visitor.visit_map(Entries { entries, skipped: self.skipped, value: None })
+                visitor.visit_map(TableAccess { entries, skipped: self.skipped, value: None })
             }
         }
     }
 }
 
-impl<'de> de::Deserializer<'de> for Reader<'de> {
-    type Error = Misread;
+impl<'de> de::Deserializer<'de> for ValueDeserializer<'de> {
+    type Error = DeserializeError;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misread> {
-        self.visit(visitor).map_err(|error| error.within(self.value.place, None))
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DeserializeError> {
+        self.visit_value(visitor).map_err(|error| error.with_context(self.value.location, None))
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Misread> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DeserializeError> {
         visitor.visit_some(self)
     }
 
@@ -278,7 +308,7 @@ impl<'de> de::Deserializer<'de> for Reader<'de> {
         self,
         _: &'static str,
         visitor: V,
-    ) -> Result<V::Value, Misread> {
+    ) -> Result<V::Value, DeserializeError> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -287,22 +317,32 @@ impl<'de> de::Deserializer<'de> for Reader<'de> {
         _: &'static str,
         known: &'static [&'static str],
         visitor: V,
-    ) -> Result<V::Value, Misread> {
-        let place = self.value.place;
-        let read = match &self.value.node {
-            Node::Text(word) => visitor.visit_enum(Variant { word, place, value: None }),
-            Node::Table(table) => match table.entries.as_slice() {
-                [Entry { key, value, place }] => {
-                    visitor.visit_enum(Variant { word: key, place: *place, value: Some(value) })
-                }
-                _ => Err(de::Error::custom(format!("expected exactly one of {}", either(known)))),
+    ) -> Result<V::Value, DeserializeError> {
+        let location = self.value.location;
+        let result = match &self.value.node {
+            ValueKind::Text(name) => {
+                visitor.visit_enum(EnumVariant { name, location, value: None })
+            }
+            ValueKind::Table(table) => match table.entries.as_slice() {
+                [Entry { key, value, location }] => visitor.visit_enum(EnumVariant {
+                    name: key,
+                    location: *location,
+                    value: Some(value),
+                }),
+                _ => Err(de::Error::custom(format!(
+                    "expected exactly one of {}",
+                    format_alternatives(known)
+                ))),
             },
             _ => {
-                let found = self.value.described();
-                Err(de::Error::custom(format!("expected {}, found {found}", either(known))))
+                let found = self.value.describe();
+                Err(de::Error::custom(format!(
+                    "expected {}, found {found}",
+                    format_alternatives(known)
+                )))
             }
         };
-        read.map_err(|error| error.within(place, None))
+        result.map_err(|error| error.with_context(location, None))
     }
 
     serde::forward_to_deserialize_any! {
@@ -311,23 +351,23 @@ impl<'de> de::Deserializer<'de> for Reader<'de> {
     }
 }
 
-struct Items<'a> {
+struct ListAccess<'a> {
     items: std::slice::Iter<'a, Value>,
     index: usize,
 }
 
-impl<'de> SeqAccess<'de> for Items<'de> {
-    type Error = Misread;
+impl<'de> SeqAccess<'de> for ListAccess<'de> {
+    type Error = DeserializeError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
         seed: T,
-    ) -> Result<Option<T::Value>, Misread> {
+    ) -> Result<Option<T::Value>, DeserializeError> {
         let Some(item) = self.items.next() else { return Ok(None) };
-        let step = Step::Item(self.index);
+        let step = PathSegment::Index(self.index);
         self.index += 1;
-        let read = seed.deserialize(Reader::inner(item));
-        read.map(Some).map_err(|error| error.within(item.place, Some(step)))
+        let result = seed.deserialize(ValueDeserializer::for_child(item));
+        result.map(Some).map_err(|error| error.with_context(item.location, Some(step)))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -335,99 +375,116 @@ impl<'de> SeqAccess<'de> for Items<'de> {
     }
 }
 
-struct Entries<'a> {
+struct TableAccess<'a> {
     entries: std::slice::Iter<'a, Entry>,
     skipped: &'a [&'a str],
     value: Option<&'a Entry>,
 }
 
-impl<'de> MapAccess<'de> for Entries<'de> {
-    type Error = Misread;
+impl<'de> MapAccess<'de> for TableAccess<'de> {
+    type Error = DeserializeError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(
         &mut self,
         seed: K,
-    ) -> Result<Option<K::Value>, Misread> {
+    ) -> Result<Option<K::Value>, DeserializeError> {
         let skipped = self.skipped;
         let next = self.entries.find(|entry| !skipped.contains(&entry.key.as_str()));
         let Some(entry) = next else { return Ok(None) };
         self.value = Some(entry);
         let key = entry.key.as_str().into_deserializer();
-        seed.deserialize(key).map(Some).map_err(|error: Misread| error.within(entry.place, None))
+        seed.deserialize(key)
+            .map(Some)
+            .map_err(|error: DeserializeError| error.with_context(entry.location, None))
     }
 
-    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Misread> {
+    fn next_value_seed<V: DeserializeSeed<'de>>(
+        &mut self,
+        seed: V,
+    ) -> Result<V::Value, DeserializeError> {
         let entry = self.value.take().expect("serde requests a key before its value");
-        let step = Step::Key(entry.key.clone());
-        let read = seed.deserialize(Reader::inner(&entry.value));
-        read.map_err(|error| error.within(entry.value.place, Some(step)))
+        let step = PathSegment::Key(entry.key.clone());
+        let result = seed.deserialize(ValueDeserializer::for_child(&entry.value));
+        result.map_err(|error| error.with_context(entry.value.location, Some(step)))
     }
 }
 
 /// An enum variant, written as a string or as a table with a single key.
-struct Variant<'a> {
-    word: &'a str,
-    place: Place,
+struct EnumVariant<'a> {
+    name: &'a str,
+    location: SourceLocation,
     value: Option<&'a Value>,
 }
 
-impl<'de> EnumAccess<'de> for Variant<'de> {
-    type Error = Misread;
-    type Variant = Variant<'de>;
+impl<'de> EnumAccess<'de> for EnumVariant<'de> {
+    type Error = DeserializeError;
+    type Variant = EnumVariant<'de>;
 
     fn variant_seed<V: DeserializeSeed<'de>>(
         self,
         seed: V,
-    ) -> Result<(V::Value, Variant<'de>), Misread> {
-        let read = seed.deserialize(self.word.into_deserializer());
-        match read.map_err(|error: Misread| error.within(self.place, None)) {
+    ) -> Result<(V::Value, EnumVariant<'de>), DeserializeError> {
+        let result = seed.deserialize(self.name.into_deserializer());
+        match result.map_err(|error: DeserializeError| error.with_context(self.location, None)) {
             Ok(variant) => Ok((variant, self)),
             Err(error) => Err(error),
         }
     }
 }
 
-impl<'de> Variant<'de> {
-    fn needed(&self) -> Result<&'de Value, Misread> {
-        let word = self.word;
-        let bare = || de::Error::custom(format!("`{word}` needs a value: {{ {word} = … }}"));
-        self.value.ok_or_else(bare)
+impl<'de> EnumVariant<'de> {
+    fn required_value(&self) -> Result<&'de Value, DeserializeError> {
+        let name = self.name;
+        let missing_value =
+            || de::Error::custom(format!("`{name}` needs a value: {{ {name} = … }}"));
+        self.value.ok_or_else(missing_value)
     }
 
-    fn read<T>(&self, read: impl FnOnce(Reader<'de>) -> Result<T, Misread>) -> Result<T, Misread> {
-        let value = self.needed()?;
-        let step = Step::from(self.word);
-        read(Reader::inner(value)).map_err(|error| error.within(value.place, Some(step)))
+    fn deserialize_value<T>(
+        &self,
+        deserialize_value: impl FnOnce(ValueDeserializer<'de>) -> Result<T, DeserializeError>,
+    ) -> Result<T, DeserializeError> {
+        let value = self.required_value()?;
+        let step = PathSegment::from(self.name);
+        deserialize_value(ValueDeserializer::for_child(value))
+            .map_err(|error| error.with_context(value.location, Some(step)))
     }
 }
 
-impl<'de> VariantAccess<'de> for Variant<'de> {
-    type Error = Misread;
+impl<'de> VariantAccess<'de> for EnumVariant<'de> {
+    type Error = DeserializeError;
 
-    fn unit_variant(self) -> Result<(), Misread> {
+    fn unit_variant(self) -> Result<(), DeserializeError> {
         match self.value {
             None => Ok(()),
             Some(value) => {
-                let word = self.word;
-                let error: Misread = de::Error::custom(format!("`{word}` takes no value"));
-                Err(error.within(value.place, None))
+                let name = self.name;
+                let error: DeserializeError = de::Error::custom(format!("`{name}` takes no value"));
+                Err(error.with_context(value.location, None))
             }
         }
     }
 
-    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Misread> {
-        self.read(|reader| seed.deserialize(reader))
+    fn newtype_variant_seed<T: DeserializeSeed<'de>>(
+        self,
+        seed: T,
+    ) -> Result<T::Value, DeserializeError> {
+        self.deserialize_value(|reader| seed.deserialize(reader))
     }
 
-    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Misread> {
-        self.read(|reader| de::Deserializer::deserialize_any(reader, visitor))
+    fn tuple_variant<V: Visitor<'de>>(
+        self,
+        _: usize,
+        visitor: V,
+    ) -> Result<V::Value, DeserializeError> {
+        self.deserialize_value(|reader| de::Deserializer::deserialize_any(reader, visitor))
     }
 
     fn struct_variant<V: Visitor<'de>>(
         self,
         _: &'static [&'static str],
         visitor: V,
-    ) -> Result<V::Value, Misread> {
-        self.read(|reader| de::Deserializer::deserialize_any(reader, visitor))
+    ) -> Result<V::Value, DeserializeError> {
+        self.deserialize_value(|reader| de::Deserializer::deserialize_any(reader, visitor))
     }
 }

@@ -12,7 +12,7 @@ use std::ops::Range;
 /// The nodes and clients of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Roster {
-    kinds: Vec<Members>,
+    kinds: Vec<KindMembers>,
     named: bool,
     /// The number in the name of the first node of each kind.
     first: u32,
@@ -28,7 +28,7 @@ pub struct Roster {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Members {
+struct KindMembers {
     kind: String,
     nodes: Range<u32>,
 }
@@ -43,7 +43,7 @@ impl Roster {
         let mut next = 0_u32;
         let mut add = |kind: &str, count: u32| {
             let end = next.saturating_add(count);
-            members.push(Members { kind: kind.to_string(), nodes: next..end });
+            members.push(KindMembers { kind: kind.to_string(), nodes: next..end });
             next = end;
         };
         let named = match &cluster.nodes {
@@ -70,14 +70,14 @@ impl Roster {
             .map_or(0..0, |members| members.nodes.clone());
         let mut roster =
             Roster { kinds, named, first, nodes, spares, clients, client_programs, zones, zone_of };
-        roster.settle(&cluster.zones);
+        roster.assign_zones(&cluster.zones);
         roster
     }
 
     /// Assigns each participant to a zone. Nodes that no zone lists go to the first zone. A cluster
     /// that is too large to run is skipped, because validation rejects it before its zones are
     /// needed.
-    fn settle(&mut self, zones: &Zones) {
+    fn assign_zones(&mut self, zones: &Zones) {
         let participants = u64::from(self.nodes) + u64::from(self.clients);
         if zones.is_empty() || participants > PARTICIPANTS_MAX {
             return;
@@ -86,19 +86,19 @@ impl Roster {
             Zones::Dealt(names) => names.clone(),
             Zones::Named(members) => members.keys().cloned().collect(),
         };
-        let dealt = |count: u32| (0..count).map(|index| index % self.zones.len() as u32);
+        let round_robin = |count: u32| (0..count).map(|index| index % self.zones.len() as u32);
         let kinds = self.kinds.iter().map(|members| members.nodes.end - members.nodes.start);
         let mut zone_of: Vec<u32> = match zones {
             // Only single-kind clusters have spares, which continue the round-robin order.
-            Zones::Dealt(_) if self.spares > 0 => dealt(self.nodes).collect(),
-            Zones::Dealt(_) => kinds.flat_map(dealt).collect(),
+            Zones::Dealt(_) if self.spares > 0 => round_robin(self.nodes).collect(),
+            Zones::Dealt(_) => kinds.flat_map(round_robin).collect(),
             Zones::Named(_) => vec![0; self.nodes as usize],
         };
-        zone_of.extend(dealt(self.clients));
+        zone_of.extend(round_robin(self.clients));
         if let Zones::Named(named) = zones {
             for (zone, members) in named.values().enumerate() {
                 for id in members.iter().filter_map(|name| self.find(name)) {
-                    zone_of[self.place(id)] = zone as u32;
+                    zone_of[self.participant_index(id)] = zone as u32;
                 }
             }
         }
@@ -107,12 +107,12 @@ impl Roster {
 
     /// Returns the index of a participant in the list of all nodes followed by all clients.
     #[must_use]
-    pub fn place(&self, id: NodeId) -> usize {
+    pub fn participant_index(&self, id: NodeId) -> usize {
         if id.is_client() { self.nodes as usize + id.index() } else { id.index() }
     }
 
     /// Returns all nodes, followed by all clients.
-    pub fn everybody(&self) -> impl Iterator<Item = NodeId> + use<> {
+    pub fn participants(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.nodes().chain(self.clients())
     }
 
@@ -124,16 +124,16 @@ impl Roster {
 
     /// Returns the nodes and clients in the zone with the given index in [`Roster::zones`].
     #[must_use]
-    pub fn in_zone(&self, zone: usize) -> Vec<NodeId> {
-        let inside = |id: &NodeId| self.zone_of[self.place(*id)] as usize == zone;
-        self.everybody().filter(inside).collect()
+    pub fn zone_members(&self, zone: usize) -> Vec<NodeId> {
+        let inside = |id: &NodeId| self.zone_of[self.participant_index(*id)] as usize == zone;
+        self.participants().filter(inside).collect()
     }
 
     /// Returns the index of a participant's zone in [`Roster::zones`], or `None` if there are no
     /// zones.
     #[must_use]
     pub fn zone_of(&self, id: NodeId) -> Option<usize> {
-        self.zone_of.get(self.place(id)).map(|zone| *zone as usize)
+        self.zone_of.get(self.participant_index(id)).map(|zone| *zone as usize)
     }
 
     /// Returns the number of nodes, including spares.
@@ -144,14 +144,14 @@ impl Roster {
 
     /// Returns the number of nodes that are members at the start of the run.
     #[must_use]
-    pub fn founder_count(&self) -> u32 {
+    pub fn initial_member_count(&self) -> u32 {
         self.nodes - self.spares
     }
 
     /// Returns true if the node is a spare, which is not a member at the start of the run.
     #[must_use]
     pub fn is_spare(&self, id: NodeId) -> bool {
-        !id.is_client() && (self.founder_count()..self.nodes).contains(&id.raw())
+        !id.is_client() && (self.initial_member_count()..self.nodes).contains(&id.raw())
     }
 
     /// Returns the id of the operator, which requests membership changes. It follows the last
@@ -188,7 +188,7 @@ impl Roster {
 
     /// Returns the client program that `client` uses, or `None` if the cluster has no client
     /// programs.
-    pub(crate) fn program_of(&self, client: NodeId) -> Option<NodeId> {
+    pub(crate) fn client_program_for(&self, client: NodeId) -> Option<NodeId> {
         let offset = client.index().checked_rem(self.client_programs.len())?;
         Some(NodeId::node(self.client_programs.start + offset as u32))
     }
@@ -200,9 +200,9 @@ impl Roster {
     }
 
     /// Returns a random server that is not a spare.
-    pub(crate) fn draw_server(&self, stream: &mut Stream) -> NodeId {
+    pub(crate) fn random_server(&self, stream: &mut Stream) -> NodeId {
         let skipped = self.client_programs.len() as u32;
-        let index = stream.below(u64::from(self.founder_count() - skipped)) as u32;
+        let index = stream.below(u64::from(self.initial_member_count() - skipped)) as u32;
         NodeId::node(if index < self.client_programs.start { index } else { index + skipped })
     }
 
@@ -226,7 +226,7 @@ impl Roster {
 
     /// Returns the nodes of the kind with the given name, or `None` if there is no such kind.
     pub fn members_of(&self, kind: &str) -> Option<impl ExactSizeIterator<Item = NodeId> + use<>> {
-        let named = |members: &&Members| self.named && members.kind == kind;
+        let named = |members: &&KindMembers| self.named && members.kind == kind;
         self.kinds.iter().find(named).map(|members| members.nodes.clone().map(NodeId::node))
     }
 
@@ -266,10 +266,10 @@ impl Roster {
     #[must_use]
     pub fn find(&self, name: &str) -> Option<NodeId> {
         let node = |start: u32, count: u32, number: &str| {
-            let index = index(number, self.first).filter(|index| *index < count);
+            let index = parse_index(number, self.first).filter(|index| *index < count);
             index.map(|index| NodeId::node(start + index))
         };
-        let in_kind = |members: &Members| {
+        let in_kind = |members: &KindMembers| {
             let number = name.strip_prefix(members.kind.as_str())?;
             node(members.nodes.start, members.nodes.end - members.nodes.start, number)
         };
@@ -278,7 +278,8 @@ impl Roster {
         } else {
             name.strip_prefix('n').and_then(|number| node(0, self.nodes, number))
         };
-        let client = || index(name.strip_prefix('c')?, 1).filter(|index| *index < self.clients);
+        let client =
+            || parse_index(name.strip_prefix('c')?, 1).filter(|index| *index < self.clients);
         found.or_else(|| client().map(NodeId::client))
     }
 
@@ -292,7 +293,7 @@ impl Roster {
     /// Summarises the nodes for use in messages, as in `n1..n5` or `balancer1, backend1..backend8`.
     #[must_use]
     pub fn summary(&self) -> String {
-        let part = |members: &Members| {
+        let format_range = |members: &KindMembers| {
             let first = self.name(NodeId::node(members.nodes.start));
             match members.nodes.end - members.nodes.start {
                 0 => None,
@@ -300,7 +301,7 @@ impl Roster {
                 _ => Some(format!("{first}..{}", self.name(NodeId::node(members.nodes.end - 1)))),
             }
         };
-        let mut parts: Vec<String> = self.kinds.iter().filter_map(part).collect();
+        let mut parts: Vec<String> = self.kinds.iter().filter_map(format_range).collect();
         let spares = self.nodes().filter(|id| self.is_spare(*id)).map(|id| self.name(id));
         parts.extend(spares.map(|name| format!("the spare {name}")));
         parts.join(", ")
@@ -308,8 +309,8 @@ impl Roster {
 }
 
 /// Parses a number that counts from `first` into a 0-based index. Rejects leading zeros.
-fn index(number: &str, first: u32) -> Option<u32> {
-    let plain = number.bytes().all(|byte| byte.is_ascii_digit());
-    let plain = plain && (number == "0" || !number.starts_with('0'));
-    number.parse::<u32>().ok().filter(|_| plain)?.checked_sub(first)
+fn parse_index(number: &str, first: u32) -> Option<u32> {
+    let is_canonical = number.bytes().all(|byte| byte.is_ascii_digit());
+    let is_canonical = is_canonical && (number == "0" || !number.starts_with('0'));
+    number.parse::<u32>().ok().filter(|_| is_canonical)?.checked_sub(first)
 }

@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::scenario_target::*;
+
 /// The nodes that a fault targets: a name, a kind, a role, `random 2`, `all`, `$bound`, or a list
 /// of names. The selectors are resolved when the fault begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -26,18 +29,18 @@ pub enum Target {
 impl Target {
     /// Returns the target's selectors as unparsed strings.
     #[must_use]
-    pub fn words(&self) -> &[String] {
+    pub fn selectors(&self) -> &[String] {
         match self {
-            Target::One(word) => std::slice::from_ref(word),
-            Target::Many(words) => words,
+            Target::One(selector) => std::slice::from_ref(selector),
+            Target::Many(selectors) => selectors,
         }
     }
 }
 
 impl<'de> Deserialize<'de> for Target {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Target, D::Error> {
-        struct Forms;
-        impl<'de> Visitor<'de> for Forms {
+        struct TargetVisitor;
+        impl<'de> Visitor<'de> for TargetVisitor {
             type Value = Target;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a name such as \"n1\", a role, `random 2`, `all`, or a list of names")
@@ -49,7 +52,7 @@ impl<'de> Deserialize<'de> for Target {
                 Deserialize::deserialize(SeqAccessDeserializer::new(list)).map(Target::Many)
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(TargetVisitor)
     }
 }
 
@@ -71,7 +74,7 @@ impl JsonSchema for Target {
 
 /// A parsed selector in a fault target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Word<'a> {
+pub enum Selector<'a> {
     /// `all`: every node.
     All,
     /// `others`: every node that is not listed in another group.
@@ -94,32 +97,32 @@ pub enum Word<'a> {
     Role(&'a str),
 }
 
-impl<'a> Word<'a> {
+impl<'a> Selector<'a> {
     /// Parses a selector. Returns `None` if `text` matches no keyword, name, kind, zone or role.
     #[must_use]
-    pub fn parse(word: &'a str, roster: &Roster, roles: &[&str]) -> Option<Word<'a>> {
-        if let Some(count) = word.strip_prefix("random ") {
-            return count.trim().parse().ok().map(Word::Random);
+    pub fn parse(text: &'a str, roster: &Roster, roles: &[&str]) -> Option<Selector<'a>> {
+        if let Some(count) = text.strip_prefix("random ") {
+            return count.trim().parse().ok().map(Selector::Random);
         }
-        if let Some(name) = word.strip_prefix('$') {
-            return Some(Word::Bound(name));
+        if let Some(name) = text.strip_prefix('$') {
+            return Some(Selector::Bound(name));
         }
-        match word {
-            "all" => return Some(Word::All),
-            "others" => return Some(Word::Others),
-            "it" => return Some(Word::It),
-            "spare" => return Some(Word::Spare),
+        match text {
+            "all" => return Some(Selector::All),
+            "others" => return Some(Selector::Others),
+            "it" => return Some(Selector::It),
+            "spare" => return Some(Selector::Spare),
             _ => {}
         }
-        if let Some(id) = roster.find(word) {
-            return Some(Word::Name(id));
+        if let Some(id) = roster.find(text) {
+            return Some(Selector::Name(id));
         }
-        if roster.members_of(word).is_some() {
-            return Some(Word::Kind(word));
+        if roster.members_of(text).is_some() {
+            return Some(Selector::Kind(text));
         }
-        if let Some(zone) = roster.zones().iter().position(|zone| zone == word) {
-            return Some(Word::Zone(zone));
+        if let Some(zone) = roster.zones().iter().position(|zone| zone == text) {
+            return Some(Selector::Zone(zone));
         }
-        roles.contains(&word).then_some(Word::Role(word))
+        roles.contains(&text).then_some(Selector::Role(text))
     }
 }

@@ -1,9 +1,9 @@
 //! Fault triggers (`when`): conditions on a node's behaviour that start a fault.
 
-use super::error::{ScenarioError, either};
+use super::error::{ScenarioError, format_alternatives};
 use super::fault::Target;
 use super::tree::steps;
-use super::validate::TableCheck;
+use super::validate::TableValidator;
 use crate::units::{NonZeroSpan, Span, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -85,49 +85,52 @@ impl Point {
 }
 
 /// The names of the handler events that `event` accepts.
-pub const TOLD: [&str; 6] = ["start", "message", "timer", "synced", "up", "down"];
+pub const HANDLER_EVENTS: [&str; 6] = ["start", "message", "timer", "synced", "up", "down"];
 
 impl Trigger {
     /// Checks that the trigger's condition can occur.
-    pub(super) fn check(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    pub(super) fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         if let Some(target) = &self.nodes {
             table.check_target(&steps!["nodes"], target)?;
-            let drawn = |word: &&String| word.starts_with("random ") || *word == "it";
-            if let Some(word) = target.words().iter().find(drawn) {
-                let message = format!("`{word}` cannot be watched; name nodes, a kind or a role");
-                return table.wrong(&steps!["nodes"], message);
+            let is_unwatchable =
+                |selector: &&String| selector.starts_with("random ") || *selector == "it";
+            if let Some(selector) = target.selectors().iter().find(is_unwatchable) {
+                let message =
+                    format!("`{selector}` cannot be watched; name nodes, a kind or a role");
+                return table.value_error(&steps!["nodes"], message);
             }
         }
-        self.check_combination(table)?;
-        let facts = table.facts();
+        self.check_key_combination(table)?;
+        let info = table.protocol_info();
         if let Some(event) = &self.event {
-            let known: Vec<&str> = TOLD.into_iter().chain(facts.marks.clone()).collect();
+            let known: Vec<&str> = HANDLER_EVENTS.into_iter().chain(info.marks.clone()).collect();
             if !known.contains(&event.as_str()) {
                 let message = format!("`{event}` is neither an event nor a mark");
-                return table.unknown(&steps!["event"], message, event, &known);
+                return table.unknown_name_error(&steps!["event"], message, event, &known);
             }
         }
         if let Some(role) = &self.role
-            && !facts.roles.contains(&role.as_str())
+            && !info.roles.contains(&role.as_str())
         {
-            let message = format!("{} has no role `{role}`", facts.protocol);
-            return table.unknown(&steps!["role"], message, role, &facts.roles);
+            let message = format!("{} has no role `{role}`", info.protocol);
+            return table.unknown_name_error(&steps!["role"], message, role, &info.roles);
         }
         Ok(())
     }
 
-    fn check_combination(&self, table: &TableCheck<'_>) -> Result<(), ScenarioError> {
+    fn check_key_combination(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         let Trigger { event, role, field, message, prints, point, .. } = self;
-        let nothing = event.is_none() && role.is_none() && field.is_none() && message.is_none();
-        if nothing && prints.is_none() && point.is_none() {
-            let known = either(&["event", "role", "field", "message", "prints", "point"]);
-            return table.wrong_key(&[], format!("this trigger can never fire; expected {known}"));
+        let is_empty = event.is_none() && role.is_none() && field.is_none() && message.is_none();
+        if is_empty && prints.is_none() && point.is_none() {
+            let known =
+                format_alternatives(&["event", "role", "field", "message", "prints", "point"]);
+            return table.key_error(&[], format!("this trigger can never fire; expected {known}"));
         }
         if self.changed && role.is_none() && field.is_none() {
-            return table.wrong_key(&steps!["changed"], "`changed` needs a `role` or a `field`");
+            return table.key_error(&steps!["changed"], "`changed` needs a `role` or a `field`");
         }
         if self.file.is_some() && point.is_none() {
-            return table.wrong_key(&steps!["file"], "`file` needs a `point`");
+            return table.key_error(&steps!["file"], "`file` needs a `point`");
         }
         Ok(())
     }

@@ -3,23 +3,23 @@
 //! The chosen value depends only on the seed, the key and that key's entry in `[vary]`.
 
 use super::path;
-use super::tree::{Node, Place, Table, Value};
+use super::tree::{SourceLocation, Table, Value, ValueKind};
 use crate::stream::{Stream, StreamKind};
 use crate::units::{Span, SpanRange};
 
 /// An error at a source location in the document.
 #[derive(Debug)]
-pub(crate) struct Wrong {
-    pub(crate) place: Place,
+pub(crate) struct LocatedError {
+    pub(crate) location: SourceLocation,
     pub(crate) message: String,
     /// A suggestion for fixing the error.
     pub(crate) help: Option<String>,
 }
 
-impl Wrong {
+impl LocatedError {
     /// Creates an error without a suggestion.
-    pub(crate) fn at(place: Place, message: impl Into<String>) -> Wrong {
-        Wrong { place, message: message.into(), help: None }
+    pub(crate) fn new(location: SourceLocation, message: impl Into<String>) -> LocatedError {
+        LocatedError { location, message: message.into(), help: None }
     }
 }
 
@@ -29,13 +29,13 @@ pub(crate) struct Variation {
     /// The varied key as a dotted path.
     pub(crate) key: String,
     /// The segments of the key's path.
-    pub(crate) names: Vec<String>,
+    pub(crate) segments: Vec<String>,
     /// Source location of the key.
-    pub(crate) place: Place,
-    from: Value,
+    pub(crate) location: SourceLocation,
+    choices: Value,
 }
 
-enum Choice<'a> {
+enum Choices<'a> {
     List(&'a [Value]),
     Integers { low: i64, high: i64 },
     Spans(SpanRange),
@@ -46,65 +46,74 @@ enum Choice<'a> {
 /// # Errors
 /// Returns an error if `vary` is not a table, or if a key is not a valid path or overlaps another
 /// key.
-pub(crate) fn all(root: &Value) -> Result<Vec<Variation>, Wrong> {
+pub(crate) fn parse_variations(root: &Value) -> Result<Vec<Variation>, LocatedError> {
     let mut variations = Vec::new();
     match root.as_table().and_then(|table| table.get("vary")) {
         None => {}
-        Some(Value { node: Node::Table(table), .. }) => collect(table, &[], &mut variations)?,
+        Some(Value { node: ValueKind::Table(table), .. }) => {
+            collect_variations(table, &[], &mut variations)?
+        }
         Some(value) => {
-            let message = format!("expected a table, found {}", value.described());
-            return Err(Wrong::at(value.place, message));
+            let message = format!("expected a table, found {}", value.describe());
+            return Err(LocatedError::new(value.location, message));
         }
     }
     for (index, later) in variations.iter().enumerate() {
-        let same = |earlier: &&Variation| related(&earlier.names, &later.names);
+        let same = |earlier: &&Variation| paths_overlap(&earlier.segments, &later.segments);
         if let Some(earlier) = variations[..index].iter().find(same) {
             let message = format!("`{}` is already varied by `{}`", later.key, earlier.key);
-            return Err(Wrong::at(later.place, message));
+            return Err(LocatedError::new(later.location, message));
         }
     }
     Ok(variations)
 }
 
 /// Removes every `[vary]` entry whose key equals, contains or is nested in the given path.
-pub(crate) fn forget(root: &mut Value, names: &[String]) {
-    let Node::Table(table) = &mut root.node else { return };
+pub(crate) fn remove_variations(root: &mut Value, names: &[String]) {
+    let ValueKind::Table(table) = &mut root.node else { return };
     let vary = table.entries.iter_mut().find(|entry| entry.key == "vary");
-    if let Some(Node::Table(vary)) = vary.map(|entry| &mut entry.value.node) {
-        drop_related(vary, &[], names);
+    if let Some(ValueKind::Table(vary)) = vary.map(|entry| &mut entry.value.node) {
+        remove_overlapping(vary, &[], names);
     }
 }
 
-fn drop_related(table: &mut Table, above: &[String], names: &[String]) {
+fn remove_overlapping(table: &mut Table, prefix: &[String], names: &[String]) {
     for entry in &mut table.entries {
-        if let (Node::Table(inner), Ok(keys)) = (&mut entry.value.node, path::names(&entry.key)) {
-            drop_related(inner, &[above, &keys].concat(), names);
+        if let (ValueKind::Table(inner), Ok(keys)) =
+            (&mut entry.value.node, path::split_segments(&entry.key))
+        {
+            remove_overlapping(inner, &[prefix, &keys].concat(), names);
         }
     }
     table.entries.retain(|entry| {
-        let Ok(keys) = path::names(&entry.key) else { return true };
-        let keys = [above, &keys].concat();
+        let Ok(keys) = path::split_segments(&entry.key) else { return true };
+        let keys = [prefix, &keys].concat();
         let group = entry.value.as_table().is_some();
-        group || !related(&keys, names)
+        group || !paths_overlap(&keys, names)
     });
 }
 
 /// Returns true if two paths are equal or one is a prefix of the other.
-fn related(one: &[String], other: &[String]) -> bool {
-    one.starts_with(other) || other.starts_with(one)
+fn paths_overlap(a: &[String], b: &[String]) -> bool {
+    a.starts_with(b) || b.starts_with(a)
 }
 
-fn collect(table: &Table, above: &[String], found: &mut Vec<Variation>) -> Result<(), Wrong> {
+fn collect_variations(
+    table: &Table,
+    prefix: &[String],
+    found: &mut Vec<Variation>,
+) -> Result<(), LocatedError> {
     for entry in &table.entries {
-        let keys = path::names(&entry.key).map_err(|message| Wrong::at(entry.place, message))?;
-        let names = [above, &keys].concat();
+        let keys = path::split_segments(&entry.key)
+            .map_err(|message| LocatedError::new(entry.location, message))?;
+        let names = [prefix, &keys].concat();
         match &entry.value.node {
-            Node::Table(inner) => collect(inner, &names, found)?,
+            ValueKind::Table(inner) => collect_variations(inner, &names, found)?,
             _ => found.push(Variation {
-                key: path::joined(&names),
-                names,
-                place: entry.place,
-                from: entry.value.clone(),
+                key: path::join_segments(&names),
+                segments: names,
+                location: entry.location,
+                choices: entry.value.clone(),
             }),
         }
     }
@@ -116,16 +125,17 @@ impl Variation {
     ///
     /// # Errors
     /// Returns an error if the entry is neither a list nor a range.
-    pub(crate) fn draw(&self, seed: u64) -> Result<Value, Wrong> {
+    pub(crate) fn sample(&self, seed: u64) -> Result<Value, LocatedError> {
         let mut stream = Stream::named(seed, StreamKind::Vary, &self.key);
-        Ok(match self.choice()? {
-            Choice::List(items) => items[stream.below(items.len() as u64) as usize].clone(),
-            Choice::Integers { low, high } => {
+        Ok(match self.parse_choices()? {
+            Choices::List(items) => items[stream.below(items.len() as u64) as usize].clone(),
+            Choices::Integers { low, high } => {
                 let width = high.abs_diff(low).saturating_add(1);
                 let number = low.wrapping_add_unsigned(stream.below(width));
-                self.value(Node::Integer(number.into()))
+                self.make_value(ValueKind::Integer(number.into()))
             }
-            Choice::Spans(range) => self.value(Node::Text(legible(range, &mut stream).to_string())),
+            Choices::Spans(range) => self
+                .make_value(ValueKind::Text(sample_round_duration(range, &mut stream).to_string())),
         })
     }
 
@@ -133,14 +143,14 @@ impl Variation {
     ///
     /// # Errors
     /// Returns an error if the entry is neither a list nor a range.
-    pub(crate) fn ends(&self) -> Result<Vec<Value>, Wrong> {
-        Ok(match self.choice()? {
-            Choice::List(items) => items.to_vec(),
-            Choice::Integers { low, high } => {
-                [low, high].map(|end| self.value(Node::Integer(end.into()))).to_vec()
+    pub(crate) fn boundary_values(&self) -> Result<Vec<Value>, LocatedError> {
+        Ok(match self.parse_choices()? {
+            Choices::List(items) => items.to_vec(),
+            Choices::Integers { low, high } => {
+                [low, high].map(|end| self.make_value(ValueKind::Integer(end.into()))).to_vec()
             }
-            Choice::Spans(SpanRange { low, high }) => {
-                [low, high].map(|end| self.value(Node::Text(end.to_string()))).to_vec()
+            Choices::Spans(SpanRange { low, high }) => {
+                [low, high].map(|end| self.make_value(ValueKind::Text(end.to_string()))).to_vec()
             }
         })
     }
@@ -149,56 +159,57 @@ impl Variation {
     ///
     /// # Errors
     /// Returns an error if the entry is not a list. Ranges are too large to enumerate.
-    pub(crate) fn items(&self) -> Result<&[Value], Wrong> {
-        match self.choice()? {
-            Choice::List(items) => Ok(items),
-            Choice::Integers { .. } | Choice::Spans(_) => {
-                let message = format!("a grid does not support ranges: list the values of `{}`", self.key);
-                Err(Wrong::at(self.from.place, message))
+    pub(crate) fn list_values(&self) -> Result<&[Value], LocatedError> {
+        match self.parse_choices()? {
+            Choices::List(items) => Ok(items),
+            Choices::Integers { .. } | Choices::Spans(_) => {
+                let message =
+                    format!("a grid does not support ranges: list the values of `{}`", self.key);
+                Err(LocatedError::new(self.choices.location, message))
             }
         }
     }
 
-    fn value(&self, node: Node) -> Value {
-        Value { place: self.from.place, node }
+    fn make_value(&self, node: ValueKind) -> Value {
+        Value { location: self.choices.location, node }
     }
 
-    fn choice(&self) -> Result<Choice<'_>, Wrong> {
-        let wrong = |message: String| Wrong::at(self.from.place, message);
-        let wanted = "a list to choose from, or a range such as \"1..20\" or \"100ms..2s\"";
-        match &self.from.node {
-            Node::List(items) if items.is_empty() => {
-                Err(wrong(format!("expected {wanted}, found an empty list")))
+    fn parse_choices(&self) -> Result<Choices<'_>, LocatedError> {
+        let error = |message: String| LocatedError::new(self.choices.location, message);
+        let expected = "a list to choose from, or a range such as \"1..20\" or \"100ms..2s\"";
+        match &self.choices.node {
+            ValueKind::List(items) if items.is_empty() => {
+                Err(error(format!("expected {expected}, found an empty list")))
             }
-            Node::List(items) => Ok(Choice::List(items)),
-            Node::Text(text) => range(text)
-                .unwrap_or_else(|| Err(format!("expected {wanted}, found the text `{text}`")))
-                .map_err(wrong),
-            _ => Err(wrong(format!("expected {wanted}, found {}", self.from.described()))),
+            ValueKind::List(items) => Ok(Choices::List(items)),
+            ValueKind::Text(text) => parse_range(text)
+                .unwrap_or_else(|| Err(format!("expected {expected}, found the text `{text}`")))
+                .map_err(error),
+            _ => Err(error(format!("expected {expected}, found {}", self.choices.describe()))),
         }
     }
 }
 
 /// Parses a range of integers or durations. Returns `None` if the text does not contain `..`.
-fn range(text: &str) -> Option<Result<Choice<'static>, String>> {
+fn parse_range(text: &str) -> Option<Result<Choices<'static>, String>> {
     let (low, high) = text.split_once("..")?;
-    let ends = (low.trim().parse::<i64>(), high.trim().parse::<i64>());
-    Some(match ends {
+    let endpoints = (low.trim().parse::<i64>(), high.trim().parse::<i64>());
+    Some(match endpoints {
         (Ok(low), Ok(high)) if low > high => Err(format!("`{text}` ends before it begins")),
-        (Ok(low), Ok(high)) => Ok(Choice::Integers { low, high }),
-        _ => text.parse().map(Choice::Spans),
+        (Ok(low), Ok(high)) => Ok(Choices::Integers { low, high }),
+        _ => text.parse().map(Choices::Spans),
     })
 }
 
 /// Samples a duration from `range`. For readability, the result is a multiple of the largest unit
 /// that divides both endpoints and still leaves at least 1,000 values. Consumes two random values
 /// from `stream`.
-fn legible(range: SpanRange, stream: &mut Stream) -> Span {
+fn sample_round_duration(range: SpanRange, stream: &mut Stream) -> Span {
     let (low, high) = (range.low.as_nanos(), range.high.as_nanos());
-    let fits = |unit: &u64| {
+    let is_suitable = |unit: &u64| {
         low.is_multiple_of(*unit) && high.is_multiple_of(*unit) && (high - low) / unit >= 1000
     };
-    let unit = [1_000_000_000, 1_000_000, 1_000].into_iter().find(fits).unwrap_or(1);
+    let unit = [1_000_000_000, 1_000_000, 1_000].into_iter().find(is_suitable).unwrap_or(1);
     let units = SpanRange::new(Span::nanos(low / unit), Span::nanos(high / unit));
     stream.span(units) * unit
 }

@@ -68,7 +68,7 @@ impl Waiver {
 
     /// Returns the rule with the given name, if there is one.
     #[must_use]
-    pub fn named(name: &str) -> Option<Waiver> {
+    pub fn from_name(name: &str) -> Option<Waiver> {
         Waiver::ALL.iter().copied().find(|rule| rule.name() == name)
     }
 }

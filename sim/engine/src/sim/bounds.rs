@@ -4,11 +4,11 @@
 //! is not checked and is reported as unsampled.
 
 use super::core::Core;
-use super::{Sums, Tally};
+use super::{Tally, Totals};
 use crate::derived::{Formula, Quantity};
 use crate::ids::Time;
 use crate::measure::Distribution;
-use crate::monitor::Breach;
+use crate::monitor::PropertyFailure;
 use crate::scenario::bound::Bound;
 use crate::scenario::tables::Bounds;
 use crate::units::Span;
@@ -17,31 +17,31 @@ use crate::units::Span;
 const MILLION: i128 = 1_000_000;
 
 /// The result of checking one measure against its bounds.
-enum Judged {
+enum BoundResult {
     /// There was no data to check.
     Vacuous,
-    Kept,
+    Satisfied,
     /// A bound was violated, as described by the message.
-    Broken(String),
+    Violated(String),
 }
 
 /// Checks every bounded measure and records the first one that is out of bounds as a violation.
 /// Returns the names of the measures that had no data.
-pub(super) fn judge(run: &mut Core) -> Vec<String> {
+pub(super) fn check_bounds(run: &mut Core) -> Vec<String> {
     let bounds: Vec<(String, Bounds)> =
         run.plan.measures.iter().map(|(name, bounds)| (name.clone(), bounds.clone())).collect();
     let mut unsampled = Vec::new();
     for (name, bounds) in bounds.iter().filter(|(_, bounds)| !bounds.report) {
-        let judged = match run.ledger.formula(name) {
-            Some(formula) => made(run, name, formula, bounds),
-            None => reported(run, name, bounds),
+        let result = match run.ledger.formula(name) {
+            Some(formula) => check_derived_measure(run, name, formula, bounds),
+            None => check_reported_measure(run, name, bounds),
         };
-        match judged {
-            Judged::Kept => {}
-            Judged::Vacuous => unsampled.push(name.clone()),
-            Judged::Broken(sentence) => {
-                let event = run.last;
-                run.violated(name, Breach::new("out-of-bounds", sentence), event);
+        match result {
+            BoundResult::Satisfied => {}
+            BoundResult::Vacuous => unsampled.push(name.clone()),
+            BoundResult::Violated(message) => {
+                let event = run.last_event;
+                run.record_violation(name, PropertyFailure::new("out-of-bounds", message), event);
                 break;
             }
         }
@@ -50,33 +50,37 @@ pub(super) fn judge(run: &mut Core) -> Vec<String> {
 }
 
 /// Checks a measure that is derived from counters.
-fn made(run: &Core, name: &str, formula: Formula, bounds: &Bounds) -> Judged {
-    let Some((sums, opens)) = run.ledger.since_open(name, &run.stats) else {
-        return Judged::Vacuous;
+fn check_derived_measure(run: &Core, name: &str, formula: Formula, bounds: &Bounds) -> BoundResult {
+    let Some((totals, window_start)) = run.ledger.totals_since_window_opened(name, &run.stats)
+    else {
+        return BoundResult::Vacuous;
     };
     let end = Time::ZERO + run.plan.scenario.duration;
-    let value = run.ledger.value(formula, &sums, [opens, end.max(opens)]);
-    let Some(value) = value.filter(|_| !is_idle(run, formula, &sums)) else {
-        return Judged::Vacuous;
+    let value =
+        run.ledger.evaluate_formula(formula, &totals, [window_start, end.max(window_start)]);
+    let Some(value) = value.filter(|_| !is_idle_client_rate(run, formula, &totals)) else {
+        return BoundResult::Vacuous;
     };
-    let from = match opens {
+    let from = match window_start {
         Time::ZERO => String::new(),
-        _ => format!(" from {} on", opens.since(Time::ZERO)),
+        _ => format!(" from {} on", window_start.since(Time::ZERO)),
     };
-    out_of(value, bounds).map_or(Judged::Kept, |bound| {
-        Judged::Broken(format!("{name}{from} is {value}; it must be {bound}"))
+    violated_bound(value, bounds).map_or(BoundResult::Satisfied, |bound| {
+        BoundResult::Violated(format!("{name}{from} is {value}; it must be {bound}"))
     })
 }
 
 /// Returns true if `formula` is an operation rate and the clients had no operations, so there is
 /// nothing to check.
-fn is_idle(run: &Core, formula: Formula, sums: &Sums) -> bool {
-    let of_clients = ["operations", "answered", "good", "unknown"];
-    let asked = sums.called + sums.ok + sums.failed + sums.unknown + run.clients.outstanding();
-    matches!(formula, Formula::PerSecond(count) if of_clients.contains(&count)) && asked == 0
+fn is_idle_client_rate(run: &Core, formula: Formula, totals: &Totals) -> bool {
+    let client_counters = ["operations", "answered", "good", "unknown"];
+    let operations =
+        totals.called + totals.ok + totals.failed + totals.unknown + run.clients.outstanding();
+    matches!(formula, Formula::PerSecond(count) if client_counters.contains(&count))
+        && operations == 0
 }
 
-fn out_of(value: Quantity, bounds: &Bounds) -> Option<String> {
+fn violated_bound(value: Quantity, bounds: &Bounds) -> Option<String> {
     let raw = i128::from(value.raw);
     let low = bounds.min.filter(|bound| raw < bound.raw());
     let high = bounds.max.filter(|bound| raw > bound.raw());
@@ -85,48 +89,48 @@ fn out_of(value: Quantity, bounds: &Bounds) -> Option<String> {
 }
 
 /// Checks a measure that is reported by nodes, monitors or clients.
-fn reported(run: &Core, name: &str, bounds: &Bounds) -> Judged {
+fn check_reported_measure(run: &Core, name: &str, bounds: &Bounds) -> BoundResult {
     let ledger = &run.ledger;
-    let (Some(window), Some((sums, _))) =
-        (ledger.window(name), ledger.since_open(name, &run.stats))
+    let (Some(window), Some((totals, _))) =
+        (ledger.window(name), ledger.totals_since_window_opened(name, &run.stats))
     else {
-        return Judged::Vacuous;
+        return BoundResult::Vacuous;
     };
-    let count = sums.named(name, run.declared.measures).unwrap_or(0);
+    let count = totals.count_by_name(name, run.declared.measures).unwrap_or(0);
     let reported = run.stats.measures.iter().find(|reported| reported.name == name);
-    let time = reported.is_none_or(|reported| reported.time);
+    let is_duration = reported.is_none_or(|reported| reported.time);
     let has_quantiles =
         [bounds.p50, bounds.p90, bounds.p99, bounds.p999].iter().any(Option::is_some);
     let is_sampled = run.declared.sampled.contains(&name);
-    let is_distribution = is_sampled || time || has_quantiles || window.samples.count() > 0;
+    let is_distribution = is_sampled || is_duration || has_quantiles || window.samples.count() > 0;
     let mut parts: Vec<(String, Tally)> = Vec::new();
     if window.by.is_some() {
         let named = |(part, tally)| (format!("{name} of {part}"), tally);
-        parts.extend(window.parts(&run.roster).into_iter().map(named));
+        parts.extend(window.breakdown(&run.roster).into_iter().map(named));
     }
     // If no node has incremented the counter, check the total instead, which is 0 like every
     // per-node count.
     if window.by.is_none() || (parts.is_empty() && count == 0 && !is_distribution) {
         parts.push((name.to_string(), Tally { count, samples: window.samples.clone() }));
     }
-    let mut all = Judged::Vacuous;
+    let mut result = BoundResult::Vacuous;
     for (part, tally) in parts {
-        let broken = match (tally.samples.count(), tally.count) {
+        let violation = match (tally.samples.count(), tally.count) {
             (0, 0) if is_distribution => continue,
-            (0, count) => counted(&part, count, bounds),
-            _ => sampled(&part, &tally.samples, time, bounds),
+            (0, count) => check_counter(&part, count, bounds),
+            _ => check_distribution(&part, &tally.samples, is_duration, bounds),
         };
-        match broken {
-            Some(sentence) => return Judged::Broken(sentence),
+        match violation {
+            Some(message) => return BoundResult::Violated(message),
             // A counter has no quantiles, so the quantile bounds remain unchecked.
             None if has_quantiles && tally.samples.count() == 0 => {}
-            None => all = Judged::Kept,
+            None => result = BoundResult::Satisfied,
         }
     }
-    all
+    result
 }
 
-fn counted(name: &str, count: u64, bounds: &Bounds) -> Option<String> {
+fn check_counter(name: &str, count: u64, bounds: &Bounds) -> Option<String> {
     let value = i128::from(count) * MILLION;
     let low = bounds.min.filter(|bound| value < bound.raw());
     let high = bounds.max.filter(|bound| value > bound.raw());
@@ -134,16 +138,25 @@ fn counted(name: &str, count: u64, bounds: &Bounds) -> Option<String> {
     Some(format!("{name} is {count}; it must be {} {}", bound.0, bound.1))
 }
 
-fn sampled(name: &str, samples: &Distribution, time: bool, bounds: &Bounds) -> Option<String> {
-    let unit = |value: u64| if time { i128::from(value) } else { i128::from(value) * MILLION };
-    let shown = |value: u64| match time {
+fn check_distribution(
+    name: &str,
+    samples: &Distribution,
+    is_duration: bool,
+    bounds: &Bounds,
+) -> Option<String> {
+    let unit =
+        |value: u64| if is_duration { i128::from(value) } else { i128::from(value) * MILLION };
+    let format_value = |value: u64| match is_duration {
         true => Span::nanos(value).to_string(),
         false => value.to_string(),
     };
-    if let (Some(bound), Some(least)) = (bounds.min, samples.min())
-        && unit(least) < bound.raw()
+    if let (Some(bound), Some(min)) = (bounds.min, samples.min())
+        && unit(min) < bound.raw()
     {
-        return Some(format!("the least {name} is {}; it must be at least {bound}", shown(least)));
+        return Some(format!(
+            "the least {name} is {}; it must be at least {bound}",
+            format_value(min)
+        ));
     }
     let quantiles: [(&str, Option<Bound>, u64); 5] = [
         ("greatest", bounds.max, 1000),
@@ -152,12 +165,12 @@ fn sampled(name: &str, samples: &Distribution, time: bool, bounds: &Bounds) -> O
         ("p99 of", bounds.p99, 990),
         ("p99.9 of", bounds.p999, 999),
     ];
-    for (what, bound, per_mille) in quantiles {
+    for (label, bound, per_mille) in quantiles {
         if let (Some(bound), Some(value)) = (bound, samples.quantile(per_mille))
             && unit(value) > bound.raw()
         {
-            let value = shown(value);
-            return Some(format!("the {what} {name} is {value}; it must be at most {bound}"));
+            let value = format_value(value);
+            return Some(format!("the {label} {name} is {value}; it must be at most {bound}"));
         }
     }
     None

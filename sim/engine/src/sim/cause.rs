@@ -16,8 +16,8 @@ pub(super) enum Cause {
 
 /// A check that could not reach a verdict.
 #[derive(Debug)]
-pub(super) struct Undecided {
-    pub(super) sentence: String,
+pub(super) struct UndecidedCheck {
+    pub(super) message: String,
     /// `None` for a protocol-defined check, whose message is used as the cause.
     pub(super) cause: Option<Cause>,
 }

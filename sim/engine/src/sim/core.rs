@@ -4,25 +4,25 @@
 use super::clients::Clients;
 use super::extension::Extension;
 use super::nodes::{NodeState, Nodes};
-use super::oversights::Oversights;
-use super::progress::ProgressWatch;
+use super::oversights::Warnings;
+use super::progress::ProgressCheck;
 use super::queue::Queue;
-use super::roles::RoleWatch;
-use super::sends::Sends;
-use super::service::ServiceWatch;
-use super::stats::{Ledger, Stats};
-use super::watch::Watched;
-use super::{Overflow, Violation, What};
-use crate::chance::Points;
+use super::roles::RoleCheck;
+use super::sends::SendTracker;
+use super::service::ServiceCheck;
+use super::stats::{Stats, StatsAggregator};
+use super::watch::PropertyTracker;
+use super::{Overflow, Scheduled, Violation};
+use crate::chance::FaultPoints;
 use crate::decider::Decider;
 use crate::digest::{Digest, FixedHasher};
 use crate::event::{Event, EventKind};
 use crate::ids::{EventId, NodeId, Time};
-use crate::monitor::Breach;
+use crate::monitor::PropertyFailure;
 use crate::network::Network;
 use crate::plan::Plan;
-use crate::protocol::Declared;
-use crate::pulse::{Outside, Pulse};
+use crate::protocol::ProtocolConstants;
+use crate::pulse::{Callback, HandlerTracker};
 use crate::scenario::fault::Wipe;
 use crate::scenario::roster::Roster;
 use crate::seat::Membership;
@@ -35,87 +35,87 @@ use std::rc::Rc;
 /// The protocol-independent state of a run.
 pub(super) struct Core {
     pub(super) plan: Plan,
-    pub(super) declared: Declared,
+    pub(super) declared: ProtocolConstants,
     pub(super) roster: Roster,
     pub(super) membership: Rc<Membership>,
-    pub(super) points: Rc<Points>,
+    pub(super) points: Rc<FaultPoints>,
     pub(super) nodes: Nodes,
     pub(super) clients: Clients,
     /// Number of messages that the operator has sent.
     pub(super) sent_by_operator: u64,
     pub(super) network: Network,
-    pub(super) sends: Option<Box<Sends>>,
+    pub(super) sends: Option<Box<SendTracker>>,
     pub(super) now: Time,
     /// Simulation time of the previous step.
-    pub(super) stepped_from: Time,
+    pub(super) previous_step_time: Time,
     pub(super) sequence: u64,
     pub(super) queue: Queue,
-    pub(super) last: EventId,
+    pub(super) last_event: EventId,
     /// The id of the last event that the event limit allows.
     events_max: u64,
     digest: FixedHasher,
-    pub(super) happened: Vec<Event>,
+    pub(super) events: Vec<Event>,
     /// Whether events are recorded for an observer. `text_enabled` controls whether they include
     /// text.
-    pub(super) handed_out: bool,
-    pub(super) watched: bool,
+    pub(super) events_enabled: bool,
+    pub(super) text_enabled: bool,
     /// The node or client whose protocol code is currently running, if any.
     pub(super) running: Option<NodeId>,
-    pub(super) pulse: Option<Rc<dyn Pulse>>,
+    pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
     pub(super) overflow: Option<Overflow>,
-    pub(super) watch: Watched,
+    pub(super) watch: PropertyTracker,
     pub(super) violation: Option<Violation>,
-    pub(super) progress: ProgressWatch,
-    pub(super) service: ServiceWatch,
-    pub(super) roles: RoleWatch,
+    pub(super) progress: ProgressCheck,
+    pub(super) service: ServiceCheck,
+    pub(super) roles: RoleCheck,
     pub(super) extension: Extension,
     pub(super) stats: Stats,
-    pub(super) ledger: Ledger,
-    pub(super) oversights: Oversights,
+    pub(super) ledger: StatsAggregator,
+    pub(super) warnings: Warnings,
     /// The server to which each client program last sent a message.
     pub(super) last_server: BTreeMap<NodeId, NodeId>,
 }
 
 impl Core {
     /// Creates the initial state for a run of `plan`, with an empty event queue.
-    pub(super) fn new(plan: Plan, declared: Declared, decider: &mut dyn Decider) -> Core {
+    pub(super) fn new(plan: Plan, declared: ProtocolConstants, decider: &mut dyn Decider) -> Core {
         let roster = Roster::new(&plan.cluster, declared.kinds);
         let membership = Rc::new(Membership::new(&roster));
-        let points = Rc::new(Points::new(declared.chances, decider));
+        let points = Rc::new(FaultPoints::new(declared.chances, decider));
         let stats = Stats::new(declared.measures);
         let node = |id| NodeState::new(id, &roster, &membership, &points, &plan, decider);
         let mut nodes: Nodes = roster.nodes().map(node).collect();
         if plan.faults.iter().any(|fault| fault.wipe.as_ref().is_some_and(Wipe::needs_backup)) {
-            nodes.iter_mut().for_each(|node| node.seat.disk.keep_past());
+            nodes.iter_mut().for_each(|node| node.env.disk.enable_history());
         }
         Core {
             nodes,
             clients: Clients::new(&plan, &roster, decider),
             sent_by_operator: 0,
             network: Network::new(&plan.network, &roster),
-            sends: Sends::named(&plan, &roster).map(Box::new),
+            sends: SendTracker::from_plan(&plan, &roster).map(Box::new),
             now: Time::ZERO,
-            stepped_from: Time::ZERO,
+            previous_step_time: Time::ZERO,
             sequence: 0,
             queue: Queue::new(),
-            last: EventId::BEGINNING,
+            last_event: EventId::BEGINNING,
             events_max: plan.limits.events,
             digest: FixedHasher::new(),
-            happened: Vec::new(),
-            handed_out: true,
-            watched: false,
+            events: Vec::new(),
+            events_enabled: true,
+            text_enabled: false,
             running: None,
-            pulse: None,
+            tracker: None,
             overflow: None,
-            watch: Watched::new(declared.marks),
+            watch: PropertyTracker::new(declared.marks),
             violation: None,
-            progress: ProgressWatch::new(plan.checks.progress_within, roster.client_count()),
-            service: ServiceWatch::new(plan.checks.served_within),
-            roles: RoleWatch::new(&plan.checks, roster.node_count() as usize),
+            progress: ProgressCheck::new(plan.checks.progress_within, roster.client_count()),
+            service: ServiceCheck::new(plan.checks.served_within),
+            roles: RoleCheck::new(&plan.checks, roster.node_count() as usize),
             extension: Extension::default(),
-            ledger: Ledger::new(&plan, &roster, &stats, &declared),
+            ledger: StatsAggregator::new(&plan, &roster, &stats, &declared),
             stats,
-            oversights: Oversights::default(),
+            warnings: Warnings::default(),
             last_server: BTreeMap::new(),
             declared,
             membership,
@@ -142,56 +142,56 @@ impl Core {
     /// Schedules the start of the calm and the first progress check, if the scenario has a calm.
     pub(super) fn schedule_calm(&mut self) {
         if self.plan.scenario.calm > Span::ZERO {
-            self.schedule(self.storm_end(), What::Calm);
-            self.schedule_progress();
+            self.schedule(self.storm_end(), Scheduled::Calm);
+            self.schedule_progress_poll();
         }
     }
 
     /// Boots the initial members of the cluster.
-    pub(super) fn found(&mut self) {
-        for node in 0..self.roster.founder_count() {
-            self.join(NodeId::node(node), EventId::BEGINNING);
+    pub(super) fn boot_initial_nodes(&mut self) {
+        for node in 0..self.roster.initial_member_count() {
+            self.join_cluster(NodeId::node(node), EventId::BEGINNING);
         }
     }
 
     /// Notifies the tracker, if any, that a protocol callback other than a handler is about to run.
     #[inline]
-    pub(super) fn enters(&self, code: Outside) {
-        if let Some(pulse) = &self.pulse {
-            pulse.enters(code);
+    pub(super) fn enter_callback(&self, callback: Callback) {
+        if let Some(tracker) = &self.tracker {
+            tracker.enters(callback);
         }
     }
 
     /// Notifies the tracker, if any, that protocol code has returned.
     #[inline]
-    pub(super) fn leaves(&self) {
-        if let Some(pulse) = &self.pulse {
-            pulse.ends();
+    pub(super) fn exit_callback(&self) {
+        if let Some(tracker) = &self.tracker {
+            tracker.ends();
         }
     }
 
     /// Calls the protocol's formatting code in `make` if event text is enabled.
     #[inline]
-    pub(super) fn text<T>(&self, make: impl FnOnce() -> T) -> Option<T> {
-        if !self.watched {
+    pub(super) fn format_if_enabled<T>(&self, make: impl FnOnce() -> T) -> Option<T> {
+        if !self.text_enabled {
             return None;
         }
-        self.enters(Outside::Text);
+        self.enter_callback(Callback::Text);
         let text = make();
-        self.leaves();
+        self.exit_callback();
         Some(text)
     }
 
     /// Schedules `item` after everything already due at the same time. Returns its sequence number.
-    pub(super) fn schedule(&mut self, at: Time, what: What) -> u64 {
+    pub(super) fn schedule(&mut self, at: Time, item: Scheduled) -> u64 {
         let sequence = self.next_sequence();
-        self.schedule_as(at, sequence, what);
+        self.schedule_with_sequence(at, sequence, item);
         sequence
     }
 
     /// Schedules `item` with a previously allocated sequence number.
-    pub(super) fn schedule_as(&mut self, at: Time, sequence: u64, what: What) {
-        self.queue.push(self.now, at.max(self.now), sequence, what);
+    pub(super) fn schedule_with_sequence(&mut self, at: Time, sequence: u64, item: Scheduled) {
+        self.queue.push(self.now, at.max(self.now), sequence, item);
     }
 
     #[inline]
@@ -205,91 +205,102 @@ impl Core {
     #[inline]
     pub(super) fn emit(
         &mut self,
-        place: Option<NodeId>,
+        participant: Option<NodeId>,
         kind: EventKind,
         cause: EventId,
         payload: impl Hash,
         text: Option<Box<str>>,
     ) -> EventId {
-        self.number_event(place, kind);
+        self.hash_next_event(participant, kind);
         payload.hash(&mut self.digest);
-        self.hand_out(place, kind, cause, text);
-        self.last
+        self.publish_event(participant, kind, cause, text);
+        self.last_event
     }
 
     /// A faster [`Core::emit`] for use when events are not recorded.
     #[inline(always)]
-    pub(super) fn emit_unseen(
+    pub(super) fn emit_unrecorded(
         &mut self,
-        place: NodeId,
+        participant: NodeId,
         kind: EventKind,
         payload: impl Hash,
     ) -> EventId {
-        self.number_event(Some(place), kind);
+        self.hash_next_event(Some(participant), kind);
         payload.hash(&mut self.digest);
-        self.check_limit();
-        self.last
+        self.check_event_limit();
+        self.last_event
     }
 
     #[inline]
-    fn number_event(&mut self, place: Option<NodeId>, kind: EventKind) {
-        self.last = EventId(self.last.0 + 1);
-        let place = place.map_or(u32::MAX, NodeId::raw);
+    fn hash_next_event(&mut self, participant: Option<NodeId>, kind: EventKind) {
+        self.last_event = EventId(self.last_event.0 + 1);
+        let participant = participant.map_or(u32::MAX, NodeId::raw);
         self.digest.write_u64(self.now.as_nanos());
-        self.digest.write_u64(u64::from(place) << 8 | u64::from(kind.number()));
+        self.digest.write_u64(u64::from(participant) << 8 | u64::from(kind.digest_tag()));
     }
 
     /// Records the latest event if events are enabled, and checks the event limit.
     #[inline]
-    fn hand_out(
+    fn publish_event(
         &mut self,
-        place: Option<NodeId>,
+        participant: Option<NodeId>,
         kind: EventKind,
         cause: EventId,
         text: Option<Box<str>>,
     ) {
-        if self.handed_out {
-            self.keep_event(place, kind, cause, text);
+        if self.events_enabled {
+            self.push_event(participant, kind, cause, text);
         }
-        self.check_limit();
+        self.check_event_limit();
     }
 
     #[inline]
-    fn check_limit(&mut self) {
-        if self.last.0 >= self.events_max && self.overflow.is_none() {
+    fn check_event_limit(&mut self) {
+        if self.last_event.0 >= self.events_max && self.overflow.is_none() {
             self.overflow = Some(Overflow::Events);
         }
     }
 
     #[inline(never)]
-    fn keep_event(
+    fn push_event(
         &mut self,
-        place: Option<NodeId>,
+        participant: Option<NodeId>,
         kind: EventKind,
         cause: EventId,
         text: Option<Box<str>>,
     ) {
-        self.happened.push(Event { id: self.last, at: self.now, place, kind, cause, text });
+        self.events.push(Event {
+            id: self.last_event,
+            at: self.now,
+            place: participant,
+            kind,
+            cause,
+            text,
+        });
     }
 
     /// Emits an informational event that does not affect the digest.
-    pub(super) fn remark(&mut self, kind: EventKind, text: Option<Box<str>>) -> EventId {
-        self.last = EventId(self.last.0 + 1);
+    pub(super) fn emit_informational(
+        &mut self,
+        kind: EventKind,
+        text: Option<Box<str>>,
+    ) -> EventId {
+        self.last_event = EventId(self.last_event.0 + 1);
         // Informational events do not count against the event limit.
         self.events_max = self.events_max.saturating_add(1);
-        self.hand_out(None, kind, EventId::BEGINNING, text);
-        self.last
+        self.publish_event(None, kind, EventId::BEGINNING, text);
+        self.last_event
     }
 
     /// Appends `note` to the text of an event in the current step, if event text is enabled.
     pub(super) fn annotate(&mut self, event: EventId, note: &str) {
-        if !self.watched {
+        if !self.text_enabled {
             return;
         }
-        if let Some(event) = self.happened.iter_mut().rfind(|other| other.id == event) {
+        if let Some(event) = self.events.iter_mut().rfind(|other| other.id == event) {
             let mut text = event.text.take().map(String::from).unwrap_or_default();
-            let gap = if text.is_empty() { "" } else { " · " };
-            write!(text, "{gap}{note}").expect("writing to a string succeeds");
+            let separator = if text.is_empty() { "" } else { " · " };
+            write!(text, "{separator}{note}").expect("writing to a string succeeds");
             event.text = Some(text.into_boxed_str());
         }
     }
@@ -300,37 +311,48 @@ impl Core {
     }
 
     /// Increments a counter, optionally attributing the increment to a node.
-    pub(super) fn count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
+    pub(super) fn record_count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
         self.stats.count(measure, by);
-        self.ledger.count(node, measure, by);
+        self.ledger.record_count(node, measure, by);
     }
 
     /// Records a sample of a measure, optionally attributing it to a node.
-    pub(super) fn sample(&mut self, node: Option<NodeId>, measure: &str, value: u64) {
+    pub(super) fn record_sample(&mut self, node: Option<NodeId>, measure: &str, value: u64) {
         let index = self.stats.sample(measure, value);
-        self.ledger.sample(node, index, value);
+        self.ledger.record_sample(node, index, value);
     }
 
     /// Returns true if no property has been violated and no limit has been reached.
     #[inline]
-    pub(super) fn may_go_on(&self) -> bool {
+    pub(super) fn can_continue(&self) -> bool {
         self.violation.is_none() && self.overflow.is_none()
     }
 
     /// Records a violation at the current time, unless one is already recorded.
-    pub(super) fn violated(&mut self, property: &str, breach: Breach, event: EventId) {
-        self.violated_at(property, breach, event, self.now);
+    pub(super) fn record_violation(
+        &mut self,
+        property: &str,
+        failure: PropertyFailure,
+        event: EventId,
+    ) {
+        self.record_violation_at(property, failure, event, self.now);
     }
 
     /// Records a violation that occurred at time `at`, unless one is already recorded.
-    pub(super) fn violated_at(&mut self, property: &str, breach: Breach, event: EventId, at: Time) {
+    pub(super) fn record_violation_at(
+        &mut self,
+        property: &str,
+        failure: PropertyFailure,
+        event: EventId,
+        at: Time,
+    ) {
         self.violation.get_or_insert(Violation {
             property: property.to_string(),
-            reason: breach.reason.to_string(),
-            sentence: breach.sentence,
+            reason: failure.reason.to_string(),
+            sentence: failure.sentence,
             event,
             at,
-            witnesses: breach.witnesses,
+            witnesses: failure.witnesses,
         });
     }
 }
@@ -338,17 +360,18 @@ impl Core {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::decider::Seeded;
-    use crate::protocol::{Declared, NoClients};
+    use crate::decider::SeededDecider;
+    use crate::protocol::{NoClients, ProtocolConstants};
     use crate::scenario::Document;
     use crate::scenario::tables::{Consistency, Isolation};
 
     /// Creates a `Core` for a scenario, with no protocol and an empty event queue.
-    pub(in crate::sim) fn core(scenario: &str) -> Core {
-        let document = Document::parse_in_test("test", scenario, "none").expect("the scenario is valid TOML");
+    pub(in crate::sim) fn test_core(scenario: &str) -> Core {
+        let document =
+            Document::parse_in_test("test", scenario, "none").expect("the scenario is valid TOML");
         let scenario = document.scenario().expect("the scenario is valid");
         let plan = Plan::new("test", 1, scenario, serde_json::Value::Null, vec![], vec![]);
-        let declared = Declared {
+        let declared = ProtocolConstants {
             name: "none",
             kinds: &[],
             kinds_optional: &[],
@@ -370,15 +393,15 @@ pub(super) mod tests {
             readiness: false,
             recovery: false,
         };
-        Core::new(plan, declared, &mut Seeded::with(1))
+        Core::new(plan, declared, &mut SeededDecider::from_seed(1))
     }
 
     #[test]
-    fn a_remark_is_in_no_digest_and_counts_against_no_limit() {
-        let mut run = core("[cluster]\nnodes = 1\n[limits]\nevents = 2");
+    fn informational_event_does_not_affect_digest_or_event_limit() {
+        let mut run = test_core("[cluster]\nnodes = 1\n[limits]\nevents = 2");
         let before = run.digest();
-        run.remark(EventKind::Skip { fault: 0 }, None);
-        assert_eq!((run.digest(), run.last), (before, EventId(1)));
+        run.emit_informational(EventKind::Skip { fault: 0 }, None);
+        assert_eq!((run.digest(), run.last_event), (before, EventId(1)));
         run.emit(None, EventKind::Calm, EventId::BEGINNING, (), None);
         assert_eq!(run.overflow, None);
         run.emit(None, EventKind::Calm, EventId::BEGINNING, (), None);
@@ -387,25 +410,29 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_first_violation_stands() {
-        let mut run = core("[cluster]\nnodes = 1");
-        assert!(run.may_go_on());
-        run.violated("one", Breach::new("first", "It broke."), EventId(1));
-        run.violated("other", Breach::new("second", "It broke again."), EventId(2));
+    fn only_first_violation_is_recorded() {
+        let mut run = test_core("[cluster]\nnodes = 1");
+        assert!(run.can_continue());
+        run.record_violation("one", PropertyFailure::new("first", "It broke."), EventId(1));
+        run.record_violation(
+            "other",
+            PropertyFailure::new("second", "It broke again."),
+            EventId(2),
+        );
         let signature = run.violation.as_ref().map(Violation::signature);
         assert_eq!(signature.as_deref(), Some("one/first"));
-        assert!(!run.may_go_on());
+        assert!(!run.can_continue());
     }
 
     #[test]
-    fn a_note_follows_the_text_of_its_event_if_somebody_reads_it() {
-        let mut run = core("[cluster]\nnodes = 1");
+    fn annotate_appends_note_only_when_text_is_enabled() {
+        let mut run = test_core("[cluster]\nnodes = 1");
         let event = run.emit(None, EventKind::Effect, EventId::BEGINNING, (), None);
         run.annotate(event, "unread");
-        run.watched = true;
+        run.text_enabled = true;
         run.annotate(event, "one");
         run.annotate(event, "two");
         run.annotate(EventId(9), "of no event");
-        assert_eq!(run.happened[0].text.as_deref(), Some("one · two"));
+        assert_eq!(run.events[0].text.as_deref(), Some("one · two"));
     }
 }

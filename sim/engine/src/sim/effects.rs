@@ -5,14 +5,14 @@
 //! other input until the last effect is done, and a crash drops the remaining effects.
 
 use super::core::Core;
-use super::nodes::Later;
-use super::{Sim, What};
+use super::nodes::DeferredEffect;
+use super::{Scheduled, Sim};
 use crate::decider::Decider;
-use crate::effect::{Effect, PlainEffect, PlainOutbox, Staged, Timed};
+use crate::effect::{Effect, PlainEffect, PlainOutbox, StagedEffects, TimedEffect};
 use crate::event::EventKind;
 use crate::host::{Host, MessageOf, TimerOf};
 use crate::ids::{EventId, NodeId};
-use crate::monitor::{Breach, Moment};
+use crate::monitor::{Moment, PropertyFailure};
 use crate::node::{Node, Peers};
 use crate::protocol::Protocol;
 use crate::units::Span;
@@ -20,38 +20,39 @@ use crate::units::Span;
 impl Core {
     /// Performs a [`PlainEffect::Change`].
     #[inline]
-    fn change_disk(&mut self, node: usize) {
+    fn apply_disk_change(&mut self, node: usize) {
         let state = &mut self.nodes[node];
         state.steps += 1;
-        state.seat.disk.note_time(self.now);
-        state.seat.disk.perform();
+        state.env.disk.set_history_time(self.now);
+        state.env.disk.perform_next_change();
     }
 
     /// Performs an effect that involves neither messages nor timers. The caller handles marks and
     /// halts.
-    fn perform(&mut self, node: usize, effect: PlainEffect, event: EventId) {
+    fn perform_plain_effect(&mut self, node: usize, effect: PlainEffect, event: EventId) {
         let id = NodeId::node(node as u32);
         let state = &mut self.nodes[node];
         state.steps += u64::from(effect.is_step());
-        let disk = &mut state.seat.disk;
-        disk.note_time(self.now);
+        let disk = &mut state.env.disk;
+        disk.set_history_time(self.now);
         match effect {
-            PlainEffect::Change => disk.perform(),
-            PlainEffect::Synced(fate) => disk.synced(fate),
-            PlainEffect::FileSynced(ref file, fate) => disk.file_synced(file, fate),
-            PlainEffect::SyncBegun { ticket, after, fate } => {
-                disk.begin(ticket, fate, (event, self.now));
-                let what = What::Synced { node: node as u32, boot: state.boots };
-                self.schedule(self.now + after, what);
+            PlainEffect::Change => disk.perform_next_change(),
+            PlainEffect::Synced(outcome) => disk.complete_blocking_sync(outcome),
+            PlainEffect::FileSynced(ref file, outcome) => disk.complete_file_sync(file, outcome),
+            PlainEffect::SyncBegun { ticket, after, fate: outcome } => {
+                disk.begin_async_sync(ticket, outcome, (event, self.now));
+                let item = Scheduled::Synced { node: node as u32, boot: state.boots };
+                self.schedule(self.now + after, item);
             }
-            PlainEffect::Count { measure, by } => self.count(Some(id), measure, by),
-            PlainEffect::Sample { measure, value } => self.sample(Some(id), measure, value),
+            PlainEffect::Count { measure, by } => self.record_count(Some(id), measure, by),
+            PlainEffect::Sample { measure, value } => self.record_sample(Some(id), measure, value),
             PlainEffect::Broken(name) => {
-                let sentence = format!("{} reported that the property does not hold", self.roster.name(id));
-                self.violated(name, Breach::new("claim", sentence), event);
+                let message =
+                    format!("{} reported that the property does not hold", self.roster.name(id));
+                self.record_violation(name, PropertyFailure::new("claim", message), event);
             }
             PlainEffect::Note(ref text) => self.annotate(event, text),
-            PlainEffect::Unhandled(ref timer) => self.timer_unhandled(id, timer, event),
+            PlainEffect::Unhandled(ref timer) => self.warn_unhandled_timer(id, timer, event),
             PlainEffect::Halt(_) | PlainEffect::Mark(_) | PlainEffect::Done => {}
         }
     }
@@ -62,14 +63,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// simulated duration.
     #[inline(never)]
     pub(super) fn perform_staged(&mut self, node: usize, event: EventId, total: Span) {
-        while let Some(Timed { offset, effect }) = self.staged.first() {
-            if *offset > Span::ZERO || !self.core.nodes[node].runs() {
-                return self.keep(node, total);
+        while let Some(TimedEffect { offset, effect }) = self.staged.first() {
+            if *offset > Span::ZERO || !self.core.nodes[node].is_running() {
+                return self.defer_effects(node, total);
             }
-            if self.waits_for_steps(node) && effect.is_step() {
-                self.perform_watched(node, event);
+            if self.has_step_faults(node) && effect.is_step() {
+                self.perform_with_fault_check(node, event);
             } else {
-                self.perform_first(node, event, |sim| &mut sim.staged);
+                self.perform_first_effect(node, event, |sim| &mut sim.staged);
             }
             if self.core.overflow.is_some() {
                 break;
@@ -77,24 +78,24 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
         self.staged.clear();
         if total > Span::ZERO || !self.core.nodes[node].up {
-            return self.keep(node, total);
+            return self.defer_effects(node, total);
         }
-        self.rest(node, event);
+        self.become_idle(node, event);
     }
 
     /// Performs the first staged effect, unless a fault scheduled for that step preempts it.
     #[cold]
-    fn perform_watched(&mut self, node: usize, event: EventId) {
-        let effect = self.staged.take();
+    fn perform_with_fault_check(&mut self, node: usize, event: EventId) {
+        let effect = self.staged.pop_front();
         match self.before_step(node, &effect) {
-            true => self.take_watched_step(node, effect, event),
-            false => self.staged.put_back(effect),
+            true => self.perform_with_step_faults(node, effect, event),
+            false => self.staged.push_front(effect),
         }
     }
 
     /// Schedules a handler's remaining effects at their offsets, or drops them if the node is down.
     #[inline(never)]
-    fn keep(&mut self, node: usize, total: Span) {
+    fn defer_effects(&mut self, node: usize, total: Span) {
         let Core { nodes, now, sequence, .. } = &mut self.core;
         let state = &mut nodes[node];
         if !state.up {
@@ -103,42 +104,46 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if self.staged.iter().next_back().is_none_or(|last| last.offset < total) {
             self.staged.push_plain(total, PlainEffect::Done);
         }
-        assert!(state.later.is_empty(), "a busy node runs no handler");
-        for Timed { offset, effect } in self.staged.iter() {
+        assert!(state.deferred.is_empty(), "a busy node runs no handler");
+        for TimedEffect { offset, effect } in self.staged.iter() {
             let syncs = matches!(effect, Effect::Plain(plain) if plain.is_sync());
             *sequence += 1;
-            state.later.push_back(Later { at: *now + *offset, sequence: *sequence, syncs });
+            state.deferred.push_back(DeferredEffect {
+                at: *now + *offset,
+                sequence: *sequence,
+                is_sync: syncs,
+            });
         }
-        state.look_at_leisure();
-        std::mem::swap(&mut self.staged, &mut self.later[node]);
+        state.update_fast_path();
+        std::mem::swap(&mut self.staged, &mut self.deferred_effects[node]);
         self.staged.clear();
-        self.core.schedule_later(node);
+        self.core.schedule_deferred(node);
     }
 
     /// Performs the node's first deferred effect, which has become due.
     #[inline]
-    pub(super) fn perform_later(&mut self, node: usize, entry: u64) {
+    pub(super) fn perform_deferred(&mut self, node: usize, entry: u64) {
         let state = &self.core.nodes[node];
-        if state.later_entry != entry || state.paused_at.is_some() {
+        if state.deferred_entry != entry || state.paused_at.is_some() {
             return;
         }
-        let Some(Timed { effect, .. }) = self.later[node].first() else { return };
+        let Some(TimedEffect { effect, .. }) = self.deferred_effects[node].first() else { return };
         let done = matches!(effect, Effect::Plain(PlainEffect::Done));
         let kind = if done { EventKind::Idle } else { EventKind::Effect };
-        let event = if self.core.handed_out || self.waits_for_steps(node) {
-            let Some(event) = self.perform_later_observed(node, kind) else { return };
+        let event = if self.core.events_enabled || self.has_step_faults(node) {
+            let Some(event) = self.perform_deferred_observed(node, kind) else { return };
             event
         } else {
-            let event = self.core.emit_unseen(NodeId::node(node as u32), kind, ());
-            self.core.nodes[node].pop_later();
-            self.perform_first(node, event, |sim| &mut sim.later[node]);
+            let event = self.core.emit_unrecorded(NodeId::node(node as u32), kind, ());
+            self.core.nodes[node].pop_deferred();
+            self.perform_first_effect(node, event, |sim| &mut sim.deferred_effects[node]);
             event
         };
         let state = &self.core.nodes[node];
-        if !state.later.is_empty() {
-            self.core.schedule_later(node);
+        if !state.deferred.is_empty() {
+            self.core.schedule_deferred(node);
         } else if state.up {
-            self.rest(node, event);
+            self.become_idle(node, event);
             self.core.mark_ready(node);
         }
     }
@@ -146,49 +151,50 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Performs a deferred effect when events are recorded or a fault is waiting for a step.
     /// Returns the effect's event, or `None` if a fault preempts the effect.
     #[inline(never)]
-    fn perform_later_observed(&mut self, node: usize, kind: EventKind) -> Option<EventId> {
-        let (later, effect) = (self.core.nodes[node].pop_later()?, self.later[node].take());
-        let cause = self.core.nodes[node].handling;
+    fn perform_deferred_observed(&mut self, node: usize, kind: EventKind) -> Option<EventId> {
+        let (later, effect) =
+            (self.core.nodes[node].pop_deferred()?, self.deferred_effects[node].pop_front());
+        let cause = self.core.nodes[node].current_event;
         if effect.is_step() && !self.before_step(node, &effect) {
             let state = &mut self.core.nodes[node];
             if state.up {
-                self.later[node].put_back(effect);
-                state.later.push_front(later);
-                state.look_at_leisure();
+                self.deferred_effects[node].push_front(effect);
+                state.deferred.push_front(later);
+                state.update_fast_path();
             }
             return None;
         }
-        let text = self.core.text(|| described::<P>(&effect)).flatten();
+        let text = self.core.format_if_enabled(|| describe_effect::<P>(&effect)).flatten();
         let event = self.core.emit(Some(NodeId::node(node as u32)), kind, cause, (), text);
-        self.take_watched_step(node, effect, event);
+        self.perform_with_step_faults(node, effect, event);
         Some(event)
     }
 
     /// Performs the first effect in a list. Common effects are extracted field by field, because
     /// copying a whole value that was just written in parts would stall store forwarding.
     #[inline(always)]
-    fn perform_first(
+    fn perform_first_effect(
         &mut self,
         node: usize,
         event: EventId,
-        list: impl FnOnce(&mut Self) -> &mut Staged<MessageOf<P>, TimerOf<P>>,
+        list: impl FnOnce(&mut Self) -> &mut StagedEffects<MessageOf<P>, TimerOf<P>>,
     ) {
         let list = list(self);
-        if let Some((to, message)) = list.take_send() {
+        if let Some((to, message)) = list.pop_send() {
             self.send(node, to, message, event);
-        } else if let Some((timer, after)) = list.take_timer() {
+        } else if let Some((timer, after)) = list.pop_set_timer() {
             self.arm_timer(node, timer, after, event);
-        } else if list.take_change() {
-            self.core.change_disk(node);
+        } else if list.pop_disk_change() {
+            self.core.apply_disk_change(node);
         } else {
-            let effect = list.take();
-            self.perform(node, effect, event);
+            let effect = list.pop_front();
+            self.perform_effect(node, effect, event);
         }
     }
 
     /// Performs an effect and, if it counts as a step, increments the node's step count.
     #[inline(never)]
-    pub(super) fn perform(
+    pub(super) fn perform_effect(
         &mut self,
         node: usize,
         effect: Effect<MessageOf<P>, TimerOf<P>>,
@@ -199,8 +205,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Effect::Send { to, message } => self.send(node, to, message, event),
             Effect::Broadcast { message } => {
                 self.core.nodes[node].steps += 1;
-                for to in Peers::new(self.core.membership.nodes(), id) {
-                    self.post(id, to, message.clone(), event);
+                for to in Peers::new(self.core.membership.node_count(), id) {
+                    self.send_message(id, to, message.clone(), event);
                 }
             }
             Effect::SetTimer { timer, after } => self.arm_timer(node, timer, after, event),
@@ -208,37 +214,37 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Effect::Plain(PlainEffect::Halt(reason)) => self.halt_node(id, reason, event),
             Effect::Plain(PlainEffect::Mark(name)) => {
                 self.core.annotate(event, name);
-                self.look(Moment::Mark(id, name), event);
+                self.run_monitors(Moment::Mark(id, name), event);
             }
-            Effect::Plain(plain) => self.core.perform(node, plain, event),
+            Effect::Plain(plain) => self.core.perform_plain_effect(node, plain, event),
         }
     }
 
     #[inline(always)]
     fn send(&mut self, node: usize, to: NodeId, message: MessageOf<P>, event: EventId) {
         self.core.nodes[node].steps += 1;
-        self.post(NodeId::node(node as u32), to, message, event);
+        self.send_message(NodeId::node(node as u32), to, message, event);
     }
 
     /// Marks the node as idle after its last effect, and runs the monitors.
     #[inline(always)]
-    fn rest(&mut self, node: usize, event: EventId) {
+    fn become_idle(&mut self, node: usize, event: EventId) {
         self.core.nodes[node].busy = false;
         if self.monitors.any {
-            self.look_at_rest(NodeId::node(node as u32), event);
+            self.run_monitors_on_idle(NodeId::node(node as u32), event);
         }
     }
 }
 
 /// Returns a short description of a deferred effect, or `None` if the effect is of no interest to
 /// users.
-fn described<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Box<str>> {
+fn describe_effect<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Box<str>> {
     let text = match effect {
         Effect::Send { to, message } => format!("sends {} to {to}", P::Node::kind(message)),
         Effect::Broadcast { message } => format!("sends {} to all", P::Node::kind(message)),
         Effect::SetTimer { timer, .. } => format!("sets timer {timer:?}"),
         Effect::CancelTimer { timer } => format!("cancels timer {timer:?}"),
-        Effect::Plain(plain) => plain.described()?,
+        Effect::Plain(plain) => plain.describe()?,
     };
     Some(text.into_boxed_str())
 }

@@ -1,8 +1,8 @@
 //! Accessors for inspecting a run between steps. Inspecting a run does not affect it.
 
 use super::core::Core;
-use super::{Overflow, Oversight, Sent, Sim, Stats, Strike};
-use crate::chance::Chances;
+use super::{Injection, Overflow, ProtocolWarning, SentMessage, Sim, Stats};
+use crate::chance::FaultPointStats;
 use crate::decider::Decider;
 use crate::digest::Digest;
 use crate::host::Host;
@@ -10,7 +10,7 @@ use crate::ids::{EventId, NodeId, Time};
 use crate::network::Network;
 use crate::plan::Plan;
 use crate::protocol::Protocol;
-use crate::pulse::Outside;
+use crate::pulse::Callback;
 use crate::scenario::roster::Roster;
 use crate::view::View;
 
@@ -31,7 +31,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Returns the id of the most recent event.
     #[must_use]
     pub fn last_event(&self) -> EventId {
-        self.core.last
+        self.core.last_event
     }
 
     /// Returns the digest of all events so far.
@@ -84,44 +84,44 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Returns the faults that have been injected or skipped so far.
     #[must_use]
-    pub fn strikes(&self) -> &[Strike] {
-        self.storm.strikes()
+    pub fn injections(&self) -> &[Injection] {
+        self.storm.injections()
     }
 
     /// Returns how often each fault point was reached and how often it fired.
     #[must_use]
-    pub fn chances(&self) -> Vec<Chances> {
-        self.core.points.counts()
+    pub fn fault_point_counts(&self) -> Vec<FaultPointStats> {
+        self.core.points.stats()
     }
 
     /// Returns warnings about likely mistakes in the protocol, in order of first occurrence.
     #[must_use]
-    pub fn oversights(&self) -> Vec<Oversight> {
-        self.core.oversights()
+    pub fn warnings(&self) -> Vec<ProtocolWarning> {
+        self.core.collect_warnings()
     }
 
     /// Starts recording the delivery outcome of every message. Recording does not affect the run.
     pub fn record_sends(&mut self) {
-        self.core.sends.get_or_insert_default().record();
-        self.alters = true;
+        self.core.sends.get_or_insert_default().start_recording();
+        self.slow_send_path = true;
     }
 
     /// Removes and returns the messages recorded so far. The result is empty unless recording is
     /// enabled.
-    pub fn take_sends(&mut self) -> Vec<Sent> {
+    pub fn take_sends(&mut self) -> Vec<SentMessage> {
         self.core.sends.as_mut().map(|sends| sends.take_recorded()).unwrap_or_default()
     }
 
     /// Returns a description of each plan entry that had no effect on this run.
     #[must_use]
-    pub fn unapplied(&self) -> Vec<String> {
-        self.core.unapplied(&self.unfired(), self.strikes())
+    pub fn unapplied_plan_entries(&self) -> Vec<String> {
+        self.core.describe_unapplied(&self.untriggered_faults(), self.injections())
     }
 
     /// Returns a node's in-memory state, if the node is up and at rest.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<&P::Node> {
-        self.core.nodes.get(node.index()).filter(|state| state.at_rest())?;
+        self.core.nodes.get(node.index()).filter(|state| state.is_at_rest())?;
         self.host.node(node)
     }
 
@@ -129,20 +129,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     #[must_use]
     pub fn view(&self, node: NodeId) -> Option<View> {
         let mut view = View::default();
-        self.show(node, &mut view).then_some(view)
+        self.write_view(node, &mut view).then_some(view)
     }
 
     /// Overwrites `view` with a node's view. Returns false, leaving `view` unchanged, unless the
     /// node is up and at rest.
-    pub(crate) fn show(&self, node: NodeId, view: &mut View) -> bool {
-        let shows = self.core.nodes.get(node.index()).is_some_and(|state| state.at_rest());
-        if shows {
+    pub(crate) fn write_view(&self, node: NodeId, view: &mut View) -> bool {
+        let is_visible = self.core.nodes.get(node.index()).is_some_and(|state| state.is_at_rest());
+        if is_visible {
             view.clear();
-            self.core.enters(Outside::View);
+            self.core.enter_callback(Callback::View);
             self.host.show(node, view);
-            self.core.leaves();
+            self.core.exit_callback();
         }
-        shows
+        is_visible
     }
 
     /// Returns true if the node is up, whether idle or busy.
@@ -163,20 +163,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Panics if the node does not exist.
     #[must_use]
     pub fn disk(&self, node: NodeId) -> &crate::disk::Disk {
-        &self.core.nodes[node.index()].seat.disk
+        &self.core.nodes[node.index()].env.disk
     }
 }
 
 impl Core {
-    fn unapplied(&self, unfired: &[String], strikes: &[Strike]) -> Vec<String> {
-        let mut unapplied = self.not_sent();
+    fn describe_unapplied(&self, unfired: &[String], injections: &[Injection]) -> Vec<String> {
+        let mut unapplied = self.describe_unused_overrides();
         unapplied.extend(unfired.iter().map(|name| format!("nothing triggered {name}")));
-        for Strike { fault, skipped, .. } in strikes {
-            if let Some(why) = skipped {
-                unapplied.push(format!("{fault} was skipped: {why}"));
+        for Injection { fault, skipped, .. } in injections {
+            if let Some(reason) = skipped {
+                unapplied.push(format!("{fault} was skipped: {reason}"));
             }
         }
-        unapplied.extend(self.clients.not_called());
+        unapplied.extend(self.clients.describe_unstarted_operations());
         unapplied
     }
 }

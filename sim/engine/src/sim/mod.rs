@@ -32,35 +32,39 @@ mod storm;
 mod timers;
 mod watch;
 
-pub use crate::storm::Strike;
-pub(crate) use outcome::Judgement;
-pub use oversights::Oversight;
-pub use pending::Pending;
-pub use sends::Sent;
+pub use crate::storm::Injection;
+pub(crate) use outcome::FinalChecks;
+pub use oversights::ProtocolWarning;
+pub use pending::PendingEntry;
+pub use sends::SentMessage;
 pub use stats::{
-    Brief, InPhase, KindStats, Made, OverTime, PhaseStats, Reported, Stats, Sums, Tally, Track,
+    DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
+    Stats, Tally, TimeSeries, Totals,
 };
-pub use watch::{Progress, Standing, Violation};
+pub use watch::{Progress, PropertyStatus, Violation};
+
+#[doc(hidden)]
+pub use crate::compat::sim::*;
 
 use self::core::Core;
 use self::queue::Entry;
-use crate::decider::{Decider, Seeded};
-use crate::effect::Staged;
+use crate::decider::{Decider, SeededDecider};
+use crate::effect::StagedEffects;
 use crate::event::Event;
-use crate::host::{Host, MessageOf, Native, TimerOf};
+use crate::host::{Host, MessageOf, NativeHost, TimerOf};
 use crate::ids::{EventId, NodeId, Time};
 use crate::network::NetworkModel;
 use crate::plan::Plan;
 use crate::prefetch::prefetch;
-use crate::protocol::{Declared, Protocol};
-use crate::pulse::Pulse;
+use crate::protocol::{Protocol, ProtocolConstants};
+use crate::pulse::HandlerTracker;
 use crate::slab::Slab;
 use crate::storm::{Alarm, HandlerInput, Storm};
 use std::rc::Rc;
 
 /// A message that has been sent but not yet delivered.
 #[derive(Debug)]
-struct Travelling<M> {
+struct InFlight<M> {
     from: NodeId,
     to: NodeId,
     sent_by: EventId,
@@ -70,38 +74,38 @@ struct Travelling<M> {
 
 /// An action that can be scheduled in the event queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum What {
+enum Scheduled {
     Message { envelope: u32, to: NodeId },
-    Flight { flight: u32 },
-    Resend { end: u32 },
+    Packet { packet: u32 },
+    Retransmit { endpoint: u32 },
     Timer { node: u32, slot: u32 },
-    Later { node: u32 },
+    DeferredEffect { node: u32 },
     Ready { node: u32 },
     Synced { node: u32, boot: u32 },
     Lane { client: u32, lane: u32 },
     Arrival { client: u32 },
     Phase { client: u32 },
-    Progress,
-    Service,
-    Role { rule: u32 },
-    Revive { node: u32, boot: u32 },
+    ProgressCheck,
+    ServiceCheck,
+    RoleCheck { rule: u32 },
+    Restart { node: u32, boot: u32 },
     Storm(Alarm),
     Calm,
 }
 
 /// Whether to stop after one step or to run every step that is due.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Steps {
+enum StepMode {
     One,
     All,
 }
 
 /// Number of in-flight messages above which deliveries are prefetched. Up to this number, the data
 /// that they touch stays in the CPU's nearest caches.
-const CACHED: u32 = 256;
+const PREFETCH_THRESHOLD: u32 = 256;
 
 /// A single simulated run of a protocol.
-pub struct Sim<P: Protocol, D: Decider = Seeded, H: Host<P> = Native<P>> {
+pub struct Sim<P: Protocol, D: Decider = SeededDecider, H: Host<P> = NativeHost<P>> {
     /// The state that does not depend on the protocol's types.
     core: Core,
     storm: Storm,
@@ -111,23 +115,23 @@ pub struct Sim<P: Protocol, D: Decider = Seeded, H: Host<P> = Native<P>> {
     decider: D,
     host: H,
     /// Messages that are in flight or in an inbox, keyed by envelope id.
-    messages: Slab<Travelling<MessageOf<P>>>,
+    messages: Slab<InFlight<MessageOf<P>>>,
     sessions: sessions::Sessions<MessageOf<P>>,
     /// Each node's timers and, in the next field, its deferred effects.
     timers: Vec<timers::Timers<TimerOf<P>>>,
-    later: Vec<Staged<MessageOf<P>, TimerOf<P>>>,
+    deferred_effects: Vec<StagedEffects<MessageOf<P>, TimerOf<P>>>,
     operations: clients::Operations<P>,
     model: Option<Box<dyn NetworkModel<MessageOf<P>>>>,
     /// Whether sends must take the slow path, because there is a network model, a message override
     /// or send recording.
-    alters: bool,
+    slow_send_path: bool,
     monitors: watch::Monitors<P>,
     /// Effects that the running handler has requested so far.
-    staged: Staged<MessageOf<P>, TimerOf<P>>,
+    staged: StagedEffects<MessageOf<P>, TimerOf<P>>,
     /// The running handler's input, recorded only if a fault trigger inspects it.
-    told: Option<HandlerInput>,
+    handler_input: Option<HandlerInput>,
     /// Id of the event after which all random streams are reseeded.
-    redrawn_after: u64,
+    reseed_after: u64,
 }
 
 /// The limit that a run has reached.
@@ -145,30 +149,30 @@ impl<P: Protocol> Sim<P> {
     /// Creates a run of `plan` whose random choices come from the plan's seed.
     #[must_use]
     pub fn new(plan: Plan, config: P::Config) -> Sim<P> {
-        let decider = Seeded::of(&plan);
-        Sim::with(plan, config, decider, Native::default())
+        let decider = SeededDecider::from_plan(&plan);
+        Sim::with_host(plan, config, decider, NativeHost::default())
     }
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Creates a run of `plan` on `host` whose random choices come from `decider`.
     #[must_use]
-    pub fn with(plan: Plan, config: P::Config, mut decider: D, host: H) -> Sim<P, D, H> {
-        let mut core = Core::new(plan, Declared::of::<P>(), &mut decider);
+    pub fn with_host(plan: Plan, config: P::Config, mut decider: D, host: H) -> Sim<P, D, H> {
+        let mut core = Core::new(plan, ProtocolConstants::for_protocol::<P>(), &mut decider);
         let storm = Storm::new(&core.plan, &core.roster, &mut decider);
         let (nodes, model) = (core.nodes.len(), P::network(&config));
         let mut sim = Sim {
-            alters: model.is_some() || core.sends.is_some(),
+            slow_send_path: model.is_some() || core.sends.is_some(),
             model,
             monitors: watch::Monitors::new(P::properties(&config), &mut core),
             operations: clients::Operations::new(&core.plan),
             sessions: sessions::Sessions::new(core.plan.network.stream),
             messages: Slab::new(),
             timers: std::iter::repeat_with(timers::Timers::default).take(nodes).collect(),
-            later: std::iter::repeat_with(Staged::new).take(nodes).collect(),
-            staged: Staged::new(),
-            told: None,
-            redrawn_after: core.plan.reseed.as_ref().map_or(u64::MAX, |reseed| reseed.event),
+            deferred_effects: std::iter::repeat_with(StagedEffects::new).take(nodes).collect(),
+            staged: StagedEffects::new(),
+            handler_input: None,
+            reseed_after: core.plan.reseed.as_ref().map_or(u64::MAX, |reseed| reseed.event),
             storm,
             config,
             configs: Vec::new(),
@@ -176,28 +180,28 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             host,
             core,
         };
-        sim.prepare();
+        sim.schedule_initial_events();
         sim
     }
 
     /// Schedules the run's initial events.
-    fn prepare(&mut self) {
+    fn schedule_initial_events(&mut self) {
         self.core.schedule_calm();
-        self.core.begin_roles();
+        self.core.check_initial_roles();
         self.with_storm(|storm, sim| storm.schedule(sim));
-        self.core.found();
+        self.core.boot_initial_nodes();
         self.core.schedule_clients();
     }
 
     /// Makes events carry human-readable text. This does not affect the run.
-    pub fn watch(&mut self) {
-        self.core.watched = true;
-        self.core.nodes.iter_mut().for_each(|node| node.seat.watched = true);
+    pub fn enable_event_text(&mut self) {
+        self.core.text_enabled = true;
+        self.core.nodes.iter_mut().for_each(|node| node.env.text_enabled = true);
     }
 
     /// Registers a tracker that is notified whenever a handler starts or returns.
-    pub fn tell(&mut self, pulse: Rc<dyn Pulse>) {
-        self.core.pulse = Some(pulse);
+    pub fn set_handler_tracker(&mut self, tracker: Rc<dyn HandlerTracker>) {
+        self.core.tracker = Some(tracker);
     }
 
     /// Executes the next step and returns its events. The result is empty only when nothing is left
@@ -217,20 +221,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Panics in the same cases as [`Sim::step`].
     pub fn step_until(&mut self, until: Time) -> &[Event] {
         self.advance(until);
-        &self.core.happened
+        &self.core.events
     }
 
     /// Executes the next step that is due at or before `until`. Returns false if there is none.
     pub(crate) fn advance(&mut self, until: Time) -> bool {
-        self.through_halt(|sim| sim.take_steps(until, Steps::One)).unwrap_or(true)
+        self.catch_halt(|sim| sim.run_steps(until, StepMode::One)).unwrap_or(true)
     }
 
     /// Executes steps that are due at or before `until`. Returns false if it ran out of steps.
     #[inline(never)]
-    fn take_steps(&mut self, until: Time, steps: Steps) -> bool {
-        self.core.happened.clear();
-        while self.take_next(until) {
-            if steps == Steps::One || !self.core.may_go_on() {
+    fn run_steps(&mut self, until: Time, mode: StepMode) -> bool {
+        self.core.events.clear();
+        while self.run_next_step(until) {
+            if mode == StepMode::One || !self.core.can_continue() {
                 return true;
             }
         }
@@ -238,22 +242,24 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     #[inline(always)]
-    fn take_next(&mut self, until: Time) -> bool {
-        if self.core.last.0 >= self.redrawn_after {
-            self.draw_anew();
+    fn run_next_step(&mut self, until: Time) -> bool {
+        if self.core.last_event.0 >= self.reseed_after {
+            self.reseed_streams();
         }
-        if self.storm.is_late() && self.with_storm(|storm, sim| storm.begin_late(sim)) {
+        if self.storm.has_deferred_faults()
+            && self.with_storm(|storm, sim| storm.begin_next_deferred(sim))
+        {
             return true;
         }
-        let before = self.core.last;
-        while self.core.last == before {
-            let Some(at) = self.choose_first(until) else { return false };
-            self.core.stepped_from = self.core.now;
+        let before = self.core.last_event;
+        while self.core.last_event == before {
+            let Some(at) = self.select_next_entry(until) else { return false };
+            self.core.previous_step_time = self.core.now;
             self.core.now = self.core.now.max(at);
             if self.core.ledger.is_due(self.core.now) {
-                self.core.ledger.write_down(self.core.now, &self.core.stats);
+                self.core.ledger.take_snapshot(self.core.now, &self.core.stats);
             }
-            self.execute_first();
+            self.execute_next_entry();
         }
         true
     }
@@ -264,16 +270,16 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// # Panics
     /// Panics in the same cases as [`Sim::step`].
     pub fn run_until(&mut self, until: Time) {
-        self.core.handed_out = false;
-        let all = |sim: &mut Self| sim.core.may_go_on() && sim.take_steps(until, Steps::All);
-        while self.through_halt(all).is_none() {}
-        self.core.handed_out = true;
+        self.core.events_enabled = false;
+        let all = |sim: &mut Self| sim.core.can_continue() && sim.run_steps(until, StepMode::All);
+        while self.catch_halt(all).is_none() {}
+        self.core.events_enabled = true;
     }
 
     /// Returns true if no property has been violated and no limit has been reached.
     #[must_use]
-    pub fn may_go_on(&self) -> bool {
-        self.core.may_go_on()
+    pub fn can_continue(&self) -> bool {
+        self.core.can_continue()
     }
 
     /// Returns the time of the next scheduled entry. The entry may be stale and produce no event.
@@ -283,35 +289,35 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Moves the entry to execute next to the front of the queue and returns its time.
     #[inline(always)]
-    fn choose_first(&mut self, until: Time) -> Option<Time> {
+    fn select_next_entry(&mut self, until: Time) -> Option<Time> {
         match self.decider.next() {
             None => self.core.queue.next_at().filter(|at| *at <= until),
-            Some(sequence) => self.core.queue.bring_forward(sequence),
+            Some(sequence) => self.core.queue.move_to_front(sequence),
         }
     }
 
     #[inline(always)]
-    fn execute_first(&mut self) {
+    fn execute_next_entry(&mut self) {
         match *self.core.queue.first() {
-            Entry { what: What::Message { envelope, to }, .. } => {
+            Entry { action: Scheduled::Message { envelope, to }, .. } => {
                 self.core.queue.pop();
-                if self.messages.len() > CACHED {
+                if self.messages.len() > PREFETCH_THRESHOLD {
                     self.prefetch();
                 }
-                self.arrive(envelope, to);
+                self.on_message_arrival(envelope, to);
             }
-            Entry { what: What::Later { node }, sequence, .. } => {
+            Entry { action: Scheduled::DeferredEffect { node }, sequence, .. } => {
                 self.core.queue.pop();
-                self.perform_later(node as usize, sequence);
+                self.perform_deferred(node as usize, sequence);
             }
-            _ => self.execute_rare(),
+            _ => self.execute_uncommon_entry(),
         }
     }
 
     /// Prefetches a message that is about to arrive, and the state of its destination node.
     #[inline]
     fn prefetch(&self) {
-        if let Some(What::Message { envelope, to }) = self.core.queue.soon() {
+        if let Some(Scheduled::Message { envelope, to }) = self.core.queue.prefetch_hint() {
             self.messages.prefetch(envelope);
             if let Some(state) = self.core.nodes.get(to.index()) {
                 state.prefetch();
@@ -321,35 +327,39 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     #[inline(never)]
-    fn execute_rare(&mut self) {
-        let Entry { what, sequence, .. } = *self.core.queue.first();
+    fn execute_uncommon_entry(&mut self) {
+        let Entry { action: what, sequence, .. } = *self.core.queue.first();
         self.core.queue.pop();
         match what {
-            What::Message { .. } | What::Later { .. } => unreachable!("these entries are handled on the fast path"),
-            What::Flight { flight } => {
+            Scheduled::Message { .. } | Scheduled::DeferredEffect { .. } => {
+                unreachable!("these entries are handled on the fast path")
+            }
+            Scheduled::Packet { packet: flight } => {
                 if Self::HAS_SESSIONS {
-                    self.land(flight);
+                    self.receive_packet(flight);
                 }
             }
-            What::Resend { end } => {
+            Scheduled::Retransmit { endpoint: end } => {
                 if Self::HAS_SESSIONS {
-                    self.resend(end, sequence);
+                    self.on_retransmit_timer(end, sequence);
                 }
             }
-            What::Timer { node, slot } => self.expire(node as usize, slot, sequence),
-            What::Ready { node } => self.take_in_hand(node as usize),
-            What::Synced { node, boot } => self.sync_complete(node as usize, boot),
-            What::Lane { client, lane } => self.wake_lane(client, lane, sequence),
-            What::Arrival { client } => self.arrival(client),
-            What::Phase { client } => self.core.begin_phase(client),
-            What::Progress => self.core.look_at_progress(),
-            What::Service => self.look_at_service(),
-            What::Role { rule } => self.core.look_at_role(rule),
-            What::Revive { node, boot } => self.core.revive(node as usize, boot),
-            What::Storm(alarm) => {
-                self.with_storm(|storm, sim| storm.wake(sim, alarm, sequence));
+            Scheduled::Timer { node, slot } => {
+                self.handle_timer_entry(node as usize, slot, sequence)
             }
-            What::Calm => self.calm(),
+            Scheduled::Ready { node } => self.process_next_input(node as usize),
+            Scheduled::Synced { node, boot } => self.on_sync_complete(node as usize, boot),
+            Scheduled::Lane { client, lane } => self.wake_lane(client, lane, sequence),
+            Scheduled::Arrival { client } => self.handle_arrival(client),
+            Scheduled::Phase { client } => self.core.begin_phase(client),
+            Scheduled::ProgressCheck => self.core.poll_progress(),
+            Scheduled::ServiceCheck => self.check_service(),
+            Scheduled::RoleCheck { rule } => self.core.check_role_deadline(rule),
+            Scheduled::Restart { node, boot } => self.core.restart_halted(node as usize, boot),
+            Scheduled::Storm(alarm) => {
+                self.with_storm(|storm, sim| storm.handle_alarm(sim, alarm, sequence));
+            }
+            Scheduled::Calm => self.begin_calm(),
         }
     }
 }

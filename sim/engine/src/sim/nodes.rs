@@ -3,17 +3,17 @@
 //! Invariant: between events, a node is busy if and only if its last handler has effects that are
 //! not yet performed. Inputs are queued in its inbox only while it is busy or paused.
 
-use super::What;
+use super::Scheduled;
 use super::core::Core;
-use crate::chance::Points;
+use crate::chance::FaultPoints;
 use crate::decider::Decider;
-use crate::disk::Synced;
+use crate::disk::CompletedSync;
 use crate::ids::{EventId, NodeId, Time};
 use crate::node::Session;
 use crate::plan::Plan;
 use crate::prefetch::prefetch;
 use crate::scenario::roster::Roster;
-use crate::seat::{Membership, Seat};
+use crate::seat::{Membership, NodeEnv};
 #[cfg(test)]
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -23,19 +23,19 @@ use std::rc::Rc;
 /// Scheduling data for a deferred effect. The effects themselves are stored separately, in the same
 /// order.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Later {
+pub(super) struct DeferredEffect {
     pub(super) at: Time,
     pub(super) sequence: u64,
     /// Whether the effect starts or completes a disk sync.
-    pub(super) syncs: bool,
+    pub(super) is_sync: bool,
 }
 
 /// An input queued in the inbox of a busy node. Inputs are processed in arrival order.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Waiting {
+pub(super) enum QueuedInput {
     Message { envelope: u32 },
     Timer { slot: u32, sequence: u64 },
-    Synced(Synced),
+    Synced(CompletedSync),
     Session { peer: NodeId, session: Session, cause: EventId },
 }
 
@@ -49,34 +49,34 @@ pub(super) enum Waiting {
 #[repr(C, align(64))]
 pub(super) struct NodeState {
     /// Cached result of [`NodeState::compute_fast_path`], so that a delivery reads only one field.
-    leisure: bool,
+    fast_path: bool,
     /// Whether a handler has started and its last effect has not yet been performed.
     pub(super) busy: bool,
     pub(super) up: bool,
     /// Whether the node must boot before it processes any input.
     pub(super) booting: bool,
-    pub(super) waiting_messages: u32,
+    pub(super) queued_messages: u32,
     /// The event whose handler produced the deferred effects.
-    pub(super) handling: EventId,
+    pub(super) current_event: EventId,
     /// Number of messages sent since the run began, across restarts. `steps` counts disk effects
     /// and sends in the same way.
     pub(super) sent: u64,
     pub(super) steps: u64,
     /// The id that keys the node's random streams.
     pub(super) stream_id: u64,
-    pub(super) seat: Seat,
+    pub(super) env: NodeEnv,
     // Most deliveries do not touch the remaining fields.
     pub(super) paused_at: Option<Time>,
-    pub(super) later: VecDeque<Later>,
-    pub(super) inbox: VecDeque<Waiting>,
+    pub(super) deferred: VecDeque<DeferredEffect>,
+    pub(super) inbox: VecDeque<QueuedInput>,
     /// Faults to inject before a given step, as (step, fault index) pairs with the earliest last.
-    pub(super) strikes: Vec<(u64, u32)>,
+    pub(super) step_faults: Vec<(u64, u32)>,
     /// Whether the event queue already has an entry to process this node's inbox.
     pub(super) ready: bool,
     /// Whether the node is a cluster member. False for a spare until it joins.
     pub(super) joined: bool,
     /// Whether the node is an initial member that has never left the cluster.
-    pub(super) founder: bool,
+    pub(super) is_initial_member: bool,
     /// Whether the node is permanently down.
     pub(super) lost: bool,
     /// Index of the boot configuration set by a restart, or `None` for the run's own configuration.
@@ -87,7 +87,7 @@ pub(super) struct NodeState {
     /// The active faults that keep the node down or, if it is up, paused.
     pub(super) held_by: Vec<u32>,
     /// Sequence number of the event queue entry for the first deferred effect.
-    pub(super) later_entry: u64,
+    pub(super) deferred_entry: u64,
 }
 
 impl NodeState {
@@ -95,19 +95,19 @@ impl NodeState {
         id: NodeId,
         roster: &Roster,
         membership: &Rc<Membership>,
-        points: &Rc<Points>,
+        points: &Rc<FaultPoints>,
         plan: &Plan,
         decider: &mut dyn Decider,
     ) -> NodeState {
         let stream_id = roster.stream_id(id);
-        let seat =
-            Seat::new(id, stream_id, (membership, points), (&plan.clocks, &plan.disk), decider);
+        let env =
+            NodeEnv::new(id, stream_id, (membership, points), (&plan.clocks, &plan.disk), decider);
         NodeState {
-            seat,
+            env,
             stream_id,
-            leisure: false,
+            fast_path: false,
             joined: false,
-            founder: !roster.is_spare(id),
+            is_initial_member: !roster.is_spare(id),
             lost: false,
             config: None,
             up: false,
@@ -117,78 +117,85 @@ impl NodeState {
             paused_at: None,
             held_by: Vec::new(),
             busy: false,
-            later: VecDeque::new(),
-            later_entry: 0,
-            handling: EventId::BEGINNING,
+            deferred: VecDeque::new(),
+            deferred_entry: 0,
+            current_event: EventId::BEGINNING,
             inbox: VecDeque::new(),
-            waiting_messages: 0,
+            queued_messages: 0,
             ready: false,
             sent: 0,
             steps: 0,
-            strikes: Vec::new(),
+            step_faults: Vec::new(),
         }
     }
 
     /// Prefetches the cache lines that a delivery touches.
     #[inline]
     pub(super) fn prefetch(&self) {
-        prefetch(&self.handling);
-        prefetch(&self.seat.stream);
-        prefetch(&self.seat.clock);
+        prefetch(&self.current_event);
+        prefetch(&self.env.stream);
+        prefetch(&self.env.clock);
     }
 
     /// Returns true if the node's state may be observed: the node is up, has booted and has no
     /// outstanding effects.
     #[inline]
-    pub(super) fn at_rest(&self) -> bool {
+    pub(super) fn is_at_rest(&self) -> bool {
         self.up && !self.booting && !self.busy
     }
 
     /// Returns true if the node is up and not paused, so that its effects can be performed.
     #[inline]
-    pub(super) fn runs(&self) -> bool {
-        self.is_at_leisure() || (self.up && self.paused_at.is_none())
+    pub(super) fn is_running(&self) -> bool {
+        self.can_use_fast_path() || (self.up && self.paused_at.is_none())
     }
 
     /// Returns true if an input that arrives now must be queued in the inbox.
     #[inline]
-    pub(super) fn must_wait(&self) -> bool {
-        !self.later.is_empty() || self.paused_at.is_some() || !self.inbox.is_empty() || self.booting
+    pub(super) fn must_queue_input(&self) -> bool {
+        !self.deferred.is_empty()
+            || self.paused_at.is_some()
+            || !self.inbox.is_empty()
+            || self.booting
     }
 
     /// Returns true if the node is running, can handle an input immediately and has no fault
     /// scheduled at one of its steps.
     #[inline]
-    pub(super) fn is_at_leisure(&self) -> bool {
-        debug_assert_eq!(self.leisure, self.looks_at_leisure(), "the cached fast-path flag is stale");
-        self.leisure
+    pub(super) fn can_use_fast_path(&self) -> bool {
+        debug_assert_eq!(
+            self.fast_path,
+            self.compute_fast_path(),
+            "the cached fast-path flag is stale"
+        );
+        self.fast_path
     }
 
     #[inline]
-    fn looks_at_leisure(&self) -> bool {
-        self.up && !self.must_wait() && self.strikes.is_empty()
+    fn compute_fast_path(&self) -> bool {
+        self.up && !self.must_queue_input() && self.step_faults.is_empty()
     }
 
     /// Removes and returns the first deferred effect.
     #[inline]
-    pub(super) fn pop_later(&mut self) -> Option<Later> {
-        let later = self.later.pop_front();
-        self.look_at_leisure();
-        later
+    pub(super) fn pop_deferred(&mut self) -> Option<DeferredEffect> {
+        let effect = self.deferred.pop_front();
+        self.update_fast_path();
+        effect
     }
 
     /// Schedules `fault` to be injected just before the node's step number `step`.
-    pub(super) fn strike_at(&mut self, place: u64, fault: u32) {
-        self.strikes.push((place, fault));
-        self.strikes.sort_by_key(|strike| std::cmp::Reverse(*strike));
-        self.look_at_leisure();
+    pub(super) fn schedule_step_fault(&mut self, step: u64, fault: u32) {
+        self.step_faults.push((step, fault));
+        self.step_faults.sort_by_key(|entry| std::cmp::Reverse(*entry));
+        self.update_fast_path();
     }
 
     /// Must be called after any change to the state that [`NodeState::can_use_fast_path`] depends
     /// on.
     #[inline]
-    pub(super) fn look_at_leisure(&mut self) {
-        self.leisure = self.looks_at_leisure();
+    pub(super) fn update_fast_path(&mut self) {
+        self.fast_path = self.compute_fast_path();
     }
 }
 
@@ -197,7 +204,7 @@ impl NodeState {
 pub(super) struct Nodes {
     states: Vec<NodeState>,
     #[cfg(test)]
-    looks: Cell<u64>,
+    accesses: Cell<u64>,
 }
 
 impl Nodes {
@@ -216,14 +223,14 @@ impl Nodes {
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut NodeState> {
         #[cfg(test)]
-        self.looks.set(self.looks.get() + self.states.len() as u64);
+        self.accesses.set(self.accesses.get() + self.states.len() as u64);
         self.states.iter_mut()
     }
 
     #[inline(always)]
-    fn count(&self) {
+    fn count_access(&self) {
         #[cfg(test)]
-        self.looks.set(self.looks.get() + 1);
+        self.accesses.set(self.accesses.get() + 1);
     }
 }
 
@@ -232,7 +239,7 @@ impl FromIterator<NodeState> for Nodes {
         Nodes {
             states: states.into_iter().collect(),
             #[cfg(test)]
-            looks: Cell::new(0),
+            accesses: Cell::new(0),
         }
     }
 }
@@ -242,7 +249,7 @@ impl Index<usize> for Nodes {
 
     #[inline]
     fn index(&self, index: usize) -> &NodeState {
-        self.count();
+        self.count_access();
         &self.states[index]
     }
 }
@@ -250,7 +257,7 @@ impl Index<usize> for Nodes {
 impl IndexMut<usize> for Nodes {
     #[inline]
     fn index_mut(&mut self, index: usize) -> &mut NodeState {
-        self.count();
+        self.count_access();
         &mut self.states[index]
     }
 }
@@ -258,12 +265,12 @@ impl IndexMut<usize> for Nodes {
 impl Core {
     /// Adds a node to the cluster and schedules its boot. Does nothing if the node is already a
     /// member.
-    pub(super) fn join(&mut self, id: NodeId, cause: EventId) {
+    pub(super) fn join_cluster(&mut self, id: NodeId, cause: EventId) {
         let state = &mut self.nodes[id.index()];
         if !state.joined {
             (state.joined, state.up, state.booting) = (true, true, true);
             state.booted_by = cause;
-            state.look_at_leisure();
+            state.update_fast_path();
             self.mark_ready(id.index());
         }
     }
@@ -271,30 +278,30 @@ impl Core {
     /// If the node is idle and has a pending boot or queued input, schedules it to be processed.
     pub(super) fn mark_ready(&mut self, node: usize) {
         let state = &mut self.nodes[node];
-        let idle = state.up && state.later.is_empty() && state.paused_at.is_none();
+        let idle = state.up && state.deferred.is_empty() && state.paused_at.is_none();
         if idle && !state.ready && (state.booting || !state.inbox.is_empty()) {
             state.ready = true;
-            self.schedule(self.now, What::Ready { node: node as u32 });
+            self.schedule(self.now, Scheduled::Ready { node: node as u32 });
         }
     }
 
     /// Schedules the node's first deferred effect.
-    pub(super) fn schedule_later(&mut self, node: usize) {
+    pub(super) fn schedule_deferred(&mut self, node: usize) {
         let state = &mut self.nodes[node];
-        if let Some(first) = state.later.front() {
+        if let Some(first) = state.deferred.front() {
             let (at, sequence) = (first.at, first.sequence);
-            state.later_entry = sequence;
+            state.deferred_entry = sequence;
             self.queue.push(
                 self.now,
                 at.max(self.now),
                 sequence,
-                What::Later { node: node as u32 },
+                Scheduled::DeferredEffect { node: node as u32 },
             );
         }
     }
 
     /// Returns the total number of messages that nodes have sent.
-    pub(super) fn sent_by_nodes(&self) -> u64 {
+    pub(super) fn total_sent_by_nodes(&self) -> u64 {
         self.nodes.iter().map(|node| node.sent).sum()
     }
 }
@@ -306,15 +313,15 @@ mod tests {
     use crate::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
     use crate::scenario::Document;
     use crate::sim::Sim;
-    use crate::subject::{Of, Planner};
+    use crate::subject::{Planner, ProtocolSubject};
     use crate::units::Span;
 
     /// A protocol in which ten nodes forward messages to each other and all other nodes stay idle.
-    struct Few;
+    struct TenActiveNodes;
 
-    struct Hand;
+    struct Forwarder;
 
-    impl Node for Hand {
+    impl Node for Forwarder {
         type Message = u64;
         type Timer = ();
 
@@ -339,16 +346,16 @@ mod tests {
         }
     }
 
-    impl Protocol for Few {
+    impl Protocol for TenActiveNodes {
         const NAME: &'static str = "few";
         const ROLES: &'static [&'static str] = &["king"];
         const CHANCES: &'static [&'static str] = &["late"];
         type Config = ();
-        type Node = Hand;
+        type Node = Forwarder;
         type Model = NoClients;
 
-        fn node((): &(), _: Boot) -> Hand {
-            Hand
+        fn node((): &(), _: Boot) -> Forwarder {
+            Forwarder
         }
 
         fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, u64) {
@@ -362,7 +369,7 @@ mod tests {
 
     /// Returns the number of events and of node-state accesses during one simulated second. Some
     /// faults are active and others pending, but none starts or ends in that second.
-    fn second(nodes: u32) -> (u64, u64) {
+    fn measure_one_second(nodes: u32) -> (u64, u64) {
         let text = format!(
             "[scenario]
             duration = '100s'
@@ -400,21 +407,25 @@ mod tests {
             nodes = 'it'
             crash = {{ down = '1s' }}"
         );
-        let document = Document::parse_in_test("few", &text, "few").expect("the scenario is valid TOML");
-        let subject = Of::<Few>::new();
+        let document =
+            Document::parse_in_test("few", &text, "few").expect("the scenario is valid TOML");
+        let subject = ProtocolSubject::<TenActiveNodes>::new();
         let planner = Planner::new(&subject, document).expect("the scenario is valid");
-        let mut sim = Sim::<Few>::new(planner.plan(1).expect("the scenario has no varying keys"), ());
+        let mut sim = Sim::<TenActiveNodes>::new(
+            planner.plan(1).expect("the scenario has no varying keys"),
+            (),
+        );
         sim.run_until(Time::ZERO + Span::secs(2));
-        let before = (sim.last_event().0, sim.core.nodes.looks.get());
+        let before = (sim.last_event().0, sim.core.nodes.accesses.get());
         sim.run_until(Time::ZERO + Span::secs(3));
-        (sim.last_event().0 - before.0, sim.core.nodes.looks.get() - before.1)
+        (sim.last_event().0 - before.0, sim.core.nodes.accesses.get() - before.1)
     }
 
     #[test]
-    fn nothing_costs_more_per_event_the_more_nodes_there_are() {
-        let (events, looks) = second(10);
+    fn cost_per_event_is_independent_of_node_count() {
+        let (events, accesses) = measure_one_second(10);
         assert!(events > 1000, "{events} events");
-        assert!(looks < 30 * events, "{looks} node accesses for {events} events");
-        assert_eq!(second(10_000), (events, looks));
+        assert!(accesses < 30 * events, "{accesses} node accesses for {events} events");
+        assert_eq!(measure_one_second(10_000), (events, accesses));
     }
 }

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
 /// Maximum number of distinct warnings recorded per run.
-const KEPT: usize = 16;
+const MAX_WARNINGS: usize = 16;
 
 /// A warning about protocol behaviour that is almost certainly unintended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Oversight {
+pub struct ProtocolWarning {
     /// The reason code, such as `message-to-nobody`, `timer-unhandled` or `answers-unheard`.
     pub reason: String,
     /// A description of the first occurrence.
@@ -28,99 +28,102 @@ pub struct Oversight {
 
 /// The warnings collected during a run.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Oversights {
+pub(super) struct Warnings {
     /// Each warning, paired with the kind of message or timer that caused it.
-    found: Vec<(String, Oversight)>,
+    entries: Vec<(String, ProtocolWarning)>,
     /// Whether any message has been replaced, for example by corruption. An invalid destination may
     /// then come from the replacement and not from a protocol bug.
-    pub(super) replaced: bool,
+    pub(super) message_replaced: bool,
     /// Number of messages that clients have recognised as responses.
-    answers: u64,
+    responses: u64,
 }
 
-impl Oversights {
+impl Warnings {
     /// Records a warning. Repeats with the same reason and kind only increment its count.
-    fn note(&mut self, kind: String, moment: (EventId, Time), said: (&str, String)) {
-        let ((event, at), (reason, sentence)) = (moment, said);
-        let known =
-            |(other, found): &&mut (String, Oversight)| *other == kind && found.reason == reason;
-        if let Some((_, found)) = self.found.iter_mut().find(known) {
-            found.times += 1;
-        } else if self.found.len() < KEPT {
+    fn record(&mut self, kind: String, occurrence: (EventId, Time), details: (&str, String)) {
+        let ((event, at), (reason, sentence)) = (occurrence, details);
+        let is_same = |(other, warning): &&mut (String, ProtocolWarning)| {
+            *other == kind && warning.reason == reason
+        };
+        if let Some((_, warning)) = self.entries.iter_mut().find(is_same) {
+            warning.times += 1;
+        } else if self.entries.len() < MAX_WARNINGS {
             let reason = reason.to_string();
-            self.found.push((kind, Oversight { reason, sentence, event, at, times: 1 }));
+            self.entries.push((kind, ProtocolWarning { reason, sentence, event, at, times: 1 }));
         }
     }
 }
 
 impl Core {
     /// Returns the warnings to report, in order of first occurrence.
-    pub(super) fn oversights(&self) -> Vec<Oversight> {
-        let Oversights { found, answers, .. } = &self.oversights;
-        let counts = |found: &&Oversight| found.reason != UNHEARD || *answers == 0;
-        found.iter().map(|(_, found)| found).filter(counts).cloned().collect()
+    pub(super) fn collect_warnings(&self) -> Vec<ProtocolWarning> {
+        let Warnings { entries, responses, .. } = &self.warnings;
+        let is_reportable = |warning: &&ProtocolWarning| {
+            warning.reason != UNRECOGNISED_RESPONSES || *responses == 0
+        };
+        entries.iter().map(|(_, warning)| warning).filter(is_reportable).cloned().collect()
     }
 
     /// Warns that a check could not be performed.
-    pub(super) fn warn(&mut self, reason: &str, sentence: String) {
-        self.oversights.note(sentence.clone(), (self.last, self.now), (reason, sentence));
+    pub(super) fn warn(&mut self, reason: &str, message: String) {
+        self.warnings.record(message.clone(), (self.last_event, self.now), (reason, message));
     }
 
     /// Warns that a message was sent to a node or client that does not exist.
-    pub(super) fn sent_to_nobody(
+    pub(super) fn warn_unknown_destination(
         &mut self,
         (from, to): (NodeId, NodeId),
         kind: &dyn Fn() -> Cow<'static, str>,
         event: EventId,
     ) {
-        if self.oversights.replaced {
+        if self.warnings.message_replaced {
             return;
         }
         let kind = kind().into_owned();
-        let (sender, there) = (self.roster.name(from), there(&self.roster, to.is_client()));
-        let sentence = format!("{sender} sends {kind} to {to}, but {there}");
-        self.oversights.note(kind, (event, self.now), ("message-to-nobody", sentence));
+        let (sender, existing) =
+            (self.roster.name(from), describe_valid_ids(&self.roster, to.is_client()));
+        let message = format!("{sender} sends {kind} to {to}, but {existing}");
+        self.warnings.record(kind, (event, self.now), ("message-to-nobody", message));
     }
 
     /// Warns that a timer fired on a node that has no timer handler.
     #[cold]
-    pub(super) fn timer_unhandled(&mut self, node: NodeId, timer: &str, event: EventId) {
-        let kind = timer.chars().take_while(|letter| letter.is_alphanumeric()).collect();
+    pub(super) fn warn_unhandled_timer(&mut self, node: NodeId, timer: &str, event: EventId) {
+        let kind = timer.chars().take_while(|ch| ch.is_alphanumeric()).collect();
         let name = self.roster.name(node);
-        let sentence = format!("{name}'s timer {timer} fires, but its node has no `on_timer`");
-        self.oversights.note(kind, (event, self.now), ("timer-unhandled", sentence));
+        let message = format!("{name}'s timer {timer} fires, but its node has no `on_timer`");
+        self.warnings.record(kind, (event, self.now), ("timer-unhandled", message));
     }
 
     /// Returns true if no client has recognised any message as a response yet.
-    pub(super) fn is_unheard(&self) -> bool {
-        self.oversights.answers == 0
+    pub(super) fn no_response_recognised(&self) -> bool {
+        self.warnings.responses == 0
     }
 
     /// Records that a client recognised a message as a response.
-    pub(super) fn understood(&mut self) {
-        self.oversights.answers += 1;
+    pub(super) fn count_recognised_response(&mut self) {
+        self.warnings.responses += 1;
     }
 
     /// Warns that a client did not recognise a message. Called only while no response has been
     /// recognised.
-    pub(super) fn not_understood(
+    pub(super) fn warn_unrecognised_response(
         &mut self,
         (from, to): (NodeId, NodeId),
         kind: String,
         event: EventId,
     ) {
         let (node, client) = (self.roster.name(from), self.roster.name(to));
-        let sentence =
-            format!("{node} sends {client} {kind}, but `answer` never returns a reply");
-        self.oversights.note(kind, (event, self.now), (UNHEARD, sentence));
+        let message = format!("{node} sends {client} {kind}, but `answer` never returns a reply");
+        self.warnings.record(kind, (event, self.now), (UNRECOGNISED_RESPONSES, message));
     }
 }
 
 /// Reason code for a run in which clients received messages but recognised none as a response.
-const UNHEARD: &str = "answers-unheard";
+const UNRECOGNISED_RESPONSES: &str = "answers-unheard";
 
 /// Describes which nodes or clients exist, for example `only n1 to n3 exist`.
-fn there(roster: &Roster, clients: bool) -> String {
+fn describe_valid_ids(roster: &Roster, clients: bool) -> String {
     let (count, first) = match clients {
         true => (roster.client_count(), NodeId::client(0)),
         false => (roster.node_count(), NodeId::node(0)),

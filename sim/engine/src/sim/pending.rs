@@ -1,7 +1,7 @@
 //! Exposes the event queue to callers that choose the order of events themselves.
 
 use super::queue::Entry;
-use super::{Sim, What};
+use super::{Scheduled, Sim};
 use crate::decider::Decider;
 use crate::event::Event;
 use crate::host::Host;
@@ -10,7 +10,7 @@ use crate::protocol::Protocol;
 
 /// A scheduled entry that has not been executed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pending {
+pub struct PendingEntry {
     /// The sequence number to pass to [`Sim::execute_pending`].
     pub sequence: u64,
     /// The time at which the entry is due.
@@ -22,27 +22,27 @@ pub struct Pending {
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Returns all scheduled entries in execution order.
     #[must_use]
-    pub fn pending(&self) -> Vec<Pending> {
-        self.core.queue.entries().into_iter().map(|entry| self.describe(entry)).collect()
+    pub fn pending(&self) -> Vec<PendingEntry> {
+        self.core.queue.entries().into_iter().map(|entry| self.describe_entry(entry)).collect()
     }
 
     /// Executes the entry with the given sequence number out of order and returns its events. The
     /// result is empty if there is no such entry or the entry had no effect.
-    pub fn take(&mut self, sequence: u64) -> &[Event] {
-        self.core.happened.clear();
-        if let Some(at) = self.core.queue.bring_forward(sequence) {
+    pub fn execute_pending(&mut self, sequence: u64) -> &[Event] {
+        self.core.events.clear();
+        if let Some(at) = self.core.queue.move_to_front(sequence) {
             self.core.now = self.core.now.max(at);
-            self.through_halt(Self::execute_first);
+            self.catch_halt(Self::execute_next_entry);
         }
-        &self.core.happened
+        &self.core.events
     }
 
-    fn describe(&self, entry: Entry) -> Pending {
-        let message = match entry.what {
-            What::Flight { flight } => Some(self.sessions.passage(flight)),
-            What::Message { envelope, to } => Some((self.messages.get(envelope).from, to)),
+    fn describe_entry(&self, entry: Entry) -> PendingEntry {
+        let message = match entry.action {
+            Scheduled::Packet { packet: flight } => Some(self.sessions.packet_link(flight)),
+            Scheduled::Message { envelope, to } => Some((self.messages.get(envelope).from, to)),
             _ => None,
         };
-        Pending { sequence: entry.sequence, at: entry.at, message }
+        PendingEntry { sequence: entry.sequence, at: entry.at, message }
     }
 }

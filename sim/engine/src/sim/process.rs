@@ -1,22 +1,22 @@
 //! The lifecycle of node processes: halting, crashing, pausing, resuming and restarting.
 
 use super::core::Core;
-use super::nodes::Waiting;
-use super::{Sim, What};
+use super::nodes::QueuedInput;
+use super::{Scheduled, Sim};
 use crate::decider::Decider;
 use crate::event::EventKind;
 use crate::host::Host;
 use crate::ids::{EventId, NodeId, Time};
 use crate::monitor::Moment;
 use crate::protocol::Protocol;
-use crate::pulse::Outside;
+use crate::pulse::Callback;
 use crate::scenario::fault::Unsynced;
 use crate::stream::Stream;
 use crate::units::Span;
 use std::collections::VecDeque;
 
 /// Delay before the simulated supervisor restarts a node that halted itself.
-const SUPERVISED: Span = Span::secs(1);
+const RESTART_DELAY: Span = Span::secs(1);
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Stops a node at its own request and schedules its restart. Unsynced writes survive, except
@@ -25,38 +25,39 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.annotate(cause, &format!("halts: {reason}"));
         self.stop_process(id, cause);
         let boot = self.core.nodes[id.index()].boots;
-        self.core.schedule(self.core.now + SUPERVISED, What::Revive { node: id.raw(), boot });
+        self.core
+            .schedule(self.core.now + RESTART_DELAY, Scheduled::Restart { node: id.raw(), boot });
     }
 
     /// Stops a node's process cleanly, so that its unsynced writes survive. Does nothing if the
     /// node is down.
     pub(super) fn stop_process(&mut self, id: NodeId, cause: EventId) {
         if self.core.nodes[id.index()].up {
-            let event = self.take_down(id, cause);
-            let mut nothing = Stream::scripted(Vec::new());
-            let disk = &mut self.core.nodes[id.index()].seat.disk;
-            disk.note_time(self.core.now);
-            disk.crash(Unsynced::Keep, &mut nothing);
-            self.look(Moment::Down(id), event);
+            let event = self.kill_process(id, cause);
+            let mut empty_stream = Stream::scripted(Vec::new());
+            let disk = &mut self.core.nodes[id.index()].env.disk;
+            disk.set_history_time(self.core.now);
+            disk.crash(Unsynced::Keep, &mut empty_stream);
+            self.run_monitors(Moment::Down(id), event);
         }
     }
 
     /// Kills a node's process, discarding its memory, timers and inbox and releasing it from all
     /// faults.
-    pub(super) fn take_down(&mut self, id: NodeId, cause: EventId) -> EventId {
-        let (event, inbox) = self.core.take_down(id, cause);
-        self.core.enters(Outside::Drop);
+    pub(super) fn kill_process(&mut self, id: NodeId, cause: EventId) -> EventId {
+        let (event, inbox) = self.core.kill_process(id, cause);
+        self.core.enter_callback(Callback::Drop);
         self.host.crash(id);
-        self.core.leaves();
-        self.later[id.index()].clear();
+        self.core.exit_callback();
+        self.deferred_effects[id.index()].clear();
         self.timers[id.index()].clear();
-        for waiting in inbox {
-            if let Waiting::Message { envelope } = waiting {
+        for input in inbox {
+            if let QueuedInput::Message { envelope } = input {
                 self.take_message(envelope);
             }
         }
         if Self::HAS_SESSIONS {
-            self.forget_sessions(id);
+            self.discard_sessions(id);
         }
         event
     }
@@ -64,7 +65,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
 impl Core {
     /// Marks a node as down. Returns the crash event and the contents of the node's inbox.
-    fn take_down(&mut self, id: NodeId, cause: EventId) -> (EventId, VecDeque<Waiting>) {
+    fn kill_process(&mut self, id: NodeId, cause: EventId) -> (EventId, VecDeque<QueuedInput>) {
         let event = self.emit(Some(id), EventKind::Crash, cause, (), None);
         let state = &mut self.nodes[id.index()];
         state.up = false;
@@ -72,10 +73,10 @@ impl Core {
         state.busy = false;
         state.paused_at = None;
         state.held_by.clear();
-        state.later.clear();
-        self.stats.lost += u64::from(std::mem::take(&mut state.waiting_messages));
+        state.deferred.clear();
+        self.stats.lost += u64::from(std::mem::take(&mut state.queued_messages));
         let inbox = std::mem::take(&mut state.inbox);
-        state.look_at_leisure();
+        state.update_fast_path();
         (event, inbox)
     }
 
@@ -84,61 +85,61 @@ impl Core {
         let state = &mut self.nodes[id.index()];
         if state.up && state.paused_at.is_none() {
             state.paused_at = Some(self.now);
-            state.look_at_leisure();
+            state.update_fast_path();
             self.emit(Some(id), EventKind::Pause, cause, (), None);
         }
     }
 
     /// Restarts a halted node, as a supervisor would, unless a fault is keeping it down.
-    pub(super) fn revive(&mut self, node: usize, boot: u32) {
+    pub(super) fn restart_halted(&mut self, node: usize, boot: u32) {
         let state = &self.nodes[node];
         if !state.up && state.boots == boot && state.held_by.is_empty() {
-            self.bring_back(node, EventId::BEGINNING);
+            self.resume_or_restart(node, EventId::BEGINNING);
         }
     }
 
     /// Releases a node from a fault. The node restarts or resumes once no fault holds it.
-    pub(super) fn release(&mut self, node: usize, fault: u32, cause: EventId) {
+    pub(super) fn release_from_fault(&mut self, node: usize, fault: u32, cause: EventId) {
         let holders = &mut self.nodes[node].held_by;
         let held = holders.len();
         holders.retain(|holder| *holder != fault);
         if holders.is_empty() && held > 0 {
-            self.bring_back(node, cause);
+            self.resume_or_restart(node, cause);
         }
     }
 
     /// Resumes a paused node, or boots a node that is down unless it is permanently lost or has
     /// left the cluster.
-    fn bring_back(&mut self, node: usize, cause: EventId) {
+    fn resume_or_restart(&mut self, node: usize, cause: EventId) {
         let state = &mut self.nodes[node];
         if let Some(paused_at) = state.paused_at.take() {
-            state.look_at_leisure();
-            let id = state.seat.id;
+            state.update_fast_path();
+            let id = state.env.id;
             self.emit(Some(id), EventKind::Resume, cause, (), None);
-            self.shift_later(node, paused_at);
+            self.delay_deferred_effects(node, paused_at);
         } else if !state.up && state.joined && !state.lost {
             state.up = true;
             state.booting = true;
             state.booted_by = cause;
-            state.look_at_leisure();
+            state.update_fast_path();
         }
         self.mark_ready(node);
     }
 
     /// Delays a resumed node's deferred effects by the length of the pause, as if its thread had
     /// been suspended.
-    fn shift_later(&mut self, node: usize, paused_at: Time) {
-        let by = self.now.since(paused_at);
+    fn delay_deferred_effects(&mut self, node: usize, paused_at: Time) {
+        let delay = self.now.since(paused_at);
         let mut sequence = self.sequence;
         let state = &mut self.nodes[node];
-        for later in &mut state.later {
+        for effect in &mut state.deferred {
             sequence += 1;
-            (later.at, later.sequence) = (later.at + by, sequence);
+            (effect.at, effect.sequence) = (effect.at + delay, sequence);
         }
-        if state.later.iter().any(|later| later.syncs) {
-            state.seat.disk.delay(by);
+        if state.deferred.iter().any(|effect| effect.is_sync) {
+            state.env.disk.postpone_syncs(delay);
         }
         self.sequence = sequence;
-        self.schedule_later(node);
+        self.schedule_deferred(node);
     }
 }

@@ -5,7 +5,7 @@
 
 use super::Sim;
 use super::core::Core;
-use super::storm::held_disk;
+use super::storm::disk_fault_stream_name;
 use crate::decider::Decider;
 use crate::host::Host;
 use crate::network::Network;
@@ -16,34 +16,34 @@ use crate::stream::{StreamKind, name_id};
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Restarts every random stream with the new seed.
     #[cold]
-    pub(super) fn draw_anew(&mut self) {
-        self.redrawn_after = u64::MAX;
+    pub(super) fn reseed_streams(&mut self) {
+        self.reseed_after = u64::MAX;
         let Some(Reseed { seed, network, .. }) = self.core.plan.reseed.clone() else { return };
         self.decider.reseed(seed);
-        self.core.draw_nodes_anew(&mut self.decider);
-        self.core.draw_operations_anew(&mut self.decider);
-        self.with_storm(|storm, sim| storm.draw_anew(sim));
+        self.core.reseed_nodes(&mut self.decider);
+        self.core.reseed_operations(&mut self.decider);
+        self.with_storm(|storm, sim| storm.reseed(sim));
         if let Some(network) = &network {
-            self.core.network.become_like(Network::new(network, &self.core.roster));
+            self.core.network.replace_profiles(Network::new(network, &self.core.roster));
         }
     }
 }
 
 impl Core {
-    fn draw_nodes_anew(&mut self, decider: &mut dyn Decider) {
+    fn reseed_nodes(&mut self, decider: &mut dyn Decider) {
         if let Some(sends) = &mut self.sends {
-            sends.forget_named();
+            sends.clear_overrides();
         }
         for state in self.nodes.iter_mut() {
             let id = state.stream_id;
-            state.seat.stream = decider.stream(StreamKind::Node, id);
+            state.env.stream = decider.stream(StreamKind::Node, id);
             let disk = decider.stream(StreamKind::Disk, id);
-            let name = self.roster.name(state.seat.id);
-            state.seat.disk.draw_from(disk, |fault| {
-                let name = held_disk(&self.plan.faults[fault as usize].name, &name);
+            let name = self.roster.name(state.env.id);
+            state.env.disk.reseed(disk, |fault| {
+                let name = disk_fault_stream_name(&self.plan.faults[fault as usize].name, &name);
                 decider.stream(StreamKind::Fault, name_id(&name))
             });
         }
-        self.points.draw_anew(decider);
+        self.points.reseed(decider);
     }
 }

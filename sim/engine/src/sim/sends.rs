@@ -5,15 +5,15 @@
 
 use super::core::Core;
 use crate::ids::{EventId, NodeId, Time};
-use crate::network::{Course, Loss, Passage};
-use crate::plan::{NamedFate, Override, Plan};
+use crate::network::{LinkOutcome, Loss, Transit};
+use crate::plan::{NamedDelivery, Override, Plan};
 use crate::scenario::roster::Roster;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// A record of a sent message and its delivery outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sent {
+pub struct SentMessage {
     /// The event that sent the message.
     pub event: EventId,
     /// The time at which the message was sent.
@@ -35,61 +35,62 @@ pub struct Sent {
 /// A sender and a destination.
 type Link = (NodeId, NodeId);
 /// A message kind and the number of such messages sent.
-type Count = (String, u64);
+type KindCount = (String, u64);
 
 /// Per-link message counts, the plan's message overrides and the optional log of sends.
 #[derive(Debug, Default)]
-pub(super) struct Sends {
+pub(super) struct SendTracker {
     /// Number of messages of each kind sent on each tracked link.
-    counts: BTreeMap<Link, Vec<Count>>,
+    counts: BTreeMap<Link, Vec<KindCount>>,
     /// The plan's overrides for each link, as (kind, ordinal, index in the plan's list).
-    named: BTreeMap<Link, Vec<(String, u64, usize)>>,
+    overrides: BTreeMap<Link, Vec<(String, u64, usize)>>,
     /// For each override, whether its message has been sent.
-    met: Vec<bool>,
-    recorded: Option<Vec<Sent>>,
+    applied: Vec<bool>,
+    recorded: Option<Vec<SentMessage>>,
 }
 
-impl Sends {
+impl SendTracker {
     /// Indexes the plan's message overrides. Returns `None` if there are none.
-    pub(super) fn named(plan: &Plan, roster: &Roster) -> Option<Sends> {
+    pub(super) fn from_plan(plan: &Plan, roster: &Roster) -> Option<SendTracker> {
         if plan.overrides.is_empty() {
             return None;
         }
-        let mut sends = Sends { met: vec![false; plan.overrides.len()], ..Sends::default() };
-        for (place, one) in plan.overrides.iter().enumerate() {
-            if let (Some(from), Some(to)) = (roster.find(&one.from), roster.find(&one.to)) {
-                let named = sends.named.entry((from, to)).or_default();
-                named.push((one.kind.clone(), one.nth, place));
+        let mut tracker =
+            SendTracker { applied: vec![false; plan.overrides.len()], ..SendTracker::default() };
+        for (index, entry) in plan.overrides.iter().enumerate() {
+            if let (Some(from), Some(to)) = (roster.find(&entry.from), roster.find(&entry.to)) {
+                let overrides = tracker.overrides.entry((from, to)).or_default();
+                overrides.push((entry.kind.clone(), entry.nth, index));
             }
         }
-        Some(sends)
+        Some(tracker)
     }
 
     /// Starts recording the outcome of every message.
-    pub(super) fn record(&mut self) {
+    pub(super) fn start_recording(&mut self) {
         self.recorded = Some(Vec::new());
     }
 
     /// Removes and returns the messages recorded so far.
-    pub(super) fn take_recorded(&mut self) -> Vec<Sent> {
+    pub(super) fn take_recorded(&mut self) -> Vec<SentMessage> {
         self.recorded.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Discards the overrides for messages that have not been sent yet.
-    pub(super) fn forget_named(&mut self) {
-        self.named.clear();
+    pub(super) fn clear_overrides(&mut self) {
+        self.overrides.clear();
     }
 
     /// Returns true if messages on `link` must be identified. Callers check this first, because
     /// determining a message's kind may require formatting it.
-    pub(super) fn follows(&self, link: Link) -> bool {
-        self.recorded.is_some() || self.named.contains_key(&link)
+    pub(super) fn tracks_link(&self, link: Link) -> bool {
+        self.recorded.is_some() || self.overrides.contains_key(&link)
     }
 
     /// Counts a message and returns its 1-based ordinal among messages of its kind on its link.
-    fn count(&mut self, link: Link, kind: &str) -> u64 {
+    fn next_ordinal(&mut self, link: Link, kind: &str) -> u64 {
         let counts = self.counts.entry(link).or_default();
-        let at = counts.iter().position(|(known, _)| known == kind).unwrap_or_else(|| {
+        let at = counts.iter().position(|(other, _)| other == kind).unwrap_or_else(|| {
             counts.push((kind.to_string(), 0));
             counts.len() - 1
         });
@@ -98,35 +99,35 @@ impl Sends {
     }
 
     /// Returns the index of the plan's override for a message, if there is one.
-    fn place(&self, link: Link, kind: &str, nth: u64) -> Option<usize> {
-        let named = self.named.get(&link)?.iter();
-        let mut of_it = named.filter(|(other, number, _)| *number == nth && other == kind);
-        of_it.next().map(|(_, _, place)| *place)
+    fn find_override(&self, link: Link, kind: &str, nth: u64) -> Option<usize> {
+        let overrides = self.overrides.get(&link)?.iter();
+        let mut matching = overrides.filter(|(other, number, _)| *number == nth && other == kind);
+        matching.next().map(|(_, _, index)| *index)
     }
 }
 
 impl Override {
     /// Returns the link outcome that this override forces.
-    fn course(&self) -> Course {
+    fn link_outcome(&self) -> LinkOutcome {
         let arrival = match self.fate {
-            NamedFate::Drop => Err(Loss::Dropped),
-            NamedFate::After(span) => Ok(span.as_nanos()),
+            NamedDelivery::Drop => Err(Loss::Dropped),
+            NamedDelivery::After(span) => Ok(span.as_nanos()),
         };
-        Course { arrival, copy: self.copy.map(|span| span.as_nanos()), corrupted: false }
+        LinkOutcome { arrival, copy: self.copy.map(|span| span.as_nanos()), corrupted: false }
     }
 
     /// Describes the overridden message, for example `the 3rd Append from n1 to n2`.
     #[must_use]
     pub fn describe(&self) -> String {
         let Override { from, to, kind, nth, .. } = self;
-        let end = match (nth % 10, nth % 100) {
+        let suffix = match (nth % 10, nth % 100) {
             (_, 11..=13) => "th",
             (1, _) => "st",
             (2, _) => "nd",
             (3, _) => "rd",
             _ => "th",
         };
-        format!("the {nth}{end} {kind} from {from} to {to}")
+        format!("the {nth}{suffix} {kind} from {from} to {to}")
     }
 
     #[doc(hidden)]
@@ -139,32 +140,32 @@ impl Override {
 impl Core {
     /// Counts and optionally records a message for which the network chose `outcome`. Returns the
     /// overriding outcome if the plan has one for this message.
-    pub(super) fn settle(
+    pub(super) fn track_send(
         &mut self,
-        Passage { from, to }: Passage,
+        Transit { from, to }: Transit,
         kind: &str,
         event: EventId,
-        course: Course,
-    ) -> Option<Course> {
-        let sends = self.sends.as_mut()?;
-        let nth = sends.count((from, to), kind);
-        let place = sends.place((from, to), kind, nth);
-        if let Some(place) = place {
-            sends.met[place] = true;
+        outcome: LinkOutcome,
+    ) -> Option<LinkOutcome> {
+        let tracker = self.sends.as_mut()?;
+        let nth = tracker.next_ordinal((from, to), kind);
+        let index = tracker.find_override((from, to), kind, nth);
+        if let Some(index) = index {
+            tracker.applied[index] = true;
         }
-        let named = place.map(|place| self.plan.overrides[place].course());
-        if let Some(recorded) = &mut sends.recorded {
-            let Course { arrival, copy, .. } = named.unwrap_or(course);
+        let overridden = index.map(|index| self.plan.overrides[index].link_outcome());
+        if let Some(recorded) = &mut tracker.recorded {
+            let LinkOutcome { arrival, copy, .. } = overridden.unwrap_or(outcome);
             let (at, kind) = (self.now, kind.to_string());
-            recorded.push(Sent { event, at, from, to, kind, nth, arrival, copy });
+            recorded.push(SentMessage { event, at, from, to, kind, nth, arrival, copy });
         }
-        named
+        overridden
     }
 
     /// Returns a description of each override whose message was never sent.
-    pub(super) fn not_sent(&self) -> Vec<String> {
-        let met = self.sends.as_ref().map_or(&[][..], |sends| &sends.met);
-        let named = self.plan.overrides.iter().zip(met).filter(|(_, met)| !**met);
-        named.map(|(one, _)| format!("{} was not sent", one.describe())).collect()
+    pub(super) fn describe_unused_overrides(&self) -> Vec<String> {
+        let applied = self.sends.as_ref().map_or(&[][..], |tracker| &tracker.applied);
+        let unsent = self.plan.overrides.iter().zip(applied).filter(|(_, applied)| !**applied);
+        unsent.map(|(entry, _)| format!("{} was not sent", entry.describe())).collect()
     }
 }

@@ -2,92 +2,96 @@
 //! limit. It applies to the whole run, including the storm.
 
 use super::core::Core;
-use super::progress::HeldUp;
-use super::{Progress, Sim, Standing, What};
+use super::progress::BlockedNodes;
+use super::{Progress, PropertyStatus, Scheduled, Sim};
 use crate::decider::Decider;
 use crate::host::Host;
 use crate::ids::Time;
-use crate::monitor::{Breach, Form};
+use crate::monitor::{PropertyFailure, PropertyKind};
 use crate::protocol::Protocol;
 use crate::scenario::facts::SERVICE;
 use crate::units::Span;
 
 /// State of the service check.
 #[derive(Debug, Default)]
-pub(super) struct ServiceWatch {
+pub(super) struct ServiceCheck {
     /// Maximum time that clients may wait without any response, or `None` if the check is disabled.
     within: Option<Span>,
     /// Number of outstanding operations.
-    open: u64,
+    outstanding: u64,
     /// Start of the current period in which clients have been waiting without any response.
     since: Option<Time>,
     /// The time at which the last outstanding operation was abandoned.
-    given_up: Option<Time>,
+    abandoned_at: Option<Time>,
     /// Whether a deadline check is already scheduled.
-    looks: bool,
-    answers: u64,
+    check_scheduled: bool,
+    responses: u64,
     failed: bool,
 }
 
-impl ServiceWatch {
-    pub(super) fn new(within: Option<Span>) -> ServiceWatch {
-        ServiceWatch { within, ..ServiceWatch::default() }
+impl ServiceCheck {
+    pub(super) fn new(within: Option<Span>) -> ServiceCheck {
+        ServiceCheck { within, ..ServiceCheck::default() }
     }
 
     /// Returns the status of the service property, or `None` if the check is disabled.
-    pub(super) fn standing(&self) -> Option<Standing> {
+    pub(super) fn status(&self) -> Option<PropertyStatus> {
         self.within?;
-        let progress = if self.failed { Progress::Failed } else { Progress::Held(self.answers) };
-        Some(Standing { name: SERVICE.name.to_string(), form: Form::Always, progress })
+        let progress = if self.failed { Progress::Failed } else { Progress::Held(self.responses) };
+        Some(PropertyStatus {
+            name: SERVICE.name.to_string(),
+            form: PropertyKind::Always,
+            progress,
+        })
     }
 }
 
 impl Core {
     /// Records the start of a client operation for the service check.
-    pub(super) fn service_wanted(&mut self) {
+    pub(super) fn on_operation_started(&mut self) {
         let now = self.now;
         let service = &mut self.service;
         let Some(within) = service.within else { return };
-        service.open += 1;
+        service.outstanding += 1;
         // A client that abandons an operation and immediately starts another counts as waiting
         // continuously.
-        if service.given_up.take().is_some_and(|at| at < now) {
+        if service.abandoned_at.take().is_some_and(|at| at < now) {
             service.since = None;
         }
         let since = *service.since.get_or_insert(now);
-        if !std::mem::replace(&mut service.looks, true) {
-            self.schedule(since + within, What::Service);
+        if !std::mem::replace(&mut service.check_scheduled, true) {
+            self.schedule(since + within, Scheduled::ServiceCheck);
         }
     }
 
     /// Records that an operation got a response or was abandoned.
-    pub(super) fn service_ended(&mut self, answered: bool) {
+    pub(super) fn on_operation_ended(&mut self, got_response: bool) {
         let service = &mut self.service;
         if service.within.is_none() {
             return;
         }
-        service.open -= 1;
-        let idle = service.open == 0;
-        if answered {
-            service.answers += 1;
+        service.outstanding -= 1;
+        let idle = service.outstanding == 0;
+        if got_response {
+            service.responses += 1;
             service.since = (!idle).then_some(self.now);
         } else if idle {
-            service.given_up = Some(self.now);
+            service.abandoned_at = Some(self.now);
         }
     }
 
     /// If clients have waited too long for a response, returns the start of the wait and the time
     /// limit. Otherwise schedules the next check, if one is needed.
-    fn look_at_service(&mut self) -> Option<(Time, Span)> {
+    fn poll_service_deadline(&mut self) -> Option<(Time, Span)> {
         if self.extension.is_active() {
             return None;
         }
         let service = &mut self.service;
-        service.looks = false;
-        let (within, since) = (service.within?, service.since.filter(|_| service.open > 0)?);
+        service.check_scheduled = false;
+        let (within, since) = (service.within?, service.since.filter(|_| service.outstanding > 0)?);
         if since + within > self.now {
-            service.looks = true;
-            self.schedule(since + within, What::Service);
+            service.check_scheduled = true;
+            self.schedule(since + within, Scheduled::ServiceCheck);
             return None;
         }
         service.failed = true;
@@ -98,28 +102,28 @@ impl Core {
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Records a violation if clients have waited too long without any response.
     #[cold]
-    pub(super) fn look_at_service(&mut self) {
-        let Some((since, within)) = self.core.look_at_service() else { return };
-        let place = self.core.clients.oldest().expect("an operation is outstanding");
-        let call = &self.core.clients.calls()[place];
-        let operation = &self.operations.history.operations[place].operation;
+    pub(super) fn check_service(&mut self) {
+        let Some((since, within)) = self.core.poll_service_deadline() else { return };
+        let index = self.core.clients.oldest_pending().expect("an operation is outstanding");
+        let call = &self.core.clients.calls()[index];
+        let operation = &self.operations.history.operations[index].operation;
         let (process, called_at, called) = (call.process, call.called_at, call.called);
-        let waits = if called_at > since {
+        let detail = if called_at > since {
             "their earlier operations were abandoned".to_string()
         } else {
             format!("the {operation} of {process}, called at {called_at} ms, has waited longest")
         };
-        let mut sentence = format!(
-            "no client got a response from {since} ms to {} ms ({within}): {waits}",
+        let mut message = format!(
+            "no client got a response from {since} ms to {} ms ({within}): {detail}",
             self.core.now
         );
         let mut witnesses = vec![called];
-        if let Some(HeldUp { nodes, events }) = self.core.held_up(since + within / 2) {
-            sentence = format!("{sentence}; {nodes}");
+        if let Some(BlockedNodes { nodes, events }) = self.core.blocked_nodes(since + within / 2) {
+            message = format!("{message}; {nodes}");
             witnesses.extend(events);
         }
-        let event = self.core.last;
-        let breach = Breach::new("unserved", sentence).witnessed(witnesses);
-        self.core.violated(SERVICE.name, breach, event);
+        let event = self.core.last_event;
+        let failure = PropertyFailure::new("unserved", message).with_witnesses(witnesses);
+        self.core.record_violation(SERVICE.name, failure, event);
     }
 }

@@ -13,9 +13,9 @@ use crate::protocol::Protocol;
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Returns true if a fault or trigger is waiting for a step of this node.
     #[inline(always)]
-    pub(super) fn waits_for_steps(&self, node: usize) -> bool {
+    pub(super) fn has_step_faults(&self, node: usize) -> bool {
         let state = &self.core.nodes[node];
-        self.storm.waits_for_steps() || !(state.is_at_leisure() || state.strikes.is_empty())
+        self.storm.waits_for_steps() || !(state.can_use_fast_path() || state.step_faults.is_empty())
     }
 
     /// Injects the faults that are due before the node's next step. Returns true if the node is
@@ -27,36 +27,38 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         effect: &Effect<MessageOf<P>, TimerOf<P>>,
     ) -> bool {
         self.begin_faults_at(node, 2 * (self.core.nodes[node].steps + 1));
-        if let Some(passed) = self.passed(effect) {
-            self.pass(node, &passed, false);
+        if let Some(step) = self.step_for_triggers(effect) {
+            self.check_step_triggers(node, &step, false);
         }
-        self.core.nodes[node].runs()
+        self.core.nodes[node].is_running()
     }
 
     /// Starts the faults scheduled at or before `position` in the node's step sequence.
-    fn begin_faults_at(&mut self, node: usize, place: u64) {
-        while let Some((_, fault)) = self.core.nodes[node].strikes.pop_if(|(at, _)| *at <= place) {
-            self.core.nodes[node].look_at_leisure();
-            self.with_storm(|storm, sim| storm.begin(sim, fault));
+    fn begin_faults_at(&mut self, node: usize, position: u64) {
+        while let Some((_, fault)) =
+            self.core.nodes[node].step_faults.pop_if(|(at, _)| *at <= position)
+        {
+            self.core.nodes[node].update_fast_path();
+            self.with_storm(|storm, sim| storm.begin_fault(sim, fault));
         }
     }
 
     /// Performs an effect. If the effect is a step, then injects the faults that are due after that
     /// step.
     #[inline(never)]
-    pub(super) fn take_watched_step(
+    pub(super) fn perform_with_step_faults(
         &mut self,
         node: usize,
         effect: Effect<MessageOf<P>, TimerOf<P>>,
         event: EventId,
     ) {
-        let (is_step, passed) = (effect.is_step(), self.passed(&effect));
-        self.perform(node, effect, event);
+        let (is_step, step) = (effect.is_step(), self.step_for_triggers(&effect));
+        self.perform_effect(node, effect, event);
         if is_step {
             self.begin_faults_at(node, 2 * self.core.nodes[node].steps + 1);
         }
-        if let Some(passed) = passed {
-            self.pass(node, &passed, true);
+        if let Some(step) = step {
+            self.check_step_triggers(node, &step, true);
         }
     }
 }

@@ -2,11 +2,11 @@
 //! implements `System` so that faults can act on nodes.
 
 use super::core::Core;
-use super::{Sim, Travelling, What};
-use crate::chance::Armed;
+use super::{InFlight, Scheduled, Sim};
+use crate::chance::EnabledPoint;
 use crate::clock::Clock;
 use crate::decider::Decider;
-use crate::disk::{Disk, Trouble};
+use crate::disk::{ActiveDiskFault, Disk};
 use crate::effect::{Effect, PlainEffect};
 use crate::event::EventKind;
 use crate::host::{Host, Input, MessageOf, TimerOf};
@@ -16,7 +16,7 @@ use crate::monitor::Moment;
 use crate::network::Network;
 use crate::node::{Node, Session};
 use crate::protocol::{Change, Protocol};
-use crate::pulse::Outside;
+use crate::pulse::Callback;
 use crate::scenario::fault::{self, Fault, Unsynced};
 use crate::scenario::roster::Roster;
 use crate::storm::{Alarm, HandlerInput, Slowness, Step, Storm, System};
@@ -29,10 +29,10 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// Base for sequence numbers that sort after all other events with the same timestamp.
-const LAST: u64 = u64::MAX / 2;
+const LAST_SEQUENCE_BASE: u64 = u64::MAX / 2;
 
 /// Returns the name of the random stream that a node's disk uses while a disk fault is active.
-pub(super) fn held_disk(fault: &str, node: &str) -> String {
+pub(super) fn disk_fault_stream_name(fault: &str, node: &str) -> String {
     format!("{fault} {node}")
 }
 
@@ -57,7 +57,7 @@ pub(super) fn handler_input<P: Protocol>(input: &Input<MessageOf<P>, TimerOf<P>>
 
 /// Converts an effect to a [`Step`], or returns `None` if triggers cannot wait for this kind of
 /// effect.
-fn step_of<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Step> {
+fn effect_to_step<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Step> {
     match effect {
         Effect::Send { message, .. } | Effect::Broadcast { message } => {
             Some(Step::Send(P::Node::kind(message).into_owned()))
@@ -75,28 +75,30 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     #[cold]
     pub(super) fn with_storm<R>(
         &mut self,
-        act: impl FnOnce(&mut Storm, &mut dyn System) -> R,
+        action: impl FnOnce(&mut Storm, &mut dyn System) -> R,
     ) -> R {
-        let (mut act, mut acted) = (Some(act), None);
-        self.lend_storm(&mut |storm, sim| acted = act.take().map(|act| act(storm, sim)));
-        acted.expect("the callback runs exactly once")
+        let (mut action, mut result) = (Some(action), None);
+        self.with_storm_dyn(&mut |storm, sim| {
+            result = action.take().map(|action| action(storm, sim))
+        });
+        result.expect("the callback runs exactly once")
     }
 
-    fn lend_storm(&mut self, act: &mut dyn FnMut(&mut Storm, &mut dyn System)) {
-        let mut storm = std::mem::replace(&mut self.storm, Storm::lent());
+    fn with_storm_dyn(&mut self, action: &mut dyn FnMut(&mut Storm, &mut dyn System)) {
+        let mut storm = std::mem::replace(&mut self.storm, Storm::placeholder());
         // Put the storm back even if a monitor or the protocol panics, so that the fault records
         // survive.
-        let acted = catch_unwind(AssertUnwindSafe(|| act(&mut storm, self)));
+        let result = catch_unwind(AssertUnwindSafe(|| action(&mut storm, self)));
         self.storm = storm;
-        self.track_faults();
-        acted.unwrap_or_else(|panic| resume_unwind(panic))
+        self.update_fault_clocks();
+        result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
     /// Starts the faults that were waiting for this handler to return, before its effects are
     /// performed.
     #[cold]
-    pub(super) fn handler_returned(&mut self, node: usize, event: EventId) {
-        let Some(input) = self.told.take() else { return };
+    pub(super) fn on_handler_returned(&mut self, node: usize, event: EventId) {
+        let Some(input) = self.handler_input.take() else { return };
         let mut marks = Vec::new();
         for timed in self.staged.iter() {
             if let Effect::Plain(PlainEffect::Mark(name)) = timed.effect {
@@ -104,76 +106,84 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
         }
         let node = NodeId::node(node as u32);
-        self.with_storm(|storm, sim| storm.handler_returned(sim, node, event, &input, &marks));
+        self.with_storm(|storm, sim| storm.on_handler_returned(sim, node, event, &input, &marks));
     }
 
     /// Returns the step that an effect represents, or `None` if it is not a step or no trigger is
     /// armed.
     #[inline]
-    pub(super) fn passed(&self, effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Step> {
-        if self.storm.waits_for_steps() { step_of::<P>(effect) } else { None }
+    pub(super) fn step_for_triggers(
+        &self,
+        effect: &Effect<MessageOf<P>, TimerOf<P>>,
+    ) -> Option<Step> {
+        if self.storm.waits_for_steps() { effect_to_step::<P>(effect) } else { None }
     }
 
     /// Evaluates the triggers that wait for the point just before or just after `step`.
-    pub(super) fn pass(&mut self, node: usize, step: &Step, after: bool) {
+    pub(super) fn check_step_triggers(&mut self, node: usize, step: &Step, after: bool) {
         let (id, steps) = (NodeId::node(node as u32), self.core.nodes[node].steps);
-        self.with_storm(|storm, sim| storm.at_step(sim, id, step, after, steps));
+        self.with_storm(|storm, sim| storm.on_step(sim, id, step, after, steps));
     }
 
     /// Crashes the node if it is running, and replaces its disk.
-    fn lose_disk(&mut self, node: NodeId, cause: EventId, replace: impl FnOnce(&mut Disk)) {
-        let event = self.core.nodes[node.index()].up.then(|| self.take_down(node, cause));
-        let disk = &mut self.core.nodes[node.index()].seat.disk;
-        disk.note_time(self.core.now);
+    fn crash_and_replace_disk(
+        &mut self,
+        node: NodeId,
+        cause: EventId,
+        replace: impl FnOnce(&mut Disk),
+    ) {
+        let event = self.core.nodes[node.index()].up.then(|| self.kill_process(node, cause));
+        let disk = &mut self.core.nodes[node.index()].env.disk;
+        disk.set_history_time(self.core.now);
         replace(disk);
         if let Some(event) = event {
-            self.look(Moment::Down(node), event);
+            self.run_monitors(Moment::Down(node), event);
         }
     }
 
     /// Starts the calm phase, which ends the active faults.
-    pub(super) fn calm(&mut self) {
+    pub(super) fn begin_calm(&mut self) {
         self.core.emit(None, EventKind::Calm, EventId::BEGINNING, (), None);
-        self.with_storm(|storm, sim| storm.calm(sim));
-        self.look_for_eventually();
+        self.with_storm(|storm, sim| storm.begin_calm(sim));
+        self.poll_eventually_properties();
     }
 
     /// Returns the stream id and the next message sequence number of a client or the operator.
     #[inline(never)]
-    pub(super) fn next_message_outside(&mut self, from: NodeId) -> (u64, u64) {
+    pub(super) fn next_external_message_id(&mut self, from: NodeId) -> (u64, u64) {
         if from == self.core.roster.operator() {
-            return self.core.next_message_of_operator();
+            return self.core.next_operator_message_id();
         }
-        self.core.clients.next_message(from)
+        self.core.clients.next_message_id(from)
     }
 
     /// Delivers a message to a client or the operator.
     #[inline(never)]
-    pub(super) fn deliver_outside(&mut self, envelope: u32, to: NodeId) {
+    pub(super) fn deliver_to_external(&mut self, envelope: u32, to: NodeId) {
         if to != self.core.roster.operator() {
             return self.deliver_to_client(envelope);
         }
         let message = self.take_message(envelope);
-        let event = self.deliver_event(&message);
-        let Travelling { from, message, .. } = message;
+        let event = self.emit_delivery(&message);
+        let InFlight { from, message, .. } = message;
         self.core.running = Some(to);
-        let answer = P::reconfigured(&message);
+        let response = P::reconfigured(&message);
         self.core.running = None;
-        if let Some(answer) = answer {
-            self.with_storm(|storm, sim| storm.operator_answered(sim, answer, from, event));
+        if let Some(response) = response {
+            self.with_storm(|storm, sim| storm.on_operator_response(sim, response, from, event));
         }
     }
 
     /// Returns the faults injected so far, with their times and targets resolved, in start order.
     #[must_use]
     pub fn pinned_faults(&self) -> &[Fault] {
-        self.storm.pinned()
+        self.storm.pinned_faults()
     }
 
     /// Returns the names of the faults whose trigger has not fired.
     #[must_use]
-    pub fn unfired(&self) -> Vec<String> {
-        self.storm.untriggered()
+    pub fn untriggered_faults(&self) -> Vec<String> {
+        self.storm.untriggered_faults()
     }
 }
 
@@ -195,21 +205,26 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn last_event(&self) -> EventId {
-        self.core.last
+        self.core.last_event
     }
 
     fn tied_with(&self) -> Option<EventId> {
-        let tied = self.core.stepped_from == self.core.now && self.core.last != EventId::BEGINNING;
-        tied.then_some(self.core.last)
+        let tied = self.core.previous_step_time == self.core.now
+            && self.core.last_event != EventId::BEGINNING;
+        tied.then_some(self.core.last_event)
     }
 
     fn schedule(&mut self, at: Time, alarm: Alarm) -> u64 {
-        self.core.schedule(at, What::Storm(alarm))
+        self.core.schedule(at, Scheduled::Storm(alarm))
     }
 
     fn schedule_last(&mut self, fault: u32) {
-        let what = What::Storm(Alarm::BeginLast { fault });
-        self.core.schedule_as(self.core.now, LAST + u64::from(fault), what);
+        let scheduled = Scheduled::Storm(Alarm::BeginLast { fault });
+        self.core.schedule_with_sequence(
+            self.core.now,
+            LAST_SEQUENCE_BASE + u64::from(fault),
+            scheduled,
+        );
     }
 
     fn stream(&mut self, name: &str) -> Stream {
@@ -221,19 +236,19 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         kind: EventKind,
         cause: EventId,
         id: u64,
-        words: fmt::Arguments<'_>,
+        description: fmt::Arguments<'_>,
     ) -> EventId {
-        let text = self.core.watched.then(|| words.to_string().into_boxed_str());
+        let text = self.core.text_enabled.then(|| description.to_string().into_boxed_str());
         self.core.emit(None, kind, cause, id, text)
     }
 
-    fn remark(&mut self, kind: EventKind, words: fmt::Arguments<'_>) -> EventId {
-        let text = self.core.watched.then(|| words.to_string().into_boxed_str());
-        self.core.remark(kind, text)
+    fn remark(&mut self, kind: EventKind, description: fmt::Arguments<'_>) -> EventId {
+        let text = self.core.text_enabled.then(|| description.to_string().into_boxed_str());
+        self.core.emit_informational(kind, text)
     }
 
     fn fault_ended(&mut self, name: &str) {
-        self.core.ledger.ended(name, self.core.now);
+        self.core.ledger.on_fault_ended(name, self.core.now);
     }
 
     fn network(&self) -> &Network {
@@ -246,7 +261,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
 
     fn last_asked(&self, client: NodeId) -> Option<NodeId> {
         if client.is_client() {
-            self.core.clients.last_asked(client.index())
+            self.core.clients.last_contacted_node(client.index())
         } else {
             self.core.last_server.get(&client).copied()
         }
@@ -262,7 +277,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
 
     fn is_lost(&self, node: NodeId) -> bool {
         let state = &self.core.nodes[node.index()];
-        state.lost || !state.seat.disk.is_intact()
+        state.lost || !state.env.disk.is_intact()
     }
 
     fn view(&self, node: NodeId) -> View {
@@ -270,45 +285,45 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         if !state.up || state.booting {
             return View::default();
         }
-        self.core.enters(Outside::View);
+        self.core.enter_callback(Callback::View);
         let view = self.host.view(node);
-        self.core.leaves();
+        self.core.exit_callback();
         view
     }
 
     fn has_unsynced(&self, node: NodeId, file: &str) -> bool {
-        self.core.nodes[node.index()].seat.disk.has_unsynced(file)
+        self.core.nodes[node.index()].env.disk.has_unsynced(file)
     }
 
     fn join(&mut self, node: NodeId, cause: EventId) {
-        self.core.join(node, cause);
+        self.core.join_cluster(node, cause);
     }
 
     fn leave(&mut self, node: NodeId, cause: EventId) {
         let state = &mut self.core.nodes[node.index()];
-        (state.joined, state.founder) = (false, false);
+        (state.joined, state.is_initial_member) = (false, false);
         self.stop_process(node, cause);
     }
 
-    fn crash(&mut self, node: NodeId, unsynced: Unsynced, draws: &mut Stream, cause: EventId) {
+    fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId) {
         if self.core.nodes[node.index()].up {
-            let event = self.take_down(node, cause);
-            let disk = &mut self.core.nodes[node.index()].seat.disk;
-            disk.note_time(self.core.now);
-            let lost = disk.crash(unsynced, draws);
+            let event = self.kill_process(node, cause);
+            let disk = &mut self.core.nodes[node.index()].env.disk;
+            disk.set_history_time(self.core.now);
+            let lost = disk.crash(unsynced, rng);
             self.core.stats.writes_lost += lost;
-            self.look(Moment::Down(node), event);
+            self.run_monitors(Moment::Down(node), event);
         }
     }
 
     fn wipe(&mut self, node: NodeId, cause: EventId) {
-        self.lose_disk(node, cause, Disk::wipe);
+        self.crash_and_replace_disk(node, cause, Disk::wipe);
     }
 
     fn restore(&mut self, node: NodeId, age: Span, cause: EventId) {
         let now = self.core.now.since(Time::ZERO);
         let instant = Time::ZERO + now.saturating_sub(age);
-        self.lose_disk(node, cause, |disk| disk.restore(instant));
+        self.crash_and_replace_disk(node, cause, |disk| disk.restore(instant));
     }
 
     fn stop(&mut self, node: NodeId, cause: EventId) {
@@ -324,7 +339,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn release(&mut self, node: NodeId, fault: u32, cause: EventId) {
-        self.core.release(node.index(), fault, cause);
+        self.core.release_from_fault(node.index(), fault, cause);
     }
 
     fn bury(&mut self, node: NodeId) {
@@ -335,16 +350,16 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         if keys.is_empty() {
             return;
         }
-        let known = self.core.nodes[node.index()].config.map(|at| &self.configs[at as usize].0);
-        let config = overlaid(known.unwrap_or(&self.core.plan.config), keys);
+        let current = self.core.nodes[node.index()].config.map(|at| &self.configs[at as usize].0);
+        let config = merge_config(current.unwrap_or(&self.core.plan.config), keys);
         let typed = serde::Deserialize::deserialize(&config);
         let typed = typed.expect("the configurations of restarts were checked with the scenario");
         self.core.nodes[node.index()].config = Some(self.configs.len() as u32);
         self.configs.push((config, typed));
     }
 
-    fn begin_at_step(&mut self, node: NodeId, place: u64, fault: u32) {
-        self.core.nodes[node.index()].strike_at(place, fault);
+    fn begin_at_step(&mut self, node: NodeId, position: u64, fault: u32) {
+        self.core.nodes[node.index()].schedule_step_fault(position, fault);
     }
 
     fn set_speed(&mut self, node: NodeId, cpu: u32, disk: u32) {
@@ -352,49 +367,49 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn set_slowness(&mut self, node: NodeId, slowness: &[Slowness]) {
-        self.core.nodes[node.index()].seat.slowness = slowness.to_vec();
+        self.core.nodes[node.index()].env.slowness = slowness.to_vec();
     }
 
     fn clock(&mut self, node: NodeId) -> &mut Clock {
         match node.is_client() {
-            true => self.core.clients.clock(node.index()),
-            false => &mut self.core.nodes[node.index()].seat.clock,
+            true => self.core.clients.clock_mut(node.index()),
+            false => &mut self.core.nodes[node.index()].env.clock,
         }
     }
 
     fn drift(&mut self, node: NodeId, by: i64) {
         if node.is_client() {
             let now = self.core.now;
-            self.core.clients.clock(node.index()).drift_by(now, by, None);
+            self.core.clients.clock_mut(node.index()).drift_by(now, by, None);
         } else if by != 0 {
-            self.core.drift(node, by);
-            self.retime(node.index());
+            self.core.add_clock_drift(node, by);
+            self.reschedule_timers(node.index());
         }
     }
 
-    fn trouble_disk(&mut self, node: NodeId, fault: u32, kind: &fault::Disk, draws: &mut Stream) {
+    fn trouble_disk(&mut self, node: NodeId, fault: u32, kind: &fault::Disk, rng: &mut Stream) {
         let name = &self.core.plan.faults[fault as usize].name;
-        let name = held_disk(name, &self.core.roster.name(node));
+        let name = disk_fault_stream_name(name, &self.core.roster.name(node));
         let stream = self.decider.stream(StreamKind::Fault, name_id(&name));
-        let disk = &mut self.core.nodes[node.index()].seat.disk;
-        disk.rot(kind.rot, draws);
-        disk.trouble(Trouble { fault, kind: kind.clone(), stream, until: Time::MAX });
+        let disk = &mut self.core.nodes[node.index()].env.disk;
+        disk.flip_random_bits(kind.rot, rng);
+        disk.add_fault(ActiveDiskFault { fault, kind: kind.clone(), stream, until: Time::MAX });
     }
 
     fn expect_relief(&mut self, node: NodeId, fault: u32, until: Time) {
-        self.core.nodes[node.index()].seat.disk.expect_relief(fault, until);
+        self.core.nodes[node.index()].env.disk.set_fault_end(fault, until);
     }
 
     fn relieve_disk(&mut self, node: NodeId, fault: u32) {
-        self.core.nodes[node.index()].seat.disk.relieve(fault);
+        self.core.nodes[node.index()].env.disk.remove_fault(fault);
     }
 
     fn enable_point(&mut self, node: NodeId, fault: u32, point: u32, taken: Ratio) {
-        self.core.nodes[node.index()].seat.armed.push(Armed { fault, point, taken });
+        self.core.nodes[node.index()].env.armed.push(EnabledPoint { fault, point, taken });
     }
 
     fn disable_points(&mut self, node: NodeId, fault: u32) {
-        self.core.nodes[node.index()].seat.armed.retain(|armed| armed.fault != fault);
+        self.core.nodes[node.index()].env.armed.retain(|armed| armed.fault != fault);
     }
 
     fn request_change(&mut self, change: Change, to: NodeId, cause: EventId) {
@@ -405,32 +420,32 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         let message = blame_protocol(|| {
             message.expect("a protocol with MEMBERSHIP has a message for every change")
         });
-        let event = self.core.request_event(change, to, cause);
-        self.post(id, to, message, event);
+        let event = self.core.emit_request_event(change, to, cause);
+        self.send_message(id, to, message, event);
     }
 }
 
 impl Core {
     /// Returns the operator's stream id and the sequence number of its next message.
-    fn next_message_of_operator(&mut self) -> (u64, u64) {
+    fn next_operator_message_id(&mut self) -> (u64, u64) {
         self.sent_by_operator += 1;
         (self.roster.stream_id(self.roster.operator()), self.sent_by_operator - 1)
     }
 
     /// Speeds up a node's clocks by `by` parts per billion.
-    fn drift(&mut self, node: NodeId, by: i64) {
+    fn add_clock_drift(&mut self, node: NodeId, by: i64) {
         let state = &mut self.nodes[node.index()];
         // A blocking handler has already read the clock up to the time of its last effect.
-        let seen = state.later.back().map(|later| later.at);
-        state.seat.clock.drift_by(self.now, by, seen);
+        let read_until = state.deferred.back().map(|later| later.at);
+        state.env.clock.drift_by(self.now, by, read_until);
     }
 
     /// Records the event in which the operator requests a membership change from a node.
-    fn request_event(&mut self, change: Change, to: NodeId, cause: EventId) -> EventId {
-        let text = self.watched.then(|| {
+    fn emit_request_event(&mut self, change: Change, to: NodeId, cause: EventId) -> EventId {
+        let text = self.text_enabled.then(|| {
             let verb = if let Change::Add(_) = change { "add" } else { "remove" };
-            let (whom, node) = (self.roster.name(to), self.roster.name(change.node()));
-            format!("asks {whom} to {verb} {node}").into_boxed_str()
+            let (recipient, node) = (self.roster.name(to), self.roster.name(change.node()));
+            format!("asks {recipient} to {verb} {node}").into_boxed_str()
         });
         let payload = (change, to.raw());
         self.emit(Some(self.roster.operator()), EventKind::Operate, cause, payload, text)
@@ -438,7 +453,7 @@ impl Core {
 }
 
 /// Returns a copy of `config` with `keys` overridden. Nested tables are merged recursively.
-fn overlaid(config: &Value, keys: &BTreeMap<String, Value>) -> Value {
+fn merge_config(config: &Value, keys: &BTreeMap<String, Value>) -> Value {
     fn overlay(config: &mut Value, over: &Value) {
         match (config, over) {
             (Value::Object(table), Value::Object(over)) => {

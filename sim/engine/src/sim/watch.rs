@@ -1,21 +1,21 @@
 //! Runs the monitors, tracks the status of each property, and records the first violation.
 
 use super::Sim;
-use super::clients::Call;
+use super::clients::CallRecord;
 use super::core::Core;
 use super::nodes::Nodes;
-use super::progress::HeldUp;
+use super::progress::BlockedNodes;
 use crate::decider::Decider;
 use crate::disk::Disk;
 use crate::host::Host;
 use crate::ids::{EventId, NodeId, Time};
 use crate::misuse::blame_protocol;
 use crate::monitor::{
-    Added, AtEnd, Breach, Form, Gauge, Measuring, Moment, News, Opinion, Past, Properties,
-    Property, Watcher, World,
+    ChangeFilterFn, FinalMeasureFn, Gauge, HistoryVerdict, MeasureFn, MeasureUpdate, Moment,
+    Properties, Property, PropertyFailure, PropertyKind, PropertyMonitor, RunHistory, World,
 };
 use crate::protocol::Protocol;
-use crate::scenario::facts::PropertyFact;
+use crate::scenario::facts::PropertyInfo;
 use crate::scenario::roster::Roster;
 use crate::units::Span;
 use serde::{Deserialize, Serialize};
@@ -47,11 +47,11 @@ impl Violation {
 
 /// The status of one property in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct PropertyStatus {
     /// Name of the property.
     pub name: String,
     /// Kind of the property: always, sometimes or eventually.
-    pub form: Form,
+    pub form: PropertyKind,
     /// Result of checking the property so far.
     pub progress: Progress,
 }
@@ -74,28 +74,28 @@ pub enum Progress {
 
 /// Tracks the state of the properties and marks of a run.
 #[derive(Debug)]
-pub(super) struct Watched {
-    properties: Vec<Known>,
+pub(super) struct PropertyTracker {
+    properties: Vec<TrackedProperty>,
     /// Number of times that the monitors have been run.
-    moments: u64,
+    check_count: u64,
     /// The marks that the protocol declares, each with the event that first reached it.
     marks: Vec<(&'static str, Option<EventId>)>,
 }
 
 #[derive(Debug)]
-struct Known {
+struct TrackedProperty {
     name: &'static str,
-    form: Form,
+    form: PropertyKind,
     /// Number of end-of-run checks, or `None` if the property is monitored throughout the run.
-    looks: Option<u64>,
+    end_checks: Option<u64>,
     reached: Option<EventId>,
     failed: bool,
 }
 
-impl Watched {
-    pub(super) fn new(marks: &[&'static str]) -> Watched {
+impl PropertyTracker {
+    pub(super) fn new(marks: &[&'static str]) -> PropertyTracker {
         let marks = marks.iter().map(|name| (*name, None)).collect();
-        Watched { properties: Vec::new(), moments: 0, marks }
+        PropertyTracker { properties: Vec::new(), check_count: 0, marks }
     }
 
     fn reach_mark(&mut self, name: &str, event: EventId) {
@@ -108,26 +108,30 @@ impl Watched {
 
     /// Records that the kernel found one of the protocol's properties violated.
     pub(super) fn mark_failed(&mut self, name: &str) {
-        if let Some(known) = self.properties.iter_mut().find(|known| known.name == name) {
-            known.failed = true;
+        if let Some(tracked) = self.properties.iter_mut().find(|tracked| tracked.name == name) {
+            tracked.failed = true;
         }
     }
 
     /// Returns the status of every tracked property and mark.
-    fn standings(&self, calm: bool) -> Vec<Standing> {
-        let properties = self.properties.iter().map(|known| {
-            let progress = match (known.form, known.reached) {
-                _ if known.failed => Progress::Failed,
-                (Form::Always, _) => Progress::Held(known.looks.unwrap_or(self.moments)),
-                (Form::Sometimes | Form::Eventually, Some(event)) => Progress::Reached(event),
-                (Form::Eventually, None) if !calm => Progress::NotDue,
-                (Form::Sometimes | Form::Eventually, None) => Progress::NotReached,
+    fn property_statuses(&self, calm: bool) -> Vec<PropertyStatus> {
+        let properties = self.properties.iter().map(|tracked| {
+            let progress = match (tracked.form, tracked.reached) {
+                _ if tracked.failed => Progress::Failed,
+                (PropertyKind::Always, _) => {
+                    Progress::Held(tracked.end_checks.unwrap_or(self.check_count))
+                }
+                (PropertyKind::Sometimes | PropertyKind::Eventually, Some(event)) => {
+                    Progress::Reached(event)
+                }
+                (PropertyKind::Eventually, None) if !calm => Progress::NotDue,
+                (PropertyKind::Sometimes | PropertyKind::Eventually, None) => Progress::NotReached,
             };
-            Standing { name: known.name.to_string(), form: known.form, progress }
+            PropertyStatus { name: tracked.name.to_string(), form: tracked.form, progress }
         });
-        let marks = self.marks.iter().map(|(name, event)| Standing {
+        let marks = self.marks.iter().map(|(name, event)| PropertyStatus {
             name: (*name).to_string(),
-            form: Form::Sometimes,
+            form: PropertyKind::Sometimes,
             progress: event.map_or(Progress::NotReached, Progress::Reached),
         });
         properties.chain(marks).collect()
@@ -137,59 +141,71 @@ impl Watched {
 impl Core {
     /// Starts tracking a property if the plan's checks enable it. Returns true if the property is
     /// enabled.
-    fn watches(&mut self, &PropertyFact { name, form, .. }: &PropertyFact, at_end: bool) -> bool {
+    fn track_if_enabled(
+        &mut self,
+        &PropertyInfo { name, form, .. }: &PropertyInfo,
+        at_end: bool,
+    ) -> bool {
         let checks = &self.plan.checks;
-        let asked = |list: &Option<Vec<String>>| {
+        let is_selected = |list: &Option<Vec<String>>| {
             list.as_ref().is_none_or(|list| list.iter().any(|other| other == name))
         };
-        let watches = match form {
-            Form::Always => asked(&checks.always),
-            Form::Sometimes => true,
-            Form::Eventually => asked(&checks.eventually),
+        let enabled = match form {
+            PropertyKind::Always => is_selected(&checks.always),
+            PropertyKind::Sometimes => true,
+            PropertyKind::Eventually => is_selected(&checks.eventually),
         };
-        if watches {
-            let known =
-                Known { name, form, looks: at_end.then_some(0), reached: None, failed: false };
-            self.watch.properties.push(known);
+        if enabled {
+            let tracked = TrackedProperty {
+                name,
+                form,
+                end_checks: at_end.then_some(0),
+                reached: None,
+                failed: false,
+            };
+            self.watch.properties.push(tracked);
         }
-        watches
+        enabled
     }
 
     /// Returns the status of every property, including the kernel's built-in properties.
-    pub(super) fn standings(&self) -> Vec<Standing> {
+    pub(super) fn property_statuses(&self) -> Vec<PropertyStatus> {
         let calm = self.is_calm();
-        let mut standings = self.watch.standings(calm);
-        standings.extend(self.progress.standing(calm));
-        standings.extend(self.service.standing());
-        standings.extend(self.roles.standing());
-        standings.extend(self.extension.standing());
-        standings
+        let mut statuses = self.watch.property_statuses(calm);
+        statuses.extend(self.progress.status(calm));
+        statuses.extend(self.service.status());
+        statuses.extend(self.roles.status());
+        statuses.extend(self.extension.final_reads_status());
+        statuses
     }
 
     /// Returns the time of `event` if it invoked or completed a client operation.
-    fn time_of_call(&self, event: EventId) -> Option<Time> {
-        let ends = |call: &Call| [(call.called, call.called_at), (call.settled, call.ended_at)];
+    fn operation_event_time(&self, event: EventId) -> Option<Time> {
+        let ends =
+            |call: &CallRecord| [(call.called, call.called_at), (call.settled, call.ended_at)];
         let mut ends = self.clients.calls().iter().flat_map(ends);
         ends.find(|(other, _)| *other == event).map(|(_, at)| at)
     }
 
     /// Adds the counts and samples that monitors recorded in `gauge` to the run's measures.
-    fn add_measured(&mut self, node: Option<NodeId>, gauge: &mut Gauge) {
-        for (measure, added) in gauge.said.drain(..) {
+    fn record_measurements(&mut self, node: Option<NodeId>, gauge: &mut Gauge) {
+        for (measure, added) in gauge.updates.drain(..) {
             match added {
-                Added::Count(by) => self.count(node, measure, by),
-                Added::Sample(value) => self.sample(node, measure, value),
+                MeasureUpdate::Count(by) => self.record_count(node, measure, by),
+                MeasureUpdate::Sample(value) => self.record_sample(node, measure, value),
             }
         }
     }
 
     /// Marks the first `eventually` property that never became true as failed, and returns its
     /// index.
-    fn fail_overdue(&mut self) -> Option<usize> {
-        let overdue = |known: &Known| known.form == Form::Eventually && known.reached.is_none();
-        let place = self.watch.properties.iter().position(overdue)?;
-        self.watch.properties[place].failed = true;
-        Some(place)
+    fn fail_first_unmet_eventually(&mut self) -> Option<usize> {
+        let overdue = |tracked: &TrackedProperty| {
+            tracked.form == PropertyKind::Eventually && tracked.reached.is_none()
+        };
+        let index = self.watch.properties.iter().position(overdue)?;
+        self.watch.properties[index].failed = true;
+        Some(index)
     }
 }
 
@@ -199,14 +215,14 @@ pub(super) struct Monitors<P: Protocol> {
     pub(super) any: bool,
     /// Change detector that decides whether the `always` and `sometimes` monitors need to run for
     /// an idle node.
-    news: Option<Box<News<P>>>,
+    change_detector: Option<Box<ChangeFilterFn<P>>>,
     /// The enabled properties, in the same order as [`PropertyTracker::properties`].
     properties: Vec<Property<P>>,
     /// Index of the first `eventually` property. Earlier properties are skipped when a node has not
     /// changed.
     first_eventually: usize,
-    measuring: Vec<Box<Measuring<P>>>,
-    at_end: Vec<Box<AtEnd<P>>>,
+    measuring: Vec<Box<MeasureFn<P>>>,
+    at_end: Vec<Box<FinalMeasureFn<P>>>,
     /// Reusable buffer for the values that measuring monitors record.
     gauge: Gauge,
 }
@@ -214,16 +230,18 @@ pub(super) struct Monitors<P: Protocol> {
 impl<P: Protocol> Monitors<P> {
     /// Creates the monitors for the properties that the plan's checks enable.
     pub(super) fn new(properties: Properties<P>, core: &mut Core) -> Monitors<P> {
-        let Properties { news, list: mut properties, measuring, at_end } = properties;
+        let Properties { change_filter: change_detector, list: mut properties, measuring, at_end } =
+            properties;
         properties.retain(|property| {
-            let at_end = matches!(property.watcher, Watcher::AtEnd(_) | Watcher::Judged(_));
-            core.watches(&property.fact, at_end)
+            let at_end =
+                matches!(property.monitor, PropertyMonitor::AtEnd(_) | PropertyMonitor::History(_));
+            core.track_if_enabled(&property.info, at_end)
         });
-        let eventually = |property: &Property<P>| property.fact.form == Form::Eventually;
+        let eventually = |property: &Property<P>| property.info.form == PropertyKind::Eventually;
         let first_eventually = properties.iter().position(eventually).unwrap_or(properties.len());
-        let any = !properties.is_empty() || !measuring.is_empty() || core.roles.is_asked();
+        let any = !properties.is_empty() || !measuring.is_empty() || core.roles.is_enabled();
         let gauge = Gauge::default();
-        Monitors { any, news, properties, first_eventually, measuring, at_end, gauge }
+        Monitors { any, change_detector, properties, first_eventually, measuring, at_end, gauge }
     }
 }
 
@@ -259,7 +277,7 @@ impl<P: Protocol, H: Host<P>> Seen<'_, P, H> {
     /// Caches the node that became idle at `moment`, if any.
     fn at(self, moment: Moment) -> Self {
         let rested = match moment {
-            Moment::Rest(id) => at_rest(self.nodes, self.host, id).map(|node| (id, node)),
+            Moment::Rest(id) => node_if_idle(self.nodes, self.host, id).map(|node| (id, node)),
             Moment::Mark(..) | Moment::Down(_) => None,
         };
         Seen { rested, ..self }
@@ -267,12 +285,12 @@ impl<P: Protocol, H: Host<P>> Seen<'_, P, H> {
 }
 
 /// Returns a node's in-memory state if the node is up and idle.
-fn at_rest<'a, P: Protocol, H: Host<P>>(
+fn node_if_idle<'a, P: Protocol, H: Host<P>>(
     nodes: &Nodes,
     host: &'a H,
     node: NodeId,
 ) -> Option<&'a P::Node> {
-    nodes.get(node.index()).filter(|state| state.at_rest())?;
+    nodes.get(node.index()).filter(|state| state.is_at_rest())?;
     host.node(node)
 }
 
@@ -300,7 +318,7 @@ impl<P: Protocol, H: Host<P>> World<P> for Seen<'_, P, H> {
     fn node(&self, node: NodeId) -> Option<&P::Node> {
         match self.rested {
             Some((id, rested)) if id == node => Some(rested),
-            Some(_) | None => at_rest(self.nodes, self.host, node),
+            Some(_) | None => node_if_idle(self.nodes, self.host, node),
         }
     }
 
@@ -309,122 +327,128 @@ impl<P: Protocol, H: Host<P>> World<P> for Seen<'_, P, H> {
     }
 
     fn disk(&self, node: NodeId) -> &Disk {
-        blame_protocol(|| &self.nodes[node.index()].seat.disk)
+        blame_protocol(|| &self.nodes[node.index()].env.disk)
     }
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Runs all monitors for `moment`.
     #[inline(never)]
-    pub(super) fn look(&mut self, moment: Moment, event: EventId) {
+    pub(super) fn run_monitors(&mut self, moment: Moment, event: EventId) {
         if let Moment::Mark(_, name) = moment {
             self.core.watch.reach_mark(name, event);
         }
-        if let (Moment::Down(id), Some(news)) = (moment, &mut self.monitors.news) {
-            news(id, None);
+        if let (Moment::Down(id), Some(change_detector)) =
+            (moment, &mut self.monitors.change_detector)
+        {
+            change_detector(id, None);
         }
-        self.look_closely(moment, event, true);
-        self.look_beside(moment, event);
+        self.check_properties(moment, event, true);
+        self.run_auxiliary_monitors(moment, event);
     }
 
     /// Runs the monitors for a node that has become idle. The `always` and `sometimes` monitors are
     /// skipped if the node has not changed.
     #[inline(never)]
-    pub(super) fn look_at_rest(&mut self, id: NodeId, event: EventId) {
-        let node = || at_rest(&self.core.nodes, &self.host, id);
-        let news = self.monitors.news.as_mut().is_none_or(|news| news(id, node()));
-        self.look_closely(Moment::Rest(id), event, news);
-        self.look_beside(Moment::Rest(id), event);
+    pub(super) fn run_monitors_on_idle(&mut self, id: NodeId, event: EventId) {
+        let node = || node_if_idle(&self.core.nodes, &self.host, id);
+        let changed =
+            self.monitors.change_detector.as_mut().is_none_or(|changed| changed(id, node()));
+        self.check_properties(Moment::Rest(id), event, changed);
+        self.run_auxiliary_monitors(Moment::Rest(id), event);
     }
 
     /// Runs the monitors that do not check a protocol property: measurements and the role check.
     #[inline(always)]
-    fn look_beside(&mut self, moment: Moment, event: EventId) {
+    fn run_auxiliary_monitors(&mut self, moment: Moment, event: EventId) {
         if !self.monitors.measuring.is_empty() {
-            self.look_and_measure(moment, event);
+            self.run_measuring_monitors(moment, event);
         }
-        if self.core.roles.is_asked() {
-            self.look_at_roles(moment, event);
+        if self.core.roles.is_enabled() {
+            self.observe_role(moment, event);
         }
     }
 
     /// Runs the monitors that only record measurements.
     #[inline(never)]
-    fn look_and_measure(&mut self, moment: Moment, event: EventId) {
+    fn run_measuring_monitors(&mut self, moment: Moment, event: EventId) {
         let world = seen!(self, event).at(moment);
         for monitor in &mut self.monitors.measuring {
             monitor(&world, moment, &mut self.monitors.gauge);
         }
         let (Moment::Rest(node) | Moment::Mark(node, _) | Moment::Down(node)) = moment;
-        self.core.add_measured(Some(node), &mut self.monitors.gauge);
+        self.core.record_measurements(Some(node), &mut self.monitors.gauge);
     }
 
     /// Runs the monitors that record measurements at the end of the run.
-    pub(crate) fn look_at_end(&mut self) {
+    pub(crate) fn measure_at_end(&mut self) {
         let mut gauge = Gauge::default();
-        let world = seen!(self, self.core.last);
+        let world = seen!(self, self.core.last_event);
         for monitor in self.monitors.at_end.drain(..) {
             monitor(&world, &self.operations.history, &mut gauge);
         }
-        self.core.add_measured(None, &mut gauge);
+        self.core.record_measurements(None, &mut gauge);
     }
 
     /// Runs the protocol's own checks on the client history. Returns the reason if a check was
     /// undecided.
-    pub(super) fn judge_past(&mut self) -> Option<String> {
+    pub(super) fn check_history_properties(&mut self) -> Option<String> {
         let times: Vec<[Time; 2]> =
             self.core.clients.calls().iter().map(|call| [call.called_at, call.ended_at]).collect();
         let history = &self.operations.history;
-        let past = Past { config: &self.config, history, times: &times };
-        let (mut gauge, mut undecided, mut broken) = (Gauge::default(), None, None);
+        let run_history = RunHistory { config: &self.config, history, times: &times };
+        let (mut gauge, mut undecided, mut failure) = (Gauge::default(), None, None);
         let watched = self.monitors.properties.iter_mut().zip(&mut self.core.watch.properties);
-        for (property, known) in watched {
-            let Watcher::Judged(judge) = &mut property.watcher else { continue };
-            let Some(judge) = judge.take() else { continue };
-            known.looks = Some(1);
-            match judge(&past, &mut gauge) {
-                Opinion::Holds => {}
-                Opinion::Undecided(why) => undecided = undecided.or(Some(why)),
-                Opinion::Broken(breach) => {
-                    known.failed = true;
-                    broken = broken.or(Some((known.name, breach)));
+        for (property, tracked) in watched {
+            let PropertyMonitor::History(check) = &mut property.monitor else { continue };
+            let Some(check) = check.take() else { continue };
+            tracked.end_checks = Some(1);
+            match check(&run_history, &mut gauge) {
+                HistoryVerdict::Holds => {}
+                HistoryVerdict::Undecided(reason) => undecided = undecided.or(Some(reason)),
+                HistoryVerdict::Broken(property_failure) => {
+                    tracked.failed = true;
+                    failure = failure.or(Some((tracked.name, property_failure)));
                 }
             }
         }
-        self.core.add_measured(None, &mut gauge);
-        if let Some((name, breach)) = broken {
-            let shown = breach.witnesses.last().copied().unwrap_or(self.core.last);
-            let at = self.core.time_of_call(shown).unwrap_or(self.core.now);
-            self.core.violated_at(name, breach, shown, at);
+        self.core.record_measurements(None, &mut gauge);
+        if let Some((name, property_failure)) = failure {
+            let detected_at =
+                property_failure.witnesses.last().copied().unwrap_or(self.core.last_event);
+            let at = self.core.operation_event_time(detected_at).unwrap_or(self.core.now);
+            self.core.record_violation_at(name, property_failure, detected_at, at);
         }
         undecided
     }
 
     #[inline(always)]
-    fn look_closely(&mut self, moment: Moment, event: EventId, news: bool) {
+    fn check_properties(&mut self, moment: Moment, event: EventId, changed: bool) {
         let calm = self.core.is_calm();
         let world = seen!(self, event).at(moment);
-        self.core.watch.moments += 1;
-        let first = if news { 0 } else { self.monitors.first_eventually };
-        let mut broken = None;
-        let known = &mut self.core.watch.properties[first..];
-        for (property, known) in self.monitors.properties[first..].iter_mut().zip(known) {
-            if let Watcher::Always(monitor) = &mut property.watcher {
-                if news && let Err(breach) = monitor(&world, moment) {
-                    known.failed = true;
-                    broken.get_or_insert_with(|| Box::new((known.name, breach)));
+        self.core.watch.check_count += 1;
+        let first = if changed { 0 } else { self.monitors.first_eventually };
+        let mut failure = None;
+        let tracked = &mut self.core.watch.properties[first..];
+        for (property, tracked) in self.monitors.properties[first..].iter_mut().zip(tracked) {
+            if let PropertyMonitor::Always(monitor) = &mut property.monitor {
+                if changed && let Err(property_failure) = monitor(&world, moment) {
+                    tracked.failed = true;
+                    failure.get_or_insert_with(|| Box::new((tracked.name, property_failure)));
                 }
-            } else if known.reached.is_none() {
-                let reached = match &mut property.watcher {
-                    Watcher::Sometimes(monitor) => news && monitor(&world, moment),
-                    Watcher::Eventually(monitor) => monitor(&world, moment) && calm,
-                    Watcher::Always(_) | Watcher::AtEnd(_) | Watcher::Judged(_) => false,
+            } else if tracked.reached.is_none() {
+                let reached = match &mut property.monitor {
+                    PropertyMonitor::Sometimes(monitor) => changed && monitor(&world, moment),
+                    PropertyMonitor::Eventually(monitor) => monitor(&world, moment) && calm,
+                    PropertyMonitor::Always(_)
+                    | PropertyMonitor::AtEnd(_)
+                    | PropertyMonitor::History(_) => false,
                 };
-                known.reached = reached.then_some(event);
+                tracked.reached = reached.then_some(event);
             }
         }
-        if let Some(broken) = broken {
-            self.core.violated(broken.0, broken.1, event);
+        if let Some(failure) = failure {
+            self.core.record_violation(failure.0, failure.1, event);
         }
     }
 
@@ -436,67 +460,67 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Returns the status of every property.
     #[must_use]
-    pub fn standings(&self) -> Vec<Standing> {
-        self.core.standings()
+    pub fn property_statuses(&self) -> Vec<PropertyStatus> {
+        self.core.property_statuses()
     }
 
     /// Runs the `eventually` monitors on every idle node. A condition that is already true must be
     /// detected even if the node never handles another event.
-    pub(super) fn look_for_eventually(&mut self) {
-        let event = self.core.last;
+    pub(super) fn poll_eventually_properties(&mut self) {
+        let event = self.core.last_event;
         let world = seen!(self, event);
-        for node in self.core.nodes.iter().filter(|node| node.at_rest()) {
-            let moment = Moment::Rest(node.seat.id);
+        for node in self.core.nodes.iter().filter(|node| node.is_at_rest()) {
+            let moment = Moment::Rest(node.env.id);
             let watched = self.monitors.properties.iter_mut().zip(&mut self.core.watch.properties);
-            for (property, known) in watched {
-                if let Watcher::Eventually(monitor) = &mut property.watcher
-                    && known.reached.is_none()
+            for (property, tracked) in watched {
+                if let PropertyMonitor::Eventually(monitor) = &mut property.monitor
+                    && tracked.reached.is_none()
                     && monitor(&world, moment)
                 {
-                    known.reached = Some(event);
+                    tracked.reached = Some(event);
                 }
             }
         }
     }
 
     /// Checks the end-of-run properties and reports the first violation.
-    pub(crate) fn judge_at_end(&mut self) {
-        let event = self.core.last;
+    pub(crate) fn check_end_properties(&mut self) {
+        let event = self.core.last_event;
         let world = seen!(self, event);
         let watched = self.monitors.properties.iter().zip(&mut self.core.watch.properties);
-        for (property, known) in watched {
-            let Watcher::AtEnd(judge) = &property.watcher else { continue };
-            known.looks = Some(1);
-            if let Err(breach) = judge(&world, &self.operations.history) {
-                known.failed = true;
-                let name = known.name;
-                return self.core.violated(name, breach, event);
+        for (property, tracked) in watched {
+            let PropertyMonitor::AtEnd(check) = &property.monitor else { continue };
+            tracked.end_checks = Some(1);
+            if let Err(property_failure) = check(&world, &self.operations.history) {
+                tracked.failed = true;
+                let name = tracked.name;
+                return self.core.record_violation(name, property_failure, event);
             }
         }
     }
 
     /// Reports a violation at the end of a run if an `eventually` property never became true in the
     /// calm phase.
-    pub(crate) fn judge_eventually(&mut self) {
+    pub(crate) fn check_eventually_properties(&mut self) {
         let calm = self.core.plan.scenario.calm;
         if calm == Span::ZERO || self.core.violation.is_some() {
             return;
         }
-        self.look_for_eventually();
-        let Some(place) = self.core.fail_overdue() else { return };
-        let Property { fact, hindrance, .. } = &self.monitors.properties[place];
-        let world = seen!(self, self.core.last);
+        self.poll_eventually_properties();
+        let Some(index) = self.core.fail_first_unmet_eventually() else { return };
+        let Property { info: fact, explain: hindrance, .. } = &self.monitors.properties[index];
+        let world = seen!(self, self.core.last_event);
         // Monitors only observe idle nodes, so a node that was never idle is a better explanation
         // than the property's own diagnostic.
-        let held_up = self.core.held_up(self.core.storm_end());
-        let (why, witnesses) = match held_up {
-            Some(HeldUp { nodes, events }) => (Some(nodes), events),
+        let held_up = self.core.blocked_nodes(self.core.storm_end());
+        let (reason, witnesses) = match held_up {
+            Some(BlockedNodes { nodes, events }) => (Some(nodes), events),
             None => (hindrance.as_ref().map(|hindrance| hindrance(&world)), Vec::new()),
         };
-        let why = why.map(|why| format!(": {why}"));
-        let sentence =
-            format!("never became true during the {calm} calm{}", why.unwrap_or_default());
-        let breach = Breach::new("never", sentence).witnessed(witnesses);
-        self.core.violated(fact.name, breach, self.core.last);
+        let reason = reason.map(|reason| format!(": {reason}"));
+        let message =
+            format!("never became true during the {calm} calm{}", reason.unwrap_or_default());
+        let property_failure = PropertyFailure::new("never", message).with_witnesses(witnesses);
+        self.core.record_violation(fact.name, property_failure, self.core.last_event);
     }
 }

@@ -6,12 +6,12 @@
 use super::{Operator, System};
 use crate::ids::NodeId;
 use crate::network::{Cut, LinkSet};
-use crate::scenario::target::Word;
+use crate::scenario::target::Selector;
 use crate::stream::Stream;
 use std::collections::BTreeMap;
 
 /// The nodes or links that a fault affects.
-pub(crate) enum Aim {
+pub(crate) enum ResolvedTargets {
     /// A set of nodes.
     Nodes(Vec<NodeId>),
     /// The links blocked by a network partition.
@@ -26,79 +26,79 @@ pub(crate) enum Aim {
     /// A set of links.
     Links {
         links: LinkSet,
-        words: String,
+        description: String,
         /// The nodes at the first endpoint of the links.
         chosen: Vec<NodeId>,
     },
 }
 
-impl Aim {
+impl ResolvedTargets {
     /// Returns the selected nodes, which the fault's `bind` key stores under a name.
-    pub(crate) fn chosen(&self) -> &[NodeId] {
+    pub(crate) fn selected_nodes(&self) -> &[NodeId] {
         match self {
-            Aim::Nodes(nodes) => nodes,
-            Aim::Cut { chosen, .. } | Aim::Links { chosen, .. } => chosen,
+            ResolvedTargets::Nodes(nodes) => nodes,
+            ResolvedTargets::Cut { chosen, .. } | ResolvedTargets::Links { chosen, .. } => chosen,
         }
     }
 
     /// Formats the targets for use in a message.
     pub(crate) fn describe(&self, system: &dyn System) -> String {
         match self {
-            Aim::Nodes(nodes) => names(system, nodes),
-            Aim::Cut { cut, .. } => describe_cut(system, cut),
-            Aim::Links { words, .. } => words.clone(),
+            ResolvedTargets::Nodes(nodes) => format_node_names(system, nodes),
+            ResolvedTargets::Cut { cut, .. } => describe_cut(system, cut),
+            ResolvedTargets::Links { description, .. } => description.clone(),
         }
     }
 }
 
 /// Resolves target selectors against the current state of the cluster.
-pub(crate) struct Search<'a> {
+pub(crate) struct TargetResolver<'a> {
     pub(crate) system: &'a dyn System,
     pub(crate) operator: &'a Operator,
     /// The fault's random stream for choosing targets.
-    pub(crate) draws: &'a mut Stream,
+    pub(crate) rng: &'a mut Stream,
     /// The nodes selected by earlier faults, keyed by their `bind` name.
     pub(super) bound: &'a BTreeMap<String, Vec<NodeId>>,
     /// The node that fired the fault's trigger.
-    pub(super) it: Option<NodeId>,
+    pub(super) trigger_node: Option<NodeId>,
 }
 
-impl Search<'_> {
+impl TargetResolver<'_> {
     /// Resolves selectors to a sorted, deduplicated list of nodes and explicitly named clients.
     /// Returns `None` if any selector matches nothing.
-    pub(crate) fn nodes<'w>(
+    pub(crate) fn resolve_nodes<'w>(
         &mut self,
-        words: impl IntoIterator<Item = &'w String>,
+        selectors: impl IntoIterator<Item = &'w String>,
     ) -> Option<Vec<NodeId>> {
-        self.members(words, false)
+        self.resolve_members(selectors, false)
     }
 
     /// Like [`TargetResolver::resolve_nodes`], but if `clients` is true, `$name` also matches the
     /// clients bound to that name.
-    pub(crate) fn members<'w>(
+    pub(crate) fn resolve_members<'w>(
         &mut self,
-        words: impl IntoIterator<Item = &'w String>,
+        selectors: impl IntoIterator<Item = &'w String>,
         clients: bool,
     ) -> Option<Vec<NodeId>> {
         let system = self.system;
         let spare = system.roster().nodes().find(|node| !system.is_member(*node));
         let pool = |node| system.is_member(node) && !system.roster().is_client_program(node);
-        self.find(words, &pool, spare, clients)
+        self.resolve_selectors(selectors, &pool, spare, clients)
     }
 
     /// Like [`TargetResolver::resolve_nodes`], but a zone name also matches the clients and client
     /// programs in that zone.
-    pub(crate) fn participants<'w>(
+    pub(crate) fn resolve_participants<'w>(
         &mut self,
-        words: impl IntoIterator<Item = &'w String>,
+        selectors: impl IntoIterator<Item = &'w String>,
     ) -> Option<Vec<NodeId>> {
-        let words: Vec<&String> = words.into_iter().collect();
-        let mut found = self.members(words.iter().copied(), true)?;
+        let selectors: Vec<&String> = selectors.into_iter().collect();
+        let mut found = self.resolve_members(selectors.iter().copied(), true)?;
         let roster = self.system.roster();
-        for word in words {
-            if let Some(zone) = roster.zones().iter().position(|zone| zone == word) {
+        for selector in selectors {
+            if let Some(zone) = roster.zones().iter().position(|zone| zone == selector) {
                 let is_client = |id: &NodeId| id.is_client() || roster.is_client_program(*id);
-                found.extend(roster.in_zone(zone).into_iter().filter(is_client));
+                found.extend(roster.zone_members(zone).into_iter().filter(is_client));
             }
         }
         found.sort();
@@ -108,45 +108,48 @@ impl Search<'_> {
 
     /// Like [`TargetResolver::resolve_nodes`], but multi-node selectors only match nodes in `pool`,
     /// and the `spare` selector matches the given node.
-    pub(crate) fn among<'w>(
+    pub(crate) fn resolve_in_pool<'w>(
         &mut self,
-        words: impl IntoIterator<Item = &'w String>,
+        selectors: impl IntoIterator<Item = &'w String>,
         pool: &dyn Fn(NodeId) -> bool,
         spare: Option<NodeId>,
     ) -> Option<Vec<NodeId>> {
-        self.find(words, pool, spare, false)
+        self.resolve_selectors(selectors, pool, spare, false)
     }
 
-    fn find<'w>(
+    fn resolve_selectors<'w>(
         &mut self,
-        words: impl IntoIterator<Item = &'w String>,
+        selectors: impl IntoIterator<Item = &'w String>,
         pool: &dyn Fn(NodeId) -> bool,
         spare: Option<NodeId>,
         clients: bool,
     ) -> Option<Vec<NodeId>> {
         let roster = self.system.roster();
-        let (mut found, mut draws) = (Vec::new(), Vec::new());
-        for word in words {
-            let members: Vec<NodeId> = match Word::parse(word, roster, self.system.roles())? {
-                Word::Random(count) => {
-                    draws.push(count);
+        let (mut found, mut random_counts) = (Vec::new(), Vec::new());
+        for selector in selectors {
+            let members: Vec<NodeId> = match Selector::parse(selector, roster, self.system.roles())?
+            {
+                Selector::Random(count) => {
+                    random_counts.push(count);
                     continue;
                 }
-                Word::All => roster.nodes().filter(|node| pool(*node)).collect(),
-                Word::Spare => spare.into_iter().collect(),
-                Word::Others => Vec::new(),
-                Word::Bound(name) => {
+                Selector::All => roster.nodes().filter(|node| pool(*node)).collect(),
+                Selector::Spare => spare.into_iter().collect(),
+                Selector::Others => Vec::new(),
+                Selector::Bound(name) => {
                     let bound = self.bound.get(name).into_iter().flatten().copied();
                     bound.filter(|id| clients || !id.is_client()).collect()
                 }
-                Word::It => self.it.into_iter().collect(),
-                Word::Name(id) => vec![id],
-                Word::Kind(kind) => roster.members_of(kind)?.collect(),
-                Word::Zone(zone) => {
-                    let members = roster.in_zone(zone).into_iter();
+                Selector::It => self.trigger_node.into_iter().collect(),
+                Selector::Name(id) => vec![id],
+                Selector::Kind(kind) => roster.members_of(kind)?.collect(),
+                Selector::Zone(zone) => {
+                    let members = roster.zone_members(zone).into_iter();
                     members.filter(|id| !id.is_client() && pool(*id)).collect()
                 }
-                Word::Role(role) => in_role(self.system, role).into_iter().collect(),
+                Selector::Role(role) => {
+                    find_node_with_role(self.system, role).into_iter().collect()
+                }
             };
             if members.is_empty() {
                 return None;
@@ -154,9 +157,9 @@ impl Search<'_> {
             found.extend(members);
         }
         // Make the random choices only after all other selectors have resolved.
-        for count in draws {
+        for count in random_counts {
             let mut nodes: Vec<NodeId> = roster.nodes().collect();
-            self.draws.shuffle(&mut nodes);
+            self.rng.shuffle(&mut nodes);
             nodes.retain(|node| pool(*node));
             found.extend(nodes.into_iter().take(count as usize));
         }
@@ -168,14 +171,14 @@ impl Search<'_> {
 
 /// Returns the node that has `role`. If several do, returns the node with the highest term or
 /// epoch.
-fn in_role(system: &dyn System, role: &str) -> Option<NodeId> {
+fn find_node_with_role(system: &dyn System, role: &str) -> Option<NodeId> {
     let views = system.roster().nodes().map(|node| (node, system.view(node)));
     let holders = views.filter(|(_, view)| view.shown_role() == role);
     holders.max_by_key(|(node, view)| (view.term(), std::cmp::Reverse(*node))).map(|(id, _)| id)
 }
 
 /// Formats nodes as a comma-separated list of names.
-pub(crate) fn names(system: &dyn System, nodes: &[NodeId]) -> String {
+pub(crate) fn format_node_names(system: &dyn System, nodes: &[NodeId]) -> String {
     nodes.iter().map(|node| system.roster().name(*node)).collect::<Vec<_>>().join(", ")
 }
 
@@ -186,9 +189,9 @@ pub(crate) fn describe_cut(system: &dyn System, cut: &Cut) -> String {
         return describe_cut_links(system, cut);
     }
     let mut sides: BTreeMap<char, Vec<String>> = BTreeMap::new();
-    for id in system.roster().everybody() {
-        for letter in cut.letters(system.roster().place(id)).chars() {
-            sides.entry(letter).or_default().push(system.roster().name(id));
+    for id in system.roster().participants() {
+        for label in cut.side_labels(system.roster().participant_index(id)).chars() {
+            sides.entry(label).or_default().push(system.roster().name(id));
         }
     }
     let between = if cut.is_one_way() { " -x-> " } else { " | " };
@@ -197,10 +200,10 @@ pub(crate) fn describe_cut(system: &dyn System, cut: &Cut) -> String {
 
 /// Lists the node-to-node links that a partition blocks, or just counts them if there are many.
 fn describe_cut_links(system: &dyn System, cut: &Cut) -> String {
-    const LISTED: usize = 12;
-    const LOOKED_AT: u32 = 1_000;
+    const MAX_LISTED_LINKS: usize = 12;
+    const MAX_SCANNED_NODES: u32 = 1_000;
     let nodes = system.roster().node_count();
-    if nodes > LOOKED_AT {
+    if nodes > MAX_SCANNED_NODES {
         return format!("links among {nodes} nodes");
     }
     let pairs = (0..nodes).flat_map(|low| (low + 1..nodes).map(move |high| (low, high)));
@@ -209,7 +212,7 @@ fn describe_cut_links(system: &dyn System, cut: &Cut) -> String {
     if cut.is_empty() {
         return "no link".to_string();
     }
-    if cut.len() > LISTED {
+    if cut.len() > MAX_LISTED_LINKS {
         return format!("{} links among {nodes} nodes", cut.len());
     }
     let name = |node: u32| system.roster().name(NodeId::node(node));

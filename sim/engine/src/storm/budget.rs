@@ -2,26 +2,26 @@
 //!
 //! The check uses the actual state of the run, not the planned state.
 
-use super::{Aim, System};
+use super::{ResolvedTargets, System};
 use crate::ids::NodeId;
-use crate::network::{Cut, Passage};
-use crate::scenario::budget::{Budget, Claim, DRAWN};
+use crate::network::{Cut, Transit};
+use crate::scenario::budget::{Budget, BudgetCategory, CHAOS_PREFIX};
 use crate::scenario::fault::Fault;
 
 /// Returns the reason for skipping a fault if injecting it would exceed the budget.
-pub(super) fn excess(
+pub(super) fn check_budget(
     budget: &Budget,
     system: &dyn System,
     fault: &Fault,
-    aim: &Aim,
+    targets: &ResolvedTargets,
 ) -> Option<String> {
-    let drawn = fault.name.starts_with(DRAWN);
-    for claim in fault.behaviour().claims() {
-        if !drawn && budget.limit(*claim).is_none() {
+    let is_generated = fault.name.starts_with(CHAOS_PREFIX);
+    for claim in fault.behaviour().budget_claims() {
+        if !is_generated && budget.limit(*claim).is_none() {
             continue;
         }
-        let nodes = claimed(system, *claim, aim);
-        if let Some(excess) = budget.excess(*claim, &nodes, drawn, system.roster()) {
+        let nodes = affected_nodes(system, *claim, targets);
+        if let Some(excess) = budget.find_excess(*claim, &nodes, is_generated, system.roster()) {
             return Some(excess.to_string());
         }
     }
@@ -30,41 +30,47 @@ pub(super) fn excess(
 
 /// Returns the nodes that would be down, wiped or cut off (depending on `claim`) after the
 /// injection.
-fn claimed(system: &dyn System, claim: Claim, aim: &Aim) -> Vec<NodeId> {
-    let (struck, cut) = match aim {
-        Aim::Nodes(nodes) => (nodes.as_slice(), None),
-        Aim::Cut { cut, .. } => (&[][..], Some(cut)),
-        Aim::Links { .. } => (&[][..], None),
+fn affected_nodes(
+    system: &dyn System,
+    claim: BudgetCategory,
+    targets: &ResolvedTargets,
+) -> Vec<NodeId> {
+    let (targeted, cut) = match targets {
+        ResolvedTargets::Nodes(nodes) => (nodes.as_slice(), None),
+        ResolvedTargets::Cut { cut, .. } => (&[][..], Some(cut)),
+        ResolvedTargets::Links { .. } => (&[][..], None),
     };
     let members = system.roster().nodes().filter(|node| system.is_member(*node));
     match claim {
-        Claim::Down => {
-            members.filter(|node| !system.is_up(*node) || struck.contains(node)).collect()
+        BudgetCategory::Down => {
+            members.filter(|node| !system.is_up(*node) || targeted.contains(node)).collect()
         }
-        Claim::Wiped => {
-            members.filter(|node| system.is_lost(*node) || struck.contains(node)).collect()
+        BudgetCategory::Wiped => {
+            members.filter(|node| system.is_lost(*node) || targeted.contains(node)).collect()
         }
-        Claim::Cut => cut_off(system, &members.collect::<Vec<_>>(), cut),
+        BudgetCategory::Cut => disconnected_nodes(system, &members.collect::<Vec<_>>(), cut),
     }
 }
 
 /// Returns the nodes that lack a two-way connection to the best-connected server.
-fn cut_off(system: &dyn System, members: &[NodeId], cut: Option<&Cut>) -> Vec<NodeId> {
+fn disconnected_nodes(system: &dyn System, members: &[NodeId], cut: Option<&Cut>) -> Vec<NodeId> {
     let network = system.network();
     let blocked = |from: NodeId, to: NodeId| {
-        let (source, target) = (network.place(from), network.place(to));
-        network.blocked(Passage { from, to }) || cut.is_some_and(|cut| cut.blocks(source, target))
+        let (source, target) = (network.participant_index(from), network.participant_index(to));
+        network.is_blocked(Transit { from, to })
+            || cut.is_some_and(|cut| cut.blocks(source, target))
     };
-    let apart = |one: NodeId| {
+    let unreachable = |node: NodeId| {
         let others = members.iter().copied();
-        let apart = others.filter(|other| blocked(one, *other) || blocked(*other, one));
-        apart.collect::<Vec<NodeId>>()
+        let unreachable = others.filter(|other| blocked(node, *other) || blocked(*other, node));
+        unreachable.collect::<Vec<NodeId>>()
     };
     // A client program may be on every side of a partition, so it cannot serve as the reference
     // node.
     let roster = system.roster();
-    let count =
-        |apart: &Vec<NodeId>| apart.iter().filter(|id| !roster.is_client_program(**id)).count();
-    let servers = members.iter().filter(|one| !roster.is_client_program(**one));
-    servers.map(|one| apart(*one)).min_by_key(count).unwrap_or_default()
+    let count = |unreachable: &Vec<NodeId>| {
+        unreachable.iter().filter(|id| !roster.is_client_program(**id)).count()
+    };
+    let servers = members.iter().filter(|node| !roster.is_client_program(**node));
+    servers.map(|node| unreachable(*node)).min_by_key(count).unwrap_or_default()
 }

@@ -17,20 +17,20 @@ pub(crate) struct Operator {
     /// For each node, whether the operator believes it to be a cluster member.
     members: Vec<bool>,
     /// Queue of membership changes. The first change is in progress.
-    wanted: VecDeque<Wanted>,
-    asking: bool,
+    pending: VecDeque<PendingChange>,
+    request_in_flight: bool,
     /// Attempt counter, used to ignore stale timeouts.
-    turn: u32,
+    attempt: u32,
     /// The node that completed the last change, or to which the operator was last redirected.
-    last: Option<NodeId>,
+    preferred_node: Option<NodeId>,
     /// Round-robin counter that selects the member to contact when there is no preferred node.
-    next: u32,
-    referrals: u32,
+    round_robin: u32,
+    redirects: u32,
 }
 
 /// A membership change requested by a fault.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct PendingChange {
     pub(crate) fault: u32,
     /// The event that started the fault.
     pub(crate) cause: EventId,
@@ -41,7 +41,7 @@ pub(crate) struct Wanted {
 }
 
 /// Maximum number of redirects that the operator follows before it waits for the retry timeout.
-const REFERRALS: u32 = 16;
+const MAX_REDIRECTS: u32 = 16;
 
 impl Operator {
     pub(super) fn new(roster: &Roster) -> Operator {
@@ -55,137 +55,140 @@ impl Operator {
     }
 
     /// Returns true if the operator believes `node` to be a cluster member.
-    pub(crate) fn knows(&self, node: NodeId) -> bool {
+    pub(crate) fn is_member(&self, node: NodeId) -> bool {
         self.members[node.index()]
     }
 
     /// Returns true if the cluster will have at least `max_size` nodes once all pending changes
     /// complete.
-    pub(crate) fn is_full(&self, most: u32) -> bool {
+    pub(crate) fn is_full(&self, max_size: u32) -> bool {
         let members = self.members.iter().filter(|member| **member).count();
-        let adds = |wanted: &&Wanted| matches!(wanted.change, Change::Add(_));
-        let added = self.wanted.iter().filter(adds).count();
-        let size = (members + 2 * added).saturating_sub(self.wanted.len());
-        size as u64 >= u64::from(most)
+        let adds = |pending: &&PendingChange| matches!(pending.change, Change::Add(_));
+        let added = self.pending.iter().filter(adds).count();
+        let size = (members + 2 * added).saturating_sub(self.pending.len());
+        size as u64 >= u64::from(max_size)
     }
 
     /// Returns true if at most `min_size` live members remain, counting pending removals but not
     /// pending additions.
-    pub(crate) fn has_few(&self, least: u32, system: &dyn System) -> bool {
-        let removed = |node| self.wanted.iter().any(|one| one.change == Change::Remove(node));
+    pub(crate) fn is_at_min_size(&self, min_size: u32, system: &dyn System) -> bool {
+        let removed =
+            |node| self.pending.iter().any(|pending| pending.change == Change::Remove(node));
         let nodes = (0..self.members.len() as u32).map(NodeId::node);
-        let lives = |node: &NodeId| self.knows(*node) && !system.is_lost(*node) && !removed(*node);
-        nodes.filter(lives).count() as u64 <= u64::from(least)
+        let is_live =
+            |node: &NodeId| self.is_member(*node) && !system.is_lost(*node) && !removed(*node);
+        nodes.filter(is_live).count() as u64 <= u64::from(min_size)
     }
 
     /// Returns true if `fault` has a pending change.
-    pub(super) fn wants(&self, fault: u32) -> bool {
-        self.wanted.iter().any(|wanted| wanted.fault == fault)
+    pub(super) fn has_pending_change(&self, fault: u32) -> bool {
+        self.pending.iter().any(|pending| pending.fault == fault)
     }
 
     /// Queues a change. Call [`Operator::start_next_change`] to send the request.
-    pub(crate) fn want(&mut self, wanted: Wanted) {
-        self.wanted.push_back(wanted);
+    pub(crate) fn enqueue_change(&mut self, pending: PendingChange) {
+        self.pending.push_back(pending);
     }
 
     /// Cancels the pending changes of `fault`.
-    pub(crate) fn forget(&mut self, system: &mut dyn System, fault: u32) {
-        let first = self.wanted.front().is_some_and(|wanted| wanted.fault == fault);
-        self.wanted.retain(|wanted| wanted.fault != fault);
+    pub(crate) fn cancel_changes(&mut self, system: &mut dyn System, fault: u32) {
+        let first = self.pending.front().is_some_and(|pending| pending.fault == fault);
+        self.pending.retain(|pending| pending.fault != fault);
         if first {
-            self.asking = false;
+            self.request_in_flight = false;
         }
-        self.ask_next(system);
+        self.start_next_change(system);
     }
 
     /// Cancels all pending changes.
-    pub(super) fn dismiss(&mut self) {
-        self.wanted.clear();
-        self.asking = false;
+    pub(super) fn cancel_all_changes(&mut self) {
+        self.pending.clear();
+        self.request_in_flight = false;
     }
 
     /// Requests the next pending change, unless a change is already in progress.
-    pub(crate) fn ask_next(&mut self, system: &mut dyn System) {
-        if !self.asking && !self.wanted.is_empty() {
-            self.asking = true;
-            self.referrals = 0;
-            self.ask(system);
+    pub(crate) fn start_next_change(&mut self, system: &mut dyn System) {
+        if !self.request_in_flight && !self.pending.is_empty() {
+            self.request_in_flight = true;
+            self.redirects = 0;
+            self.send_request(system);
         }
     }
 
-    fn ask(&mut self, system: &mut dyn System) {
-        let Some(Wanted { change, cause, retry, .. }) = self.wanted.front().copied() else {
+    fn send_request(&mut self, system: &mut dyn System) {
+        let Some(PendingChange { change, cause, retry, .. }) = self.pending.front().copied() else {
             return;
         };
-        self.turn += 1;
-        system.request_change(change, self.whom(), cause);
-        system.schedule(system.now() + retry, Alarm::Operator { turn: self.turn });
+        self.attempt += 1;
+        system.request_change(change, self.next_recipient(), cause);
+        system.schedule(system.now() + retry, Alarm::Operator { turn: self.attempt });
     }
 
     /// Returns the node that should receive the next request.
-    fn whom(&self) -> NodeId {
+    fn next_recipient(&self) -> NodeId {
         let members = || (0..self.members.len()).filter(|node| self.members[*node]);
-        let turn = self.next as usize % members().count().max(1);
-        let member = members().nth(turn).unwrap_or_default();
-        self.last.unwrap_or(NodeId::node(member as u32))
+        let offset = self.round_robin as usize % members().count().max(1);
+        let member = members().nth(offset).unwrap_or_default();
+        self.preferred_node.unwrap_or(NodeId::node(member as u32))
     }
 
     /// Handles a request timeout by retrying with the next member.
-    pub(super) fn waited(&mut self, system: &mut dyn System, turn: u32) {
-        if self.asking && self.turn == turn {
-            self.last = None;
-            self.next += 1;
-            self.referrals = 0;
-            self.ask(system);
+    pub(super) fn on_timeout(&mut self, system: &mut dyn System, attempt: u32) {
+        if self.request_in_flight && self.attempt == attempt {
+            self.preferred_node = None;
+            self.round_robin += 1;
+            self.redirects = 0;
+            self.send_request(system);
         }
     }
 
     /// Handles a response. Returns the current change if the response completes it.
-    pub(super) fn answered(
+    pub(super) fn on_response(
         &mut self,
         system: &mut dyn System,
-        answer: Reconfigured,
+        response: Reconfigured,
         from: NodeId,
-    ) -> Option<Wanted> {
-        match answer {
-            Reconfigured::Done(change) => return self.done(change, from),
+    ) -> Option<PendingChange> {
+        match response {
+            Reconfigured::Done(change) => return self.complete_change(change, from),
             Reconfigured::Refused(change) => {
-                if self.is_asking_for(change) {
-                    self.last = None;
+                if self.is_in_progress(change) {
+                    self.preferred_node = None;
                 }
             }
             Reconfigured::Ask(node) => {
-                if self.asking {
-                    self.refer(system, node);
+                if self.request_in_flight {
+                    self.follow_redirect(system, node);
                 }
             }
         }
         None
     }
 
-    fn is_asking_for(&self, change: Change) -> bool {
-        self.asking && self.wanted.front().is_some_and(|wanted| wanted.change == change)
+    fn is_in_progress(&self, change: Change) -> bool {
+        self.request_in_flight
+            && self.pending.front().is_some_and(|pending| pending.change == change)
     }
 
-    fn refer(&mut self, system: &mut dyn System, node: NodeId) {
-        self.last = Some(node);
-        self.referrals += 1;
-        if self.referrals <= REFERRALS {
-            self.ask(system);
+    fn follow_redirect(&mut self, system: &mut dyn System, node: NodeId) {
+        self.preferred_node = Some(node);
+        self.redirects += 1;
+        if self.redirects <= MAX_REDIRECTS {
+            self.send_request(system);
         }
     }
 
-    fn done(&mut self, change: Change, by: NodeId) -> Option<Wanted> {
-        let current = self.is_asking_for(change);
-        let about = |wanted: &Wanted| wanted.change.node() == change.node();
-        if current || !self.wanted.iter().any(about) {
+    fn complete_change(&mut self, change: Change, by: NodeId) -> Option<PendingChange> {
+        let current = self.is_in_progress(change);
+        let same_node = |pending: &PendingChange| pending.change.node() == change.node();
+        if current || !self.pending.iter().any(same_node) {
             self.members[change.node().index()] = matches!(change, Change::Add(_));
         }
         if !current {
             return None;
         }
-        self.asking = false;
-        self.last = Some(by);
-        self.wanted.pop_front()
+        self.request_in_flight = false;
+        self.preferred_node = Some(by);
+        self.pending.pop_front()
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Alarm, Storm, System};
 use crate::clock::{Clock, WALL_EPOCH};
-use crate::decider::{Decider, Seeded};
+use crate::decider::{Decider, SeededDecider};
 use crate::event::EventKind;
 use crate::ids::{EventId, LocalTime, NodeId, Time};
 use crate::network::Network;
@@ -21,33 +21,34 @@ use std::fmt::{self, Write};
 /// Runs the given `[[faults]]` against a mock cluster and returns the log, one line per action. The
 /// cluster has three nodes and a spare, and `n1` is the leader. The run lasts 30s, of which the
 /// last 10s are calm.
-pub(crate) fn storm_on_paper(faults: &str) -> String {
+pub(crate) fn run_faults_on_mock(faults: &str) -> String {
     let text = format!("[cluster]\nnodes = 3\nspares = 1\nclients = 1\n{faults}");
-    let document = Document::parse_in_test("paper", &text, "paper").expect("the text is valid TOML");
+    let document =
+        Document::parse_in_test("paper", &text, "paper").expect("the text is valid TOML");
     let scenario = document.scenario().expect("the scenario is valid");
     let plan = Plan::new("paper", 1, scenario, Value::Null, Vec::new(), Vec::new());
     let roster = Roster::new(&plan.cluster, &[]);
-    let mut decider = Seeded::of(&plan);
+    let mut decider = SeededDecider::from_plan(&plan);
     let mut storm = Storm::new(&plan, &roster, &mut decider);
-    let mut paper = Paper::new(&plan, roster, decider);
-    storm.schedule(&mut paper);
+    let mut cluster = MockCluster::new(&plan, roster, decider);
+    storm.schedule(&mut cluster);
     let calm = Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm);
-    while let Some(((at, entry), alarm)) = paper.alarms.pop_first() {
+    while let Some(((at, entry), alarm)) = cluster.alarms.pop_first() {
         if at >= calm {
             break;
         }
-        paper.now = at;
-        storm.wake(&mut paper, alarm, entry);
+        cluster.now = at;
+        storm.handle_alarm(&mut cluster, alarm, entry);
     }
-    paper.now = calm;
-    storm.calm(&mut paper);
-    paper.lines
+    cluster.now = calm;
+    storm.begin_calm(&mut cluster);
+    cluster.lines
 }
 
-struct Paper {
+struct MockCluster {
     roster: Roster,
     network: Network,
-    decider: Seeded,
+    decider: SeededDecider,
     clocks: Vec<Clock>,
     members: BTreeSet<NodeId>,
     down: BTreeSet<NodeId>,
@@ -58,9 +59,9 @@ struct Paper {
     lines: String,
 }
 
-impl Paper {
-    fn new(plan: &Plan, roster: Roster, decider: Seeded) -> Paper {
-        Paper {
+impl MockCluster {
+    fn new(plan: &Plan, roster: Roster, decider: SeededDecider) -> MockCluster {
+        MockCluster {
             network: Network::new(&plan.network, &roster),
             clocks: roster.nodes().map(|_| Clock::new(LocalTime::ZERO, 0, 0)).collect(),
             members: roster.nodes().filter(|node| !roster.is_spare(*node)).collect(),
@@ -75,13 +76,13 @@ impl Paper {
         }
     }
 
-    fn write(&mut self, words: fmt::Arguments<'_>) {
+    fn log(&mut self, text: fmt::Arguments<'_>) {
         let now = self.now.since(Time::ZERO);
-        writeln!(self.lines, "{now}: {words}").expect("writing to a string succeeds");
+        writeln!(self.lines, "{now}: {text}").expect("writing to a string succeeds");
     }
 }
 
-impl System for Paper {
+impl System for MockCluster {
     fn roster(&self) -> &Roster {
         &self.roster
     }
@@ -120,14 +121,14 @@ impl System for Paper {
         self.decider.stream(StreamKind::Fault, name_id(name))
     }
 
-    fn emit(&mut self, _: EventKind, _: EventId, _: u64, words: fmt::Arguments<'_>) -> EventId {
+    fn emit(&mut self, _: EventKind, _: EventId, _: u64, text: fmt::Arguments<'_>) -> EventId {
         self.events += 1;
-        self.write(format_args!("{words}"));
+        self.log(format_args!("{text}"));
         EventId(self.events)
     }
 
-    fn remark(&mut self, kind: EventKind, words: fmt::Arguments<'_>) -> EventId {
-        self.emit(kind, EventId::BEGINNING, 0, words)
+    fn remark(&mut self, kind: EventKind, text: fmt::Arguments<'_>) -> EventId {
+        self.emit(kind, EventId::BEGINNING, 0, text)
     }
 
     fn fault_ended(&mut self, _: &str) {}
@@ -170,86 +171,86 @@ impl System for Paper {
 
     fn join(&mut self, node: NodeId, _: EventId) {
         self.members.insert(node);
-        self.write(format_args!("{node} joins"));
+        self.log(format_args!("{node} joins"));
     }
 
     fn leave(&mut self, node: NodeId, _: EventId) {
         self.members.remove(&node);
-        self.write(format_args!("{node} leaves"));
+        self.log(format_args!("{node} leaves"));
     }
 
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, _: &mut Stream, _: EventId) {
         self.down.insert(node);
-        self.write(format_args!("{node} crashes, unsynced writes: {unsynced:?}"));
+        self.log(format_args!("{node} crashes, unsynced writes: {unsynced:?}"));
     }
 
     fn wipe(&mut self, node: NodeId, _: EventId) {
         self.down.insert(node);
-        self.write(format_args!("{node} crashes and loses its disk"));
+        self.log(format_args!("{node} crashes and loses its disk"));
     }
 
     fn stop(&mut self, node: NodeId, _: EventId) {
         self.down.insert(node);
-        self.write(format_args!("{node} stops"));
+        self.log(format_args!("{node} stops"));
     }
 
     fn pause(&mut self, node: NodeId, _: EventId) {
-        self.write(format_args!("{node} pauses"));
+        self.log(format_args!("{node} pauses"));
     }
 
     fn hold(&mut self, node: NodeId, fault: u32) {
-        self.write(format_args!("{node} is held by {fault}"));
+        self.log(format_args!("{node} is held by {fault}"));
     }
 
     fn release(&mut self, node: NodeId, fault: u32, _: EventId) {
         self.down.remove(&node);
-        self.write(format_args!("{node} is released by {fault}"));
+        self.log(format_args!("{node} is released by {fault}"));
     }
 
     fn bury(&mut self, node: NodeId) {
-        self.write(format_args!("{node} never boots again"));
+        self.log(format_args!("{node} never boots again"));
     }
 
     fn configure(&mut self, node: NodeId, keys: &BTreeMap<String, Value>) {
-        self.write(format_args!("{node} gets {}", Value::from_iter(keys.clone())));
+        self.log(format_args!("{node} gets {}", Value::from_iter(keys.clone())));
     }
 
-    fn begin_at_step(&mut self, node: NodeId, place: u64, fault: u32) {
-        self.write(format_args!("{fault} waits for place {place} of {node}"));
+    fn begin_at_step(&mut self, node: NodeId, position: u64, fault: u32) {
+        self.log(format_args!("{fault} waits for place {position} of {node}"));
     }
 
     fn set_speed(&mut self, node: NodeId, cpu: u32, disk: u32) {
-        self.write(format_args!("{node} takes {cpu}/1000 of its time, its disk {disk}/1000"));
+        self.log(format_args!("{node} takes {cpu}/1000 of its time, its disk {disk}/1000"));
     }
 
     fn clock(&mut self, node: NodeId) -> &mut Clock {
-        let shown = self.clocks[node.index()].wall(self.now).since(WALL_EPOCH);
-        let ahead = shown.saturating_sub(self.now.since(Time::ZERO));
-        self.write(format_args!("the clock of {node}, {ahead} ahead, is set"));
+        let wall_time = self.clocks[node.index()].wall(self.now).since(WALL_EPOCH);
+        let ahead = wall_time.saturating_sub(self.now.since(Time::ZERO));
+        self.log(format_args!("the clock of {node}, {ahead} ahead, is set"));
         &mut self.clocks[node.index()]
     }
 
     fn drift(&mut self, node: NodeId, by: i64) {
-        self.write(format_args!("the clock of {node} drifts by {by} ppb more"));
+        self.log(format_args!("the clock of {node} drifts by {by} ppb more"));
     }
 
     fn trouble_disk(&mut self, node: NodeId, fault: u32, _: &Disk, _: &mut Stream) {
-        self.write(format_args!("the disk of {node} is in trouble by {fault}"));
+        self.log(format_args!("the disk of {node} is in trouble by {fault}"));
     }
 
     fn relieve_disk(&mut self, node: NodeId, fault: u32) {
-        self.write(format_args!("the disk of {node} is relieved by {fault}"));
+        self.log(format_args!("the disk of {node} is relieved by {fault}"));
     }
 
     fn enable_point(&mut self, node: NodeId, _: u32, point: u32, taken: Ratio) {
-        self.write(format_args!("{node} takes point {point} in {taken}"));
+        self.log(format_args!("{node} takes point {point} in {taken}"));
     }
 
     fn disable_points(&mut self, node: NodeId, _: u32) {
-        self.write(format_args!("{node} takes no points"));
+        self.log(format_args!("{node} takes no points"));
     }
 
     fn request_change(&mut self, change: Change, to: NodeId, _: EventId) {
-        self.write(format_args!("the operator asks {to}: {change:?}"));
+        self.log(format_args!("the operator asks {to}: {change:?}"));
     }
 }

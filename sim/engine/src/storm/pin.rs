@@ -4,16 +4,16 @@
 //! A pinned fault starts between the same two events, lasts equally long and has the same targets,
 //! even if other faults are removed from the plan.
 
-use super::{Aim, Storm, System};
+use super::{ResolvedTargets, Storm, System};
 use crate::ids::{EventId, NodeId, Time};
 use crate::network::{ALL_SIDES, Cut};
 use crate::scenario::fault::{ClientSide, Fault, Partition, Target};
-use crate::scenario::target::Word;
+use crate::scenario::target::Selector;
 use crate::units::SpanRange;
 
 /// The point in a run at which a fault starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum StartPoint {
     /// Between two steps of the event loop.
     #[default]
     Between,
@@ -27,8 +27,13 @@ pub(super) enum Place {
 
 impl Storm {
     /// Returns the pinned form of a fault that is about to start. The caller fills in the duration.
-    pub(super) fn pin(&self, system: &dyn System, number: u32, aim: &Aim) -> Fault {
-        let state = &self.faults[number as usize];
+    pub(super) fn pin_fault(
+        &self,
+        system: &dyn System,
+        index: u32,
+        resolved: &ResolvedTargets,
+    ) -> Fault {
+        let state = &self.faults[index as usize];
         let fault = &*state.fault;
         let mut pinned = Fault {
             at: None,
@@ -45,76 +50,93 @@ impl Storm {
             ..fault.clone()
         };
         // A pinned plan omits skipped faults, so their events must not be counted.
-        let counted =
+        let without_skips =
             |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;
-        let it = || state.it.map(|it| system.roster().name(it)).or_else(|| fault.of.clone());
-        match state.place {
-            Place::Between => {
+        let step_node = || {
+            state
+                .trigger_node
+                .map(|step_node| system.roster().name(step_node))
+                .or_else(|| fault.of.clone())
+        };
+        match state.start_point {
+            StartPoint::Between => {
                 pinned.at = Some(SpanRange::exactly(system.now().since(Time::ZERO)));
-                pinned.past = system.tied_with().map(counted);
+                pinned.past = system.tied_with().map(without_skips);
             }
-            Place::Handler(event) => pinned.handler = Some(counted(event)),
-            Place::BeforeStep(step) => (pinned.step, pinned.of) = (Some(step), it()),
-            Place::AfterStep(step) => (pinned.after_step, pinned.of) = (Some(step), it()),
+            StartPoint::Handler(event) => pinned.handler = Some(without_skips(event)),
+            StartPoint::BeforeStep(step) => (pinned.step, pinned.of) = (Some(step), step_node()),
+            StartPoint::AfterStep(step) => {
+                (pinned.after_step, pinned.of) = (Some(step), step_node())
+            }
         }
-        match aim {
+        match resolved {
             // The targets of a membership change are resolved repeatedly, so they are not pinned
             // here.
-            Aim::Nodes(nodes) if fault.nodes.is_some() => {
-                pinned.nodes = Some(named(system, nodes));
+            ResolvedTargets::Nodes(nodes) if fault.nodes.is_some() => {
+                pinned.nodes = Some(target_from_nodes(system, nodes));
             }
             // A partition that changes over time or blocks individual links is not pinned: the
             // replay regenerates it from the same random stream.
-            Aim::Cut { cut, .. } if cut.has_sides() => {
-                let partition = fault.partition.as_ref().expect("only partition faults resolve to a cut");
-                if partition.shape.is_none() || partition.phases().is_none() {
+            ResolvedTargets::Cut { cut, .. } if cut.has_sides() => {
+                let partition =
+                    fault.partition.as_ref().expect("only partition faults resolve to a cut");
+                if partition.shape.is_none() || partition.phase_duration().is_none() {
                     let period = partition.period;
-                    pinned.partition = Some(Partition { period, ..groups_of(system, cut) });
+                    pinned.partition =
+                        Some(Partition { period, ..partition_from_cut(system, cut) });
                 }
             }
-            Aim::Nodes(_) | Aim::Cut { .. } | Aim::Links { .. } => {}
+            ResolvedTargets::Nodes(_)
+            | ResolvedTargets::Cut { .. }
+            | ResolvedTargets::Links { .. } => {}
         }
-        let clients = matches!(aim, Aim::Links { .. });
-        for target in targets(&mut pinned) {
-            self.resolve(system, state.it, clients, target);
+        let clients = matches!(resolved, ResolvedTargets::Links { .. });
+        for target in target_specs_mut(&mut pinned) {
+            self.substitute_bindings(system, state.trigger_node, clients, target);
         }
         pinned
     }
 
     /// Replaces `it` and `$name` with node names, because a pinned plan has no triggers or
     /// bindings.
-    fn resolve(&self, system: &dyn System, it: Option<NodeId>, clients: bool, target: &mut Target) {
-        let mut words = Vec::new();
-        for word in target.words() {
-            let nodes = match Word::parse(word, system.roster(), system.roles()) {
-                Some(Word::It) => it.as_slice(),
-                Some(Word::Bound(name)) => self.bound.get(name).map_or(&[][..], Vec::as_slice),
+    fn substitute_bindings(
+        &self,
+        system: &dyn System,
+        trigger_node: Option<NodeId>,
+        clients: bool,
+        target: &mut Target,
+    ) {
+        let mut selectors = Vec::new();
+        for selector in target.selectors() {
+            let nodes = match Selector::parse(selector, system.roster(), system.roles()) {
+                Some(Selector::It) => trigger_node.as_slice(),
+                Some(Selector::Bound(name)) => self.bound.get(name).map_or(&[][..], Vec::as_slice),
                 _ => {
-                    words.push(word.clone());
+                    selectors.push(selector.clone());
                     continue;
                 }
             };
             let nodes = nodes.iter().filter(|id| clients || !id.is_client());
-            words.extend(nodes.map(|node| system.roster().name(*node)));
+            selectors.extend(nodes.map(|node| system.roster().name(*node)));
         }
-        if words != target.words() {
-            *target = Target::Many(words);
+        if selectors != target.selectors() {
+            *target = Target::Many(selectors);
         }
     }
 }
 
 /// Returns the target specs that are resolved when the fault starts.
-fn targets(fault: &mut Fault) -> Vec<&mut Target> {
+fn target_specs_mut(fault: &mut Fault) -> Vec<&mut Target> {
     let mut targets: Vec<&mut Target> = fault.nodes.iter_mut().collect();
-    targets.extend(fault.partition.as_mut().and_then(|it| it.among.as_mut()));
+    targets.extend(fault.partition.as_mut().and_then(|spec| spec.among.as_mut()));
     if let Some(membership) = &mut fault.membership {
         targets.extend(membership.add.iter_mut().chain(&mut membership.remove));
     }
     let ends = [
-        fault.degrade.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
-        fault.lag.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
-        fault.clog.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
-        fault.hold.as_mut().map(|it| (&mut it.between, &mut it.from, &mut it.to)),
+        fault.degrade.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
+        fault.lag.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
+        fault.clog.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
+        fault.hold.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
     ];
     for (between, from, to) in ends.into_iter().flatten() {
         targets.extend(between.iter_mut().flatten().chain(from).chain(to));
@@ -122,7 +144,7 @@ fn targets(fault: &mut Fault) -> Vec<&mut Target> {
     targets
 }
 
-fn named(system: &dyn System, nodes: &[NodeId]) -> Target {
+fn target_from_nodes(system: &dyn System, nodes: &[NodeId]) -> Target {
     let name = |node: &NodeId| system.roster().name(*node);
     match nodes {
         [node] => Target::One(name(node)),
@@ -132,11 +154,11 @@ fn named(system: &dyn System, nodes: &[NodeId]) -> Target {
 
 /// Converts a cut to a partition with explicitly named groups. A participant that is in no group is
 /// on every side.
-fn groups_of(system: &dyn System, cut: &Cut) -> Partition {
+fn partition_from_cut(system: &dyn System, cut: &Cut) -> Partition {
     let roster = system.roster();
     let mut groups: Vec<Vec<String>> = Vec::new();
-    for id in roster.everybody() {
-        let sides = cut.sides_of(roster.place(id));
+    for id in roster.participants() {
+        let sides = cut.side_mask(roster.participant_index(id));
         if sides == ALL_SIDES {
             continue;
         }

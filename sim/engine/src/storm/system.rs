@@ -9,7 +9,7 @@ use crate::protocol::Change;
 use crate::scenario::fault::{Disk, Unsynced};
 use crate::scenario::roster::Roster;
 use crate::stream::Stream;
-use crate::units::{ONCE, Ratio, Span};
+use crate::units::{FACTOR_ONE, Ratio, Span};
 use crate::view::View;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -84,10 +84,10 @@ pub trait System {
         kind: EventKind,
         cause: EventId,
         id: u64,
-        words: fmt::Arguments<'_>,
+        description: fmt::Arguments<'_>,
     ) -> EventId;
     /// Records an informational event that does not affect the run and is excluded from the digest.
-    fn remark(&mut self, kind: EventKind, words: fmt::Arguments<'_>) -> EventId;
+    fn remark(&mut self, kind: EventKind, description: fmt::Arguments<'_>) -> EventId;
     /// Reports that the named fault has ended, so that measures can be timed from this point.
     fn fault_ended(&mut self, name: &str);
 
@@ -116,7 +116,7 @@ pub trait System {
     /// Removes a node from the cluster and stops its process.
     fn leave(&mut self, node: NodeId, cause: EventId);
     /// Crashes the node if it is running. `rng` decides which unsynced writes survive.
-    fn crash(&mut self, node: NodeId, unsynced: Unsynced, draws: &mut Stream, cause: EventId);
+    fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId);
     /// Crashes the node if it is running, and erases its disk whether or not it was running.
     fn wipe(&mut self, node: NodeId, cause: EventId);
     /// Crashes the node if it is running, and replaces its disk with a backup of the given age. The
@@ -139,7 +139,7 @@ pub trait System {
     fn configure(&mut self, node: NodeId, keys: &BTreeMap<String, Value>);
     /// Schedules a fault at a position in a node's step sequence. Position `2 * n` is just before
     /// step `n`, and `2 * n + 1` is just after it.
-    fn begin_at_step(&mut self, node: NodeId, place: u64, fault: u32);
+    fn begin_at_step(&mut self, node: NodeId, position: u64, fault: u32);
 
     /// Sets a node's CPU and disk slowdown factors, in thousandths (1000 is normal speed).
     fn set_speed(&mut self, node: NodeId, cpu: u32, disk: u32);
@@ -147,7 +147,8 @@ pub trait System {
     /// of active slowdowns whenever that list changes, so an implementation that runs ahead of
     /// simulated time can tell when each slowdown ends.
     fn set_slowness(&mut self, node: NodeId, slowness: &[Slowness]) {
-        let worst = |part: fn(&Slowness) -> u32| slowness.iter().map(part).max().unwrap_or(ONCE);
+        let worst =
+            |part: fn(&Slowness) -> u32| slowness.iter().map(part).max().unwrap_or(FACTOR_ONE);
         self.set_speed(node, worst(|slow| slow.cpu), worst(|slow| slow.disk));
     }
     /// Returns the clock of a node or client. Its rate must only be changed through
@@ -157,7 +158,7 @@ pub trait System {
     /// rescheduled to match.
     fn drift(&mut self, node: NodeId, by: i64);
     /// Applies a disk fault to a node. `rng` decides which data is corrupted immediately.
-    fn trouble_disk(&mut self, node: NodeId, fault: u32, kind: &Disk, draws: &mut Stream);
+    fn trouble_disk(&mut self, node: NodeId, fault: u32, kind: &Disk, rng: &mut Stream);
     /// Announces the latest time at which a disk fault ends, for implementations that run ahead of
     /// simulated time. [`System::relieve_disk`] is still called.
     fn expect_relief(&mut self, node: NodeId, fault: u32, until: Time) {

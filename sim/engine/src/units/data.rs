@@ -2,7 +2,7 @@
 //!
 //! Both are stored in whole bytes. The units `kB`, `MB` and `GB` are powers of 1000.
 
-use super::{decimal, quantity};
+use super::{parse_decimal, split_quantity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::borrow::Cow;
@@ -43,8 +43,8 @@ const UNITS: [(&str, u64); 4] = [("GB", 1_000_000_000), ("MB", 1_000_000), ("kB"
 
 impl fmt::Display for Bytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let fits = |(_, size): &(&str, u64)| self.0 > 0 && self.0.is_multiple_of(*size);
-        let (unit, size) = UNITS.into_iter().find(fits).unwrap_or(("B", 1));
+        let divides_evenly = |(_, size): &(&str, u64)| self.0 > 0 && self.0.is_multiple_of(*size);
+        let (unit, size) = UNITS.into_iter().find(divides_evenly).unwrap_or(("B", 1));
         f.pad(&format!("{}{unit}", self.0 / size))
     }
 }
@@ -54,9 +54,9 @@ impl FromStr for Bytes {
 
     fn from_str(text: &str) -> Result<Bytes, String> {
         let bad = || format!("`{text}` is not an amount of data such as `64kB` or `1MB`");
-        let (number, unit) = quantity(text);
+        let (number, unit) = split_quantity(text);
         let size = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(bad)?.1;
-        let scaled = decimal(number, 9).ok_or_else(bad)?;
+        let scaled = parse_decimal(number, 9).ok_or_else(bad)?;
         let bytes = scaled * u128::from(size) / 1_000_000_000;
         u64::try_from(bytes).ok().filter(|bytes| *bytes <= 1 << 53).map(Bytes).ok_or_else(bad)
     }

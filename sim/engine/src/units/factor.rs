@@ -2,7 +2,7 @@
 //!
 //! Invariant: a factor is at least 1, and is stored in thousandths.
 
-use super::{Span, decimal, trimmed};
+use super::{Span, format_decimal, parse_decimal};
 use std::fmt;
 use std::str::FromStr;
 
@@ -16,10 +16,10 @@ pub struct FactorRange {
 }
 
 /// The factor `1x` (no slowdown), in thousandths.
-pub const ONCE: u32 = 1_000;
+pub const FACTOR_ONE: u32 = 1_000;
 
 /// The largest factor, in thousandths.
-const MOST: u32 = 1_000_000_000;
+const MAX_FACTOR: u32 = 1_000_000_000;
 
 impl FactorRange {
     /// Creates a range that contains only `factor`, given in thousandths.
@@ -31,38 +31,39 @@ impl FactorRange {
 
 /// Multiplies `span` by `factor`, given in thousandths.
 #[must_use]
-pub fn stretched(span: Span, factor: u32) -> Span {
-    if factor == ONCE {
+pub fn scale_span(span: Span, factor: u32) -> Span {
+    if factor == FACTOR_ONE {
         return span;
     }
-    let nanos = u128::from(span.as_nanos()) * u128::from(factor) / u128::from(ONCE);
+    let nanos = u128::from(span.as_nanos()) * u128::from(factor) / u128::from(FACTOR_ONE);
     Span::nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }
 
 /// Divides `span` by `factor`, given in thousandths. This is the inverse of [`scale_span`].
-pub(crate) fn unstretched(span: Span, factor: u32) -> Span {
-    let nanos = u128::from(span.as_nanos()) * u128::from(ONCE) / u128::from(factor);
+pub(crate) fn unscale_span(span: Span, factor: u32) -> Span {
+    let nanos = u128::from(span.as_nanos()) * u128::from(FACTOR_ONE) / u128::from(factor);
     Span::nanos(nanos as u64) // Cannot overflow, because the factor is at least 1.
 }
 
-fn factor(text: &str) -> Result<u32, String> {
+fn parse_factor(text: &str) -> Result<u32, String> {
     let bad = || format!("`{text}` is not a factor such as `20x` or `1.5x`");
     let number = text.trim().strip_suffix('x').ok_or_else(bad)?;
-    let thousandths = decimal(number.trim_end(), 3).ok_or_else(bad)?;
-    let known = u32::try_from(thousandths).ok().filter(|factor| (ONCE..=MOST).contains(factor));
-    known.ok_or_else(|| format!("`{text}` is out of range: from `1x` to `1000000x`"))
+    let thousandths = parse_decimal(number.trim_end(), 3).ok_or_else(bad)?;
+    let in_range =
+        u32::try_from(thousandths).ok().filter(|factor| (FACTOR_ONE..=MAX_FACTOR).contains(factor));
+    in_range.ok_or_else(|| format!("`{text}` is out of range: from `1x` to `1000000x`"))
 }
 
-fn show(factor: u32) -> String {
-    format!("{}x", trimmed(u64::from(factor), u64::from(ONCE), 3))
+fn format_factor(factor: u32) -> String {
+    format!("{}x", format_decimal(u64::from(factor), u64::from(FACTOR_ONE), 3))
 }
 
 impl fmt::Display for FactorRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.low == self.high {
-            return f.pad(&show(self.low));
+            return f.pad(&format_factor(self.low));
         }
-        f.pad(&format!("{}..{}", show(self.low), show(self.high)))
+        f.pad(&format!("{}..{}", format_factor(self.low), format_factor(self.high)))
     }
 }
 
@@ -71,7 +72,7 @@ impl FromStr for FactorRange {
 
     fn from_str(text: &str) -> Result<FactorRange, String> {
         let (low, high) = text.split_once("..").unwrap_or((text, text));
-        let range = FactorRange { low: factor(low)?, high: factor(high)? };
+        let range = FactorRange { low: parse_factor(low)?, high: parse_factor(high)? };
         if range.low > range.high {
             return Err(format!("`{text}` ends before it begins"));
         }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// Error message for a zero duration where a positive duration is required.
-const LONGER: &str = "must be longer than 0s";
+const ZERO_SPAN_ERROR: &str = "must be longer than 0s";
 
 /// A duration longer than 0s, such as a timeout or the period of a repeating action.
 ///
@@ -52,35 +52,35 @@ impl FromStr for NonZeroSpan {
     type Err = String;
 
     fn from_str(text: &str) -> Result<NonZeroSpan, String> {
-        NonZeroSpan::new(text.parse()?).ok_or_else(|| LONGER.to_string())
+        NonZeroSpan::new(text.parse()?).ok_or_else(|| ZERO_SPAN_ERROR.to_string())
     }
 }
 
 /// A value that [`not_zero`] can check for being zero.
-pub(crate) trait Zero: Sized {
+pub(crate) trait ZeroCheck: Sized {
     /// Error message for a zero value.
     const LIMIT: &'static str;
 
     fn is_zero(&self) -> bool;
 }
 
-impl Zero for Span {
-    const LIMIT: &'static str = LONGER;
+impl ZeroCheck for Span {
+    const LIMIT: &'static str = ZERO_SPAN_ERROR;
 
     fn is_zero(&self) -> bool {
         *self == Span::ZERO
     }
 }
 
-impl Zero for SpanRange {
-    const LIMIT: &'static str = LONGER;
+impl ZeroCheck for SpanRange {
+    const LIMIT: &'static str = ZERO_SPAN_ERROR;
 
     fn is_zero(&self) -> bool {
         self.low == Span::ZERO
     }
 }
 
-impl Zero for u32 {
+impl ZeroCheck for u32 {
     const LIMIT: &'static str = "must be at least 1";
 
     fn is_zero(&self) -> bool {
@@ -88,7 +88,7 @@ impl Zero for u32 {
     }
 }
 
-impl Zero for u64 {
+impl ZeroCheck for u64 {
     const LIMIT: &'static str = u32::LIMIT;
 
     fn is_zero(&self) -> bool {
@@ -96,7 +96,7 @@ impl Zero for u64 {
     }
 }
 
-impl<T: Zero> Zero for Option<T> {
+impl<T: ZeroCheck> ZeroCheck for Option<T> {
     const LIMIT: &'static str = T::LIMIT;
 
     fn is_zero(&self) -> bool {
@@ -111,7 +111,7 @@ impl<T: Zero> Zero for Option<T> {
 pub(crate) fn not_zero<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
-    T: Deserialize<'de> + Zero,
+    T: Deserialize<'de> + ZeroCheck,
 {
     let value = T::deserialize(deserializer)?;
     if value.is_zero() { Err(de::Error::custom(T::LIMIT)) } else { Ok(value) }

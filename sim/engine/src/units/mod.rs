@@ -7,8 +7,8 @@
 mod factor;
 mod limits;
 
-pub(crate) use factor::unstretched;
-pub use factor::{FactorRange, ONCE, stretched};
+pub(crate) use factor::unscale_span;
+pub use factor::{FACTOR_ONE, FactorRange, scale_span};
 pub use limits::NonZeroSpan;
 pub(crate) use limits::not_zero;
 
@@ -19,6 +19,9 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::{Add, AddAssign, Div, Mul, Sub};
 use std::str::FromStr;
+
+#[doc(hidden)]
+pub use crate::compat::units::*;
 
 /// A duration in nanoseconds, written as `"150ms"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -142,30 +145,30 @@ impl FromStr for Span {
         if text.starts_with('-') {
             return Err(format!("`{text}` is negative; a duration must be 0s or more"));
         }
-        let (number, unit) = quantity(text);
+        let (number, unit) = split_quantity(text);
         if unit.is_empty() && number == "0" {
             return Ok(Span::ZERO);
         }
         let size = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(bad)?.1;
-        let nanos = decimal(number, 9).ok_or_else(bad)?;
+        let nanos = parse_decimal(number, 9).ok_or_else(bad)?;
         let nanos = nanos * u128::from(size) / 1_000_000_000;
         u64::try_from(nanos).map(Span).map_err(|_| format!("`{text}` is longer than 584 years"))
     }
 }
 
 /// Splits a quantity into its number and its unit, which may be separated by whitespace.
-fn quantity(text: &str) -> (&str, &str) {
+fn split_quantity(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
     (number, unit.trim_start())
 }
 
 /// Parses an unsigned decimal number and returns it multiplied by `10^digits`.
-fn decimal(text: &str, digits: u32) -> Option<u128> {
+fn parse_decimal(text: &str, digits: u32) -> Option<u128> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let part_digits = u32::try_from(part.len()).ok()?;
-    let plain = |s: &str| s.chars().all(|c| c.is_ascii_digit());
-    if whole.is_empty() || !plain(whole) || !plain(part) || part_digits > digits {
+    let is_digits = |s: &str| s.chars().all(|c| c.is_ascii_digit());
+    if whole.is_empty() || !is_digits(whole) || !is_digits(part) || part_digits > digits {
         return None;
     }
     if text.ends_with('.') || whole.len() > 20 {
@@ -195,9 +198,9 @@ impl SpanRange {
     /// Maps 32 random bits to a span in this range, including both ends.
     #[must_use]
     #[track_caller]
-    pub fn at(self, word: u32) -> Span {
+    pub fn at(self, random_bits: u32) -> Span {
         let width = u128::from(blame_caller(|| self.high.0 - self.low.0)) + 1;
-        Span(self.low.0 + ((u128::from(word) * width) >> 32) as u64)
+        Span(self.low.0 + ((u128::from(random_bits) * width) >> 32) as u64)
     }
 
     /// Creates a range that contains only `span`.
@@ -240,20 +243,23 @@ pub struct OffsetRange {
     pub high: i64,
 }
 
-fn signed<T>(text: &str, read: impl Fn(&str) -> Result<T, String>) -> Result<(bool, T), String> {
+fn parse_signed<T>(
+    text: &str,
+    read: impl Fn(&str) -> Result<T, String>,
+) -> Result<(bool, T), String> {
     match text.strip_prefix('-') {
         Some(rest) => Ok((true, read(rest)?)),
         None => Ok((false, read(text.strip_prefix('+').unwrap_or(text))?)),
     }
 }
 
-fn offset(text: &str) -> Result<i64, String> {
-    let (negative, span) = signed(text.trim(), Span::from_str)?;
+fn parse_offset(text: &str) -> Result<i64, String> {
+    let (negative, span) = parse_signed(text.trim(), Span::from_str)?;
     let nanos = i64::try_from(span.0).map_err(|_| format!("`{text}` is too long"))?;
     Ok(if negative { -nanos } else { nanos })
 }
 
-fn show_offset(nanos: i64) -> String {
+fn format_offset(nanos: i64) -> String {
     let sign = if nanos < 0 { "-" } else { "" };
     format!("{sign}{}", Span(nanos.unsigned_abs()))
 }
@@ -261,9 +267,9 @@ fn show_offset(nanos: i64) -> String {
 impl fmt::Display for OffsetRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.low == self.high {
-            return f.pad(&show_offset(self.low));
+            return f.pad(&format_offset(self.low));
         }
-        f.pad(&format!("{}..{}", show_offset(self.low), show_offset(self.high)))
+        f.pad(&format!("{}..{}", format_offset(self.low), format_offset(self.high)))
     }
 }
 
@@ -272,7 +278,7 @@ impl FromStr for OffsetRange {
 
     fn from_str(text: &str) -> Result<OffsetRange, String> {
         let (low, high) = text.split_once("..").unwrap_or((text, text));
-        let range = OffsetRange { low: offset(low)?, high: offset(high)? };
+        let range = OffsetRange { low: parse_offset(low)?, high: parse_offset(high)? };
         if range.low > range.high {
             return Err(format!("`{text}` ends before it begins"));
         }
@@ -305,8 +311,8 @@ impl Ratio {
     /// Maps 32 random bits to a boolean that is true with this probability.
     #[inline]
     #[must_use]
-    pub fn takes(self, word: u32) -> bool {
-        u64::from(word) * 1_000_000 < u64::from(self.0) << 32
+    pub fn sample_bool(self, random_bits: u32) -> bool {
+        u64::from(random_bits) * 1_000_000 < u64::from(self.0) << 32
     }
 }
 
@@ -315,24 +321,24 @@ impl fmt::Display for Ratio {
         if self.0 > 0 && self.0 < 100 {
             return f.pad(&format!("{}ppm", self.0));
         }
-        f.pad(&format!("{}%", trimmed(u64::from(self.0), 10_000, 4)))
+        f.pad(&format!("{}%", format_decimal(u64::from(self.0), 10_000, 4)))
     }
 }
 
 /// Formats `value / scale` as a decimal without trailing zeros.
-fn trimmed(value: u64, scale: u64, digits: usize) -> String {
+fn format_decimal(value: u64, scale: u64, digits: usize) -> String {
     let text = format!("{}.{:0digits$}", value / scale, value % scale);
     text.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
-fn parts(text: &str, of: u128) -> Result<u64, String> {
+fn parse_ratio(text: &str, denominator: u128) -> Result<u64, String> {
     let bad = || format!("`{text}` is not a ratio such as `1%` or `5ppm`");
     let (number, percent) = match text.strip_suffix('%') {
         Some(number) => (number, true),
         None => (text.strip_suffix("ppm").ok_or_else(bad)?, false),
     };
-    let scaled = decimal(number.trim(), 9).ok_or_else(bad)?;
-    let unit = if percent { of / 100 } else { of / 1_000_000 };
+    let scaled = parse_decimal(number.trim(), 9).ok_or_else(bad)?;
+    let unit = if percent { denominator / 100 } else { denominator / 1_000_000 };
     u64::try_from(scaled * unit / 1_000_000_000).map_err(|_| bad())
 }
 
@@ -340,7 +346,7 @@ impl FromStr for Ratio {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Ratio, String> {
-        let ppm = parts(text, 1_000_000)?;
+        let ppm = parse_ratio(text, 1_000_000)?;
         if ppm > 1_000_000 {
             return Err(format!("`{text}` is more than `100%`"));
         }
@@ -360,29 +366,29 @@ pub struct DriftRange {
     pub high: i64,
 }
 
-fn drift(text: &str) -> Result<i64, String> {
-    let (negative, ppb) = signed(text.trim(), |text| parts(text, 1_000_000_000))?;
-    let most = if negative { crate::clock::SLOWEST } else { crate::clock::FASTEST };
-    let bad = || format!("`{text}` is a drift beyond {}", show_drift(most));
-    let ppb = i64::try_from(ppb).ok().filter(|ppb| *ppb <= most.abs()).ok_or_else(bad)?;
+fn parse_drift(text: &str) -> Result<i64, String> {
+    let (negative, ppb) = parse_signed(text.trim(), |text| parse_ratio(text, 1_000_000_000))?;
+    let limit = if negative { crate::clock::MIN_DRIFT } else { crate::clock::MAX_DRIFT };
+    let bad = || format!("`{text}` is a drift beyond {}", format_drift(limit));
+    let ppb = i64::try_from(ppb).ok().filter(|ppb| *ppb <= limit.abs()).ok_or_else(bad)?;
     Ok(if negative { -ppb } else { ppb })
 }
 
-fn show_drift(ppb: i64) -> String {
+fn format_drift(ppb: i64) -> String {
     let sign = if ppb < 0 { "-" } else { "" };
     let size = ppb.unsigned_abs();
     if size >= 1_000_000 {
-        return format!("{sign}{}%", trimmed(size, 10_000_000, 7));
+        return format!("{sign}{}%", format_decimal(size, 10_000_000, 7));
     }
-    format!("{sign}{}ppm", trimmed(size, 1_000, 3))
+    format!("{sign}{}ppm", format_decimal(size, 1_000, 3))
 }
 
 impl fmt::Display for DriftRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.low == self.high {
-            return f.pad(&show_drift(self.low));
+            return f.pad(&format_drift(self.low));
         }
-        f.pad(&format!("{}..{}", show_drift(self.low), show_drift(self.high)))
+        f.pad(&format!("{}..{}", format_drift(self.low), format_drift(self.high)))
     }
 }
 
@@ -391,7 +397,7 @@ impl FromStr for DriftRange {
 
     fn from_str(text: &str) -> Result<DriftRange, String> {
         let (low, high) = text.split_once("..").unwrap_or((text, text));
-        let range = DriftRange { low: drift(low)?, high: drift(high)? };
+        let range = DriftRange { low: parse_drift(low)?, high: parse_drift(high)? };
         if range.low > range.high {
             return Err(format!("`{text}` ends before it begins"));
         }
@@ -412,14 +418,14 @@ impl Rate {
 
     /// Returns the mean interval between two events.
     #[must_use]
-    pub const fn gap(self) -> Span {
+    pub const fn mean_interval(self) -> Span {
         Span(1_000_000_000_000 / self.0)
     }
 }
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&format!("{}/s", trimmed(self.0, 1_000, 3)))
+        f.pad(&format!("{}/s", format_decimal(self.0, 1_000, 3)))
     }
 }
 
@@ -435,7 +441,7 @@ impl FromStr for Rate {
             "h" => 3600,
             _ => return Err(bad()),
         };
-        let millis = decimal(number.trim(), 3).ok_or_else(bad)? / seconds;
+        let millis = parse_decimal(number.trim(), 3).ok_or_else(bad)? / seconds;
         match u64::try_from(millis) {
             Ok(millis) if millis > 0 && millis <= 1_000_000_000_000 => Ok(Rate(millis)),
             _ => Err(format!("`{text}` is out of range: from `0.001/s` to `1000000000/s`")),

@@ -2,7 +2,7 @@
 
 use crate::support::plan;
 use squall_engine::ids::NodeId;
-use squall_engine::monitor::{Breach, Opinion, Properties};
+use squall_engine::monitor::{HistoryVerdict, Properties, PropertyFailure};
 use squall_engine::node::{Context, Node};
 use squall_engine::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
 use squall_engine::run::{Ending, run_plan};
@@ -13,7 +13,7 @@ use squall_engine::units::Span;
 #[derive(Default)]
 pub(crate) struct Counter(pub(crate) u64);
 
-struct Seconds;
+struct SecondsProtocol;
 
 impl Node for Counter {
     type Message = ();
@@ -31,7 +31,7 @@ impl Node for Counter {
     }
 }
 
-impl Protocol for Seconds {
+impl Protocol for SecondsProtocol {
     const NAME: &'static str = "seconds";
     type Config = ();
     type Node = Counter;
@@ -56,32 +56,34 @@ impl Protocol for Seconds {
                 let count = world.node(NodeId::node(0)).map_or(0, |node| node.0);
                 match count.is_multiple_of(2) {
                     true => Ok(()),
-                    false => Err(Breach::new("odd", format!("{count} seconds were counted."))),
+                    false => {
+                        Err(PropertyFailure::new("odd", format!("{count} seconds were counted.")))
+                    }
                 }
             })
-            .judged("told", "Clients received correct responses.", |past, _| {
-                assert_eq!(past.history.operations.len(), past.times.len());
-                Opinion::Undecided("there are no clients".to_string())
+            .check_history("told", "Clients received correct responses.", |run_history, _| {
+                assert_eq!(run_history.history.operations.len(), run_history.times.len());
+                HistoryVerdict::Undecided("there are no clients".to_string())
             })
     }
 }
 
 /// Runs the protocol for `duration` and returns how the run ended and the status of the first
 /// property.
-fn ran(duration: &str) -> (Ending, Progress) {
+fn run_for(duration: &str) -> (Ending, Progress) {
     let text = format!(
         "[scenario]\nduration = \"{duration}\"\ncalm = \"0s\"\n[cluster]\nnodes = 1\nclients = 0"
     );
-    let (plan, config) = plan::<Seconds>(&text, 1);
-    let outcome = run_plan::<Seconds>(&plan, config);
+    let (plan, config) = plan::<SecondsProtocol>(&text, 1);
+    let outcome = run_plan::<SecondsProtocol>(&plan, config);
     (outcome.ending, outcome.standings[0].progress)
 }
 
 #[test]
-fn a_property_of_the_end_is_judged_once_and_only_there() {
+fn end_of_run_property_is_checked_exactly_once() {
     let undecided = Ending::Undecided("there are no clients".to_string());
-    assert_eq!(ran("4500ms"), (undecided, Progress::Held(1)));
-    let (ending, progress) = ran("3500ms");
+    assert_eq!(run_for("4500ms"), (undecided, Progress::Held(1)));
+    let (ending, progress) = run_for("3500ms");
     assert_eq!(progress, Progress::Failed);
     match ending {
         Ending::Violated(violation) => {

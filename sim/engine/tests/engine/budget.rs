@@ -1,14 +1,14 @@
 //! Tests of the fault budget. A fault that would exceed the budget is skipped at run time, and a
 //! scenario that is certain to exceed the budget is rejected.
 
-use crate::script::{check, plan, run, run_plan};
+use crate::script::{assert_transcript, plan, run, run_plan};
 use expect_test::expect;
 use squall_engine::scenario::Document;
-use squall_engine::subject::{Of, Planner};
+use squall_engine::subject::{Planner, ProtocolSubject};
 
 #[test]
-fn a_fault_that_would_break_the_budget_is_skipped_with_a_reason() {
-    check(
+fn fault_over_budget_is_skipped_with_reason() {
+    assert_transcript(
         r#"set cluster.nodes=5
            set budget.down=2
            fault { name = "a", at = "5ms..6ms", nodes = "n1", crash = { down = "10ms" } }
@@ -18,7 +18,7 @@ fn a_fault_that_would_break_the_budget_is_skipped_with_a_reason() {
         expect![[r#"
             5.755 + a crash n1
             5.755 n1 crashes
-            7.192 / b skipped: 3 nodes would be down, and the budget has room for 2
+            7.192 / b skipped: 3 nodes would be down, but the budget allows 2
             9.736 + c crash n1, n2
             9.736 n2 crashes
             15.755 - a ends
@@ -33,7 +33,7 @@ fn a_fault_that_would_break_the_budget_is_skipped_with_a_reason() {
             21 n5 restarts
         "#]],
     );
-    check(
+    assert_transcript(
         r#"set cluster.nodes=5
            set budget.wiped=1
            set budget.cut=2
@@ -48,20 +48,20 @@ fn a_fault_that_would_break_the_budget_is_skipped_with_a_reason() {
             5.755 n1 crashes
             6.755 - a ends
             6.755 n1 restarts
-            9.192 / b skipped: 2 nodes would be wiped, and the budget has room for 1
+            9.192 / b skipped: 2 nodes would be wiped, but the budget allows 1
             11.736 + c wipe n1
             11.736 n1 crashes
             12.736 - c ends
             12.736 n1 restarts
             20.988 + d partition n2, n5 | n1, n3, n4
             29.988 - d ends
-            40.379 / f skipped: 3 nodes would be cut off, and the budget has room for 2
+            40.379 / f skipped: 3 nodes would be cut off, but the budget allows 2
         "#]],
     );
 }
 
 #[test]
-fn nodes_that_are_gone_for_good_and_disks_that_forget_count_as_wiped() {
+fn permanent_crashes_and_lossy_disks_count_as_wiped() {
     let outcome = run(r#"set cluster.nodes=5
            set budget.wiped=2
            * start: log 1; sync
@@ -71,27 +71,28 @@ fn nodes_that_are_gone_for_good_and_disks_that_forget_count_as_wiped() {
            fault { name = "d", at = "11ms..12ms", nodes = "n4", crash = { for_good = true } }
            fault { name = "e", at = "13ms..14ms", nodes = "n5", disk = { full = true } }"#)
     .outcome;
-    let struck = outcome.strikes.iter().filter(|strike| strike.skipped.is_none());
-    assert_eq!(struck.map(|strike| &*strike.fault).collect::<Vec<_>>(), ["a", "b", "e"]);
+    let injected = outcome.strikes.iter().filter(|injection| injection.skipped.is_none());
+    assert_eq!(injected.map(|injection| &*injection.fault).collect::<Vec<_>>(), ["a", "b", "e"]);
 }
 
 #[test]
-fn without_a_budget_explicit_faults_are_free_and_drawn_ones_are_not() {
-    let free = run(r#"fault { name = "a", at = "5ms", nodes = "all", crash = {} }"#);
-    assert!(free.transcript.contains("+ a crash n1, n2, n3"), "{}", free.transcript);
+fn default_budget_limits_only_chaos_faults() {
+    let explicit = run(r#"fault { name = "a", at = "5ms", nodes = "all", crash = {} }"#);
+    assert!(explicit.transcript.contains("+ a crash n1, n2, n3"), "{}", explicit.transcript);
     let script = r#"set chaos.crash={ every = "5ms", down = "5ms..50ms" }
         fault { name = "a", at = "0ms", nodes = "n1", crash = {} }"#;
     let outcome = run_plan(plan(script, 3)).outcome;
-    let drawn = outcome.strikes.iter().filter(|strike| strike.fault.starts_with("chaos-"));
-    for strike in drawn {
-        let why = "would be down, and the budget has room for 1";
-        let skipped = strike.skipped.as_ref().is_some_and(|skipped| skipped.ends_with(why));
-        assert!(skipped || strike.whom == "n1", "{strike:?}");
+    let generated =
+        outcome.strikes.iter().filter(|injection| injection.fault.starts_with("chaos-"));
+    for injection in generated {
+        let reason = "would be down, but the budget allows 1";
+        let skipped = injection.skipped.as_ref().is_some_and(|skipped| skipped.ends_with(reason));
+        assert!(skipped || injection.whom == "n1", "{injection:?}");
     }
 }
 
 #[test]
-fn the_generator_plans_inside_the_budget() {
+fn chaos_generator_respects_budget() {
     let script = |budget: &str| {
         let script = format!(
             "set cluster.nodes=5\nset chaos.crash={{ every = \"5ms\", down = \"5ms..50ms\" }}
@@ -107,21 +108,22 @@ fn the_generator_plans_inside_the_budget() {
     assert_eq!(count("budget.down=1", "wipe"), 0);
     let wiped = script("budget.wiped=1").faults;
     let mut nodes: Vec<&str> =
-        wiped.iter().filter(|f| f.wipe.is_some()).flat_map(|fault| fault.words()).collect();
+        wiped.iter().filter(|f| f.wipe.is_some()).flat_map(|fault| fault.selectors()).collect();
     assert!(nodes.len() > 1);
     nodes.dedup();
     assert_eq!(nodes.len(), 1);
 }
 
 #[test]
-fn explicit_faults_that_surely_break_the_budget_are_refused_with_their_line() {
-    let told = |text: &str| {
+fn explicit_fault_over_budget_is_rejected_with_line_number() {
+    let validate = |text: &str| {
         let text = format!("[cluster]\nnodes = 5\n{text}");
         let document = Document::parse_in_test("s.toml", &text, "script").expect("valid TOML");
-        let planner = Planner::new(const { &Of::<crate::script::Script>::new() }, document);
+        let planner =
+            Planner::new(const { &ProtocolSubject::<crate::script::Script>::new() }, document);
         planner.err().map_or("fine".to_string(), |error| error.to_string())
     };
-    let two = |second: &str| {
+    let with_second_fault = |second: &str| {
         format!(
             "[budget]\ndown = 2\ncut = 1\nwiped = 1\n[[faults]]\nname = \"a\"\nat = \"1s\"\n\
              nodes = [\"n1\", \"n2\"]\ncrash = {{ down = \"5s\" }}\n[[faults]]\nname = \"b\"\n\
@@ -129,23 +131,22 @@ fn explicit_faults_that_surely_break_the_budget_are_refused_with_their_line() {
         )
     };
     assert_eq!(
-        told(&two("at = \"2s\"\nnodes = \"n3\"\ncrash = {}")),
-        "s.toml:14:6: `b` breaks the budget: 3 nodes would be down, and the budget has room for 2"
+        validate(&with_second_fault("at = \"2s\"\nnodes = \"n3\"\ncrash = {}")),
+        "s.toml:14:6: `b` exceeds the budget: 3 nodes would be down, but the budget allows 2"
     );
-    assert_eq!(told(&two("at = \"6s\"\nnodes = \"n3\"\ncrash = {}")), "fine");
-    assert_eq!(told(&two("at = \"2s..3s\"\nnodes = \"n3\"\ncrash = {}")), "fine");
-    assert_eq!(told(&two("at = \"2s\"\nnodes = \"n2\"\ncrash = {}")), "fine");
+    assert_eq!(validate(&with_second_fault("at = \"6s\"\nnodes = \"n3\"\ncrash = {}")), "fine");
+    assert_eq!(validate(&with_second_fault("at = \"2s..3s\"\nnodes = \"n3\"\ncrash = {}")), "fine");
+    assert_eq!(validate(&with_second_fault("at = \"2s\"\nnodes = \"n2\"\ncrash = {}")), "fine");
     assert_eq!(
-        told(&two("at = \"9s\"\nnodes = [\"n3\", \"n4\"]\nwipe = {}")),
-        "s.toml:14:6: `b` breaks the budget: 2 nodes would be wiped, and the budget has room for 1"
-    );
-    assert_eq!(
-        told(&two("at = \"9s\"\npartition = { isolate = [\"n3\", \"n4\"] }")),
-        "s.toml:14:6: `b` breaks the budget: 2 nodes would be cut off, and the budget has room \
-         for 1"
+        validate(&with_second_fault("at = \"9s\"\nnodes = [\"n3\", \"n4\"]\nwipe = {}")),
+        "s.toml:14:6: `b` exceeds the budget: 2 nodes would be wiped, but the budget allows 1"
     );
     assert_eq!(
-        told("[[faults]]\nname = \"chaos-1\"\nat = \"1s\"\nnodes = \"n1\"\ncrash = {}"),
-        "s.toml:4:8: names that begin with `chaos-` are reserved for drawn faults"
+        validate(&with_second_fault("at = \"9s\"\npartition = { isolate = [\"n3\", \"n4\"] }")),
+        "s.toml:14:6: `b` exceeds the budget: 2 nodes would be cut off, but the budget allows 1"
+    );
+    assert_eq!(
+        validate("[[faults]]\nname = \"chaos-1\"\nat = \"1s\"\nnodes = \"n1\"\ncrash = {}"),
+        "s.toml:4:8: names that begin with `chaos-` are reserved for generated faults"
     );
 }

@@ -1,12 +1,12 @@
 //! Tests of clock faults: their effect on clock readings and timers, and what is restored when a
 //! fault ends.
 
-use crate::script::{check, run};
+use crate::script::{assert_transcript, run};
 use expect_test::expect;
 
 #[test]
-fn a_clock_that_drifts_goes_on_from_where_it_is() {
-    check(
+fn clock_is_continuous_when_drift_changes() {
+    assert_transcript(
         r#"* start: set t 100ms
            * timer t: note now; set t 100ms
            fault { name = "slow", at = "150ms", for = "200ms", nodes = "n1",
@@ -28,8 +28,8 @@ fn a_clock_that_drifts_goes_on_from_where_it_is() {
 }
 
 #[test]
-fn a_clock_that_is_fast_brings_timers_forward() {
-    check(
+fn fast_clock_fires_timers_early() {
+    assert_transcript(
         r#"n1 start: set t 100ms; set u 30ms
            n1 timer t: note now
            n1 timer u: note now; set u 1s
@@ -45,8 +45,8 @@ fn a_clock_that_is_fast_brings_timers_forward() {
 }
 
 #[test]
-fn drifts_add_up_within_bounds() {
-    check(
+fn overlapping_drifts_are_summed_and_clamped() {
+    assert_transcript(
         r#"n1 start: set t 100ms
            n1 timer t: note now
            fault { name = "a", at = "0s", for = "10ms", nodes = "n1", clock = { drift = "-90%" } }
@@ -65,10 +65,10 @@ fn drifts_add_up_within_bounds() {
 }
 
 #[test]
-fn a_handler_that_blocks_has_read_ahead_and_the_clock_waits_for_it() {
+fn clock_stays_monotonic_when_slowed_during_handler() {
     // When the fault starts at 10 ms, the handler has already read a time of 50 ms. The clock
     // therefore reports 50 ms until the slowed time catches up.
-    check(
+    assert_transcript(
         r#"n1 start: set t 5ms; set u 20ms; work 50ms; note now; send n1 a
            n1 timer t: note now
            n1 timer u: note now
@@ -88,8 +88,8 @@ fn a_handler_that_blocks_has_read_ahead_and_the_clock_waits_for_it() {
 }
 
 #[test]
-fn a_timer_set_later_in_a_handler_counts_by_the_clock_of_that_instant() {
-    check(
+fn timer_set_after_work_uses_current_clock_rate() {
+    assert_transcript(
         r#"n1 start: work 50ms; set t 10ms
            n1 timer t: note now
            fault { name = "slow", at = "10ms", nodes = "n1", clock = { drift = "-50%" } }"#,
@@ -100,7 +100,7 @@ fn a_timer_set_later_in_a_handler_counts_by_the_clock_of_that_instant() {
         "#]],
     );
     // A pause during the handler only delays the time at which the timer is set.
-    check(
+    assert_transcript(
         r#"n1 start: work 50ms; set t 10ms
            n1 timer t: note now
            fault { name = "still", at = "5ms", for = "100ms", nodes = "n1", pause = {} }
@@ -118,8 +118,8 @@ fn a_timer_set_later_in_a_handler_counts_by_the_clock_of_that_instant() {
 }
 
 #[test]
-fn the_clock_of_a_node_that_stands_still_or_is_down_drifts_on() {
-    check(
+fn clock_drifts_while_node_is_paused_or_down() {
+    assert_transcript(
         r#"n1 start: set t 50ms
            n1 timer t: note now
            n2 start: set t 10ms
@@ -146,8 +146,8 @@ fn the_clock_of_a_node_that_stands_still_or_is_down_drifts_on() {
 }
 
 #[test]
-fn a_timer_that_has_expired_is_not_taken_back() {
-    check(
+fn clock_slowdown_does_not_delay_expired_timer() {
+    assert_transcript(
         r#"n1 start: set t 10ms; work 40ms
            n1 timer t: note now; send n2 a
            fault { name = "slow", at = "20ms", nodes = "n1", clock = { drift = "-90%" } }"#,
@@ -161,8 +161,8 @@ fn a_timer_that_has_expired_is_not_taken_back() {
 }
 
 #[test]
-fn a_wall_clock_jumps_forward_and_back_and_now_does_not() {
-    check(
+fn wall_clock_jumps_do_not_affect_monotonic_clock() {
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: note wall; note now; set t 10ms
            fault { name = "ahead", at = "15ms", for = "10ms", nodes = "n1",
@@ -184,8 +184,8 @@ fn a_wall_clock_jumps_forward_and_back_and_now_does_not() {
 }
 
 #[test]
-fn a_strobe_is_off_for_half_of_each_period_until_it_ends() {
-    check(
+fn strobe_offsets_wall_clock_for_half_of_each_period() {
+    assert_transcript(
         r#"n1 start: set t 3ms
            n1 timer t: note wall; set t 5ms
            n2 start: work 16ms; note wall; work 5ms; note wall; work 5ms; note wall
@@ -209,8 +209,8 @@ fn a_strobe_is_off_for_half_of_each_period_until_it_ends() {
 }
 
 #[test]
-fn clocks_are_right_again_in_the_calm() {
-    check(
+fn clock_faults_end_when_calm_starts() {
+    assert_transcript(
         r#"set scenario.calm=900ms
            n1 start: set t 90ms
            n1 timer t: note wall; set t 90ms
@@ -230,12 +230,13 @@ fn clocks_are_right_again_in_the_calm() {
 }
 
 #[test]
-fn a_range_is_drawn_for_each_node() {
-    let ran = run(r#"* start: set t 100ms
+fn clock_offset_is_sampled_per_node() {
+    let result = run(r#"* start: set t 100ms
            * timer t: note wall
            fault { name = "all", at = "5ms", nodes = "all", clock = { offset = "-9s..9s" } }"#);
-    let walls: Vec<&str> = ran.transcript.lines().filter(|line| line.contains("timer")).collect();
-    assert_eq!(walls.len(), 3, "{}", ran.transcript);
+    let walls: Vec<&str> =
+        result.transcript.lines().filter(|line| line.contains("timer")).collect();
+    assert_eq!(walls.len(), 3, "{}", result.transcript);
     let wall = |line: &str| line.split("wall ").nth(1).map(String::from);
     assert!(wall(walls[0]) != wall(walls[1]) && wall(walls[1]) != wall(walls[2]), "{walls:?}");
 }

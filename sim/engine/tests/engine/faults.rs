@@ -1,25 +1,26 @@
 //! Tests of fault targets, start and end times, and the handling of faults in the calm phase.
 
-use crate::script::{check, run};
+use crate::script::{assert_transcript, run};
 use expect_test::{Expect, expect};
 
 /// Runs the script and returns the transcript lines about faults, crashes, restarts, pauses and
 /// resumes.
-fn storm(script: &str) -> String {
-    let kept = ["+ ", "- ", "/ ", "crashes", "restarts", "paused", "goes on", "calm"];
+fn fault_transcript(script: &str) -> String {
+    let patterns = ["+ ", "- ", "/ ", "crashes", "restarts", "paused", "goes on", "calm"];
     let transcript = run(script).transcript;
-    let lines = transcript.lines().filter(|line| kept.iter().any(|words| line.contains(words)));
+    let lines =
+        transcript.lines().filter(|line| patterns.iter().any(|pattern| line.contains(pattern)));
     lines.map(|line| format!("{line}\n")).collect()
 }
 
 #[track_caller]
-fn check_storm(script: &str, want: expect_test::Expect) {
-    want.assert_eq(&storm(script));
+fn assert_fault_transcript(script: &str, expected: expect_test::Expect) {
+    expected.assert_eq(&fault_transcript(script));
 }
 
 #[test]
-fn a_role_means_the_node_with_the_highest_term() {
-    check_storm(
+fn role_resolves_to_node_with_highest_term() {
+    assert_fault_transcript(
         r#"n1 start: role leader 3
            n2 start: role leader 10
            n3 start: role leader 9
@@ -32,8 +33,8 @@ fn a_role_means_the_node_with_the_highest_term() {
 }
 
 #[test]
-fn of_equal_terms_the_first_node_is_meant_and_one_that_is_down_is_not() {
-    check_storm(
+fn role_resolves_to_first_live_node_on_equal_terms() {
+    assert_fault_transcript(
         r#"* start: role leader 3
            fault { name = "first", at = "5ms", nodes = "leader", crash = {} }
            fault { name = "next", at = "6ms", nodes = "leader", crash = {} }"#,
@@ -47,8 +48,8 @@ fn of_equal_terms_the_first_node_is_meant_and_one_that_is_down_is_not() {
 }
 
 #[test]
-fn a_role_that_nobody_plays_skips_the_fault() {
-    check_storm(
+fn fault_is_skipped_if_no_node_has_role() {
+    assert_fault_transcript(
         r#"fault { name = "die", at = "5ms", nodes = "leader", crash = {} }
            fault { name = "cut", at = "6ms", partition = { isolate = "leader" } }
            fault { name = "split", at = "7ms",
@@ -62,8 +63,8 @@ fn a_role_that_nobody_plays_skips_the_fault() {
 }
 
 #[test]
-fn a_fault_strikes_all_that_it_names_or_nobody() {
-    check_storm(
+fn fault_is_skipped_if_any_target_is_unresolved() {
+    assert_fault_transcript(
         r#"fault { name = "die", at = "5ms", nodes = ["n2", "leader", "random 1"], crash = {} }"#,
         expect![[r#"
             5 / die skipped: no node is in that role
@@ -72,14 +73,14 @@ fn a_fault_strikes_all_that_it_names_or_nobody() {
 }
 
 #[test]
-fn within_waits_for_a_role_and_gives_up() {
-    check_storm(
+fn fault_waits_for_role_until_deadline() {
+    assert_fault_transcript(
         r#"n2 start: set t 20ms
            n2 timer t: role leader 1
            fault { name = "die", at = "5ms", within = "30ms", nodes = "leader", crash = {} }
            fault { name = "late", at = "5ms", within = "10ms", nodes = "leader", pause = {} }"#,
         expect![[r#"
-            15 / late skipped: no node came into that role
+            15 / late skipped: no node took that role in time
             20 + die crash n2
             20 n2 crashes
         "#]],
@@ -87,8 +88,8 @@ fn within_waits_for_a_role_and_gives_up() {
 }
 
 #[test]
-fn a_fault_that_waits_is_decided_when_a_handler_returns_before_its_effects() {
-    check(
+fn waiting_fault_is_injected_before_handler_effects() {
+    assert_transcript(
         r#"n2 start: set t 20ms
            n2 timer t: role leader 1; send n1 a; work 5ms; send n1 b
            fault { name = "die", at = "5ms", within = "30ms", nodes = "leader",
@@ -101,7 +102,7 @@ fn a_fault_that_waits_is_decided_when_a_handler_returns_before_its_effects() {
             21 n2 restarts
         "#]],
     );
-    check(
+    assert_transcript(
         r#"n2 start: set t 20ms
            n2 timer t: role leader 1; send n1 a; work 5ms; send n1 b
            fault { name = "hang", at = "5ms", for = "100ms", within = "30ms", nodes = "leader",
@@ -121,8 +122,8 @@ fn a_fault_that_waits_is_decided_when_a_handler_returns_before_its_effects() {
 }
 
 #[test]
-fn bind_keeps_the_choice_for_later_faults() {
-    check_storm(
+fn bind_saves_targets_for_later_faults() {
+    assert_fault_transcript(
         r#"n2 start: role leader 1; set t 10ms
            n2 timer t: role follower 1
            n3 start: set t 10ms
@@ -145,8 +146,8 @@ fn bind_keeps_the_choice_for_later_faults() {
 }
 
 #[test]
-fn after_counts_from_the_end_of_another_fault_and_its_delay() {
-    check_storm(
+fn chained_fault_starts_after_predecessor_plus_delay() {
+    assert_fault_transcript(
         r#"fault { name = "one", at = "5ms", for = "10ms", nodes = "n1", pause = {} }
            fault { name = "two", after = "one", delay = "7ms", for = "1ms", nodes = "n2",
            + pause = {} }
@@ -169,8 +170,8 @@ fn after_counts_from_the_end_of_another_fault_and_its_delay() {
 }
 
 #[test]
-fn overlapping_crashes_keep_a_node_down_until_the_last_ends() {
-    check_storm(
+fn node_stays_down_until_all_overlapping_crashes_end() {
+    assert_fault_transcript(
         r#"fault { name = "one", at = "5ms", nodes = "n1", crash = { down = "10ms" } }
            fault { name = "two", at = "9ms", nodes = "n1", crash = { down = "20ms" } }
            fault { name = "all", at = "11ms", nodes = "n1", crash = { down = "1ms" } }"#,
@@ -188,8 +189,8 @@ fn overlapping_crashes_keep_a_node_down_until_the_last_ends() {
 }
 
 #[test]
-fn overlapping_pauses_keep_a_node_still_until_the_last_ends() {
-    check_storm(
+fn node_stays_paused_until_all_overlapping_pauses_end() {
+    assert_fault_transcript(
         r#"fault { name = "one", at = "5ms", for = "10ms", nodes = "n1", pause = {} }
            fault { name = "two", at = "9ms", for = "20ms", nodes = ["n1", "n2"], pause = {} }"#,
         expect![[r#"
@@ -206,8 +207,8 @@ fn overlapping_pauses_keep_a_node_still_until_the_last_ends() {
 }
 
 #[test]
-fn a_pause_of_a_node_that_is_down_does_nothing_to_it() {
-    check_storm(
+fn pausing_crashed_node_has_no_effect() {
+    assert_fault_transcript(
         r#"fault { name = "die", at = "5ms", nodes = "n1", crash = { down = "10ms" } }
            fault { name = "hang", at = "9ms", for = "20ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
@@ -222,8 +223,8 @@ fn a_pause_of_a_node_that_is_down_does_nothing_to_it() {
 }
 
 #[test]
-fn overlapping_partitions_cut_what_any_of_them_cuts() {
-    check(
+fn overlapping_partitions_block_union_of_their_links() {
+    assert_transcript(
         r#"n1 start: work 3ms; all a; work 10ms; all b; work 10ms; all c
            fault { name = "one", at = "2ms", for = "15ms", partition = { isolate = "n2" } }
            fault { name = "two", at = "5ms", for = "15ms", partition = { isolate = "n3" } }"#,
@@ -246,8 +247,8 @@ fn overlapping_partitions_cut_what_any_of_them_cuts() {
 }
 
 #[test]
-fn the_calm_heals_everything() {
-    check(
+fn calm_phase_ends_all_faults() {
+    assert_transcript(
         r#"set scenario.calm=900ms
            n1 start: set t 150ms
            n1 timer t: all a
@@ -266,7 +267,7 @@ fn the_calm_heals_everything() {
             100 - hang ends
             100 n3 goes on
             100 - cut ends
-            100 / wait skipped: no node came into that role
+            100 / wait skipped: no node took that role in time
             100 n2 restarts
             150 n1 timer "t"
             151 n2 gets a from n1
@@ -276,8 +277,8 @@ fn the_calm_heals_everything() {
 }
 
 #[test]
-fn a_fault_at_the_very_end_of_the_storm_ends_with_it() {
-    check_storm(
+fn fault_injected_just_before_calm_is_cut_short() {
+    assert_fault_transcript(
         r#"set scenario.calm=500ms
            fault { name = "die", at = "499999999ns", nodes = "n1", crash = { down = "2s" } }
            fault { name = "then", after = "die", nodes = "n2", crash = { down = "1ms" } }"#,
@@ -293,8 +294,8 @@ fn a_fault_at_the_very_end_of_the_storm_ends_with_it() {
 }
 
 #[test]
-fn a_fault_without_end_lasts_to_the_end_of_a_run_without_calm() {
-    check_storm(
+fn unbounded_fault_never_ends_without_calm_phase() {
+    assert_fault_transcript(
         r#"fault { name = "die", at = "999ms", nodes = "n1", crash = {} }"#,
         expect![[r#"
         999 + die crash n1
@@ -304,8 +305,8 @@ fn a_fault_without_end_lasts_to_the_end_of_a_run_without_calm() {
 }
 
 #[test]
-fn a_step_that_did_not_come_before_the_calm_strikes_nobody_in_it() {
-    check_storm(
+fn step_triggered_fault_is_skipped_during_calm() {
+    assert_fault_transcript(
         r#"set scenario.calm=500ms
            n1 start: set t 100ms
            n1 timer t: send n2 a; set t 100ms
@@ -324,8 +325,8 @@ fn a_step_that_did_not_come_before_the_calm_strikes_nobody_in_it() {
 }
 
 #[test]
-fn a_node_that_restarts_at_the_calm_takes_part_in_it() {
-    check(
+fn node_restarted_by_calm_handles_messages() {
+    assert_transcript(
         r#"set scenario.calm=500ms
            n2 start: set t 600ms
            n2 timer t: send n1 a
@@ -345,20 +346,24 @@ fn a_node_that_restarts_at_the_calm_takes_part_in_it() {
 }
 
 #[test]
-fn a_property_that_holds_when_the_calm_begins_is_seen_though_nothing_happens_in_it() {
+fn liveness_property_is_checked_when_calm_starts() {
     let script = "set scenario.calm=500ms\nset checks.eventually=[\"all-ten\"]";
     let holds = run(&format!("{script}\n* start: let 10"));
     assert_eq!(holds.transcript, "500 calm\n");
     let never = run(&format!("{script}\nn1 start: let 10"));
     assert!(never.transcript.contains("violated all-ten/never"), "{}", never.transcript);
     // A liveness property that holds only before the calm phase is still violated.
-    let gone = run(&format!("{script}\n* start: let 10; set t 200ms\nn1 timer t: let 9"));
-    assert!(gone.transcript.contains("violated all-ten/never"), "{}", gone.transcript);
+    let held_earlier = run(&format!("{script}\n* start: let 10; set t 200ms\nn1 timer t: let 9"));
+    assert!(
+        held_earlier.transcript.contains("violated all-ten/never"),
+        "{}",
+        held_earlier.transcript
+    );
 }
 
 #[test]
-fn a_fault_goes_on_in_the_calm_if_it_says_so_and_one_that_is_cut_short_is_told() {
-    check(
+fn only_faults_with_through_calm_continue_into_calm() {
+    assert_transcript(
         r#"set scenario.calm=500ms
            fault { name = "cut", at = "400ms", for = "200ms", partition = { isolate = "n1" } }
            fault { name = "stays", at = "400ms", for = "200ms", through_calm = true, nodes = "n2",
@@ -380,28 +385,28 @@ fn a_fault_goes_on_in_the_calm_if_it_says_so_and_one_that_is_cut_short_is_told()
 }
 
 #[test]
-fn what_never_was_at_rest_explains_what_never_held() {
-    let told = |want: Expect, told: &str| want.assert_eq(&told.replace(": ", ":\n"));
-    let script = |more: &str| {
+fn liveness_violation_names_node_stuck_in_sync() {
+    let report = |expected: Expect, report: &str| expected.assert_eq(&report.replace(": ", ":\n"));
+    let script = |extra_script: &str| {
         let script = format!(
             "set scenario.calm=500ms\nset checks.eventually=[\"all-ten\"]
-             * start: let 10\n{more}
+             * start: let 10\n{extra_script}
              fault {{ name = \"hung\", at = \"0ms\", nodes = \"n1\",
              + disk = {{ latency = \"1h\" }} }}"
         );
         run(&script).transcript.lines().last().map(str::to_string).unwrap_or_default()
     };
-    told(
+    report(
         expect![[r#"
         violated all-ten/never at #7:
-        it held at no moment of the 500ms calm:
+        never became true during the 500ms calm:
         n1 has been syncing since 10.000 ms"#]],
         &script("n1 start: set t 10ms\nn1 timer t: append f a; sync"),
     );
-    told(
+    report(
         expect![[r#"
         violated all-ten/never at #7:
-        it held at no moment of the 500ms calm:
+        never became true during the 500ms calm:
         n1 has been syncing since 10.000 ms"#]],
         &script("n1 start: set t 10ms\nn1 timer t: append f a; begin"),
     );

@@ -3,16 +3,16 @@
 use crate::at_end::Counter;
 use crate::support::plan;
 use squall_engine::ids::NodeId;
-use squall_engine::monitor::{Breach, Moment, Properties};
+use squall_engine::monitor::{Moment, Properties, PropertyFailure};
 use squall_engine::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
 use squall_engine::run::{Ending, run_plan};
 use squall_engine::sim::Progress;
 
 /// A protocol whose monitors observe the node's counter divided by three, so the observed value
 /// changes every third second.
-struct Thirds;
+struct ThirdsProtocol;
 
-impl Protocol for Thirds {
+impl Protocol for ThirdsProtocol {
     const NAME: &'static str = "thirds";
     type Config = ();
     type Node = Counter;
@@ -32,34 +32,37 @@ impl Protocol for Thirds {
 
     fn properties((): &()) -> Properties<Self> {
         let third = |node: &Counter| node.0 / 3;
-        let (mut next, mut rests) = (0, 0);
+        let (mut next, mut idle_count) = (0, 0);
         Properties::<Self>::none()
-            .looking_at(third)
+            .skip_unchanged(third)
             .always("in-turn", "Each quotient is observed exactly once.", move |world, moment| {
                 if let Moment::Down(_) = moment {
                     next = 0;
                 }
-                let Some((_, node)) = moment.rested(world) else { return Ok(()) };
+                let Some((_, node)) = moment.node_at_rest(world) else { return Ok(()) };
                 next += 1;
                 match third(node) + 1 == next {
                     true => Ok(()),
-                    false => Err(Breach::new("out-of-turn", format!("Observed {} out of order.", third(node)))),
+                    false => Err(PropertyFailure::new(
+                        "out-of-turn",
+                        format!("Observed {} out of order.", third(node)),
+                    )),
                 }
             })
             .eventually("rests", "The node became idle ten times.", move |_, moment| {
-                rests += u32::from(matches!(moment, Moment::Rest(_)));
-                rests == 10
+                idle_count += u32::from(matches!(moment, Moment::Rest(_)));
+                idle_count == 10
             })
     }
 }
 
 #[test]
-fn monitors_are_asked_again_when_what_they_look_at_has_changed() {
+fn monitors_rerun_only_when_observed_state_changes() {
     let text = "[scenario]\nduration = \"14500ms\"\ncalm = \"7s\"\n\
                 [cluster]\nnodes = 1\nclients = 0\n\
                 [[faults]]\nat = \"1500ms\"\nnodes = \"n1\"\ncrash = { down = \"1s\" }";
-    let (plan, config) = plan::<Thirds>(text, 1);
-    let outcome = run_plan::<Thirds>(&plan, config);
+    let (plan, config) = plan::<ThirdsProtocol>(text, 1);
+    let outcome = run_plan::<ThirdsProtocol>(&plan, config);
     assert_eq!(outcome.ending, Ending::Passed);
     // The node becomes idle twice before the crash and 13 times after the restart. The crash also
     // counts as a check.

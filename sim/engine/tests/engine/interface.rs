@@ -1,17 +1,17 @@
 //! Tests of the `Sim` API: stepping, listing and reordering pending events, and custom deciders and
 //! hosts.
 
-use crate::script::{self, Config, Script, line, sim};
-use crate::support::{self, Holder, Message, One};
+use crate::script::{self, Config, Script, format_event, new_sim};
+use crate::support::{self, Message, RegisterNode, SingleRegister};
 use proptest::prelude::*;
-use squall_engine::decider::{Decider, Seeded};
-use squall_engine::effect::Staged;
+use squall_engine::decider::{Decider, SeededDecider};
+use squall_engine::effect::StagedEffects;
 use squall_engine::event::EventKind;
-use squall_engine::host::{Host, HostError, Input, Native, Seat};
+use squall_engine::host::{Host, HostError, Input, NativeHost, NodeEnv};
 use squall_engine::ids::{NodeId, Time};
 use squall_engine::node::Context;
 use squall_engine::protocol::Boot;
-use squall_engine::run::{Ending, Unwatched, run};
+use squall_engine::run::{Ending, NullObserver, run};
 use squall_engine::sim::Sim;
 use squall_engine::stream::{Stream, StreamKind};
 use squall_engine::units::Span;
@@ -22,12 +22,12 @@ fn millis(count: u64) -> Time {
     Time::from_nanos(count * 1_000_000)
 }
 
-const TALK: &str = "n1 start: send n2 a; send n3 b; work 5ms; send n2 c
+const MESSAGING_SCRIPT: &str = "n1 start: send n2 a; send n3 b; work 5ms; send n2 c
                     n2 a: send n3 d";
 
 #[test]
-fn a_step_brings_at_least_one_event_until_the_end() {
-    let (mut sim, _) = sim(script::plan(TALK, 1));
+fn step_returns_events_until_run_ends() {
+    let (mut sim, _) = new_sim(script::plan(MESSAGING_SCRIPT, 1));
     let mut last = 0;
     loop {
         let events = sim.step();
@@ -42,8 +42,8 @@ fn a_step_brings_at_least_one_event_until_the_end() {
 }
 
 #[test]
-fn run_until_stops_at_its_instant() {
-    let (mut sim, _) = sim(script::plan(TALK, 1));
+fn run_until_stops_at_given_time() {
+    let (mut sim, _) = new_sim(script::plan(MESSAGING_SCRIPT, 1));
     sim.run_until(millis(1));
     assert_eq!((sim.last_event().0, sim.now()), (5, millis(1)));
     sim.run_until(millis(4));
@@ -55,49 +55,51 @@ fn run_until_stops_at_its_instant() {
 }
 
 #[test]
-fn what_is_pending_is_shown_in_order_with_the_messages() {
-    let (mut sim, _) = sim(script::plan(TALK, 1));
+fn pending_lists_events_in_time_order_with_endpoints() {
+    let (mut sim, _) = new_sim(script::plan(MESSAGING_SCRIPT, 1));
     sim.run_until(Time::ZERO);
-    let shown: Vec<_> = sim.pending().iter().map(|one| (one.at, one.message)).collect();
+    let pending: Vec<_> = sim.pending().iter().map(|entry| (entry.at, entry.message)).collect();
     let (n1, n2, n3) = (NodeId::node(0), NodeId::node(1), NodeId::node(2));
-    let want = [(millis(1), Some((n1, n2))), (millis(1), Some((n1, n3))), (millis(5), None)];
-    assert_eq!(shown, want);
+    let expected = [(millis(1), Some((n1, n2))), (millis(1), Some((n1, n3))), (millis(5), None)];
+    assert_eq!(pending, expected);
 }
 
 #[test]
-fn what_is_pending_is_taken_in_any_order_and_time_does_not_go_back() {
-    let (mut sim, _) = sim(script::plan(TALK, 1));
-    sim.watch();
+fn time_stays_monotonic_when_events_are_reordered() {
+    let (mut sim, _) = new_sim(script::plan(MESSAGING_SCRIPT, 1));
+    sim.enable_event_text();
     sim.run_until(Time::ZERO);
     let pending = sim.pending();
     // Execute the delayed effect first, although both messages were due earlier.
-    let mut told = String::new();
+    let mut transcript = String::new();
     for index in [2, 1, 0] {
-        sim.take(pending[index].sequence).iter().for_each(|event| told.push_str(&line(event)));
+        sim.execute_pending(pending[index].sequence)
+            .iter()
+            .for_each(|event| transcript.push_str(&format_event(event)));
     }
-    assert_eq!(told, "5 n1 sends c to n2\n5 n3 gets b from n1\n5 n2 gets a from n1\n");
-    assert!(sim.take(pending[0].sequence).is_empty(), "an event is executed only once");
-    assert!(sim.take(999_999).is_empty());
+    assert_eq!(transcript, "5 n1 sends c to n2\n5 n3 gets b from n1\n5 n2 gets a from n1\n");
+    assert!(sim.execute_pending(pending[0].sequence).is_empty(), "an event is executed only once");
+    assert!(sim.execute_pending(999_999).is_empty());
     assert_eq!(sim.pending().len(), 2);
 }
 
 proptest! {
-    #![proptest_config(crate::laws::cases(40))]
+    #![proptest_config(crate::laws::fixed_seed_config(40))]
     #[test]
-    fn every_order_of_taking_delivers_every_message(
+    fn all_messages_are_delivered_in_any_event_order(
         picks in proptest::collection::vec(any::<prop::sample::Index>(), 60),
     ) {
         let script = "n1 start: all a; set t 3ms
                       * a: work 1ms; send n1 b; append f x; sync
                       n1 timer t: all c";
-        let (mut sim, _) = sim(script::plan(script, 1));
+        let (mut sim, _) = new_sim(script::plan(script, 1));
         for pick in picks {
             let pending = sim.pending();
             if pending.is_empty() {
                 break;
             }
             let before = sim.now();
-            sim.take(pending[pick.index(pending.len())].sequence);
+            sim.execute_pending(pending[pick.index(pending.len())].sequence);
             prop_assert!(sim.now() >= before);
         }
         while !sim.step().is_empty() {}
@@ -106,11 +108,11 @@ proptest! {
 }
 
 /// A decider that drops each sender's second message and executes events in a given order.
-struct Scripted {
+struct ScriptedDecider {
     order: Vec<u64>,
 }
 
-impl Decider for Scripted {
+impl Decider for ScriptedDecider {
     fn fate_words(&mut self, _: u64, count: u64) -> [u32; 4] {
         if count == 1 { [0; 4] } else { [u32::MAX; 4] }
     }
@@ -128,29 +130,36 @@ impl Decider for Scripted {
     }
 }
 
-fn decided(script: &str, order: Vec<u64>) -> (Sim<Script, Scripted>, String) {
+fn run_with_scripted_decider(
+    script: &str,
+    order: Vec<u64>,
+) -> (Sim<Script, ScriptedDecider>, String) {
     let plan = script::plan(script, 1);
-    let config: Config = serde_json::from_value(plan.config.clone()).expect("a valid script config");
-    let mut sim: Sim<Script, Scripted> =
-        Sim::with(plan, config, Scripted { order }, Native::default());
-    sim.watch();
-    let mut told = String::new();
+    let config: Config =
+        serde_json::from_value(plan.config.clone()).expect("a valid script config");
+    let mut sim: Sim<Script, ScriptedDecider> =
+        Sim::with_host(plan, config, ScriptedDecider { order }, NativeHost::default());
+    sim.enable_event_text();
+    let mut transcript = String::new();
     for _ in 0..100 {
-        sim.step().to_vec().iter().for_each(|event| told.push_str(&line(event)));
+        sim.step().to_vec().iter().for_each(|event| transcript.push_str(&format_event(event)));
     }
-    (sim, told)
+    (sim, transcript)
 }
 
 #[test]
-fn a_decider_decides_fates_streams_and_whom_clients_ask() {
-    let (_, told) = decided(
+fn decider_controls_delivery_randomness_and_client_routing() {
+    let (_, transcript) = run_with_scripted_decider(
         "set network.loss=50%
          n1 start: send n2 a; send n2 b; send n2 c; note random; note random",
         Vec::new(),
     );
-    assert!(told.contains("random 7 · random 0"), "{told}");
-    assert!(told.contains("a from n1") && told.contains("b from n1 to n2 lost"), "{told}");
-    assert!(told.contains("n2 gets c from n1"), "{told}");
+    assert!(transcript.contains("random 7 · random 0"), "{transcript}");
+    assert!(
+        transcript.contains("a from n1") && transcript.contains("b from n1 to n2 lost"),
+        "{transcript}"
+    );
+    assert!(transcript.contains("n2 gets c from n1"), "{transcript}");
     let script = "set cluster.clients=1\nset workload.operations=1\n* ask: reply";
     let plan = script::plan(script, 1);
     let mut plan = plan;
@@ -159,40 +168,44 @@ fn a_decider_decides_fates_streams_and_whom_clients_ask() {
         not_before: None,
         operation: serde_json::json!({ "write": 2000 }),
     }]]);
-    let config: Config = serde_json::from_value(plan.config.clone()).expect("a valid script config");
-    let decider = Scripted { order: Vec::new() };
-    let mut sim: Sim<Script, Scripted> = Sim::with(plan, config, decider, Native::default());
+    let config: Config =
+        serde_json::from_value(plan.config.clone()).expect("a valid script config");
+    let decider = ScriptedDecider { order: Vec::new() };
+    let mut sim: Sim<Script, ScriptedDecider> =
+        Sim::with_host(plan, config, decider, NativeHost::default());
     sim.run_until(millis(10));
     assert_eq!(sim.history().operations[0].answer().map(ToString::to_string), Some("ok".into()));
-    assert_eq!(sim.node(NodeId::node(2)).map(script::Actor::asked), Some(1));
+    assert_eq!(sim.node(NodeId::node(2)).map(script::ScriptedNode::request_count), Some(1));
 }
 
 #[test]
-fn a_decider_decides_the_order() {
-    let (mut first, _) = sim(script::plan(TALK, 1));
-    let boots: Vec<u64> = first.pending().iter().map(|one| one.sequence).collect();
+fn decider_controls_event_order() {
+    let (mut first, _) = new_sim(script::plan(MESSAGING_SCRIPT, 1));
+    let boots: Vec<u64> = first.pending().iter().map(|entry| entry.sequence).collect();
     // The decider pops from the end of the list, so the nodes boot in reverse order.
-    let (_, told) = decided("* start: note hi", boots.clone());
-    let started: Vec<&str> = told.lines().collect();
+    let (_, transcript) = run_with_scripted_decider("* start: note hi", boots.clone());
+    let started: Vec<&str> = transcript.lines().collect();
     assert_eq!(started, ["0 n3 starts hi", "0 n2 starts hi", "0 n1 starts hi"]);
     first.step();
 }
 
 #[test]
-fn the_same_decisions_make_the_same_run() {
-    let plan = crate::laws::busy(3);
-    let config: Config = serde_json::from_value(plan.config.clone()).expect("a valid script config");
-    let decider = Seeded::of(&plan);
-    let mut one: Sim<Script> = Sim::with(plan.clone(), config.clone(), decider, Native::default());
-    let mut other: Sim<Script> = Sim::new(plan, config);
-    one.run_until(millis(500));
-    other.run_until(millis(500));
-    assert_eq!(one.digest(), other.digest());
+fn seeded_decider_reproduces_default_run() {
+    let plan = crate::laws::busy_plan(3);
+    let config: Config =
+        serde_json::from_value(plan.config.clone()).expect("a valid script config");
+    let decider = SeededDecider::from_plan(&plan);
+    let mut explicit: Sim<Script> =
+        Sim::with_host(plan.clone(), config.clone(), decider, NativeHost::default());
+    let mut default: Sim<Script> = Sim::new(plan, config);
+    explicit.run_until(millis(500));
+    default.run_until(millis(500));
+    assert_eq!(explicit.digest(), default.digest());
 }
 
 #[test]
-fn every_event_has_a_cause_with_a_smaller_number() {
-    let (mut sim, _) = sim(crate::laws::busy(4));
+fn cause_id_is_smaller_than_event_id() {
+    let (mut sim, _) = new_sim(crate::laws::busy_plan(4));
     let mut sends = 0;
     for _ in 0..3000 {
         for event in sim.step() {
@@ -205,8 +218,8 @@ fn every_event_has_a_cause_with_a_smaller_number() {
 }
 
 #[test]
-fn what_a_part_of_a_node_says_is_said_by_the_node_in_its_wrapping() {
-    script::check(
+fn component_effects_are_wrapped_and_emitted_by_parent_node() {
+    script::assert_transcript(
         r#"n1 start: send n2 before; part n3 x; work 1ms; send n2 after; set t 1ms
            n1 timer part-a: note read f
            fault { name = "die", step = 5, nodes = "n1", crash = { down = "50ms" } }
@@ -240,54 +253,55 @@ fn what_a_part_of_a_node_says_is_said_by_the_node_in_its_wrapping() {
 
 /// A host whose nodes sleep for increasingly long intervals and exit on their third wake-up.
 #[derive(Default)]
-struct Sleepers {
-    woken: BTreeMap<NodeId, u64>,
+struct SleepingHost {
+    wakeups: BTreeMap<NodeId, u64>,
 }
 
-impl Host<One> for Sleepers {
+impl Host<SingleRegister> for SleepingHost {
     const REPRODUCIBLE: bool = true;
 
     fn boot(&mut self, (): &(), boot: Boot) -> Result<(), HostError> {
-        self.woken.insert(boot.id, 0);
+        self.wakeups.insert(boot.id, 0);
         Ok(())
     }
 
     fn handle(
         &mut self,
         input: Input<Message, u8>,
-        seat: &mut Seat,
-        out: &mut Staged<Message, u8>,
+        env: &mut NodeEnv,
+        out: &mut StagedEffects<Message, u8>,
     ) -> Result<(), HostError> {
-        let mut cx: Context<'_, Holder> = Context::new(seat, out);
-        let woken = self.woken.get_mut(&cx.id()).expect("the node has booted");
-        *woken += u64::from(matches!(input, Input::Timer(_)));
-        if *woken == 3 {
+        let mut cx: Context<'_, RegisterNode> = Context::new(env, out);
+        let wakeups = self.wakeups.get_mut(&cx.id()).expect("the node has booted");
+        *wakeups += u64::from(matches!(input, Input::Timer(_)));
+        if *wakeups == 3 {
             return Err(HostError("the program has exited".to_string()));
         }
         cx.set_timer(0, Span::secs(1));
-        cx.set_timer(0, Span::millis(10) * (*woken + 1));
+        cx.set_timer(0, Span::millis(10) * (*wakeups + 1));
         Ok(())
     }
 
     fn crash(&mut self, node: NodeId) {
-        self.woken.remove(&node);
+        self.wakeups.remove(&node);
     }
 
     fn show(&self, node: NodeId, view: &mut View) {
-        view.field("woken", self.woken[&node]);
+        view.field("woken", self.wakeups[&node]);
     }
 }
 
 #[test]
-fn a_host_drives_its_nodes_by_deadlines_says_what_they_show_and_may_fail() {
-    let (plan, config) = support::plan::<One>("[cluster]\nnodes = 2", 1);
-    let decider = Seeded::of(&plan);
-    let mut sim: Sim<One, Seeded, Sleepers> = Sim::with(plan, config, decider, Sleepers::default());
+fn custom_host_supports_timers_views_and_errors() {
+    let (plan, config) = support::plan::<SingleRegister>("[cluster]\nnodes = 2", 1);
+    let decider = SeededDecider::from_plan(&plan);
+    let mut sim: Sim<SingleRegister, SeededDecider, SleepingHost> =
+        Sim::with_host(plan, config, decider, SleepingHost::default());
     sim.run_until(millis(25));
     let view = sim.view(NodeId::node(1)).expect("the node is idle");
     assert_eq!(view.fields().collect::<Vec<_>>(), [("woken", "1")]);
     assert!(sim.node(NodeId::node(1)).is_none(), "a custom host exposes no node state");
-    let Ending::Violated(violation) = run(&mut sim, &mut Unwatched).ending else {
+    let Ending::Violated(violation) = run(&mut sim, &mut NullObserver).ending else {
         panic!("expected a violation, because the host fails");
     };
     assert_eq!(violation.signature(), "host/failed");

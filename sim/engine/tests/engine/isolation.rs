@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// A store that executes transactions serially. If `DELAY_WRITES` is true, the store reads
 /// immediately but writes 5 ms later, without checking for conflicts.
-struct Store<C, const HASTY: bool>(std::marker::PhantomData<C>);
+struct TxnStore<C, const DELAY_WRITES: bool>(std::marker::PhantomData<C>);
 
 #[derive(Clone, Debug, Hash)]
 enum Message<C: Cell> {
@@ -22,49 +22,49 @@ enum Message<C: Cell> {
 }
 
 /// The client, the request and the precomputed response of a transaction whose writes are delayed.
-type Waiting<C> = (NodeId, Request<Transact<C>>, <Transact<C> as Model>::Answer);
+type PendingTxn<C> = (NodeId, Request<Transact<C>>, <Transact<C> as Model>::Answer);
 
-struct Keeper<C: Cell, const HASTY: bool> {
+struct StoreNode<C: Cell, const DELAY_WRITES: bool> {
     state: <Transact<C> as Model>::State,
-    waiting: BTreeMap<u64, Waiting<C>>,
+    pending: BTreeMap<u64, PendingTxn<C>>,
     count: u64,
 }
 
-impl<C: Cell, const HASTY: bool> Node for Keeper<C, HASTY> {
+impl<C: Cell, const DELAY_WRITES: bool> Node for StoreNode<C, DELAY_WRITES> {
     type Message = Message<C>;
     type Timer = u64;
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message<C>) {
         let Message::Ask(request) = message else { return };
-        let mut aside = self.state.clone();
-        let answer = Transact::<C>::serve(&mut aside, request.operation());
-        if HASTY {
+        let mut next_state = self.state.clone();
+        let response = Transact::<C>::serve(&mut next_state, request.operation());
+        if DELAY_WRITES {
             self.count += 1;
-            self.waiting.insert(self.count, (from, request, answer));
+            self.pending.insert(self.count, (from, request, response));
             return cx.set_timer(self.count, Span::millis(5));
         }
-        self.state = aside;
-        cx.send(from, Message::Tell(request.reply(answer)));
+        self.state = next_state;
+        cx.send(from, Message::Tell(request.reply(response)));
     }
 
-    fn on_timer(&mut self, cx: &mut Context<'_, Self>, number: u64) {
-        let waiting = self.waiting.remove(&number);
-        let (from, request, answer) = waiting.expect("every timer has a pending request");
+    fn on_timer(&mut self, cx: &mut Context<'_, Self>, id: u64) {
+        let pending = self.pending.remove(&id);
+        let (from, request, response) = pending.expect("every timer has a pending request");
         Transact::<C>::serve(&mut self.state, request.operation());
-        cx.send(from, Message::Tell(request.reply(answer)));
+        cx.send(from, Message::Tell(request.reply(response)));
     }
 }
 
-impl<C: Cell, const HASTY: bool> Protocol for Store<C, HASTY> {
+impl<C: Cell, const DELAY_WRITES: bool> Protocol for TxnStore<C, DELAY_WRITES> {
     const NAME: &'static str = "store";
     const CONSISTENCY: Consistency = Consistency::None;
     const ISOLATION: Isolation = Isolation::At(Level::Serializable);
     type Config = ();
-    type Node = Keeper<C, HASTY>;
+    type Node = StoreNode<C, DELAY_WRITES>;
     type Model = Transact<C>;
 
-    fn node((): &(), _: Boot) -> Keeper<C, HASTY> {
-        Keeper { state: BTreeMap::new(), waiting: BTreeMap::new(), count: 0 }
+    fn node((): &(), _: Boot) -> StoreNode<C, DELAY_WRITES> {
+        StoreNode { state: BTreeMap::new(), pending: BTreeMap::new(), count: 0 }
     }
 
     fn ask(request: Request<Transact<C>>, cluster: &Cluster<'_>) -> (NodeId, Message<C>) {
@@ -79,10 +79,10 @@ impl<C: Cell, const HASTY: bool> Protocol for Store<C, HASTY> {
     }
 }
 
-fn outcome<P: Protocol>(more: &str, seed: u64) -> Outcome {
+fn run_workload<P: Protocol>(extra_toml: &str, seed: u64) -> Outcome {
     let text = format!(
         "[cluster]\nnodes = 1\nclients = 4\n[network]\nlatency = '1ms..9ms'\n\
-         [workload]\noperations = 80\n{more}"
+         [workload]\noperations = 80\n{extra_toml}"
     );
     let (plan, config) = crate::support::plan::<P>(&text, seed);
     run_plan::<P>(&plan, config)
@@ -90,14 +90,15 @@ fn outcome<P: Protocol>(more: &str, seed: u64) -> Outcome {
 
 /// Runs four clients that each execute five transactions. Each transaction reads a key and writes 0
 /// or 1 to it.
-fn outcome_with_two_values<P: Protocol<Config = ()>>(more: &str) -> Outcome {
+fn run_two_value_workload<P: Protocol<Config = ()>>(extra_toml: &str) -> Outcome {
     let text =
-        format!("[cluster]\nnodes = 1\nclients = 4\n[network]\nlatency = '1ms..9ms'\n{more}");
+        format!("[cluster]\nnodes = 1\nclients = 4\n[network]\nlatency = '1ms..9ms'\n{extra_toml}");
     let (mut plan, ()) = crate::support::plan::<P>(&text, 1);
     let update = |number: u64| {
         let (key, value) = (Key(0), number % 2);
         let steps = vec![TransactStep::Read { key }, TransactStep::Write { key, value }];
-        let operation = serde_json::to_value(TransactOp(steps)).expect("the operation is serializable");
+        let operation =
+            serde_json::to_value(TransactOp(steps)).expect("the operation is serializable");
         PlannedOperation { at: None, not_before: None, operation }
     };
     plan.operations = Some(vec![(0..5).map(update).collect(); 4]);
@@ -105,23 +106,23 @@ fn outcome_with_two_values<P: Protocol<Config = ()>>(more: &str) -> Outcome {
 }
 
 #[test]
-fn repeated_values_cause_no_false_alarm_and_hide_no_violation() {
-    assert_eq!(outcome_with_two_values::<Store<Single, false>>("").ending, Ending::Passed);
-    assert_eq!(outcome_with_two_values::<Store<List, false>>("").ending, Ending::Passed);
-    let broken = outcome_with_two_values::<Store<List, true>>("").ending;
-    assert!(matches!(broken, Ending::Violated(_)), "{broken:?}");
-    let limited = outcome_with_two_values::<Store<Single, false>>("[limits]\ncheck = 1").ending;
-    let Ending::Undecided(words) = limited else { panic!("{limited:?}") };
-    assert!(words.contains("is written to x "), "{words}");
+fn repeated_values_cause_no_false_positives_or_negatives() {
+    assert_eq!(run_two_value_workload::<TxnStore<Single, false>>("").ending, Ending::Passed);
+    assert_eq!(run_two_value_workload::<TxnStore<List, false>>("").ending, Ending::Passed);
+    let buggy = run_two_value_workload::<TxnStore<List, true>>("").ending;
+    assert!(matches!(buggy, Ending::Violated(_)), "{buggy:?}");
+    let limited = run_two_value_workload::<TxnStore<Single, false>>("[limits]\ncheck = 1").ending;
+    let Ending::Undecided(reason) = limited else { panic!("{limited:?}") };
+    assert!(reason.contains("is written to x "), "{reason}");
 }
 
 #[test]
-fn transactions_one_after_another_keep_every_level() {
+fn serial_transactions_satisfy_every_isolation_level() {
     for level in Level::ALL {
         let checks = format!("[checks]\nisolation = '{level}'");
         for seed in 0..3 {
-            let ran = outcome::<Store<List, false>>(&checks, seed);
-            assert_eq!(ran.ending, Ending::Passed, "{level}, seed {seed}");
+            let outcome = run_workload::<TxnStore<List, false>>(&checks, seed);
+            assert_eq!(outcome.ending, Ending::Passed, "{level}, seed {seed}");
         }
     }
 }
@@ -130,47 +131,47 @@ fn transactions_one_after_another_keep_every_level() {
 /// operations with their event numbers, and the reasons. Its event and witnesses refer to those
 /// operations.
 #[test]
-fn an_anomaly_is_told_with_its_operations_and_events() {
-    let ran = outcome::<Store<List, true>>("", 1);
-    let Ending::Violated(violation) = &ran.ending else { panic!("{:?}", ran.ending) };
+fn anomaly_report_includes_operations_and_events() {
+    let outcome = run_workload::<TxnStore<List, true>>("", 1);
+    let Ending::Violated(violation) = &outcome.ending else { panic!("{:?}", outcome.ending) };
     assert_eq!(violation.property, "isolation");
     assert!(violation.sentence.contains("which serializable forbids: "), "{violation:?}");
-    let known: Vec<&str> = ["G-single-item", "G2-item", "lost-update", "internal"]
+    let matching: Vec<&str> = ["G-single-item", "G2-item", "lost-update", "internal"]
         .into_iter()
         .filter(|name| violation.signature() == format!("isolation/{name}"))
         .collect();
-    assert_eq!(known.len(), 1, "{violation:?}");
+    assert_eq!(matching.len(), 1, "{violation:?}");
     for event in violation.witnesses.iter().chain([&violation.event]) {
-        assert!(event.0 > 0 && event.0 <= ran.events);
+        assert!(event.0 > 0 && event.0 <= outcome.events);
         assert!(violation.sentence.contains(&format!("#{}", event.0)), "{violation:?}");
     }
     assert!(!violation.witnesses.is_empty());
 }
 
 #[test]
-fn what_a_weaker_level_allows_is_no_violation() {
-    let broken = |level: &str| {
+fn weaker_isolation_level_permits_anomalies() {
+    let count_violations = |level: &str| {
         let checks = format!("[checks]\nisolation = '{level}'");
-        let broken = |seed: &u64| {
-            let ran = outcome::<Store<List, true>>(&checks, *seed);
-            matches!(ran.ending, Ending::Violated(_))
+        let is_violated = |seed: &u64| {
+            let outcome = run_workload::<TxnStore<List, true>>(&checks, *seed);
+            matches!(outcome.ending, Ending::Violated(_))
         };
-        (0..5).filter(broken).count()
+        (0..5).filter(is_violated).count()
     };
-    assert_eq!((broken("read-uncommitted"), broken("none")), (0, 0));
-    assert_eq!(broken("serializable"), 5);
+    assert_eq!((count_violations("read-uncommitted"), count_violations("none")), (0, 0));
+    assert_eq!(count_violations("serializable"), 5);
 }
 
 /// With blind writes, the version order of a register can only be found by a search.
 #[test]
-fn what_the_budget_does_not_suffice_for_is_undecided() {
+fn exhausted_checker_budget_gives_undecided_verdict() {
     let checks = "mix = { write = 1, read = 1 }\n[limits]\ncheck = 1";
-    let ran = outcome::<Store<Single, false>>(checks, 0);
-    let Ending::Undecided(words) = ran.ending else { panic!("{:?}", ran.ending) };
+    let outcome = run_workload::<TxnStore<Single, false>>(checks, 0);
+    let Ending::Undecided(reason) = outcome.ending else { panic!("{:?}", outcome.ending) };
     assert_eq!(
-        words,
-        "whether the history is serializable could not be judged in 1 steps of the checker"
+        reason,
+        "could not decide within 1 checker steps whether the history is serializable"
     );
     let enough = "mix = { write = 1, read = 1 }";
-    assert_eq!(outcome::<Store<Single, false>>(enough, 0).ending, Ending::Passed);
+    assert_eq!(run_workload::<TxnStore<Single, false>>(enough, 0).ending, Ending::Passed);
 }

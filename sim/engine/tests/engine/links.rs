@@ -1,41 +1,41 @@
 //! Tests of per-link network behaviour: zones, overrides, bandwidth, corruption and link faults.
 
-use crate::script::{check, run};
+use crate::script::{assert_transcript, run};
 use expect_test::expect;
 use squall_engine::ids::{NodeId, Time};
-use squall_engine::network::{Course, Loss, Network, Passage};
+use squall_engine::network::{LinkOutcome, Loss, Network, Transit};
 use squall_engine::scenario::fault::Target;
 use squall_engine::scenario::roster::Roster;
 use squall_engine::scenario::tables::{
     self, Bandwidth, Cluster, Latency, Link, Nodes, ZoneLatencies, Zones,
 };
-use squall_engine::stream::{StreamKind, keyed_words};
+use squall_engine::stream::{StreamKind, keyed_random_values};
 use squall_engine::units::{Ratio, Span};
 
 /// Builds a network of six nodes and three clients, assigned round-robin to three zones.
-fn network(table: &tables::Network) -> Network {
+fn build_network(table: &tables::Network) -> Network {
     let zones = Zones::Dealt(["a", "b", "c"].map(String::from).to_vec());
     let cluster = Cluster { zones, ..Cluster::new(Nodes::Count(6), 3) };
     Network::new(table, &Roster::new(&cluster, &[]))
 }
 
-fn course(network: &mut Network, from: NodeId, to: NodeId, count: u64) -> Course {
-    let words = keyed_words(3, StreamKind::Network, 5, count);
-    network.course(Passage { from, to }, Time::ZERO, words, || 100)
+fn send_message(network: &mut Network, from: NodeId, to: NodeId, count: u64) -> LinkOutcome {
+    let random_bits = keyed_random_values(3, StreamKind::Network, 5, count);
+    network.transmit(Transit { from, to }, Time::ZERO, random_bits, || 100)
 }
 
 /// Returns the mean latency from `from` to `to`, in microseconds.
-fn mean(network: &mut Network, from: NodeId, to: NodeId) -> u64 {
-    let after = (0..2_000).map(|count| course(network, from, to, count).arrival);
-    after.map(|after| after.expect("no message is lost")).sum::<u64>() / 2_000_000
+fn mean_latency(network: &mut Network, from: NodeId, to: NodeId) -> u64 {
+    let delays = (0..2_000).map(|count| send_message(network, from, to, count).arrival);
+    delays.map(|delay| delay.expect("no message is lost")).sum::<u64>() / 2_000_000
 }
 
 #[test]
-fn latencies_between_zones_are_half_the_cited_round_trips() {
+fn zone_latencies_are_half_of_published_round_trip_times() {
     let preset = |zones| tables::Network { zones: Some(zones), ..tables::Network::default() };
     let (n1, n2, n3, n4) = (NodeId::node(0), NodeId::node(1), NodeId::node(2), NodeId::node(3));
-    let mut continents = network(&preset(ZoneLatencies::ThreeContinents));
-    for (from, to, want) in [
+    let mut continents = build_network(&preset(ZoneLatencies::ThreeContinents));
+    for (from, to, expected) in [
         (n1, n2, 40_275),
         (n2, n1, 40_275),
         (n1, n3, 72_650),
@@ -44,57 +44,60 @@ fn latencies_between_zones_are_half_the_cited_round_trips() {
         (NodeId::client(0), n2, 40_275),
         (NodeId::client(2), n3, 223),
     ] {
-        let found = mean(&mut continents, from, to);
-        assert!(found.abs_diff(want) <= want / 50, "{from} to {to}: expected {want}, found {found}");
+        let found = mean_latency(&mut continents, from, to);
+        assert!(
+            found.abs_diff(expected) <= expected / 50,
+            "{from} to {to}: expected {expected}, found {found}"
+        );
     }
-    let mut zones = network(&preset(ZoneLatencies::ThreeZones));
-    assert!(mean(&mut zones, n1, n2).abs_diff(664) < 10);
-    assert!(mean(&mut zones, n3, n2).abs_diff(1_056) < 20);
-    let mut one = network(&preset(ZoneLatencies::OneDatacentre));
-    assert!(mean(&mut one, n1, n3).abs_diff(223) < 5);
+    let mut zones = build_network(&preset(ZoneLatencies::ThreeZones));
+    assert!(mean_latency(&mut zones, n1, n2).abs_diff(664) < 10);
+    assert!(mean_latency(&mut zones, n3, n2).abs_diff(1_056) < 20);
+    let mut datacentre = build_network(&preset(ZoneLatencies::OneDatacentre));
+    assert!(mean_latency(&mut datacentre, n1, n3).abs_diff(223) < 5);
 }
 
 #[test]
-fn links_that_differ_say_only_in_what_and_the_later_counts() {
-    let one = |word: &str| Target::One(word.to_string());
+fn link_overrides_merge_and_last_entry_wins() {
+    let target = |selector: &str| Target::One(selector.to_string());
     let latency = |millis| Some(Latency::Constant(Span::millis(millis)));
     let table = tables::Network {
         latency: Latency::Constant(Span::millis(1)),
         links: vec![
             Link {
-                between: Some(vec![one("a"), one("b")]),
+                between: Some(vec![target("a"), target("b")]),
                 latency: latency(40),
                 ..Link::default()
             },
             Link {
-                from: Some(one("n1")),
-                to: Some(one("all")),
+                from: Some(target("n1")),
+                to: Some(target("all")),
                 loss: Some(Ratio::ONE),
                 ..Link::default()
             },
             Link {
-                from: Some(one("n1")),
-                to: Some(one("n2")),
+                from: Some(target("n1")),
+                to: Some(target("n2")),
                 loss: Some(Ratio::ZERO),
                 ..Link::default()
             },
         ],
         ..tables::Network::default()
     };
-    let mut network = network(&table);
-    let mut told = |from: u32, to: u32| {
-        course(&mut network, NodeId::node(from - 1), NodeId::node(to - 1), 1).arrival
+    let mut network = build_network(&table);
+    let mut arrival = |from: u32, to: u32| {
+        send_message(&mut network, NodeId::node(from - 1), NodeId::node(to - 1), 1).arrival
     };
-    assert_eq!(told(1, 2), Ok(40_000_000), "the last entry overrides the loss");
-    assert_eq!(told(2, 1), Ok(40_000_000));
-    assert_eq!(told(4, 5), Ok(40_000_000));
-    assert_eq!(told(1, 3), Err(Loss::Dropped));
-    assert_eq!(told(3, 1), Ok(1_000_000), "the default latency applies");
-    assert_eq!(told(2, 5), Ok(1_000_000), "within a zone");
+    assert_eq!(arrival(1, 2), Ok(40_000_000), "the last entry overrides the loss");
+    assert_eq!(arrival(2, 1), Ok(40_000_000));
+    assert_eq!(arrival(4, 5), Ok(40_000_000));
+    assert_eq!(arrival(1, 3), Err(Loss::Dropped));
+    assert_eq!(arrival(3, 1), Ok(1_000_000), "the default latency applies");
+    assert_eq!(arrival(2, 5), Ok(1_000_000), "within a zone");
 }
 
 #[test]
-fn a_link_takes_messages_one_after_another_and_drops_what_its_queue_cannot_hold() {
+fn bandwidth_limit_queues_messages_and_drops_overflow() {
     let rate = "1kB/s".parse().expect("a rate");
     let queue = "250B".parse().expect("an amount");
     let table = tables::Network {
@@ -102,11 +105,11 @@ fn a_link_takes_messages_one_after_another_and_drops_what_its_queue_cannot_hold(
         bandwidth: Some(Bandwidth { rate, queue }),
         ..tables::Network::default()
     };
-    let mut network = network(&table);
+    let mut network = build_network(&table);
     let mut send = |to: u32, at: u64, size: u64| {
-        let passage = Passage { from: NodeId::node(0), to: NodeId::node(to) };
+        let transit = Transit { from: NodeId::node(0), to: NodeId::node(to) };
         let at = Time::ZERO + Span::millis(at);
-        network.course(passage, at, [1 << 31; 4], || size).arrival
+        network.transmit(transit, at, [1 << 31; 4], || size).arrival
     };
     let millis = |count: u64| Ok(count * 1_000_000);
     assert_eq!(send(1, 0, 100), millis(101), "100 ms of transmission plus 1 ms of latency");
@@ -118,8 +121,8 @@ fn a_link_takes_messages_one_after_another_and_drops_what_its_queue_cannot_hold(
 }
 
 #[test]
-fn a_full_queue_before_a_link_is_an_event() {
-    check(
+fn link_queue_overflow_emits_event() {
+    assert_transcript(
         r#"set network.bandwidth={ rate = "1kB/s", queue = "10B" }
            n1 start: send n2 0123456789; send n2 x; send n2 y"#,
         expect![[r#"
@@ -131,8 +134,8 @@ fn a_full_queue_before_a_link_is_an_event() {
 }
 
 #[test]
-fn a_corrupted_message_is_lost_unless_the_protocol_makes_another_of_it() {
-    check(
+fn corrupted_message_is_dropped_unless_protocol_mutates_it() {
+    assert_transcript(
         "set network.corruption=100%
          n1 start: send n2 abc; send n2 Frail",
         expect![[r#"
@@ -143,16 +146,20 @@ fn a_corrupted_message_is_lost_unless_the_protocol_makes_another_of_it() {
 }
 
 #[test]
-fn the_share_of_corrupted_messages_is_right_and_leaves_other_draws_alone() {
+fn corruption_matches_rate_and_does_not_affect_delivery() {
     let clean = tables::Network { loss: Ratio::ppm(100_000), ..tables::Network::default() };
     let dirty = tables::Network { corruption: Ratio::ppm(200_000), ..clean.clone() };
-    let (mut clean, mut dirty) = (network(&clean), network(&dirty));
+    let (mut clean, mut dirty) = (build_network(&clean), build_network(&dirty));
     let (n1, n2) = (NodeId::node(0), NodeId::node(1));
     let mut corrupted = 0;
     for count in 0..50_000 {
-        let (was, is) = (course(&mut clean, n1, n2, count), course(&mut dirty, n1, n2, count));
-        assert_eq!((was.arrival, was.copy), (is.arrival, is.copy));
-        corrupted += u32::from(is.corrupted);
+        let (without_corruption, with_corruption) =
+            (send_message(&mut clean, n1, n2, count), send_message(&mut dirty, n1, n2, count));
+        assert_eq!(
+            (without_corruption.arrival, without_corruption.copy),
+            (with_corruption.arrival, with_corruption.copy)
+        );
+        corrupted += u32::from(with_corruption.corrupted);
     }
     // The expected count is a fifth of the 50,000 messages. The tolerance is five standard
     // deviations.
@@ -160,8 +167,8 @@ fn the_share_of_corrupted_messages_is_right_and_leaves_other_draws_alone() {
 }
 
 #[test]
-fn a_degraded_link_is_worse_while_the_fault_lasts() {
-    check(
+fn link_is_degraded_only_while_fault_is_active() {
+    assert_transcript(
         r#"n1 start: set t 5ms
            n1 timer t: send n2 a; send n3 a; set t 10ms
            set scenario.duration=30ms
@@ -185,8 +192,8 @@ fn a_degraded_link_is_worse_while_the_fault_lasts() {
 }
 
 #[test]
-fn nodes_of_a_link_fault_means_all_their_links() {
-    check(
+fn link_fault_on_node_affects_all_its_links() {
+    assert_transcript(
         r#"* start: all a
            fault { name = "bad", at = "0s", nodes = "n2", degrade = { loss = "100%" } }"#,
         expect![[r#"
@@ -202,8 +209,8 @@ fn nodes_of_a_link_fault_means_all_their_links() {
 }
 
 #[test]
-fn between_means_both_directions() {
-    check(
+fn link_fault_between_nodes_affects_both_directions() {
+    assert_transcript(
         r#"* start: all a
            fault { name = "bad", at = "0s",
            + degrade = { between = ["n1", ["n2", "n3"]], loss = "100%" } }"#,
@@ -220,8 +227,8 @@ fn between_means_both_directions() {
 }
 
 #[test]
-fn a_lag_adds_to_the_latency() {
-    check(
+fn lag_adds_to_latency() {
+    assert_transcript(
         r#"n1 start: send n2 a; send n3 a
            fault { name = "spike", at = "0s", for = "5ms", lag = { to = "n2", by = "20ms" } }"#,
         expect![[r#"
@@ -233,16 +240,17 @@ fn a_lag_adds_to_the_latency() {
     );
 }
 
-const STREAMS: &str = "n1 start: work 5ms; send n2 a; work 5ms; send n2 b; work 10ms; send n2 c
+const TRAFFIC_SCRIPT: &str =
+    "n1 start: work 5ms; send n2 a; work 5ms; send n2 b; work 10ms; send n2 c
                        n2 start: work 5ms; send n1 d
                        set network.latency=4ms\n";
 
 #[test]
-fn what_a_clog_keeps_sets_out_when_it_ends() {
+fn clogged_messages_are_sent_when_fault_ends() {
     let fault =
         r#"fault { name = "clog", at = "6ms", for = "12ms", clog = { between = ["n1", "n2"] } }"#;
-    check(
-        &format!("{STREAMS}{fault}"),
+    assert_transcript(
+        &format!("{TRAFFIC_SCRIPT}{fault}"),
         expect![[r#"
         5 n1 sends a to n2
         5 n2 sends d to n1
@@ -259,10 +267,10 @@ fn what_a_clog_keeps_sets_out_when_it_ends() {
 }
 
 #[test]
-fn what_a_hold_keeps_arrives_in_a_burst_when_it_ends() {
+fn held_messages_arrive_in_burst_when_fault_ends() {
     let fault = r#"fault { name = "hold", at = "1ms", for = "30ms", hold = { from = "n1" } }"#;
-    check(
-        &format!("{STREAMS}{fault}"),
+    assert_transcript(
+        &format!("{TRAFFIC_SCRIPT}{fault}"),
         expect![[r#"
         1 + hold hold n1 -> all
         5 n1 sends a to n2
@@ -279,11 +287,11 @@ fn what_a_hold_keeps_arrives_in_a_burst_when_it_ends() {
 }
 
 #[test]
-fn the_calm_releases_what_is_held() {
+fn calm_phase_releases_held_messages() {
     let fault = r#"set scenario.calm=985ms
                    fault { name = "hold", at = "1ms", nodes = "n1", hold = {} }"#;
-    check(
-        &format!("{STREAMS}{fault}"),
+    assert_transcript(
+        &format!("{TRAFFIC_SCRIPT}{fault}"),
         expect![[r#"
         1 + hold hold n1 <-> all
         5 n1 sends a to n2
@@ -301,15 +309,15 @@ fn the_calm_releases_what_is_held() {
 }
 
 #[test]
-fn a_clog_without_end_lets_nothing_through() {
+fn permanent_clog_blocks_all_messages() {
     let fault = r#"fault { name = "clog", at = "0s", nodes = "all", clog = {} }"#;
-    let transcript = run(&format!("{STREAMS}{fault}")).transcript;
+    let transcript = run(&format!("{TRAFFIC_SCRIPT}{fault}")).transcript;
     assert!(!transcript.contains("gets"), "{transcript}");
 }
 
 #[test]
-fn a_protocols_own_network_has_the_last_word() {
-    check(
+fn custom_network_model_overrides_delivery() {
+    assert_transcript(
         "set config.liar=true
          n1 start: send n2 a; send n3 a; send n3 secret
          n2 start: send n3 secret",

@@ -1,11 +1,11 @@
 //! Tests of spare nodes that join the cluster, and of membership changes requested by the operator.
 
-use crate::script::{check, plan, run};
+use crate::script::{assert_transcript, plan, run};
 use expect_test::expect;
 
 #[test]
-fn a_spare_is_not_there_before_it_joins() {
-    check(
+fn spare_is_down_until_it_joins() {
+    assert_transcript(
         r#"set cluster.spares=2
            n1 start: note peers; set t 5ms
            n1 timer t: all a; send n4 b; set t 30ms
@@ -36,11 +36,11 @@ fn a_spare_is_not_there_before_it_joins() {
 }
 
 #[test]
-fn what_strikes_several_nodes_passes_over_spares() {
-    let script = |when: &str| {
+fn faults_skip_spares_that_have_not_joined() {
+    let script = |join_at: &str| {
         format!(
             "set cluster.spares=1
-             fault {{ name = \"join\", at = \"{when}\", nodes = \"n4\", join = {{}} }}
+             fault {{ name = \"join\", at = \"{join_at}\", nodes = \"n4\", join = {{}} }}
              fault {{ name = \"all\", at = \"10ms\", for = \"1ms\", nodes = \"all\", pause = {{}} }}
              fault {{ name = \"four\", at = \"20ms\", for = \"1ms\", nodes = \"random 4\",
              + pause = {{}} }}
@@ -48,17 +48,26 @@ fn what_strikes_several_nodes_passes_over_spares() {
              + crash = {{ down = \"1ms\" }} }}"
         )
     };
-    let struck = |when: &str, line: &str| run(&script(when)).transcript.contains(line);
-    for (when, four) in [("5ms", true), ("40ms", false)] {
-        assert_eq!(struck(when, "+ all pause n1, n2, n3, n4"), four, "{when}");
-        assert_eq!(struck(when, "+ four pause n1, n2, n3, n4"), four, "{when}");
-        assert_eq!(struck(when, "31 n4 restarts"), four, "{when}");
+    let transcript_contains =
+        |join_at: &str, line: &str| run(&script(join_at)).transcript.contains(line);
+    for (join_at, has_joined) in [("5ms", true), ("40ms", false)] {
+        assert_eq!(
+            transcript_contains(join_at, "+ all pause n1, n2, n3, n4"),
+            has_joined,
+            "{join_at}"
+        );
+        assert_eq!(
+            transcript_contains(join_at, "+ four pause n1, n2, n3, n4"),
+            has_joined,
+            "{join_at}"
+        );
+        assert_eq!(transcript_contains(join_at, "31 n4 restarts"), has_joined, "{join_at}");
     }
 }
 
 #[test]
-fn an_operator_adds_a_node_that_boots_first_and_is_referred() {
-    check(
+fn operator_boots_new_node_and_follows_redirect() {
+    assert_transcript(
         r#"set cluster.spares=1
            n1 change: elsewhere n2
            n2 change: work 2ms; done
@@ -87,8 +96,8 @@ fn an_operator_adds_a_node_that_boots_first_and_is_referred() {
 }
 
 #[test]
-fn an_operator_asks_elsewhere_after_a_while_and_until_the_fault_ends() {
-    check(
+fn operator_retries_other_nodes_until_fault_ends() {
+    assert_transcript(
         r#"set cluster.nodes=2
            n1 change: refused
            fault { name = "shrink", at = "10ms", for = "50ms",
@@ -112,8 +121,8 @@ fn an_operator_asks_elsewhere_after_a_while_and_until_the_fault_ends() {
 }
 
 #[test]
-fn changes_are_asked_for_one_after_another() {
-    check(
+fn membership_changes_are_requested_sequentially() {
+    assert_transcript(
         r#"set cluster.spares=2
            * change: work 3ms; done
            fault { name = "grow", at = "10ms", membership = { add = ["n4", "n5"] } }
@@ -142,8 +151,8 @@ fn changes_are_asked_for_one_after_another() {
 }
 
 #[test]
-fn a_node_that_was_removed_and_stopped_can_be_added_with_its_old_disk() {
-    check(
+fn removed_node_rejoins_with_its_old_disk() {
+    assert_transcript(
         r#"set cluster.nodes=2
            * change: done
            n2 start: append f old
@@ -171,8 +180,8 @@ fn a_node_that_was_removed_and_stopped_can_be_added_with_its_old_disk() {
 }
 
 #[test]
-fn the_size_of_the_cluster_is_kept_within_bounds() {
-    check(
+fn cluster_size_stays_within_bounds() {
+    assert_transcript(
         r#"set cluster.spares=1
            * change: done
            fault { name = "a", at = "10ms", membership = { remove = "n3", least = 2 } }
@@ -182,13 +191,13 @@ fn the_size_of_the_cluster_is_kept_within_bounds() {
         expect![[r#"
             10 + a membership n3
             10 operator asks n1 to remove n3
-            10 / b skipped: the cluster is as small or as large as it may be
+            10 / b skipped: the cluster is at its minimum or maximum size
             11 n1 gets Remove(n3) from c1
             12 c1 gets Done(Remove(n3)) from n1
             12 - a ends
             20 + c membership n3
             20 operator asks n1 to add n3
-            20 / d skipped: the cluster is as small or as large as it may be
+            20 / d skipped: the cluster is at its minimum or maximum size
             21 n1 gets Add(n3) from c1
             22 c1 gets Done(Add(n3)) from n1
             22 - c ends
@@ -197,8 +206,8 @@ fn the_size_of_the_cluster_is_kept_within_bounds() {
 }
 
 #[test]
-fn an_operator_is_sent_home_by_the_calm() {
-    check(
+fn calm_phase_cancels_pending_membership_changes() {
+    assert_transcript(
         r#"set scenario.calm=900ms
            fault { name = "grow", at = "95ms", membership = { remove = "random 1" } }
            fault { name = "more", at = "96ms", membership = { remove = "n1" } }"#,
@@ -215,7 +224,7 @@ fn an_operator_is_sent_home_by_the_calm() {
 }
 
 #[test]
-fn drawn_changes_keep_asking_and_differ_by_seed() {
+fn chaos_generates_both_additions_and_removals() {
     let script = "set cluster.spares=2\nset scenario.calm=200ms
         set chaos.membership={ every = \"50ms\", for = \"10ms..90ms\", stop = true }
         * change: done";
@@ -226,8 +235,8 @@ fn drawn_changes_keep_asking_and_differ_by_seed() {
             let change = fault.membership.as_ref().expect("only membership chaos is enabled");
             counts[usize::from(change.add.is_some())] += 1;
         }
-        let ran = crate::script::run_plan(plan);
-        assert!(ran.transcript.contains("operator asks"), "{}", ran.transcript);
+        let result = crate::script::run_plan(plan);
+        assert!(result.transcript.contains("operator asks"), "{}", result.transcript);
     }
     assert!(counts[0] > 40 && counts[1] > 40, "{counts:?}");
 }

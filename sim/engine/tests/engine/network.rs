@@ -1,92 +1,97 @@
 //! Tests of network links: loss, duplication, reordering, latency distributions and partitions.
 
-use crate::script::check;
+use crate::script::assert_transcript;
 use expect_test::expect;
 use squall_engine::ids::{NodeId, Time};
 use squall_engine::latency::LatencyTable;
-use squall_engine::network::{Course, Cut, Loss, Network, Passage};
+use squall_engine::network::{Cut, LinkOutcome, Loss, Network, Transit};
 use squall_engine::scenario::roster::Roster;
 use squall_engine::scenario::tables::{self, Cluster, Latency, Nodes, Reordering};
-use squall_engine::stream::{StreamKind, keyed_words};
+use squall_engine::stream::{StreamKind, keyed_random_values};
 use squall_engine::units::{Ratio, Span, SpanRange};
 
 const MESSAGES: u64 = 200_000;
 
-fn network(table: &tables::Network) -> Network {
+fn build_network(table: &tables::Network) -> Network {
     let cluster = Cluster::new(Nodes::Count(3), 1);
     Network::new(table, &Roster::new(&cluster, &[]))
 }
 
-fn fates(table: &tables::Network) -> Vec<Course> {
-    let mut network = network(table);
-    let passage = Passage { from: NodeId::node(0), to: NodeId::node(1) };
+fn sample_outcomes(table: &tables::Network) -> Vec<LinkOutcome> {
+    let mut network = build_network(table);
+    let transit = Transit { from: NodeId::node(0), to: NodeId::node(1) };
     (0..MESSAGES)
         .map(|count| {
-            let words = keyed_words(3, StreamKind::Network, 5, count);
-            network.course(passage, Time::ZERO, words, || 100)
+            let random_bits = keyed_random_values(3, StreamKind::Network, 5, count);
+            network.transmit(transit, Time::ZERO, random_bits, || 100)
         })
         .collect()
 }
 
 /// Returns true if `count` is within five standard deviations of `total * share`.
-fn fits(count: usize, of: usize, share: f64) -> bool {
-    let mean = of as f64 * share;
+fn is_near_expected(count: usize, total: usize, share: f64) -> bool {
+    let mean = total as f64 * share;
     (count as f64 - mean).abs() <= 5.0 * (mean * (1.0 - share)).sqrt() + 1.0
 }
 
-fn constant() -> tables::Network {
+fn constant_latency_config() -> tables::Network {
     tables::Network { latency: Latency::Constant(Span::millis(1)), ..tables::Network::default() }
 }
 
 #[test]
-fn shares_of_loss_duplication_and_reordering_are_right_and_independent() {
+fn loss_duplication_and_reordering_are_independent_and_match_rates() {
     let by = SpanRange::new(Span::millis(10), Span::millis(100));
     let table = tables::Network {
         loss: Ratio::ppm(100_000),
         duplication: Ratio::ppm(50_000),
         reordering: Reordering { share: Ratio::ppm(200_000), by },
-        ..constant()
+        ..constant_latency_config()
     };
-    let fates = fates(&table);
-    let lost = fates.iter().filter(|fate| fate.arrival == Err(Loss::Dropped)).count();
-    assert!(fits(lost, fates.len(), 0.1), "{lost} lost");
-    let arrived: Vec<&Course> = fates.iter().filter(|fate| fate.arrival.is_ok()).collect();
-    let twice = arrived.iter().filter(|fate| fate.copy.is_some()).count();
-    assert!(fits(twice, arrived.len(), 0.05), "{twice} arrived twice");
-    let late = |fate: &&&Course| fate.arrival != Ok(1_000_000);
+    let outcomes = sample_outcomes(&table);
+    let lost = outcomes.iter().filter(|outcome| outcome.arrival == Err(Loss::Dropped)).count();
+    assert!(is_near_expected(lost, outcomes.len(), 0.1), "{lost} lost");
+    let arrived: Vec<&LinkOutcome> =
+        outcomes.iter().filter(|outcome| outcome.arrival.is_ok()).collect();
+    let twice = arrived.iter().filter(|outcome| outcome.copy.is_some()).count();
+    assert!(is_near_expected(twice, arrived.len(), 0.05), "{twice} arrived twice");
+    let late = |outcome: &&&LinkOutcome| outcome.arrival != Ok(1_000_000);
     let held = arrived.iter().filter(late).count();
-    assert!(fits(held, arrived.len(), 0.2), "{held} were held back");
-    let both = arrived.iter().filter(late).filter(|fate| fate.copy.is_some()).count();
-    assert!(fits(both, arrived.len(), 0.01), "{both} were held back and arrived twice");
-    for fate in arrived.iter().filter(late) {
-        let after = fate.arrival.expect("it arrived");
+    assert!(is_near_expected(held, arrived.len(), 0.2), "{held} were held back");
+    let both = arrived.iter().filter(late).filter(|outcome| outcome.copy.is_some()).count();
+    assert!(is_near_expected(both, arrived.len(), 0.01), "{both} were held back and arrived twice");
+    for outcome in arrived.iter().filter(late) {
+        let after = outcome.arrival.expect("it arrived");
         assert!((11_000_000..=101_000_000).contains(&after), "held for {after}");
     }
-    assert!(fates.iter().all(|fate| fate.arrival.is_ok() || fate.copy.is_none()));
+    assert!(outcomes.iter().all(|outcome| outcome.arrival.is_ok() || outcome.copy.is_none()));
 }
 
 #[test]
-fn all_and_nothing_are_exact() {
-    let table = tables::Network { loss: Ratio::ONE, ..constant() };
-    assert!(fates(&table).iter().all(|fate| fate.arrival == Err(Loss::Dropped)));
-    let table = tables::Network { duplication: Ratio::ONE, ..constant() };
-    assert!(fates(&table).iter().all(|fate| fate.copy == Some(1_000_000)));
-    let sure = Course { arrival: Ok(1_000_000), copy: None, corrupted: false };
-    assert!(fates(&constant()).iter().all(|fate| *fate == sure));
+fn zero_and_full_rates_are_exact() {
+    let table = tables::Network { loss: Ratio::ONE, ..constant_latency_config() };
+    assert!(sample_outcomes(&table).iter().all(|outcome| outcome.arrival == Err(Loss::Dropped)));
+    let table = tables::Network { duplication: Ratio::ONE, ..constant_latency_config() };
+    assert!(sample_outcomes(&table).iter().all(|outcome| outcome.copy == Some(1_000_000)));
+    let delivered = LinkOutcome { arrival: Ok(1_000_000), copy: None, corrupted: false };
+    assert!(
+        sample_outcomes(&constant_latency_config()).iter().all(|outcome| *outcome == delivered)
+    );
 }
 
-fn latencies(latency: Latency) -> Vec<u64> {
+fn sorted_latencies(latency: Latency) -> Vec<u64> {
     let table = tables::Network { latency, ..tables::Network::default() };
-    let mut all: Vec<u64> =
-        fates(&table).iter().map(|fate| fate.arrival.expect("nothing is lost")).collect();
+    let mut all: Vec<u64> = sample_outcomes(&table)
+        .iter()
+        .map(|outcome| outcome.arrival.expect("nothing is lost"))
+        .collect();
     all.sort();
     all
 }
 
 #[test]
-fn a_uniform_latency_is_uniform() {
+fn uniform_latency_passes_chi_squared_test() {
     let range = SpanRange::new(Span::millis(1), Span::millis(9));
-    let all = latencies(Latency::Uniform(range));
+    let all = sorted_latencies(Latency::Uniform(range));
     let mut bins = [0f64; 16];
     all.iter().for_each(|nanos| bins[((nanos - 1_000_000) * 16 / 8_000_001) as usize] += 1.0);
     let want = MESSAGES as f64 / 16.0;
@@ -97,8 +102,8 @@ fn a_uniform_latency_is_uniform() {
 }
 
 #[test]
-fn an_exponential_latency_has_its_mean_and_quantiles() {
-    let all = latencies(Latency::Exponential { mean: Span::millis(10) });
+fn exponential_latency_has_expected_mean_and_quantiles() {
+    let all = sorted_latencies(Latency::Exponential { mean: Span::millis(10) });
     let mean = all.iter().sum::<u64>() as f64 / MESSAGES as f64;
     assert!((mean / 10e6 - 1.0).abs() < 0.012, "mean {mean}");
     for share in [0.5, 0.9, 0.99, 0.999] {
@@ -109,23 +114,23 @@ fn an_exponential_latency_has_its_mean_and_quantiles() {
 }
 
 #[test]
-fn the_table_of_an_exponential_is_close_to_its_formula_everywhere() {
+fn exponential_latency_table_matches_inverse_cdf() {
     let table = LatencyTable::new(&Latency::Exponential { mean: Span::secs(1) });
     let mut last = 0;
     for step in 0..=2048u64 {
-        let word = (step << 21).min(u64::from(u32::MAX)) as u32;
-        let want = -(-(f64::from(word) / 4_294_967_296.0)).ln_1p() * 1e9;
-        let found = table.sample(word);
-        assert!((found as f64 - want).abs() <= want * 0.01 + 1000.0, "{word}: {found}, not {want}");
+        let bits = (step << 21).min(u64::from(u32::MAX)) as u32;
+        let want = -(-(f64::from(bits) / 4_294_967_296.0)).ln_1p() * 1e9;
+        let found = table.sample(bits);
+        assert!((found as f64 - want).abs() <= want * 0.01 + 1000.0, "{bits}: {found}, not {want}");
         assert!(found >= last, "quantiles must not decrease");
         last = found;
     }
 }
 
 #[test]
-fn a_log_normal_latency_has_its_median_and_quantiles() {
+fn log_normal_latency_has_expected_median_and_quantiles() {
     let (median, p99) = (Span::millis(10), Span::millis(80));
-    let all = latencies(Latency::LogNormal { median, p99 });
+    let all = sorted_latencies(Latency::LogNormal { median, p99 });
     let at = |share: f64| all[(MESSAGES as f64 * share) as usize] as f64 / 1e6;
     // Compare with the closed form: p90, p99 and p99.9 have z-scores of 1.2816, 2.3263 and 3.0902.
     let deviation = 8.0f64.ln() / 2.326_347_9;
@@ -137,22 +142,23 @@ fn a_log_normal_latency_has_its_median_and_quantiles() {
     }
     assert!((at(0.1) / (100.0 / at(0.9)) - 1.0).abs() < 0.03, "log-latency must be symmetric");
     let table = LatencyTable::new(&Latency::LogNormal { median, p99 });
-    let words = (0..=u32::MAX).step_by(99_991).chain(u32::MAX - 3_000..=u32::MAX);
-    assert!(words.map(|word| table.sample(word)).is_sorted(), "quantiles do not decrease");
+    let random_bits = (0..=u32::MAX).step_by(99_991).chain(u32::MAX - 3_000..=u32::MAX);
+    assert!(random_bits.map(|bits| table.sample(bits)).is_sorted(), "quantiles do not decrease");
     let exact = LatencyTable::new(&Latency::LogNormal { median, p99: median });
     assert!(
-        [0, 1, 1 << 31, u32::MAX].iter().all(|word| exact.sample(*word).abs_diff(10_000_000) < 9)
+        [0, 1, 1 << 31, u32::MAX].iter().all(|bits| exact.sample(*bits).abs_diff(10_000_000) < 9)
     );
 }
 
 #[test]
-fn a_message_to_oneself_arrives_at_once_and_surely() {
-    let mut network = network(&tables::Network { loss: Ratio::ONE, ..constant() });
-    network.cut(1, Cut::between(vec![1, 2, 2, u32::MAX]));
-    let own = Passage { from: NodeId::node(0), to: NodeId::node(0) };
-    let course = network.course(own, Time::ZERO, [0; 4], || 100);
-    assert_eq!(course, Course { arrival: Ok(0), copy: None, corrupted: false });
-    check(
+fn message_to_self_is_delivered_immediately_and_reliably() {
+    let mut network =
+        build_network(&tables::Network { loss: Ratio::ONE, ..constant_latency_config() });
+    network.partition(1, Cut::between(vec![1, 2, 2, u32::MAX]));
+    let own = Transit { from: NodeId::node(0), to: NodeId::node(0) };
+    let outcome = network.transmit(own, Time::ZERO, [0; 4], || 100);
+    assert_eq!(outcome, LinkOutcome { arrival: Ok(0), copy: None, corrupted: false });
+    assert_transcript(
         r#"set network.loss=100%
            n1 start: send n1 a; work 1ms; send n1 b
            fault { name = "cut", at = "0s", partition = { isolate = "n1" } }"#,
@@ -166,8 +172,8 @@ fn a_message_to_oneself_arrives_at_once_and_surely() {
 }
 
 #[test]
-fn a_message_to_nobody_is_lost_and_says_so() {
-    check(
+fn message_to_unknown_node_is_reported_as_lost() {
+    assert_transcript(
         "n1 start: send n9 a; send c1 b",
         expect![[r#"
             0 n1 a from n1 to n9 lost: no such addressee
@@ -177,8 +183,8 @@ fn a_message_to_nobody_is_lost_and_says_so() {
 }
 
 #[test]
-fn a_one_way_cut_lets_answers_through() {
-    check(
+fn one_way_partition_allows_reverse_traffic() {
+    assert_transcript(
         r#"n1 start: send n2 a; send n3 a
            n2 start: send n1 b
            n3 start: send n1 b; send n2 b
@@ -195,8 +201,8 @@ fn a_one_way_cut_lets_answers_through() {
 }
 
 #[test]
-fn others_is_every_node_that_no_group_names() {
-    check(
+fn others_group_contains_all_unlisted_nodes() {
+    assert_transcript(
         r#"set cluster.nodes=4
            * start: all a
            fault { name = "cut", at = "0s",
@@ -220,8 +226,8 @@ fn others_is_every_node_that_no_group_names() {
 }
 
 #[test]
-fn a_node_that_no_group_names_reaches_all_where_there_are_no_others() {
-    check(
+fn unlisted_node_stays_connected_without_others_group() {
+    assert_transcript(
         r#"set cluster.nodes=4
            n1 start: all a
            n2 start: all b
@@ -248,8 +254,8 @@ fn a_node_that_no_group_names_reaches_all_where_there_are_no_others() {
 }
 
 #[test]
-fn what_is_in_flight_when_a_cut_begins_arrives() {
-    check(
+fn in_flight_messages_survive_partition_start() {
+    assert_transcript(
         r#"set network.latency=5ms
            n1 start: send n2 a; work 3ms; send n2 b
            fault { name = "cut", at = "2ms", for = "2ms", partition = { isolate = "n2" } }"#,
@@ -265,7 +271,7 @@ fn what_is_in_flight_when_a_cut_begins_arrives() {
 
 /// Partitions n1 and c2 from n2 and n3, and returns the result of each client operation. `clients`
 /// is the policy for c1, which is in no group.
-fn reaching(clients: &str) -> String {
+fn results_under_partition(clients: &str) -> String {
     let script = format!(
         r#"set cluster.clients=2
            set workload.timeout=100ms
@@ -274,28 +280,29 @@ fn reaching(clients: &str) -> String {
            + partition = {{ groups = [["n1", "c2"], ["others"]], clients = "{clients}" }} }}"#
     );
     let mut plan = crate::script::plan(&script, 1);
-    let one = |at: u64| squall_engine::plan::PlannedOperation {
+    let write_at = |at: u64| squall_engine::plan::PlannedOperation {
         at: Some(Span::millis(at)),
         not_before: None,
         operation: serde_json::json!({ "write": at }),
     };
-    plan.operations = Some(vec![vec![one(50), one(150), one(350)], vec![one(160)]]);
-    let ran = crate::script::run_plan(plan);
-    let ended = ran.history.operations.iter().map(|operation| {
-        let ended = if operation.completed().is_some() { "ok" } else { "unknown" };
-        format!("{} {} {ended}", operation.process, operation.operation)
+    plan.operations =
+        Some(vec![vec![write_at(50), write_at(150), write_at(350)], vec![write_at(160)]]);
+    let result = crate::script::run_plan(plan);
+    let statuses = result.history.operations.iter().map(|operation| {
+        let status = if operation.completed().is_some() { "ok" } else { "unknown" };
+        format!("{} {} {status}", operation.process, operation.operation)
     });
-    ended.collect::<Vec<_>>().join(", ")
+    statuses.collect::<Vec<_>>().join(", ")
 }
 
 #[test]
-fn a_client_that_no_group_names_reaches_both_sides_stays_or_follows() {
+fn client_policy_decides_partition_side_of_unlisted_client() {
     let with = |second: &str| {
         format!("c1 Write 50 ok, c1 Write 150 {second}, c2 Write 160 ok, c1 Write 350 ok")
     };
-    assert_eq!(reaching("both"), with("ok"));
+    assert_eq!(results_under_partition("both"), with("ok"));
     // `stay` puts c1 on the majority side, away from n1.
-    assert_eq!(reaching("stay"), with("unknown"));
+    assert_eq!(results_under_partition("stay"), with("unknown"));
     // `follow` puts c1 on the side of n1, which received its last request.
-    assert_eq!(reaching("follow"), with("ok"));
+    assert_eq!(results_under_partition("follow"), with("ok"));
 }

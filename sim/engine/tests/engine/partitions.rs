@@ -1,44 +1,45 @@
 //! Tests of partition shapes: which links each shape blocks, and how periodic shapes change over
 //! time.
 
-use crate::script::{check, plan, run, run_plan};
+use crate::script::{assert_transcript, plan, run, run_plan};
 use expect_test::expect;
 use std::collections::{BTreeMap, BTreeSet};
 
-type Reach = BTreeMap<String, BTreeSet<String>>;
+type Connectivity = BTreeMap<String, BTreeSet<String>>;
 
 /// Has every node broadcast during a partition, and returns the senders that each node received
 /// from.
-fn heard(nodes: u32, partition: &str, seed: u64) -> Reach {
+fn measure_connectivity(nodes: u32, partition: &str, seed: u64) -> Connectivity {
     let script = format!(
         r#"set cluster.nodes={nodes}
            * start: set t 10ms
            * timer t: all a
            fault {{ at = "1ms", partition = {partition} }}"#
     );
-    let mut heard: Reach = (1..=nodes).map(|node| (format!("n{node}"), BTreeSet::new())).collect();
+    let mut senders: Connectivity =
+        (1..=nodes).map(|node| (format!("n{node}"), BTreeSet::new())).collect();
     for line in run_plan(plan(&script, seed)).transcript.lines() {
         if let [_, to, "gets", "a", "from", from] = line.split(' ').collect::<Vec<_>>()[..] {
-            heard.get_mut(to).expect("the receiver is a known node").insert(from.to_string());
+            senders.get_mut(to).expect("the receiver is a known node").insert(from.to_string());
         }
     }
-    heard
+    senders
 }
 
-fn symmetric(heard: &Reach) -> bool {
-    heard.iter().all(|(to, all)| all.iter().all(|from| heard[from].contains(to)))
+fn is_symmetric(senders: &Connectivity) -> bool {
+    senders.iter().all(|(to, all)| all.iter().all(|from| senders[from].contains(to)))
 }
 
 /// Returns the connected components, smallest first.
-fn groups(heard: &Reach) -> Vec<BTreeSet<String>> {
+fn connected_components(senders: &Connectivity) -> Vec<BTreeSet<String>> {
     let mut groups: Vec<BTreeSet<String>> = Vec::new();
-    for node in heard.keys() {
+    for node in senders.keys() {
         if groups.iter().any(|group| group.contains(node)) {
             continue;
         }
-        let (mut group, mut new) = (BTreeSet::new(), vec![node.clone()]);
-        while let Some(node) = new.pop() {
-            new.extend(heard[&node].iter().filter(|other| !group.contains(*other)).cloned());
+        let (mut group, mut frontier) = (BTreeSet::new(), vec![node.clone()]);
+        while let Some(node) = frontier.pop() {
+            frontier.extend(senders[&node].iter().filter(|other| !group.contains(*other)).cloned());
             group.insert(node);
         }
         groups.push(group);
@@ -47,100 +48,104 @@ fn groups(heard: &Reach) -> Vec<BTreeSet<String>> {
     groups
 }
 
-fn sizes(heard: &Reach) -> Vec<usize> {
-    assert!(symmetric(heard));
-    groups(heard).iter().map(BTreeSet::len).collect()
+fn component_sizes(senders: &Connectivity) -> Vec<usize> {
+    assert!(is_symmetric(senders));
+    connected_components(senders).iter().map(BTreeSet::len).collect()
 }
 
 #[test]
-fn a_random_split_has_sides_of_any_size() {
-    let sizes: BTreeSet<Vec<usize>> =
-        (0..40).map(|seed| sizes(&heard(5, "\"random-split\"", seed))).collect();
+fn random_split_produces_all_side_sizes() {
+    let sizes: BTreeSet<Vec<usize>> = (0..40)
+        .map(|seed| component_sizes(&measure_connectivity(5, "\"random-split\"", seed)))
+        .collect();
     assert_eq!(sizes, [vec![1, 4], vec![2, 3]].into());
 }
 
 #[test]
-fn a_minority_is_fewer_than_half() {
-    let sizes: BTreeSet<Vec<usize>> =
-        (0..40).map(|seed| sizes(&heard(6, "\"minority\"", seed))).collect();
+fn minority_shape_isolates_fewer_than_half_of_nodes() {
+    let sizes: BTreeSet<Vec<usize>> = (0..40)
+        .map(|seed| component_sizes(&measure_connectivity(6, "\"minority\"", seed)))
+        .collect();
     assert_eq!(sizes, [vec![1, 5], vec![2, 4]].into());
     let among = "{ shape = \"minority\", among = [\"n2\", \"n3\"] }";
     for seed in 0..20 {
-        let alone = groups(&heard(5, among, seed)).remove(0);
-        assert!(alone.iter().all(|node| node == "n2" || node == "n3"), "{alone:?}");
+        let minority = connected_components(&measure_connectivity(5, among, seed)).remove(0);
+        assert!(minority.iter().all(|node| node == "n2" || node == "n3"), "{minority:?}");
     }
 }
 
 #[test]
-fn two_halves_share_the_node_of_a_bridge() {
+fn bridge_shape_connects_halves_through_one_node() {
     for nodes in 3..8 {
-        let heard = heard(nodes, "\"bridge\"", 3);
-        assert!(symmetric(&heard));
+        let senders = measure_connectivity(nodes, "\"bridge\"", 3);
+        assert!(is_symmetric(&senders));
         let all = nodes as usize - 1;
-        let bridges = heard.values().filter(|from| from.len() == all).count();
-        assert_eq!(bridges, 1, "{heard:?}");
+        let bridges = senders.values().filter(|from| from.len() == all).count();
+        assert_eq!(bridges, 1, "{senders:?}");
         let half = nodes as usize / 2;
-        assert!(heard.values().all(|from| [half, all - half, all].contains(&from.len())));
+        assert!(senders.values().all(|from| [half, all - half, all].contains(&from.len())));
     }
 }
 
 #[test]
-fn in_a_ring_every_node_reaches_a_majority_and_no_two_the_same() {
+fn majorities_ring_gives_each_node_a_distinct_majority() {
     for nodes in 3..12 {
-        let heard = heard(nodes, "\"majorities-ring\"", 1);
-        assert!(symmetric(&heard), "{heard:?}");
+        let senders = measure_connectivity(nodes, "\"majorities-ring\"", 1);
+        assert!(is_symmetric(&senders), "{senders:?}");
         let mut seen = BTreeSet::new();
-        for (node, from) in &heard {
+        for (node, from) in &senders {
             let mut reached = from.clone();
             reached.insert(node.clone());
             assert!(reached.len() > nodes as usize / 2, "{node} of {nodes}: {reached:?}");
-            assert!(seen.insert(reached), "two of {nodes} nodes reach the same set: {heard:?}");
+            assert!(seen.insert(reached), "two of {nodes} nodes reach the same set: {senders:?}");
         }
-        assert!(heard.values().any(|from| from.len() + 1 < nodes as usize), "no link is blocked");
+        assert!(senders.values().any(|from| from.len() + 1 < nodes as usize), "no link is blocked");
     }
 }
 
 #[test]
-fn one_way_shapes_silence_or_deafen_one_node() {
+fn one_way_shapes_block_one_direction_of_one_node() {
     for seed in 0..10 {
-        let silent = heard(4, "\"one-way-send\"", seed);
-        let mute: Vec<&String> = silent.keys().filter(|node| silent[*node].len() == 3).collect();
-        assert_eq!(mute.len(), 1, "{silent:?}");
-        assert!(silent.values().all(|from| !from.contains(mute[0])));
-        let deaf = heard(4, "\"one-way-receive\"", seed);
-        let mut counts: Vec<usize> = deaf.values().map(BTreeSet::len).collect();
+        let send_blocked = measure_connectivity(4, "\"one-way-send\"", seed);
+        let blocked: Vec<&String> =
+            send_blocked.keys().filter(|node| send_blocked[*node].len() == 3).collect();
+        assert_eq!(blocked.len(), 1, "{send_blocked:?}");
+        assert!(send_blocked.values().all(|from| !from.contains(blocked[0])));
+        let receive_blocked = measure_connectivity(4, "\"one-way-receive\"", seed);
+        let mut counts: Vec<usize> = receive_blocked.values().map(BTreeSet::len).collect();
         counts.sort();
         assert_eq!(counts, [0, 3, 3, 3]);
     }
 }
 
 #[test]
-fn a_random_graph_cuts_its_share_of_links_and_leaves_the_rest_connected() {
-    let links = |heard: &Reach| heard.values().map(BTreeSet::len).sum::<usize>() / 2;
-    let whole = 40 * 39 / 2;
+fn random_graph_blocks_given_fraction_and_stays_connected() {
+    let links = |senders: &Connectivity| senders.values().map(BTreeSet::len).sum::<usize>() / 2;
+    let total = 40 * 39 / 2;
     let graph = |more: &str, seed| {
-        let heard = heard(40, &format!("{{ shape = \"random-graph\"{more} }}"), seed);
-        assert!(symmetric(&heard), "links must be blocked in both directions");
-        heard
+        let senders =
+            measure_connectivity(40, &format!("{{ shape = \"random-graph\"{more} }}"), seed);
+        assert!(is_symmetric(&senders), "links must be blocked in both directions");
+        senders
     };
     for seed in 0..5 {
         let half = graph("", seed);
-        assert_eq!(groups(&half).len(), 1);
+        assert_eq!(connected_components(&half).len(), 1);
         let kept = links(&half);
         // A spanning tree of 39 links survives, plus half of the other links. The tolerance of 70
         // is five standard deviations.
-        assert!(kept.abs_diff(39 + (whole - 39) / 2) < 70, "{kept} of {whole}");
+        assert!(kept.abs_diff(39 + (total - 39) / 2) < 70, "{kept} of {total}");
         let most = graph(", share = \"95%\"", seed);
-        assert_eq!(groups(&most).len(), 1);
-        assert!(links(&most) < whole / 8);
+        assert_eq!(connected_components(&most).len(), 1);
+        assert!(links(&most) < total / 8);
         assert_eq!(links(&graph(", share = \"100%\"", seed)), 39, "only the spanning tree remains");
-        let torn = graph(", share = \"100%\", connected = false", seed);
-        assert_eq!(groups(&torn).len(), 40);
+        let disconnected = graph(", share = \"100%\", connected = false", seed);
+        assert_eq!(connected_components(&disconnected).len(), 40);
     }
 }
 
 #[test]
-fn a_zone_is_cut_off_with_its_clients() {
+fn zone_partition_includes_clients_in_zone() {
     let cut = |partition: &str| {
         let script = format!(
             r#"set cluster.zones=["a","b"]
@@ -153,14 +158,14 @@ fn a_zone_is_cut_off_with_its_clients() {
     let b = Some("1 + cut partition n2, c2 | n1, n3".to_string());
     assert_eq!(cut("{ isolate = \"b\" }"), b);
     assert_eq!(cut("{ groups = [[\"b\"], [\"others\"]] }"), b);
-    let drawn = cut("\"zone\"");
+    let random_zone = cut("\"zone\"");
     let a = Some("1 + cut partition n1, n3, c1 | n2".to_string());
-    assert!(drawn == a || drawn == b, "{drawn:?}");
+    assert!(random_zone == a || random_zone == b, "{random_zone:?}");
 }
 
 #[test]
-fn a_zone_strikes_its_nodes_wherever_nodes_are_named() {
-    check(
+fn zone_name_as_fault_target_selects_its_nodes() {
+    assert_transcript(
         r#"set cluster.zones={ east = ["n1", "n3"], west = ["n2"] }
            fault { name = "hang", at = "1ms", for = "1ms", nodes = "east", pause = {} }"#,
         expect![[r#"
@@ -175,8 +180,8 @@ fn a_zone_strikes_its_nodes_wherever_nodes_are_named() {
 }
 
 #[test]
-fn who_is_in_several_groups_reaches_all_of_them() {
-    check(
+fn node_in_several_groups_reaches_each_group() {
+    assert_transcript(
         r#"set cluster.nodes=4
            * start: all a
            fault { name = "cut", at = "0s",
@@ -200,8 +205,8 @@ fn who_is_in_several_groups_reaches_all_of_them() {
 }
 
 #[test]
-fn a_cut_with_a_period_comes_and_goes() {
-    check(
+fn periodic_partition_alternates_with_healed_network() {
+    assert_transcript(
         r#"n1 start: set t 5ms
            n1 timer t: send n2 a; set t 10ms
            set scenario.duration=40ms
@@ -225,7 +230,7 @@ fn a_cut_with_a_period_comes_and_goes() {
 }
 
 /// Returns the transcript of five idle nodes under a 100 ms partition.
-fn turns(partition: &str) -> String {
+fn partition_transcript(partition: &str) -> String {
     let script = format!(
         r#"set cluster.nodes=5
            fault {{ name = "cut", at = "1ms", for = "100ms", partition = {partition} }}"#
@@ -234,7 +239,7 @@ fn turns(partition: &str) -> String {
 }
 
 #[test]
-fn a_rolling_cut_isolates_one_node_after_another() {
+fn rolling_partition_isolates_nodes_in_turn() {
     expect![[r#"
         1 + cut partition n5 | n1, n2, n3, n4
         16 ~ cut turns: n4 | n1, n2, n3, n5
@@ -245,11 +250,11 @@ fn a_rolling_cut_isolates_one_node_after_another() {
         91 ~ cut turns: n4 | n1, n2, n3, n5
         101 - cut ends
     "#]]
-    .assert_eq(&turns("{ shape = \"rolling\", period = \"15ms\" }"));
+    .assert_eq(&partition_transcript("{ shape = \"rolling\", period = \"15ms\" }"));
 }
 
 #[test]
-fn a_swizzle_cuts_nodes_off_one_by_one_and_lets_them_back_in_another_order() {
+fn swizzle_isolates_and_reconnects_nodes_in_different_orders() {
     let all = "[\"n1\", \"n2\", \"n3\", \"n4\"]";
     let swizzle = format!("{{ shape = \"swizzle\", period = \"10ms\", among = {all} }}");
     expect![[r#"
@@ -265,23 +270,23 @@ fn a_swizzle_cuts_nodes_off_one_by_one_and_lets_them_back_in_another_order() {
         91 ~ cut turns: n1, n2 | n3, n4, n5
         101 - cut ends
     "#]]
-    .assert_eq(&turns(&swizzle));
+    .assert_eq(&partition_transcript(&swizzle));
 }
 
 #[test]
-fn a_flapping_cut_is_of_one_node() {
+fn flapping_partition_always_isolates_same_node() {
     expect![[r#"
         1 + cut partition n4 | n1, n2, n3, n5
         39.983 ~ cut turns: whole
         75.617 ~ cut turns: n4 | n1, n2, n3, n5
         101 - cut ends
     "#]]
-    .assert_eq(&turns("{ shape = \"flapping\", period = \"20ms..40ms\" }"));
+    .assert_eq(&partition_transcript("{ shape = \"flapping\", period = \"20ms..40ms\" }"));
 }
 
 #[test]
-fn a_cut_that_changes_ends_with_the_storm() {
-    check(
+fn rolling_partition_ends_when_calm_starts() {
+    assert_transcript(
         r#"set scenario.calm=900ms
            n1 start: set t 150ms
            n1 timer t: all a

@@ -1,31 +1,31 @@
 //! Tests of the decisions that a plan can pin: the delivery of individual messages, the client
 //! operations, and the event after which the run is reseeded.
 
-use crate::laws::{busy, cases, recorded};
-use crate::script::{self, Script, plan, run_plan, run_streamed};
+use crate::laws::{busy_plan, fixed_seed_config, run_recorded};
+use crate::script::{self, Script, plan, run_over_streams, run_plan};
 use expect_test::expect;
 use proptest::prelude::*;
-use squall_engine::plan::{NamedFate, Override, Plan, Reseed};
-use squall_engine::run::{Unwatched, run};
+use squall_engine::plan::{NamedDelivery, Override, Plan, Reseed};
+use squall_engine::run::{NullObserver, run};
 use squall_engine::scenario::tables::Consistency;
-use squall_engine::subject::{Of, Subject};
+use squall_engine::subject::{ProtocolSubject, Subject};
 use squall_engine::units::Span;
 
-fn named(to: &str, kind: &str, nth: u64, fate: NamedFate) -> Override {
+fn override_from_n1(to: &str, kind: &str, nth: u64, delivery: NamedDelivery) -> Override {
     let (from, to, kind) = ("n1".to_string(), to.to_string(), kind.to_string());
-    Override { from, to, kind, nth, fate, copy: None }
+    Override { from, to, kind, nth, fate: delivery, copy: None }
 }
 
-const TALK: &str = "set network.latency=1ms..5ms\nset network.loss=20%
+const LOSSY_SENDS: &str = "set network.latency=1ms..5ms\nset network.loss=20%
                     n1 start: send n2 a; send n2 a; send n3 a; send n2 b; send n2 a";
 
-fn fates(plan: Plan) -> String {
+fn run_transcript(plan: Plan) -> String {
     run_plan(plan).transcript
 }
 
 #[test]
-fn a_named_message_is_lost_put_off_or_doubled_and_all_others_keep_their_fates() {
-    let mut fixed = plan(TALK, 1);
+fn overrides_drop_delay_or_duplicate_only_matching_messages() {
+    let mut fixed = plan(LOSSY_SENDS, 1);
     expect![[r#"
         0 n1 a from n1 to n2 lost
         0 n1 a from n1 to n2 lost
@@ -33,12 +33,12 @@ fn a_named_message_is_lost_put_off_or_doubled_and_all_others_keep_their_fates() 
         2.428 n2 gets a from n1
         4.348 n2 gets b from n1
     "#]]
-    .assert_eq(&fates(fixed.clone()));
-    let after = |millis| NamedFate::After(Span::millis(millis));
+    .assert_eq(&run_transcript(fixed.clone()));
+    let after = |millis| NamedDelivery::After(Span::millis(millis));
     fixed.overrides = vec![
-        named("n2", "a", 2, NamedFate::Drop),
-        named("n2", "b", 1, after(40)),
-        Override { copy: Some(Span::millis(30)), ..named("n2", "a", 3, after(20)) },
+        override_from_n1("n2", "a", 2, NamedDelivery::Drop),
+        override_from_n1("n2", "b", 1, after(40)),
+        Override { copy: Some(Span::millis(30)), ..override_from_n1("n2", "a", 3, after(20)) },
     ];
     expect![[r#"
         0 n1 a from n1 to n2 lost
@@ -48,16 +48,16 @@ fn a_named_message_is_lost_put_off_or_doubled_and_all_others_keep_their_fates() 
         30 n2 gets a from n1
         40 n2 gets b from n1
     "#]]
-    .assert_eq(&fates(fixed));
+    .assert_eq(&run_transcript(fixed));
 }
 
 #[test]
-fn a_named_message_crosses_a_cut() {
+fn overridden_message_bypasses_partition() {
     let script = "n1 start: work 1ms; send n2 a; send n2 a
                   fault { name = \"cut\", at = \"0s\", for = \"9ms\",
                   + partition = { isolate = \"n1\" } }";
     let mut fixed = plan(script, 1);
-    fixed.overrides = vec![named("n2", "a", 1, NamedFate::After(Span::millis(3)))];
+    fixed.overrides = vec![override_from_n1("n2", "a", 1, NamedDelivery::After(Span::millis(3)))];
     expect![[r#"
         0 + cut partition n1 | n2, n3
         1 n1 sends a to n2
@@ -66,13 +66,13 @@ fn a_named_message_crosses_a_cut() {
         4 n2 gets a from n1
         9 - cut ends
     "#]]
-    .assert_eq(&fates(fixed));
+    .assert_eq(&run_transcript(fixed));
 }
 
 #[test]
-fn on_a_stream_the_first_attempt_of_a_named_message_is_replaced() {
+fn override_on_stream_affects_only_first_transmission() {
     let mut fixed = plan("n1 start: send n2 a; send n2 b", 1);
-    fixed.overrides = vec![named("n2", "a", 1, NamedFate::Drop)];
+    fixed.overrides = vec![override_from_n1("n2", "a", 1, NamedDelivery::Drop)];
     expect![[r#"
         1 n2 session with n1 is up
         2 n1 session with n2 is up
@@ -80,21 +80,23 @@ fn on_a_stream_the_first_attempt_of_a_named_message_is_replaced() {
         201 n2 gets a from n1
         201 n2 gets b from n1
     "#]]
-    .assert_eq(&run_streamed(fixed).transcript);
+    .assert_eq(&run_over_streams(fixed).transcript);
 }
 
 #[test]
-fn what_a_run_had_no_use_for_is_told() {
+fn unused_overrides_and_operations_are_reported() {
     let mut fixed = plan("set cluster.clients=1\nn1 start: send n2 a\n* ask: reply", 1);
-    fixed.overrides =
-        vec![named("n2", "a", 1, NamedFate::Drop), named("n2", "a", 2, NamedFate::Drop)];
+    fixed.overrides = vec![
+        override_from_n1("n2", "a", 1, NamedDelivery::Drop),
+        override_from_n1("n2", "a", 2, NamedDelivery::Drop),
+    ];
     let operation = |at| squall_engine::plan::PlannedOperation {
         at: None,
         not_before: Some(Span::millis(at)),
         operation: serde_json::json!({ "write": 1 }),
     };
     fixed.operations = Some(vec![vec![operation(5), operation(2_000)]]);
-    let report = Of::<Script>::new().run(&fixed, None).expect("the plan is valid");
+    let report = ProtocolSubject::<Script>::new().run(&fixed, None).expect("the plan is valid");
     assert_eq!(
         report.unapplied,
         ["the 2nd a from n1 to n2 was not sent", "1 operation of c1 did not begin"]
@@ -102,39 +104,42 @@ fn what_a_run_had_no_use_for_is_told() {
 }
 
 #[test]
-fn a_plan_that_names_what_cannot_be_is_refused() {
+fn invalid_overrides_and_operations_are_rejected() {
     let check = |change: fn(&mut Plan), want: &str| {
-        let mut wrong = plan("set cluster.clients=2\n* ask: reply", 1);
-        change(&mut wrong);
-        let error = Of::<Script>::new().check("a.json", &wrong).expect_err("the plan is invalid");
+        let mut invalid = plan("set cluster.clients=2\n* ask: reply", 1);
+        change(&mut invalid);
+        let error = ProtocolSubject::<Script>::new()
+            .check("a.json", &invalid)
+            .expect_err("the plan is invalid");
         assert_eq!(error.to_string(), format!("a.json: plan.{want}"));
     };
     check(
-        |plan| plan.overrides = vec![named("n9", "a", 1, NamedFate::Drop)],
+        |plan| plan.overrides = vec![override_from_n1("n9", "a", 1, NamedDelivery::Drop)],
         "overrides[0].to: nobody is called `n9`",
     );
     check(
-        |plan| plan.overrides = vec![named("n2", "a", 0, NamedFate::Drop)],
+        |plan| plan.overrides = vec![override_from_n1("n2", "a", 0, NamedDelivery::Drop)],
         "overrides[0].nth: must be at least 1",
     );
     check(
-        |plan| plan.overrides = vec![named("n2", "a", 3, NamedFate::Drop); 2],
+        |plan| plan.overrides = vec![override_from_n1("n2", "a", 3, NamedDelivery::Drop); 2],
         "overrides[1]: the 3rd a from n1 to n2 is named twice",
     );
     check(
         |plan| plan.operations = Some(vec![Vec::new(), Vec::new(), Vec::new()]),
-        "operations: no client is called `c3`; there are c1..c2",
+        "operations: no client named `c3`; there are c1..c2",
     );
 }
 
 /// Returns a copy of `plan` that lists the operations its run generated and, if `pin_deliveries` is
 /// set, the outcome of every message.
-fn written_out(plan: &Plan, fates: bool) -> Plan {
-    let (_, decisions) = Of::<Script>::new().record(plan, None).expect("the plan is valid");
+fn pin_decisions(plan: &Plan, pin_deliveries: bool) -> Plan {
+    let (_, decisions) =
+        ProtocolSubject::<Script>::new().record(plan, None).expect("the plan is valid");
     let mut fixed = Plan { operations: Some(decisions.operations), ..plan.clone() };
-    if fates {
-        let kept = decisions.sends.iter().filter(|sent| sent.from != sent.to);
-        fixed.overrides = kept
+    if pin_deliveries {
+        let remote_sends = decisions.sends.iter().filter(|sent| sent.from != sent.to);
+        fixed.overrides = remote_sends
             .map(|sent| Override {
                 from: sent.from.to_string(),
                 to: sent.to.to_string(),
@@ -142,7 +147,7 @@ fn written_out(plan: &Plan, fates: bool) -> Plan {
                 nth: sent.nth,
                 fate: sent
                     .arrival
-                    .map_or(NamedFate::Drop, |after| NamedFate::After(Span::nanos(after))),
+                    .map_or(NamedDelivery::Drop, |after| NamedDelivery::After(Span::nanos(after))),
                 copy: sent.copy.map(Span::nanos),
             })
             .collect();
@@ -151,9 +156,9 @@ fn written_out(plan: &Plan, fates: bool) -> Plan {
     fixed
 }
 
-fn digest(plan: Plan) -> squall_engine::digest::Digest {
-    let (mut sim, _) = script::sim(plan);
-    run(&mut sim, &mut Unwatched).digest
+fn run_digest(plan: Plan) -> squall_engine::digest::Digest {
+    let (mut sim, _) = script::new_sim(plan);
+    run(&mut sim, &mut NullObserver).digest
 }
 
 const CLIENTS: &str = "set cluster.clients=3\nset network.latency=1ms..9ms\nset network.loss=5%
@@ -162,57 +167,57 @@ const CLIENTS: &str = "set cluster.clients=3\nset network.latency=1ms..9ms\nset 
                        * ask: work 100us; reply";
 
 proptest! {
-    #![proptest_config(cases(40))]
+    #![proptest_config(fixed_seed_config(40))]
     #[test]
-    fn a_plan_that_lists_what_its_run_drew_runs_the_same(seed in any::<u64>(), way in 0..3) {
-        let arrivals = ["closed", "{ poisson = \"200/s\" }", "{ even = \"100/s\" }"][way as usize];
+    fn pinning_operations_preserves_digest(seed in any::<u64>(), arrivals_index in 0..3) {
+        let arrivals = ["closed", "{ poisson = \"200/s\" }", "{ even = \"100/s\" }"][arrivals_index as usize];
         let script = format!("{CLIENTS}\nset workload.arrivals={arrivals}");
-        let drawn = plan(&script, seed);
-        let listed = written_out(&drawn, false);
+        let original = plan(&script, seed);
+        let listed = pin_decisions(&original, false);
         prop_assert!(listed.operations.iter().flatten().flatten().count() > 10);
         // The plan survives a JSON round trip.
         let text = serde_json::to_string(&listed).expect("the plan serializes");
         let read: Plan = serde_json::from_str(&text).expect("the plan deserializes");
         prop_assert_eq!(&read, &listed);
-        prop_assert_eq!(digest(read), digest(drawn));
+        prop_assert_eq!(run_digest(read), run_digest(original));
     }
 
     #[test]
-    fn a_plan_that_names_the_fate_of_every_message_needs_no_seed_for_them(seed in any::<u64>()) {
-        let drawn = plan(CLIENTS, seed);
-        let named = written_out(&drawn, true);
-        prop_assert!(named.overrides.iter().any(|one| one.fate == NamedFate::Drop));
-        let other = Plan { overrides: Vec::new(), ..named.clone() };
-        prop_assert_eq!(digest(named), digest(drawn.clone()));
-        prop_assert_ne!(digest(other), digest(drawn));
+    fn pinning_all_deliveries_makes_network_seed_irrelevant(seed in any::<u64>()) {
+        let original = plan(CLIENTS, seed);
+        let pinned = pin_decisions(&original, true);
+        prop_assert!(pinned.overrides.iter().any(|one| one.fate == NamedDelivery::Drop));
+        let other = Plan { overrides: Vec::new(), ..pinned.clone() };
+        prop_assert_eq!(run_digest(pinned), run_digest(original.clone()));
+        prop_assert_ne!(run_digest(other), run_digest(original));
     }
 
     #[test]
-    fn after_the_event_of_a_reseed_and_not_before_a_run_goes_another_way(
+    fn reseeded_run_diverges_only_after_reseed_event(
         seed in any::<u64>(),
         event in 20u64..400,
     ) {
-        let drawn = busy(seed);
-        let anew = |seed| {
+        let original = busy_plan(seed);
+        let reseeded = |seed| {
             let reseed = Some(Reseed { event, seed, network: None });
-            Plan { reseed, ..drawn.clone() }
+            Plan { reseed, ..original.clone() }
         };
         let lines = |plan| {
-            let transcript = recorded(plan).transcript;
+            let transcript = run_recorded(plan).transcript;
             transcript.lines().map(String::from).collect::<Vec<String>>()
         };
-        let (first, other, third) = (lines(drawn.clone()), lines(anew(7)), lines(anew(8)));
+        let (first, other, third) = (lines(original.clone()), lines(reseeded(7)), lines(reseeded(8)));
         // The transcript omits the initial boot events.
-        let kept = event as usize - 5;
-        prop_assert_eq!(&first[..kept], &other[..kept]);
+        let prefix_len = event as usize - 5;
+        prop_assert_eq!(&first[..prefix_len], &other[..prefix_len]);
         prop_assert_ne!(&first, &other);
         prop_assert_ne!(&third, &other);
-        prop_assert_eq!(digest(anew(7)), digest(anew(7)));
+        prop_assert_eq!(run_digest(reseeded(7)), run_digest(reseeded(7)));
     }
 }
 
 #[test]
-fn a_fault_whose_time_is_drawn_draws_it_again_if_it_has_not_begun() {
+fn reseed_resamples_start_times_of_pending_faults() {
     let script = "n1 start: set t 100ms
                   n1 timer t: set t 100ms
                   fault { name = \"early\", at = \"10ms..20ms\", for = \"1ms\",
@@ -221,19 +226,19 @@ fn a_fault_whose_time_is_drawn_draws_it_again_if_it_has_not_begun() {
                   + nodes = \"n2\", pause = {} }
                   fault { name = \"fixed\", at = \"500ms\", for = \"1ms\",
                   + nodes = \"n3\", pause = {} }";
-    let strikes = |reseed: Option<Reseed>| {
-        let report = Of::<Script>::new()
+    let injection_times = |reseed: Option<Reseed>| {
+        let report = ProtocolSubject::<Script>::new()
             .run(&Plan { reseed, ..plan(script, 3) }, None)
             .expect("the plan is valid");
-        let strikes = report.outcome.strikes.into_iter();
-        strikes
-            .map(|strike| (strike.fault, strike.at))
+        let injections = report.outcome.strikes.into_iter();
+        injections
+            .map(|injection| (injection.fault, injection.at))
             .collect::<std::collections::BTreeMap<_, _>>()
     };
-    let first = strikes(None);
+    let first = injection_times(None);
     let reseed = |seed| Some(Reseed { event: 8, seed, network: None });
     for seed in 0..20 {
-        let other = strikes(reseed(seed));
+        let other = injection_times(reseed(seed));
         assert_eq!(other.len(), 3);
         assert_eq!((other["early"], other["fixed"]), (first["early"], first["fixed"]));
         assert!(other["late"] != first["late"] && other["late"] > first["early"]);
@@ -241,10 +246,10 @@ fn a_fault_whose_time_is_drawn_draws_it_again_if_it_has_not_begun() {
 }
 
 #[test]
-fn convergence_has_the_name_that_it_has_in_checked_files_too() {
+fn converged_is_an_alias_for_convergent() {
     let consistency = |name: &str| {
         let text = format!("[cluster]\nnodes = 1\n[checks]\nconsistency = \"{name}\"");
-        crate::support::plan::<crate::support::One>(&text, 1).0.checks.consistency
+        crate::support::plan::<crate::support::SingleRegister>(&text, 1).0.checks.consistency
     };
     assert_eq!(consistency("converged"), Some(Consistency::Convergent));
     assert_eq!(consistency("convergent"), consistency("converged"));

@@ -1,12 +1,12 @@
 //! Tests of process faults: permanent crashes, disk wipes, restarts with a new configuration, and
 //! slow nodes.
 
-use crate::script::{check, plan, run, run_plan};
+use crate::script::{assert_transcript, plan, run, run_plan};
 use expect_test::expect;
 
 #[test]
-fn a_node_that_crashes_for_good_is_down_in_the_calm_and_for_every_other_fault() {
-    check(
+fn permanently_crashed_node_never_restarts() {
+    assert_transcript(
         r#"set scenario.calm=500ms
            n2 start: set t 600ms
            n2 timer t: all a
@@ -32,8 +32,8 @@ fn a_node_that_crashes_for_good_is_down_in_the_calm_and_for_every_other_fault() 
 }
 
 #[test]
-fn a_wipe_takes_the_disk_and_a_crash_leaves_it() {
-    check(
+fn wipe_erases_disk_but_crash_preserves_it() {
+    assert_transcript(
         r#"* start: append f old; sync
            * restart: note read f; note files
            fault { name = "wipe", at = "10ms", nodes = "n1", wipe = { down = "1ms" } }
@@ -65,8 +65,8 @@ fn a_wipe_takes_the_disk_and_a_crash_leaves_it() {
 }
 
 #[test]
-fn a_whole_cluster_crashes_at_once() {
-    check(
+fn all_nodes_can_crash_simultaneously() {
+    assert_transcript(
         r#"* start: append f x
            * restart: note files
            fault { name = "power", at = "10ms", nodes = "all",
@@ -85,8 +85,8 @@ fn a_whole_cluster_crashes_at_once() {
 }
 
 #[test]
-fn a_rolling_restart_changes_the_configuration_of_one_node_after_another() {
-    check(
+fn rolling_restart_reconfigures_nodes_one_at_a_time() {
+    assert_transcript(
         r#"* start: set t 100ms; append f x
            * restart: set t 100ms; note files
            * timer t: note old
@@ -125,8 +125,8 @@ fn a_rolling_restart_changes_the_configuration_of_one_node_after_another() {
 }
 
 #[test]
-fn a_restart_that_the_calm_overtakes_leaves_the_rest_as_they_were() {
-    check(
+fn rolling_restart_skips_remaining_nodes_when_calm_starts() {
+    assert_transcript(
         r#"set scenario.calm=970ms
            * restart: note again
            fault { name = "roll", at = "10ms", nodes = "all", restart = { down = "15ms",
@@ -144,8 +144,8 @@ fn a_restart_that_the_calm_overtakes_leaves_the_rest_as_they_were() {
 }
 
 #[test]
-fn a_slow_node_works_and_syncs_longer_by_the_greatest_factor() {
-    check(
+fn overlapping_slow_faults_apply_largest_factor() {
+    assert_transcript(
         r#"* a: work 1ms; append f x; sync; send n3 done
            n3 start: set t 10ms
            n3 timer t: send n1 a; send n2 a; set t 50ms
@@ -197,7 +197,7 @@ fn a_slow_node_works_and_syncs_longer_by_the_greatest_factor() {
 }
 
 #[test]
-fn drawn_faults_of_processes_strike() {
+fn chaos_injects_wipe_restart_and_slow_faults() {
     let script = "set scenario.calm=200ms\nset budget.wiped=3
         set chaos.wipe={ every = \"50ms\", down = \"1ms..20ms\" }
         set chaos.restart={ every = \"50ms\", down = \"1ms..20ms\",
@@ -206,17 +206,21 @@ fn drawn_faults_of_processes_strike() {
         + disk = \"1x..3x\" }
         n1 restart: note old; append f x";
     for kind in ["wipe", "restart", "slow"] {
-        let struck = (0..5).map(|seed| {
+        let counts = (0..5).map(|seed| {
             let outcome = run_plan(plan(script, seed)).outcome;
-            let of_kind = |strike: &&_| {
-                let strike: &squall_engine::sim::Strike = strike;
-                strike.kind == kind && strike.skipped.is_none()
+            let of_kind = |injection: &&_| {
+                let injection: &squall_engine::sim::Injection = injection;
+                injection.kind == kind && injection.skipped.is_none()
             };
             outcome.strikes.iter().filter(of_kind).count()
         });
-        assert!(struck.sum::<usize>() > 30, "{kind}");
+        assert!(counts.sum::<usize>() > 30, "{kind}");
     }
-    let ran = (0..9).map(|seed| run_plan(plan(script, seed)).transcript).collect::<String>();
-    assert!(ran.contains("restarts new") && ran.contains("restarts old"), "{ran}");
+    let transcripts =
+        (0..9).map(|seed| run_plan(plan(script, seed)).transcript).collect::<String>();
+    assert!(
+        transcripts.contains("restarts new") && transcripts.contains("restarts old"),
+        "{transcripts}"
+    );
     assert!(!run(script).transcript.contains("violated"));
 }

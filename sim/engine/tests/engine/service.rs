@@ -3,19 +3,19 @@
 use crate::script::{self, Script};
 use expect_test::{Expect, expect};
 use squall_engine::scenario::Document;
-use squall_engine::subject::{Of, Planner};
+use squall_engine::subject::{Planner, ProtocolSubject};
 
 /// Runs a script and compares its violation message, or "passed", with `want`.
 #[track_caller]
-fn ends(script: &str, want: Expect) {
+fn assert_verdict(script: &str, want: Expect) {
     let transcript = script::run(script).transcript;
     let last = transcript.lines().last().filter(|line| line.starts_with("violated"));
-    let told = last.unwrap_or("passed").replace(": ", ":\n").replace(", ", ",\n");
-    want.assert_eq(&format!("{told}\n"));
+    let verdict = last.unwrap_or("passed").replace(": ", ":\n").replace(", ", ",\n");
+    want.assert_eq(&format!("{verdict}\n"));
 }
 
 #[test]
-fn clients_are_served_while_a_fault_lasts_or_not() {
+fn served_within_fails_only_when_outage_exceeds_limit() {
     let script = |lasts: &str, timeout: &str| {
         format!(
             "set cluster.clients=2\nset checks.served_within=100ms\nset workload.timeout={timeout}
@@ -24,22 +24,22 @@ fn clients_are_served_while_a_fault_lasts_or_not() {
              + pause = {{}} }}"
         )
     };
-    ends(
+    assert_verdict(
         &script("90ms", "20ms"),
         expect![[r#"
         passed
     "#]],
     );
-    ends(
+    assert_verdict(
         &script("200ms", "20ms"),
         expect![[r#"
         violated service/unserved at #929:
         no client had an answer from 300.000 ms to 400.000 ms,
         which is 100ms:
-        whatever they asked before was given up
+        their earlier operations were abandoned
     "#]],
     );
-    ends(
+    assert_verdict(
         &script("200ms", "1s"),
         expect![[r#"
         violated service/unserved at #909:
@@ -53,8 +53,8 @@ fn clients_are_served_while_a_fault_lasts_or_not() {
 }
 
 #[test]
-fn nobody_who_wants_nothing_is_kept_waiting() {
-    ends(
+fn served_within_ignores_idle_periods() {
+    assert_verdict(
         "set cluster.clients=1\nset checks.served_within=50ms\nset workload.timeout=20ms
          set workload.arrivals={ even = \"5/s\" }\nn1 start: set t 1ms",
         expect![[r#"
@@ -64,17 +64,17 @@ fn nobody_who_wants_nothing_is_kept_waiting() {
 }
 
 #[test]
-fn a_role_has_too_many_nodes_for_too_long_or_too_few() {
+fn role_count_out_of_bounds_fails_after_grace_period() {
     let roles = |bounds: &str, script: &str| {
         format!("set checks.roles={{ leader = {{ {bounds}, for = \"100ms\" }} }}\n{script}")
     };
-    let handover = |ends: &str| {
+    let handover = |step_down_at: &str| {
         format!(
-            "n1 start: role leader 1; set t {ends}\nn1 timer t: role follower 1
+            "n1 start: role leader 1; set t {step_down_at}\nn1 timer t: role follower 1
              n2 start: set t 300ms\nn2 timer t: role leader 1"
         )
     };
-    ends(
+    assert_verdict(
         &roles("max = 1", &handover("500ms")),
         expect![[r#"
         violated roles/count at #4:
@@ -86,13 +86,13 @@ fn a_role_has_too_many_nodes_for_too_long_or_too_few() {
         n2 hold it
     "#]],
     );
-    ends(
+    assert_verdict(
         &roles("max = 1", &handover("390ms")),
         expect![[r#"
         passed
     "#]],
     );
-    ends(
+    assert_verdict(
         &roles("min = 1, max = 1", "n1 start: set t 50ms\nn1 timer t: role leader 1"),
         expect![[r#"
             passed
@@ -100,7 +100,7 @@ fn a_role_has_too_many_nodes_for_too_long_or_too_few() {
     );
     let crash = r#"n1 start: role leader 1
         fault { name = "die", at = "300ms", nodes = "n1", crash = { down = "200ms" } }"#;
-    ends(
+    assert_verdict(
         &roles("min = 1", crash),
         expect![[r#"
         violated roles/nobody at #5:
@@ -108,28 +108,28 @@ fn a_role_has_too_many_nodes_for_too_long_or_too_few() {
         and for 100ms,
         since 300.000 ms,
         it has not been:
-        nobody holds it
+        no node holds it
     "#]],
     );
 }
 
 #[test]
-fn checks_that_nothing_can_break_are_refused() {
-    let told = |checks: &str| {
+fn invalid_service_and_role_checks_are_rejected() {
+    let validate = |checks: &str| {
         let text = format!("[cluster]\nnodes = 3\n[checks]\n{checks}");
         let document = Document::parse_in_test("s.toml", &text, "script").expect("it is TOML");
-        let planner = Planner::new(const { &Of::<Script>::new() }, document);
+        let planner = Planner::new(const { &ProtocolSubject::<Script>::new() }, document);
         planner.err().map_or("fine".to_string(), |error| error.to_string())
     };
-    expect!["s.toml:4:17: there are no clients who could be served"]
-        .assert_eq(&told("served_within = \"1s\""));
+    expect!["s.toml:4:17: there are no clients to serve"]
+        .assert_eq(&validate("served_within = \"1s\""));
     expect!["s.toml:4:7: script has no role `leadr`; did you mean `leader`?"]
-        .assert_eq(&told("roles.leadr = { max = 1 }"));
+        .assert_eq(&validate("roles.leadr = { max = 1 }"));
     expect!["s.toml:4:7: `leader` has neither `min` nor `max`"]
-        .assert_eq(&told("roles.leader = {}"));
+        .assert_eq(&validate("roles.leader = {}"));
     expect!["s.toml:4:24: nothing is at least 2 and at most 1"]
-        .assert_eq(&told("roles.leader = { min = 2, max = 1 }"));
+        .assert_eq(&validate("roles.leader = { min = 2, max = 1 }"));
     expect!["s.toml:4:18: `min` needs `for`: when the run begins no node has a role"]
-        .assert_eq(&told("roles.leader = { min = 1 }"));
-    expect!["fine"].assert_eq(&told("roles.leader = { min = 1, for = \"1 s\" }"));
+        .assert_eq(&validate("roles.leader = { min = 1 }"));
+    expect!["fine"].assert_eq(&validate("roles.leader = { min = 1, for = \"1 s\" }"));
 }

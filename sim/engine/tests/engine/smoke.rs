@@ -1,10 +1,10 @@
 //! An end-to-end smoke test of the engine.
 
-use crate::support::{One, plan};
+use crate::support::{SingleRegister, plan};
 use squall_engine::run::{Ending, run_plan};
 
 #[test]
-fn a_register_on_one_node_is_linearizable_through_crashes_and_loss() {
+fn single_copy_register_is_linearizable_under_faults() {
     let text = r#"
         [cluster]
         nodes = 3
@@ -30,8 +30,8 @@ fn a_register_on_one_node_is_linearizable_through_crashes_and_loss() {
         pause = {}
     "#;
     for seed in 0..20 {
-        let (plan, config) = plan::<One>(text, seed);
-        let outcome = run_plan::<One>(&plan, config);
+        let (plan, config) = plan::<SingleRegister>(text, seed);
+        let outcome = run_plan::<SingleRegister>(&plan, config);
         assert_eq!(outcome.ending, Ending::Passed, "seed {seed}: {:?}", outcome.stats);
         assert!(outcome.stats.ok > 500, "{:?}", outcome.stats);
     }

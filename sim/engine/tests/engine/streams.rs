@@ -1,22 +1,22 @@
 //! Tests of stream links, with one test for each documented guarantee about sessions.
 
-use crate::script::{Ran, plan, run_streamed, streamed_digest};
+use crate::script::{ScriptRun, digest_over_streams, plan, run_over_streams};
 use expect_test::expect;
 use proptest::prelude::*;
 use squall_engine::{plan::PlannedOperation, units::Span};
 
-fn run(script: &str) -> Ran {
-    run_streamed(plan(script, 1))
+fn run_stream_script(script: &str) -> ScriptRun {
+    run_over_streams(plan(script, 1))
 }
 
 #[track_caller]
-fn check(script: &str, want: expect_test::Expect) {
-    want.assert_eq(&run(script).transcript);
+fn assert_stream_transcript(script: &str, want: expect_test::Expect) {
+    want.assert_eq(&run_stream_script(script).transcript);
 }
 
 #[test]
-fn the_first_send_opens_a_session_and_each_end_is_told_when_it_hears_of_the_other() {
-    check(
+fn first_send_opens_session_and_notifies_both_ends() {
+    assert_stream_transcript(
         "n1 start: send n2 a
          n1 up n2: note hello
          n2 a: send n1 b",
@@ -30,8 +30,8 @@ fn the_first_send_opens_a_session_and_each_end_is_told_when_it_hears_of_the_othe
 }
 
 #[test]
-fn there_is_one_session_per_pair_though_both_ends_send_first() {
-    check(
+fn simultaneous_open_creates_one_session() {
+    assert_stream_transcript(
         "n1 start: send n2 a
          n2 start: send n1 b",
         expect![[r#"
@@ -44,24 +44,26 @@ fn there_is_one_session_per_pair_though_both_ends_send_first() {
 }
 
 /// Returns the messages that `node` received, in order.
-fn got(ran: &Ran, who: &str) -> Vec<String> {
-    let gets = format!(" {who} gets ");
-    let lines = ran.transcript.lines().filter_map(|line| line.split_once(&gets));
-    lines.map(|(_, word)| word.split(' ').next().unwrap_or_default().to_string()).collect()
+fn received_messages(result: &ScriptRun, node: &str) -> Vec<String> {
+    let gets = format!(" {node} gets ");
+    let lines = result.transcript.lines().filter_map(|line| line.split_once(&gets));
+    lines.map(|(_, token)| token.split(' ').next().unwrap_or_default().to_string()).collect()
 }
 
 #[test]
-fn it_is_in_order_each_way() {
-    let ran = run("set network.latency=1ms..100ms
+fn messages_arrive_in_order_in_both_directions() {
+    let result = run_stream_script(
+        "set network.latency=1ms..100ms
                    n1 start: send n2 a; send n2 b; send n2 c; send n2 d; send n2 e; send n2 f
-                   n2 start: send n1 u; send n1 v; send n1 w; send n1 x; send n1 y; send n1 z");
-    assert_eq!(got(&ran, "n2").concat(), "abcdef");
-    assert_eq!(got(&ran, "n1").concat(), "uvwxyz");
+                   n2 start: send n1 u; send n1 v; send n1 w; send n1 x; send n1 y; send n1 z",
+    );
+    assert_eq!(received_messages(&result, "n2").concat(), "abcdef");
+    assert_eq!(received_messages(&result, "n1").concat(), "uvwxyz");
 }
 
 #[test]
-fn a_lost_segment_is_sent_again_holding_back_what_follows() {
-    check(
+fn lost_segment_is_retransmitted_and_blocks_later_messages() {
+    assert_stream_transcript(
         r#"n1 start: send n2 a; work 10ms; send n2 b; work 10ms; send n2 c
            fault { name = "cut", at = "9ms", for = "2ms",
            + partition = { one_way = [["n1"], ["n2"]] } }"#,
@@ -81,8 +83,8 @@ fn a_lost_segment_is_sent_again_holding_back_what_follows() {
 }
 
 #[test]
-fn the_timeout_doubles() {
-    check(
+fn retransmission_timeout_doubles() {
+    assert_stream_transcript(
         r#"set scenario.duration=2s
            n1 start: send n2 a; work 10ms; send n2 b
            fault { name = "cut", at = "5ms", for = "1s", partition = { isolate = "n2" } }"#,
@@ -102,8 +104,8 @@ fn the_timeout_doubles() {
 }
 
 #[test]
-fn an_end_whose_data_is_unacknowledged_for_the_session_timeout_sees_down() {
-    check(
+fn session_times_out_on_unacknowledged_data() {
+    assert_stream_transcript(
         r#"set network.stream.session_timeout=300ms
            n1 start: send n2 a; work 10ms; send n2 b
            fault { name = "cut", at = "5ms", partition = { isolate = "n2" } }"#,
@@ -126,8 +128,8 @@ const HALF_OPEN: &str = r#"set network.stream.session_timeout=300ms
     fault { name = "cut", at = "5ms", for = "395ms", partition = { isolate = "n2" } }"#;
 
 #[test]
-fn the_other_end_sees_down_by_its_own_timeout() {
-    check(
+fn each_end_times_out_independently() {
+    assert_stream_transcript(
         r#"set network.stream.session_timeout=300ms
            n1 start: send n2 a; work 10ms; send n2 b
            n2 start: set t 200ms
@@ -149,8 +151,8 @@ fn the_other_end_sees_down_by_its_own_timeout() {
 }
 
 #[test]
-fn the_other_end_sees_down_when_a_new_session_reaches_it() {
-    check(
+fn new_session_closes_half_open_session() {
+    assert_stream_transcript(
         &format!("{HALF_OPEN}\nn1 timer t: send n2 new"),
         expect![[r#"
         1 n2 session with n1 is up
@@ -172,8 +174,8 @@ fn the_other_end_sees_down_when_a_new_session_reaches_it() {
 }
 
 #[test]
-fn who_is_back_is_told_apart_from_who_is_new() {
-    check(
+fn had_session_distinguishes_reconnect_from_first_connect() {
+    assert_stream_transcript(
         &format!("{HALF_OPEN}\nn1 timer t: send n2 new\n* back n1: note back\n* up n1: note new"),
         expect![[r#"
             1 n2 session with n1 is up · new
@@ -195,11 +197,11 @@ fn who_is_back_is_told_apart_from_who_is_new() {
 }
 
 #[test]
-fn the_other_end_sees_down_when_what_it_sends_in_the_old_session_is_reset() {
-    let speaks =
+fn send_on_half_open_session_triggers_reset() {
+    let n2_sends =
         "n2 start: set t 500ms\nn2 timer t: send n1 old; send n1 older\nn2 down n1: send n1 new";
-    check(
-        &format!("{HALF_OPEN}\n{speaks}"),
+    assert_stream_transcript(
+        &format!("{HALF_OPEN}\n{n2_sends}"),
         expect![[r#"
         1 n2 session with n1 is up
         1 n2 gets a from n1
@@ -221,16 +223,16 @@ fn the_other_end_sees_down_when_what_it_sends_in_the_old_session_is_reset() {
 }
 
 #[test]
-fn an_end_that_sends_nothing_stays_half_open() {
-    let transcript = run(HALF_OPEN).transcript;
+fn idle_peer_stays_half_open() {
+    let transcript = run_stream_script(HALF_OPEN).transcript;
     assert!(transcript.contains("n1 session with n2 is down"), "{transcript}");
     assert!(!transcript.contains("n2 session with n1 is down"), "{transcript}");
 }
 
 #[test]
-fn nothing_of_an_old_session_arrives_in_a_later_one() {
+fn messages_from_old_session_are_discarded() {
     // Message `a` is held until 100 ms. Meanwhile, n1 restarts and sends `b` in a new session.
-    check(
+    assert_stream_transcript(
         r#"n1 start: work 5ms; send n2 a
            n1 restart: work 5ms; send n2 b
            fault { name = "hold", at = "1ms", for = "99ms", hold = { from = "n1" } }
@@ -252,8 +254,8 @@ fn nothing_of_an_old_session_arrives_in_a_later_one() {
 }
 
 #[test]
-fn sends_while_down_start_a_new_session_and_wait() {
-    check(
+fn sends_after_disconnect_are_queued_in_new_session() {
+    assert_stream_transcript(
         r#"set network.stream.session_timeout=300ms
            n1 start: send n2 a; work 10ms; send n2 b
            n1 down n2: send n2 c; send n2 d
@@ -278,8 +280,8 @@ fn sends_while_down_start_a_new_session_and_wait() {
 }
 
 #[test]
-fn the_buffer_is_bounded_and_a_send_too_many_ends_the_session() {
-    check(
+fn send_buffer_overflow_closes_session() {
+    assert_stream_transcript(
         r#"set network.stream.buffer=3
            n1 start: send n2 a; work 10ms; send n2 b; send n2 c; send n2 d; send n2 e; send n2 f
            n1 down n2: send n2 new
@@ -308,8 +310,8 @@ fn the_buffer_is_bounded_and_a_send_too_many_ends_the_session() {
 }
 
 #[test]
-fn what_is_sent_before_a_node_is_told_of_down_belongs_to_the_old_session() {
-    check(
+fn send_before_disconnect_notification_uses_old_session() {
+    assert_stream_transcript(
         r#"set network.stream={ session_timeout = "50ms", retransmit = "50ms" }
            n1 start: send n2 a; work 10ms; send n2 b; work 100ms; send n2 c
            n1 down n2: send n2 d
@@ -333,8 +335,8 @@ fn what_is_sent_before_a_node_is_told_of_down_belongs_to_the_old_session() {
 }
 
 #[test]
-fn a_crash_and_a_restart_give_resets() {
-    check(
+fn send_to_restarted_peer_triggers_reset() {
+    assert_stream_transcript(
         r#"n1 start: send n2 a; set t 50ms
            n1 timer t: send n2 b
            n1 down n2: send n2 c
@@ -357,8 +359,8 @@ fn a_crash_and_a_restart_give_resets() {
 }
 
 #[test]
-fn a_node_that_restarts_and_speaks_first_ends_the_old_session_at_its_peers() {
-    check(
+fn send_from_restarted_node_closes_old_session() {
+    assert_stream_transcript(
         r#"n1 start: send n2 a
            n1 restart: send n2 b
            fault { name = "die", at = "10ms", nodes = "n1", crash = { down = "10ms" } }"#,
@@ -379,29 +381,33 @@ fn a_node_that_restarts_and_speaks_first_ends_the_old_session_at_its_peers() {
 }
 
 #[test]
-fn a_full_inbox_pushes_back_and_keeps_the_session_up() {
-    let ran = run("set limits.inbox=2
+fn full_inbox_applies_backpressure_without_closing_session() {
+    let result = run_stream_script(
+        "set limits.inbox=2
                    set network.stream={ session_timeout = \"120ms\", retransmit = \"120ms\" }
                    n1 start: send n2 a; send n2 b; send n2 c; send n2 d; send n2 e; send n2 f
-                   n2 a: work 100ms\nn2 b: work 100ms\nn2 c: work 100ms\nn2 d: work 100ms");
-    assert_eq!(got(&ran, "n2").concat(), "abcdef", "{}", ran.transcript);
-    assert!(!ran.transcript.contains("down"), "{}", ran.transcript);
-    assert_eq!(ran.outcome.stats.lost, 0);
+                   n2 a: work 100ms\nn2 b: work 100ms\nn2 c: work 100ms\nn2 d: work 100ms",
+    );
+    assert_eq!(received_messages(&result, "n2").concat(), "abcdef", "{}", result.transcript);
+    assert!(!result.transcript.contains("down"), "{}", result.transcript);
+    assert_eq!(result.outcome.stats.lost, 0);
 }
 
 #[test]
-fn an_end_that_is_pushed_back_for_longer_than_the_session_timeout_asks_on() {
-    let ran = run("set limits.inbox=1
+fn long_backpressure_does_not_time_out_session() {
+    let result = run_stream_script(
+        "set limits.inbox=1
                    set network.stream.session_timeout=120ms\nset network.stream.retransmit=20ms
                    n1 start: send n2 a; send n2 b; send n2 c; send n2 d
-                   n2 a: work 700ms");
-    assert_eq!(got(&ran, "n2").concat(), "abcd", "{}", ran.transcript);
-    assert!(!ran.transcript.contains("down"), "{}", ran.transcript);
-    assert!(ran.transcript.contains("to n2 again"), "{}", ran.transcript);
+                   n2 a: work 700ms",
+    );
+    assert_eq!(received_messages(&result, "n2").concat(), "abcd", "{}", result.transcript);
+    assert!(!result.transcript.contains("down"), "{}", result.transcript);
+    assert!(result.transcript.contains("to n2 again"), "{}", result.transcript);
 }
 
 #[test]
-fn clients_are_participants_too() {
+fn clients_also_use_sessions() {
     let script = r#"set cluster.clients=1
         set workload.timeout=400ms
         set network.stream={ session_timeout = "150ms", retransmit = "150ms" }
@@ -409,12 +415,12 @@ fn clients_are_participants_too() {
         fault { name = "cut", at = "100ms", for = "300ms",
         + partition = { groups = [["n1"], ["c1"]] } }"#;
     let mut plan = plan(script, 1);
-    let one = |at: u64| PlannedOperation {
+    let write_at = |at: u64| PlannedOperation {
         at: Some(Span::millis(at)),
         not_before: None,
         operation: serde_json::json!({ "write": at }),
     };
-    plan.operations = Some(vec![vec![one(50), one(150), one(600)]]);
+    plan.operations = Some(vec![vec![write_at(50), write_at(150), write_at(600)]]);
     expect![[r#"
         50 c1 invokes Write 50
         51 n1 session with c1 is up
@@ -433,12 +439,12 @@ fn clients_are_participants_too() {
         602 c1 session with n1 is up
         602 c1 gets tell 3 from n1
     "#]]
-    .assert_eq(&run_streamed(plan).transcript);
+    .assert_eq(&run_over_streams(plan).transcript);
 }
 
 #[test]
-fn a_message_to_oneself_needs_no_session() {
-    check(
+fn message_to_self_needs_no_session() {
+    assert_stream_transcript(
         "n1 start: send n1 a",
         expect![[r#"
         0 n1 gets a from n1
@@ -448,7 +454,7 @@ fn a_message_to_oneself_needs_no_session() {
 
 /// Returns a script in which n1 sends `count` messages (`w0`, `w1`, …) to n2 at 5 ms intervals, and
 /// two more after a long idle period.
-fn counting(count: u64, more: &str) -> String {
+fn numbered_messages_script(count: u64, more: &str) -> String {
     let at = |number: u64| if number < count { 1 + number * 5 } else { 3_000 + number };
     let numbers = 0..count + 2;
     let timers = numbers.clone().map(|number| format!("set t{number} {}ms", at(number)));
@@ -461,35 +467,35 @@ fn counting(count: u64, more: &str) -> String {
     )
 }
 
-fn numbers(ran: &Ran) -> Vec<u64> {
-    let words = got(ran, "n2");
-    words.iter().map(|word| word[1..].parse().expect("a numbered message")).collect()
+fn received_sequence_numbers(result: &ScriptRun) -> Vec<u64> {
+    let tokens = received_messages(result, "n2");
+    tokens.iter().map(|token| token[1..].parse().expect("a numbered message")).collect()
 }
 
 proptest! {
-    #![proptest_config(crate::laws::cases(24))]
+    #![proptest_config(crate::laws::fixed_seed_config(24))]
 
     #[test]
-    fn a_session_that_stays_up_hands_everything_on_once_and_in_order(seed: u64) {
+    fn live_session_delivers_exactly_once_in_order(seed: u64) {
         let network = "set network.loss=10%\nset network.duplication=20%\n\
                        set network.reordering=20%\nset network.corruption=5%\n\
                        set network.stream.retransmit=40ms\n\
                        set network.stream.session_timeout=60s\nset scenario.duration=60s";
-        let ran = run_streamed(plan(&counting(60, network), seed));
-        prop_assert_eq!(numbers(&ran), (0..62).collect::<Vec<u64>>());
+        let result = run_over_streams(plan(&numbered_messages_script(60, network), seed));
+        prop_assert_eq!(received_sequence_numbers(&result), (0..62).collect::<Vec<u64>>());
     }
 
     #[test]
-    fn a_run_on_streams_is_a_function_of_its_plan_and_watching_changes_nothing(seed: u64) {
-        let plan = plan(crate::laws::BUSY, seed);
-        let watched = run_streamed(plan.clone()).outcome;
-        prop_assert!(watched.events > 1_000, "the run has too few events");
-        prop_assert_eq!(streamed_digest(plan.clone()), watched.digest);
-        prop_assert_eq!(streamed_digest(plan), watched.digest);
+    fn stream_run_is_deterministic_and_unaffected_by_observers(seed: u64) {
+        let plan = plan(crate::laws::BUSY_SCRIPT, seed);
+        let observed = run_over_streams(plan.clone()).outcome;
+        prop_assert!(observed.events > 1_000, "the run has too few events");
+        prop_assert_eq!(digest_over_streams(plan.clone()), observed.digest);
+        prop_assert_eq!(digest_over_streams(plan), observed.digest);
     }
 
     #[test]
-    fn what_a_session_handed_on_when_it_ends_is_a_prefix(seed: u64) {
+    fn interrupted_session_delivers_a_prefix_of_sent_messages(seed: u64) {
         let storm = r#"
             set network.loss=5%
             set network.stream.session_timeout=120ms
@@ -500,19 +506,19 @@ proptest! {
             fault { at = "20ms..300ms", for = "20ms..200ms", nodes = "random 1", pause = {} }
             fault { at = "100ms..400ms", nodes = "n2", crash = { down = "1ms..50ms" } }
             fault { at = "20ms..300ms", for = "20ms..100ms", nodes = "random 1", hold = {} }"#;
-        let ran = run_streamed(plan(&counting(80, storm), seed));
-        let numbers = numbers(&ran);
+        let result = run_over_streams(plan(&numbered_messages_script(80, storm), seed));
+        let numbers = received_sequence_numbers(&result);
         prop_assert!(numbers.is_sorted_by(|a, b| a < b), "duplicated or reordered: {:?}", numbers);
         // Within a single session, n2 receives consecutive sequence numbers.
         let mut last: Option<u64> = None;
-        for line in ran.transcript.lines() {
-            let words: Vec<&str> = line.split(' ').collect();
-            match words[1..] {
+        for line in result.transcript.lines() {
+            let tokens: Vec<&str> = line.split(' ').collect();
+            match tokens[1..] {
                 ["n2", "session", ..] | ["n2", "crashes"] | ["n2", "restarts", ..] => last = None,
-                ["n2", "gets", word, ..] => {
-                    let number: u64 = word[1..].parse().expect("a numbered message");
+                ["n2", "gets", token, ..] => {
+                    let number: u64 = token[1..].parse().expect("a numbered message");
                     if let Some(last) = last {
-                        prop_assert_eq!(number, last + 1, "{}", ran.transcript);
+                        prop_assert_eq!(number, last + 1, "{}", result.transcript);
                     }
                     last = Some(number);
                 }

@@ -21,7 +21,7 @@ pub fn plan<P: Protocol>(text: &str, seed: u64) -> (Plan, P::Config) {
 
 /// A protocol that stores a register on the first node. The other nodes forward requests to that
 /// node.
-pub struct One;
+pub struct SingleRegister;
 
 #[derive(Clone, Debug, Hash)]
 pub enum Message {
@@ -30,11 +30,11 @@ pub enum Message {
 }
 
 #[derive(Debug, Default)]
-pub struct Holder {
+pub struct RegisterNode {
     value: u64,
 }
 
-impl Node for Holder {
+impl Node for RegisterNode {
     type Message = Message;
     type Timer = u8;
 
@@ -69,14 +69,14 @@ impl Node for Holder {
     }
 }
 
-impl Protocol for One {
+impl Protocol for SingleRegister {
     const NAME: &'static str = "one";
     type Config = ();
-    type Node = Holder;
+    type Node = RegisterNode;
     type Model = Register;
 
-    fn node((): &(), _: Boot) -> Holder {
-        Holder::default()
+    fn node((): &(), _: Boot) -> RegisterNode {
+        RegisterNode::default()
     }
 
     fn ask(request: Request<Register>, cluster: &Cluster<'_>) -> (NodeId, Message) {
@@ -97,6 +97,6 @@ impl Protocol for One {
 }
 
 /// Strips trailing zeros, and then a trailing decimal point, from a decimal number.
-pub fn trimmed(number: &str) -> &str {
+pub fn trim_trailing_zeros(number: &str) -> &str {
     number.trim_end_matches('0').trim_end_matches('.')
 }

@@ -1,7 +1,7 @@
 //! Tests of fault triggers: which events fire them, exactly when the fault starts, and which node
 //! the `it` target selects.
 
-use crate::script::{check, run};
+use crate::script::{assert_transcript, run};
 use expect_test::expect;
 
 /// A script in which n2 writes, syncs and sends in a single handler every 10 ms.
@@ -9,7 +9,7 @@ const WRITES: &str = "n2 start: set t 10ms
     n2 timer t: append f x; sync; send n1 a; mark m1; append g y; work 2ms; all b; set t 10ms
     n2 restart: note read f; note read g\n";
 
-fn at_point(when: &str) -> String {
+fn run_with_crash_trigger(when: &str) -> String {
     let fault = format!(
         "fault {{ name = \"die\", nodes = \"it\", when = {{ {when} }}, crash = {{ down = \"1ms\",\n\
          + unsynced = \"drop\" }} }}"
@@ -18,16 +18,16 @@ fn at_point(when: &str) -> String {
 }
 
 #[track_caller]
-fn check_point(when: &str, want: expect_test::Expect) {
-    let transcript = at_point(when);
+fn assert_transcript_until_restart(when: &str, want: expect_test::Expect) {
+    let transcript = run_with_crash_trigger(when);
     let lines = transcript.lines().take_while(|line| !line.contains("restarts")).count();
-    let told: Vec<&str> = transcript.lines().take(lines + 1).collect();
-    want.assert_eq(&format!("{}\n", told.join("\n")));
+    let prefix: Vec<&str> = transcript.lines().take(lines + 1).collect();
+    want.assert_eq(&format!("{}\n", prefix.join("\n")));
 }
 
 #[test]
-fn before_a_sync_the_write_is_lost() {
-    check_point(
+fn crash_before_sync_loses_write() {
+    assert_transcript_until_restart(
         r#"point = "before-sync""#,
         expect![[r#"
         10 n2 timer "t"
@@ -40,8 +40,8 @@ fn before_a_sync_the_write_is_lost() {
 }
 
 #[test]
-fn after_a_sync_the_write_is_kept_and_the_message_is_not_sent() {
-    check_point(
+fn crash_after_sync_keeps_write_but_prevents_send() {
+    assert_transcript_until_restart(
         r#"point = "after-sync""#,
         expect![[r#"
         10 n2 timer "t"
@@ -55,8 +55,8 @@ fn after_a_sync_the_write_is_kept_and_the_message_is_not_sent() {
 }
 
 #[test]
-fn before_a_send_it_is_not_sent_and_after_it_it_is() {
-    check_point(
+fn message_survives_crash_after_send_but_not_before() {
+    assert_transcript_until_restart(
         r#"point = "before-send""#,
         expect![[r#"
         10 n2 timer "t"
@@ -67,7 +67,7 @@ fn before_a_send_it_is_not_sent_and_after_it_it_is() {
         12 n2 restarts x · none
     "#]],
     );
-    check_point(
+    assert_transcript_until_restart(
         r#"point = "after-send""#,
         expect![[r#"
         10 n2 timer "t"
@@ -80,7 +80,7 @@ fn before_a_send_it_is_not_sent_and_after_it_it_is() {
         12 n2 restarts x · none
     "#]],
     );
-    check_point(
+    assert_transcript_until_restart(
         r#"point = "after-send", message = "b""#,
         expect![[r#"
         10 n2 timer "t"
@@ -101,8 +101,8 @@ fn before_a_send_it_is_not_sent_and_after_it_it_is() {
 }
 
 #[test]
-fn nth_counts_the_occurrences_of_that_point_of_those_nodes() {
-    check_point(
+fn nth_counts_only_matching_points_and_nodes() {
+    assert_transcript_until_restart(
         r#"nodes = "n2", point = "before-sync", nth = 3"#,
         expect![[r#"
         10 n2 timer "t"
@@ -132,13 +132,13 @@ fn nth_counts_the_occurrences_of_that_point_of_those_nodes() {
         38 n2 restarts xx · y
     "#]],
     );
-    assert!(!at_point(r#"nodes = "n1", point = "before-sync""#).contains("crashes"));
+    assert!(!run_with_crash_trigger(r#"nodes = "n1", point = "before-sync""#).contains("crashes"));
 }
 
 #[test]
-fn a_file_narrows_syncs_and_not_sends() {
+fn file_filter_applies_to_syncs_but_not_sends() {
     // The first sync covers only `f`. The write to `g` becomes durable with the second sync.
-    check_point(
+    assert_transcript_until_restart(
         r#"point = "after-sync", file = "g""#,
         expect![[r#"
         10 n2 timer "t"
@@ -160,12 +160,12 @@ fn a_file_narrows_syncs_and_not_sends() {
     "#]],
     );
     let sends = [r#"point = "after-send", file = "g""#, r#"point = "after-send""#];
-    assert_eq!(at_point(sends[0]), at_point(sends[1]));
+    assert_eq!(run_with_crash_trigger(sends[0]), run_with_crash_trigger(sends[1]));
 }
 
 #[test]
-fn an_asynchronous_sync_is_over_when_its_node_is_told() {
-    check(
+fn after_sync_trigger_fires_on_async_sync_completion() {
+    assert_transcript(
         r#"set disk.sync=5ms
            n1 start: append f x; begin; append f y
            n1 synced: send n2 a
@@ -173,7 +173,7 @@ fn an_asynchronous_sync_is_over_when_its_node_is_told() {
            fault { name = "die", nodes = "it", when = { point = "after-sync", file = "f" },
            + crash = { down = "1ms", unsynced = "drop" } }"#,
         expect![[r#"
-            5 n1 is told of its sync
+            5 n1 completes a sync
             5 + die crash n1
             5 n1 crashes
             6 - die ends
@@ -183,7 +183,7 @@ fn an_asynchronous_sync_is_over_when_its_node_is_told() {
 }
 
 #[test]
-fn a_role_a_field_and_a_mark_pull_when_the_handler_returns() {
+fn role_field_and_mark_triggers_fire_when_handler_returns() {
     let script = r#"n2 start: set t 10ms; role follower 1
         n2 timer t: role leader 2; mark m1; send n1 a; set u 5ms
         n2 timer u: role leader 3; send n1 b; set u 5ms"#;
@@ -193,8 +193,8 @@ fn a_role_a_field_and_a_mark_pull_when_the_handler_returns() {
              for = \"1ms\" }}"
         );
         let transcript = run(&format!("{script}\n{fault}")).transcript;
-        let struck = transcript.lines().find(|line| line.contains("+ hang"));
-        struck.unwrap_or("never").to_string()
+        let injection = transcript.lines().find(|line| line.contains("+ hang"));
+        injection.unwrap_or("never").to_string()
     };
     assert_eq!(hang(r#"role = "leader""#), "10 + hang pause n2");
     assert_eq!(hang(r#"role = "leader", nth = 2"#), "15 + hang pause n2");
@@ -211,8 +211,8 @@ fn a_role_a_field_and_a_mark_pull_when_the_handler_returns() {
 }
 
 #[test]
-fn a_trigger_aims_at_others_as_well() {
-    check(
+fn triggered_fault_can_target_other_nodes() {
+    assert_transcript(
         r#"n2 start: set t 10ms
            n2 timer t: mark m1; send n1 a
            fault { name = "others", nodes = ["n1", "n3"], when = { event = "m1" }, for = "5ms",
@@ -236,8 +236,8 @@ fn a_trigger_aims_at_others_as_well() {
 }
 
 #[test]
-fn a_pause_after_a_step_keeps_what_comes_after_it() {
-    check(
+fn pause_after_send_defers_remaining_effects() {
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: send n2 a; send n2 b; set u 1ms
            fault { name = "hang", nodes = "it", when = { point = "after-send" }, for = "5ms",
@@ -258,26 +258,26 @@ fn a_pause_after_a_step_keeps_what_comes_after_it() {
 }
 
 #[test]
-fn a_trigger_that_nobody_pulled_is_told() {
-    let ran = run(r#"n1 start: set t 10ms
+fn unfired_trigger_is_reported() {
+    let result = run(r#"n1 start: set t 10ms
            fault { name = "a", nodes = "it", when = { role = "leader" }, crash = {} }
            fault { name = "b", nodes = "it", when = { event = "timer" }, crash = {} }"#);
-    assert_eq!(ran.outcome.unfired, ["a"]);
-    assert!(ran.transcript.contains("10 + b crash n1"), "{}", ran.transcript);
+    assert_eq!(result.outcome.unfired, ["a"]);
+    assert!(result.transcript.contains("10 + b crash n1"), "{}", result.transcript);
 }
 
 #[test]
-fn nothing_is_pulled_in_the_calm() {
-    let ran = run(r#"set scenario.calm=500ms
+fn triggers_do_not_fire_in_calm_phase() {
+    let result = run(r#"set scenario.calm=500ms
            n1 start: set t 600ms
            n1 timer t: mark m1
            fault { name = "a", nodes = "it", when = { event = "m1" }, crash = {} }"#);
-    assert_eq!(ran.outcome.unfired, ["a"]);
-    assert!(!ran.transcript.contains("crash"), "{}", ran.transcript);
+    assert_eq!(result.outcome.unfired, ["a"]);
+    assert!(!result.transcript.contains("crash"), "{}", result.transcript);
 }
 
 #[test]
-fn a_delay_counts_from_the_trigger() {
+fn delay_starts_when_trigger_fires() {
     let fault = r#"fault { name = "die", nodes = "it", when = { point = "after-sync" },
         + delay = "5ms", crash = { down = "1ms" } }"#;
     let transcript = run(&format!("{WRITES}{fault}")).transcript;

@@ -3,7 +3,7 @@
 //!
 //! Every reseeded run must be identical to the original run up to the reseeding event.
 
-use super::Explaining;
+use super::Explainer;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::{EventId, Time};
 use squall_engine::plan::{Plan, Reseed};
@@ -14,20 +14,20 @@ use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::{Span, SpanRange};
 
 /// Number of reseeded runs per event. The smaller count is for protocols whose runs take seconds.
-const DRAWS: u64 = 64;
-const FEW_DRAWS: u64 = 8;
+const RESEEDS: u64 = 64;
+const RESEEDS_SLOW: u64 = 8;
 /// Initial and maximum number of events to sample.
-const FIRST: u64 = 8;
-const MOMENTS_MAX: usize = 48;
+const SAMPLES_INITIAL: u64 = 8;
+const SAMPLES_MAX: usize = 48;
 /// Approximate limit on the total number of events in all reseeded runs.
 const EVENTS_MAX: u64 = 24_000_000;
 /// Minimum change in the number of failing runs that counts as a jump and triggers further
 /// bisection.
-const JUMP: u32 = 10;
+const JUMP_THRESHOLD: u32 = 10;
 
 /// The failure rate of runs that are reseeded after a given event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment {
+pub struct FailureRateSample {
     /// The last event before reseeding, or 0 for the start of the run.
     pub event: EventId,
     /// The simulated time of the event.
@@ -40,76 +40,86 @@ pub struct Moment {
 
 /// An event that makes the violation much more or much less likely.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Jump {
+pub struct FailureRateJump {
     /// The sample before the jump. If the two samples are at consecutive events, the later event
     /// caused the jump.
-    pub before: Moment,
+    pub before: FailureRateSample,
     /// The sample after the jump.
-    pub after: Moment,
+    pub after: FailureRateSample,
     /// A description of the event at `after`.
     pub what: String,
 }
 
-impl Explaining<'_, '_> {
+impl Explainer<'_, '_> {
     /// Samples the failure rate at evenly spaced events, then bisects the intervals in which the
     /// rate changes sharply.
-    pub(super) fn moments(&mut self, planner: Option<&Planner<'_>>) -> Vec<Moment> {
+    pub(super) fn sample_failure_rates(
+        &mut self,
+        planner: Option<&Planner<'_>>,
+    ) -> Vec<FailureRateSample> {
         let last = self.violation.event.0;
-        let storms = storms(planner);
+        let storms = generate_storms(planner);
         let cost = self.subject.cost(self.report.outcome.events).max(1);
-        let most = (EVENTS_MAX / (DRAWS * cost)).clamp(FIRST, MOMENTS_MAX as u64) as usize;
-        let mut moments: Vec<Moment> = Vec::new();
-        let mut wanted: Vec<u64> = (0..FIRST).map(|part| last * part / (FIRST - 1)).collect();
-        wanted.dedup();
-        while let Some(event) = wanted.pop() {
-            (self.progress)("reseeding", moments.len() as u64, most as u64);
-            let Some(moment) = self.moment(event, &storms) else { break };
-            let place = moments.partition_point(|moment| moment.event.0 < event);
-            moments.insert(place, moment);
-            if wanted.is_empty() && moments.len() < most {
-                wanted.extend(between(&moments));
+        let max_samples =
+            (EVENTS_MAX / (RESEEDS * cost)).clamp(SAMPLES_INITIAL, SAMPLES_MAX as u64) as usize;
+        let mut samples: Vec<FailureRateSample> = Vec::new();
+        let mut pending: Vec<u64> =
+            (0..SAMPLES_INITIAL).map(|part| last * part / (SAMPLES_INITIAL - 1)).collect();
+        pending.dedup();
+        while let Some(event) = pending.pop() {
+            (self.progress)("reseeding", samples.len() as u64, max_samples as u64);
+            let Some(sample) = self.sample_failure_rate_at(event, &storms) else { break };
+            let index = samples.partition_point(|sample| sample.event.0 < event);
+            samples.insert(index, sample);
+            if pending.is_empty() && samples.len() < max_samples {
+                pending.extend(bisection_points(&samples));
             }
         }
-        moments
+        samples
     }
 
     /// Returns the pairs of adjacent samples between which the failure rate changes sharply.
-    pub(super) fn jumps(&self, moments: &[Moment]) -> Vec<Jump> {
-        let pairs = moments.windows(2).filter(|pair| changes(pair) >= JUMP);
-        let jump = |pair: &[Moment]| {
-            let line = self.past.line(pair[1].event).map(|(_, line)| line);
-            Jump { before: pair[0], after: pair[1], what: line.unwrap_or_default() }
+    pub(super) fn find_jumps(&self, samples: &[FailureRateSample]) -> Vec<FailureRateJump> {
+        let pairs = samples.windows(2).filter(|pair| failure_rate_delta(pair) >= JUMP_THRESHOLD);
+        let jump = |pair: &[FailureRateSample]| {
+            let line = self.causal_history.event_line(pair[1].event).map(|(_, line)| line);
+            FailureRateJump { before: pair[0], after: pair[1], what: line.unwrap_or_default() }
         };
         pairs.map(jump).collect()
     }
 
     /// Measures the failure rate of runs reseeded after `event`. Returns `None` if no run could be
     /// executed.
-    fn moment(&mut self, event: u64, storms: &[Vec<Fault>]) -> Option<Moment> {
-        let at = self.past.line(EventId(event)).map_or(Time::ZERO, |(at, _)| at);
+    fn sample_failure_rate_at(
+        &mut self,
+        event: u64,
+        storms: &[Vec<Fault>],
+    ) -> Option<FailureRateSample> {
+        let at = self.causal_history.event_line(EventId(event)).map_or(Time::ZERO, |(at, _)| at);
         let outcome = &self.report.outcome;
         let events = outcome.events;
-        let draws = if self.subject.cost(events) > events { FEW_DRAWS } else { DRAWS };
-        let draw = |seed: u64| {
+        let run_count = if self.subject.cost(events) > events { RESEEDS_SLOW } else { RESEEDS };
+        let make_plan = |seed: u64| {
             let storm = storms.get(seed as usize);
-            let mut plan = drawn_anew(self.subject, self.plan, outcome, (event, at), seed, storm);
+            let mut plan =
+                reseeded_plan(self.subject, self.plan, outcome, (event, at), seed, storm);
             plan.limits.events = plan.limits.events.min(events * 4 + 20_000);
             plan
         };
-        let plans: Vec<Plan> = (0..draws).map(draw).collect();
+        let plans: Vec<Plan> = (0..run_count).map(make_plan).collect();
         let (mut failing, mut runs) = (0, 0);
-        for ran in self.run_all(&plans).into_iter().flatten() {
+        for run in self.run_all(&plans).into_iter().flatten() {
             runs += 1;
-            failing += u32::from(ran.symptom().as_ref() == Some(&self.symptom));
+            failing += u32::from(run.symptom().as_ref() == Some(&self.symptom));
         }
-        (runs > 0).then_some(Moment { event: EventId(event), at, failing, runs })
+        (runs > 0).then_some(FailureRateSample { event: EventId(event), at, failing, runs })
     }
 }
 
 /// Returns a copy of `old` that is reseeded after `event`. If `storm` (the faults generated from
 /// another seed) is given, its later faults replace the faults that have not started yet. `outcome`
 /// is the outcome of running `old`.
-pub(crate) fn drawn_anew(
+pub(crate) fn reseeded_plan(
     subject: &dyn Subject,
     old: &Plan,
     outcome: &Outcome,
@@ -118,39 +128,41 @@ pub(crate) fn drawn_anew(
     storm: Option<&Vec<Fault>>,
 ) -> Plan {
     let mut plan = old.clone();
-    plan.reseed = Some(Reseed { event, seed: hashed(seed), network: None });
+    plan.reseed = Some(Reseed { event, seed: scramble_seed(seed), network: None });
     if event == 0 {
         plan.overrides.clear();
     }
     let Some(storm) = storm else { return plan };
-    let strikes = &outcome.strikes;
-    let begun = |fault: &Fault| {
-        strikes.iter().any(|strike| strike.fault == fault.name && strike.event.0 <= event)
+    let injections = &outcome.strikes;
+    let has_started = |fault: &Fault| {
+        injections
+            .iter()
+            .any(|injection| injection.fault == fault.name && injection.event.0 <= event)
     };
-    let waits = |fault: &Fault| fault.when.is_some();
-    plan.faults.retain(|fault| begun(fault) || waits(fault));
+    let has_trigger = |fault: &Fault| fault.when.is_some();
+    plan.faults.retain(|fault| has_started(fault) || has_trigger(fault));
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
-    let known = |fault: &Fault| {
-        let numbered = |word: &str| is_numbered(word);
-        fault.words().all(|word| !numbered(word) || roster.find(word).is_some())
+    let targets_exist = |fault: &Fault| {
+        let numbered = |selector: &str| is_node_name(selector);
+        fault.selectors().all(|selector| !numbered(selector) || roster.find(selector).is_some())
     };
     let now = at.since(Time::ZERO);
     // Use only timed faults. A fault tied to a step or fired by a node might start before the
     // reseeding event.
-    let by_time = |fault: &Fault| fault.at.is_some() || fault.after.is_some();
-    for fault in storm.iter().filter(|fault| known(fault) && by_time(fault)) {
+    let is_timed = |fault: &Fault| fault.at.is_some() || fault.after.is_some();
+    for fault in storm.iter().filter(|fault| targets_exist(fault) && is_timed(fault)) {
         let later = fault.at.is_none_or(|range| range.high > now);
-        let taken = plan.faults.iter().any(|other| other.name == fault.name);
-        let drawn = fault.name.starts_with("chaos-");
-        if later && (drawn || !taken) {
+        let name_taken = plan.faults.iter().any(|other| other.name == fault.name);
+        let is_chaos = fault.name.starts_with("chaos-");
+        if later && (is_chaos || !name_taken) {
             let mut fault = fault.clone();
-            if taken {
+            if name_taken {
                 fault.name.push_str("-anew");
             }
             // Start strictly after the event. A fault at the same simulated time would be ordered
             // before the event.
-            let least = now + Span::nanos(1);
-            fault.at = fault.at.map(|at| SpanRange::new(at.low.max(least), at.high));
+            let earliest = now + Span::nanos(1);
+            fault.at = fault.at.map(|at| SpanRange::new(at.low.max(earliest), at.high));
             plan.faults.push(fault);
         }
     }
@@ -161,39 +173,42 @@ pub(crate) fn drawn_anew(
 }
 
 /// Generates the scenario's faults for each of the `RESEEDS` seeds.
-fn storms(planner: Option<&Planner<'_>>) -> Vec<Vec<Fault>> {
-    planner.map(|planner| (0..DRAWS).map(|seed| storm(planner, seed)).collect()).unwrap_or_default()
+fn generate_storms(planner: Option<&Planner<'_>>) -> Vec<Vec<Fault>> {
+    planner
+        .map(|planner| (0..RESEEDS).map(|seed| generate_storm(planner, seed)).collect())
+        .unwrap_or_default()
 }
 
 /// Generates the scenario's faults for one seed.
-pub(crate) fn storm(planner: &Planner<'_>, seed: u64) -> Vec<Fault> {
-    planner.plan(hashed(seed)).map(|plan| plan.faults).unwrap_or_default()
+pub(crate) fn generate_storm(planner: &Planner<'_>, seed: u64) -> Vec<Fault> {
+    planner.plan(scramble_seed(seed)).map(|plan| plan.faults).unwrap_or_default()
 }
 
 /// Hashes a seed, so that reseeded runs do not reuse the small seeds that users run by hand.
-fn hashed(seed: u64) -> u64 {
-    let words =
-        squall_engine::stream::hashed([seed as u32, (seed >> 32) as u32, 0, 0], 0x616e_6577);
-    u64::from(words[0]) | u64::from(words[1]) << 32
+fn scramble_seed(seed: u64) -> u64 {
+    let bits =
+        squall_engine::stream::philox_hash([seed as u32, (seed >> 32) as u32, 0, 0], 0x616e_6577);
+    u64::from(bits[0]) | u64::from(bits[1]) << 32
 }
 
 /// Returns true if a fault's selector is a node name such as `n3`, rather than a role.
-fn is_numbered(word: &str) -> bool {
-    let digits = word.trim_start_matches(|letter: char| letter.is_alphabetic());
+fn is_node_name(selector: &str) -> bool {
+    let digits = selector.trim_start_matches(|c: char| c.is_alphabetic());
     let all = digits.bytes().all(|digit| digit.is_ascii_digit());
-    digits.len() < word.len() && !digits.is_empty() && all
+    digits.len() < selector.len() && !digits.is_empty() && all
 }
 
 /// Returns the absolute difference in failure rate between two samples, scaled to [`RESEEDS`] runs.
-fn changes(pair: &[Moment]) -> u32 {
-    let share = |moment: &Moment| moment.failing * DRAWS as u32 / moment.runs.max(1);
-    share(&pair[0]).abs_diff(share(&pair[1]))
+fn failure_rate_delta(pair: &[FailureRateSample]) -> u32 {
+    let scaled_rate =
+        |sample: &FailureRateSample| sample.failing * RESEEDS as u32 / sample.runs.max(1);
+    scaled_rate(&pair[0]).abs_diff(scaled_rate(&pair[1]))
 }
 
 /// Returns the midpoint of each interval in which the failure rate changes sharply.
-fn between(moments: &[Moment]) -> Vec<u64> {
-    let wide = moments
-        .windows(2)
-        .filter(|pair| changes(pair) >= JUMP && pair[1].event.0 > pair[0].event.0 + 1);
+fn bisection_points(samples: &[FailureRateSample]) -> Vec<u64> {
+    let wide = samples.windows(2).filter(|pair| {
+        failure_rate_delta(pair) >= JUMP_THRESHOLD && pair[1].event.0 > pair[0].event.0 + 1
+    });
     wide.map(|pair| (pair[0].event.0 + pair[1].event.0) / 2).collect()
 }

@@ -5,18 +5,21 @@ pub(crate) mod anew;
 mod nearest;
 pub(crate) mod need;
 
-pub use anew::{Jump, Moment};
-pub use nearest::{Line, Nearest};
-pub use need::{Ingredient, IngredientKind, Without};
+pub use anew::{FailureRateJump, FailureRateSample};
+pub use nearest::{EventLine, NearestPassingRun};
+pub use need::{Ingredient, IngredientKind, RemovalResult};
 
-use crate::executor::decisions_of_rerun;
+#[doc(hidden)]
+pub use crate::compat::explain::*;
+
+use crate::executor::rerun_for_decisions;
 use crate::fingerprint::Fingerprint;
-use crate::past::{PastReader, Step, StepKind};
+use crate::past::{CausalHistoryReader, Step, StepKind};
 use crate::shrink::{Run, RunMany, ShrinkError};
-use crate::{Ran, Symptom, panics};
+use crate::{FinishedRun, Symptom, panics};
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::EventId;
-use squall_engine::plan::{NamedFate, Override, Plan};
+use squall_engine::plan::{NamedDelivery, Override, Plan};
 use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
 use squall_engine::sim::Violation;
@@ -50,11 +53,11 @@ pub struct Explanation {
     /// Faults, operations and deliveries, each with the result of rerunning without it.
     pub ingredients: Vec<Ingredient>,
     /// The failure rate of runs reseeded after selected events.
-    pub moments: Vec<Moment>,
+    pub moments: Vec<FailureRateSample>,
     /// The events at which the failure rate changes sharply.
-    pub jumps: Vec<Jump>,
+    pub jumps: Vec<FailureRateJump>,
     /// A passing run that differs from the failing run in one decision.
-    pub nearest: Option<Nearest>,
+    pub nearest: Option<NearestPassingRun>,
 }
 
 /// How much analysis an explanation includes.
@@ -93,13 +96,13 @@ impl From<Scope> for Options<'_> {
 pub type Progress<'a> = dyn FnMut(&str, u64, u64) + 'a;
 
 /// The working state used to build an explanation.
-struct Explaining<'a, 'b> {
+struct Explainer<'a, 'b> {
     subject: &'a dyn Subject,
     plan: &'a Plan,
     report: Report,
     violation: Violation,
     symptom: Symptom,
-    past: PastReader,
+    causal_history: CausalHistoryReader,
     options: Options<'a>,
     /// The decisions made in the plan's run, recorded on first use.
     decisions: OnceCell<Option<Decisions>>,
@@ -135,10 +138,10 @@ pub fn explain_with<'b>(
     run: &mut Run<'b>,
     progress: &mut Progress<'b>,
 ) -> Result<Explanation, ShrinkError> {
-    panics::with_context(plan, || explanation(subject, plan, planner, options, run, progress))
+    panics::with_context(plan, || build_explanation(subject, plan, planner, options, run, progress))
 }
 
-fn explanation<'b>(
+fn build_explanation<'b>(
     subject: &dyn Subject,
     plan: &Plan,
     planner: Option<&Planner<'_>>,
@@ -147,41 +150,41 @@ fn explanation<'b>(
     progress: &mut Progress<'b>,
 ) -> Result<Explanation, ShrinkError> {
     let scope = options.scope;
-    let mut past = PastReader::default();
-    let ran = run(plan, Some(&mut past)).map_err(ShrinkError::Plan)?;
-    let (symptom, report) = (ran.symptom(), ran.report);
+    let mut causal_history = CausalHistoryReader::default();
+    let finished = run(plan, Some(&mut causal_history)).map_err(ShrinkError::Plan)?;
+    let (symptom, report) = (finished.symptom(), finished.report);
     let (Ending::Violated(violation), Some(symptom)) = (report.outcome.ending.clone(), symptom)
     else {
-        let ending = crate::judgement::ending_word(&report.outcome.ending);
+        let ending = crate::judgement::ending_name(&report.outcome.ending);
         return Err(ShrinkError::Nothing(ending.to_string()));
     };
-    let fingerprint = Fingerprint::of_run(plan, &violation, &past);
+    let fingerprint = Fingerprint::from_run(plan, &violation, &causal_history);
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
     let participants = roster.nodes().chain(roster.clients()).map(|id| roster.name(id)).collect();
-    let mut explaining = Explaining {
+    let mut explainer = Explainer {
         subject,
         plan,
         report,
         violation,
         symptom,
-        past,
+        causal_history,
         options,
         decisions: OnceCell::new(),
         run,
         progress,
     };
-    let moments = match scope {
+    let samples = match scope {
         Scope::Story => Vec::new(),
-        Scope::Curve | Scope::Whole => explaining.moments(planner),
+        Scope::Curve | Scope::Whole => explainer.sample_failure_rates(planner),
     };
-    let jumps = explaining.jumps(&moments);
-    let (story, cut) = explaining.story(&jumps);
-    let (ingredients, passing) = explaining.ingredients(&story, scope);
+    let jumps = explainer.find_jumps(&samples);
+    let (story, cut) = explainer.build_story(&jumps);
+    let (ingredients, passing) = explainer.test_ingredients(&story, scope);
     let nearest = match scope {
         Scope::Story | Scope::Curve => None,
-        Scope::Whole => explaining.nearest(passing),
+        Scope::Whole => explainer.find_nearest_passing_run(passing),
     };
-    let Explaining { violation, symptom, .. } = explaining;
+    let Explainer { violation, symptom, .. } = explainer;
     Ok(Explanation {
         version: EXPLANATION_VERSION,
         signature: symptom.signature,
@@ -191,27 +194,27 @@ fn explanation<'b>(
         story,
         cut,
         ingredients,
-        moments,
+        moments: samples,
         jumps,
         nearest,
     })
 }
 
-impl Explaining<'_, '_> {
+impl Explainer<'_, '_> {
     fn is_stopped(&self) -> bool {
         (self.options.stop)()
     }
 
     /// Runs independent plans. A result is `None` if the plan was skipped or is invalid for the
     /// protocol.
-    fn run_all(&mut self, plans: &[Plan]) -> Vec<Option<Ran>> {
+    fn run_all(&mut self, plans: &[Plan]) -> Vec<Option<FinishedRun>> {
         match self.options.many {
             Some(many) if !self.is_stopped() => many(plans).into_iter().map(Result::ok).collect(),
             _ => plans.iter().map(|plan| self.run_one(plan)).collect(),
         }
     }
 
-    fn run_one(&mut self, plan: &Plan) -> Option<Ran> {
+    fn run_one(&mut self, plan: &Plan) -> Option<FinishedRun> {
         if self.is_stopped() { None } else { (self.run)(plan, None).ok() }
     }
 
@@ -220,7 +223,7 @@ impl Explaining<'_, '_> {
         // justifies one more run, unless a run takes seconds.
         let is_skipped = || self.subject.starts_programs() && self.is_stopped();
         let record =
-            || if is_skipped() { None } else { decisions_of_rerun(self.subject, self.plan) };
+            || if is_skipped() { None } else { rerun_for_decisions(self.subject, self.plan) };
         self.decisions.get_or_init(record).as_ref()
     }
 
@@ -231,62 +234,65 @@ impl Explaining<'_, '_> {
     /// 2. Faults, operations mentioned in the violation, and lasting role changes.
     /// 3. Transient role changes, fault ends and lost messages.
     /// 4. All other steps.
-    fn story(&self, jumps: &[Jump]) -> (Vec<Step>, u64) {
+    fn build_story(&self, jumps: &[FailureRateJump]) -> (Vec<Step>, u64) {
         let violation = &self.violation;
-        let next = |jump: &&Jump| jump.after.event.0 == jump.before.event.0 + 1;
-        let mut likely: Vec<EventId> =
-            jumps.iter().filter(next).map(|jump| jump.after.event).collect();
-        likely.extend(self.late());
-        let mut past = self.past.past_with(violation, &likely);
-        let mut shown: BTreeSet<EventId> = likely.into_iter().collect();
-        shown.extend(violation.witnesses.iter().chain([&violation.event]));
-        let ranks: Vec<u32> =
-            (0..past.len()).map(|index| rank(&past, index, &shown, &violation.sentence)).collect();
+        let is_consecutive =
+            |jump: &&FailureRateJump| jump.after.event.0 == jump.before.event.0 + 1;
+        let mut key_events: Vec<EventId> =
+            jumps.iter().filter(is_consecutive).map(|jump| jump.after.event).collect();
+        key_events.extend(self.delayed_deliveries());
+        let mut steps = self.causal_history.causal_history_with(violation, &key_events);
+        let mut required: BTreeSet<EventId> = key_events.into_iter().collect();
+        required.extend(violation.witnesses.iter().chain([&violation.event]));
+        let ranks: Vec<u32> = (0..steps.len())
+            .map(|index| step_priority(&steps, index, &required, &violation.sentence))
+            .collect();
         let mut order: Vec<(u32, Reverse<EventId>)> =
-            past.iter().zip(ranks).map(|(step, rank)| (rank, Reverse(step.event))).collect();
+            steps.iter().zip(ranks).map(|(step, rank)| (rank, Reverse(step.event))).collect();
         order.sort_unstable();
         let kept: BTreeSet<EventId> =
             order.into_iter().take(STEPS_MAX).map(|(_, id)| id.0).collect();
-        let cut = past.len().saturating_sub(kept.len()) as u64;
-        past.retain(|step| kept.contains(&step.event));
-        (past, cut)
+        let cut = steps.len().saturating_sub(kept.len()) as u64;
+        steps.retain(|step| kept.contains(&step.event));
+        (steps, cut)
     }
 
     /// Returns the delivery events, before the violation, of messages whose latency the plan
     /// overrides.
-    fn late(&self) -> Vec<EventId> {
+    fn delayed_deliveries(&self) -> Vec<EventId> {
         let (plan, subject) = (self.plan, self.subject);
-        let late = |one: &Override| matches!(one.fate, NamedFate::After(_));
-        if !plan.overrides.iter().any(late) {
+        let is_delayed = |entry: &Override| matches!(entry.fate, NamedDelivery::After(_));
+        if !plan.overrides.iter().any(is_delayed) {
             return Vec::new();
         }
         let Some(Decisions { sends, .. }) = self.decisions() else { return Vec::new() };
         let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
-        let named = plan.overrides.iter().filter(|one| late(one));
-        let arrival = |one: &Override| {
-            let ends = (roster.find(&one.from)?, roster.find(&one.to)?);
+        let named = plan.overrides.iter().filter(|entry| is_delayed(entry));
+        let arrival = |entry: &Override| {
+            let ends = (roster.find(&entry.from)?, roster.find(&entry.to)?);
             let sent = sends.iter().find(|sent| {
-                (sent.from, sent.to) == ends && sent.kind == one.kind && sent.nth == one.nth
+                (sent.from, sent.to) == ends && sent.kind == entry.kind && sent.nth == entry.nth
             })?;
-            self.past.arrival(sent.event, sent.from, sent.to)
+            self.causal_history.find_delivery(sent.event, sent.from, sent.to)
         };
         named.filter_map(arrival).filter(|event| *event < self.violation.event).collect()
     }
 }
 
 /// Returns the priority of a step in the story, where 0 is the highest.
-fn rank(past: &[Step], index: usize, shown: &BTreeSet<EventId>, sentence: &str) -> u32 {
-    let step = &past[index];
-    let of_it = |other: &&Step| other.place == step.place;
+fn step_priority(steps: &[Step], index: usize, required: &BTreeSet<EventId>, message: &str) -> u32 {
+    let step = &steps[index];
+    let same_node = |other: &&Step| other.place == step.place;
     // A role is transient if the node changes to another role before it next crashes.
-    let later = past[index + 1..].iter().filter(of_it);
-    let mut later = later.filter(|one| one.role.is_some() || one.kind == StepKind::Crash);
-    let passing = later.next().is_some_and(|one| one.role.is_some() && one.kind != StepKind::Boot);
+    let later = steps[index + 1..].iter().filter(same_node);
+    let mut later = later.filter(|other| other.role.is_some() || other.kind == StepKind::Crash);
+    let is_transient =
+        later.next().is_some_and(|other| other.role.is_some() && other.kind != StepKind::Boot);
     match step.kind {
-        _ if shown.contains(&step.event) => 0,
+        _ if required.contains(&step.event) => 0,
         StepKind::Fault | StepKind::Crash => 1,
-        StepKind::Call if sentence.contains(&step.text) => 1,
-        _ if step.role.is_some() => 1 + u32::from(passing),
+        StepKind::Call if message.contains(&step.text) => 1,
+        _ if step.role.is_some() => 1 + u32::from(is_transient),
         StepKind::Boot | StepKind::Pause | StepKind::Resume => 1,
         StepKind::FaultEnd | StepKind::Loss => 2,
         StepKind::Call

@@ -11,9 +11,10 @@
 //! All other kinds of fault, the signature and the panic message must be identical.
 
 use super::{
-    Fingerprint, faults_before, is_missed_deadline, leading_letters, message_kind, without_numbers,
+    Fingerprint, faults_before_violation, is_missed_deadline, leading_letters, message_kind,
+    strip_numbers,
 };
-use crate::past::{PastReader, Step, StepKind, step_kind};
+use crate::past::{CausalHistoryReader, Step, StepKind, step_kind};
 use crate::symptom::panic_message;
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::{Event, EventKind};
@@ -25,14 +26,14 @@ use std::hash::Hasher;
 
 const PARTITION: &str = "partition";
 /// The label of a partition change.
-const TURNS: &str = "turns:";
+const PARTITION_CHANGE: &str = "turns:";
 /// The possible first words of an effect's description in version 0.1.0.
-const EFFECTS: &[&str] = &[
+const EFFECT_WORDS: &[&str] = &[
     "", "begins", "believes", "cancels", "claim", "could", "reports", "sends", "sets", "synced",
     "writes",
 ];
 /// The prefixes of panic messages in version 0.1.0, with node names removed.
-const PANICS: &[&str] = &[
+const PANIC_PREFIXES: &[&str] = &[
     "a handler of panicked:",
     "the protocol's side of panicked:",
     "the protocol's side of operator panicked:",
@@ -45,13 +46,13 @@ type Label = (StepKind, String);
 
 /// Collects the possible last steps of one failure across several runs.
 #[derive(Debug, Default)]
-pub(crate) struct Variants {
+pub(crate) struct LegacyCandidates {
     last_steps: BTreeSet<Option<Label>>,
 }
 
-impl Variants {
+impl LegacyCandidates {
     /// Records the possible last steps of a run that reproduces the failure.
-    pub(crate) fn add(&mut self, plan: &Plan, outcome: &Outcome, run: &PastReader) {
+    pub(crate) fn add_run(&mut self, plan: &Plan, outcome: &Outcome, run: &CausalHistoryReader) {
         let Ending::Violated(violation) = &outcome.ending else { return };
         match run.event_and_role(violation.event) {
             Some((event, role)) => self.add_step(plan, event, role),
@@ -69,7 +70,7 @@ impl Variants {
 
     fn add_step(&mut self, plan: &Plan, event: &Event, role: &str) {
         let label = |word| Some((step_kind(event), format!("{word} {role}")));
-        self.last_steps.extend(words(plan, event).into_iter().map(label));
+        self.last_steps.extend(label_words(plan, event).into_iter().map(label));
     }
 
     /// Returns every fingerprint that version 0.1.0 might have given the failure, based on its
@@ -78,21 +79,23 @@ impl Variants {
         &self,
         plan: &Plan,
         violation: &Violation,
-        run: &PastReader,
+        run: &CausalHistoryReader,
     ) -> BTreeSet<Fingerprint> {
         let panics: Vec<Option<String>> = match panic_message(violation) {
             Some(message) => {
-                let sentence = |start| Some(without_numbers(&format!("{start} {message}")));
-                PANICS.iter().map(sentence).collect()
+                let with_prefix = |prefix| Some(strip_numbers(&format!("{prefix} {message}")));
+                PANIC_PREFIXES.iter().map(with_prefix).collect()
             }
             None => vec![None],
         };
         let signature = violation.signature();
         let mut all = BTreeSet::new();
-        for faults in fault_sets(plan, violation, run) {
+        for faults in fault_label_sets(plan, violation, run) {
             for last in &self.last_steps {
-                let of = |panic: &Option<String>| hash(&signature, &faults, last, panic.as_deref());
-                all.extend(panics.iter().map(of));
+                let hash_variant = |panic: &Option<String>| {
+                    hash_labels(&signature, &faults, last, panic.as_deref())
+                };
+                all.extend(panics.iter().map(hash_variant));
             }
         }
         all
@@ -100,11 +103,15 @@ impl Variants {
 }
 
 /// Returns the run's set of fault labels, plus variants of that set with and without a partition.
-fn fault_sets(plan: &Plan, violation: &Violation, run: &PastReader) -> Vec<BTreeSet<Label>> {
+fn fault_label_sets(
+    plan: &Plan,
+    violation: &Violation,
+    run: &CausalHistoryReader,
+) -> Vec<BTreeSet<Label>> {
     let label = |word: &str| (StepKind::Fault, format!("{word} "));
     let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
-    for (fault, event) in faults_before(plan, violation, run) {
-        let labels = words(plan, event).into_iter().map(label);
+    for (fault, event) in faults_before_violation(plan, violation, run) {
+        let labels = label_words(plan, event).into_iter().map(label);
         own.extend(labels.clone());
         if fault.partition.is_none() {
             others.extend(labels);
@@ -116,7 +123,7 @@ fn fault_sets(plan: &Plan, violation: &Violation, run: &PastReader) -> Vec<BTree
     let with = |words: &[&str]| -> BTreeSet<Label> {
         others.iter().cloned().chain(words.iter().map(|word| label(word))).collect()
     };
-    let mut sets = vec![own, with(&[PARTITION]), with(&[PARTITION, TURNS])];
+    let mut sets = vec![own, with(&[PARTITION]), with(&[PARTITION, PARTITION_CHANGE])];
     if !others.is_empty() {
         sets.push(others);
     }
@@ -124,7 +131,7 @@ fn fault_sets(plan: &Plan, violation: &Violation, run: &PastReader) -> Vec<BTree
 }
 
 /// Returns the words that version 0.1.0 might have used to label an event.
-fn words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
+fn label_words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
     let fault = |index: u32| plan.faults.get(index as usize);
     // Version 0.1.0 took the second word of `NAME KIND …`, which is part of the name if the name
     // contains a space.
@@ -139,12 +146,12 @@ fn words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
         EventKind::Begin { fault: index } => {
             vec![after_name(index, fault(index).map_or("", |fault| fault.kind().name()))]
         }
-        EventKind::Turn { fault } => vec![after_name(fault, TURNS)],
+        EventKind::Turn { fault } => vec![after_name(fault, PARTITION_CHANGE)],
         EventKind::End { fault } => vec![after_name(fault, "ends"), "ends,"],
         EventKind::Skip { fault: index } => {
             vec![fault(index).map_or("", |fault| leading_letters(&fault.name))]
         }
-        EventKind::Effect | EventKind::Idle => EFFECTS.to_vec(),
+        EventKind::Effect | EventKind::Idle => EFFECT_WORDS.to_vec(),
         EventKind::Synced => vec!["", "its"],
         EventKind::Session { .. } => vec!["session"],
         EventKind::Resend { .. } => vec!["sends"],
@@ -160,7 +167,7 @@ fn words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
 }
 
 /// Computes the legacy fingerprint from the text of the steps.
-pub(super) fn of_steps(violation: &Violation, past: &[Step]) -> Fingerprint {
+pub(super) fn hash_steps(violation: &Violation, steps: &[Step]) -> Fingerprint {
     let label = |step: &Step| {
         let word = match step.kind {
             StepKind::Fault | StepKind::FaultEnd => step.text.split(' ').nth(1).unwrap_or_default(),
@@ -169,13 +176,13 @@ pub(super) fn of_steps(violation: &Violation, past: &[Step]) -> Fingerprint {
         };
         (step.kind, format!("{word} {}", step.role.as_deref().unwrap_or_default()))
     };
-    let faults = past.iter().filter(|step| step.kind == StepKind::Fault).map(label).collect();
-    let last = past.iter().find(|step| step.event == violation.event).map(label);
-    let panic = panic_message(violation).map(|_| without_numbers(&violation.sentence));
-    hash(&violation.signature(), &faults, &last, panic.as_deref())
+    let faults = steps.iter().filter(|step| step.kind == StepKind::Fault).map(label).collect();
+    let last = steps.iter().find(|step| step.event == violation.event).map(label);
+    let panic = panic_message(violation).map(|_| strip_numbers(&violation.sentence));
+    hash_labels(&violation.signature(), &faults, &last, panic.as_deref())
 }
 
-fn hash(
+fn hash_labels(
     signature: &str,
     faults: &BTreeSet<Label>,
     last: &Option<Label>,
@@ -184,18 +191,18 @@ fn hash(
     let mut hasher = FixedHasher::new();
     hasher.write(signature.as_bytes());
     for (kind, words) in faults.iter().chain(last) {
-        hasher.write_u64(number(*kind));
+        hasher.write_u64(legacy_discriminant(*kind));
         hasher.write(words.as_bytes());
         hasher.write_u8(0);
     }
-    if let Some(sentence) = panic {
-        hasher.write(sentence.as_bytes());
+    if let Some(message) = panic {
+        hasher.write(message.as_bytes());
     }
     Fingerprint(hasher.finish())
 }
 
 /// Returns the discriminant that `kind` had in version 0.1.0.
-fn number(kind: StepKind) -> u64 {
+fn legacy_discriminant(kind: StepKind) -> u64 {
     match kind {
         StepKind::Delivery => 0,
         StepKind::Loss => 1,

@@ -29,7 +29,7 @@ impl JsonPath {
             let mut reader = serde_json::Deserializer::from_str(text);
             // serde_json reports positions only in errors, so the search deliberately fails when it
             // reaches its target.
-            if let Err(error) = Search(&self.0[..length]).deserialize(&mut reader)
+            if let Err(error) = PathSearch(&self.0[..length]).deserialize(&mut reader)
                 && error.is_data()
             {
                 return (error.line(), error.column());
@@ -54,26 +54,26 @@ impl fmt::Display for JsonPath {
 
 /// A validation error for a JSON value that has the correct type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Invalid {
+pub(crate) struct InvalidValue {
     pub(crate) path: JsonPath,
     pub(crate) message: String,
 }
 
-impl Invalid {
+impl InvalidValue {
     pub(crate) fn new(
         path: JsonPath,
         expected: impl fmt::Display,
         found: impl fmt::Display,
-    ) -> Invalid {
-        Invalid { message: format!("{path}: expected {expected}, found {found}"), path }
+    ) -> InvalidValue {
+        InvalidValue { message: format!("{path}: expected {expected}, found {found}"), path }
     }
 }
 
 /// A deserializer visitor that follows the remaining path segments and returns an error at the
 /// target value.
-struct Search<'a>(&'a [String]);
+struct PathSearch<'a>(&'a [String]);
 
-impl<'de> DeserializeSeed<'de> for Search<'_> {
+impl<'de> DeserializeSeed<'de> for PathSearch<'_> {
     type Value = ();
 
     fn deserialize<D: de::Deserializer<'de>>(self, reader: D) -> Result<(), D::Error> {
@@ -84,7 +84,7 @@ impl<'de> DeserializeSeed<'de> for Search<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Search<'_> {
+impl<'de> Visitor<'de> for PathSearch<'_> {
     type Value = ();
 
     // Reaching a scalar before the end of the path also fails, which reports the scalar as the
@@ -96,7 +96,7 @@ impl<'de> Visitor<'de> for Search<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         while let Some(key) = map.next_key::<String>()? {
             if key == self.0[0] {
-                map.next_value_seed(Search(&self.0[1..]))?;
+                map.next_value_seed(PathSearch(&self.0[1..]))?;
             } else {
                 map.next_value::<IgnoredAny>()?;
             }
@@ -108,7 +108,7 @@ impl<'de> Visitor<'de> for Search<'_> {
         let wanted = self.0[0].parse::<usize>().ok();
         for index in 0.. {
             let has_more = if wanted == Some(index) {
-                list.next_element_seed(Search(&self.0[1..]))?.is_some()
+                list.next_element_seed(PathSearch(&self.0[1..]))?.is_some()
             } else {
                 list.next_element::<IgnoredAny>()?.is_some()
             };
@@ -125,7 +125,7 @@ mod tests {
     use super::JsonPath;
 
     #[test]
-    fn a_path_is_located_at_its_value_or_the_nearest_enclosing_one() {
+    fn locate_finds_value_or_nearest_ancestor() {
         let text = "{\n\"a\": [\n1,\n{\n\"b\": 2,\n\"c\": {\n}\n}\n],\n\"d\": 3\n}";
         let line = |path: &str| JsonPath::parse(path).locate(text).0;
         let paths = ["a", "a[0]", "a[1]", "a[1].b", "a[1].c", "d", "a[1].x", "a[7]", "d.e", "x"];

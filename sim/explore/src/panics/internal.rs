@@ -1,7 +1,7 @@
 //! Reports bugs in squall itself. Internal errors propagate by unwinding, so that callers cannot
 //! mistake them for the result of a run.
 
-use super::{OUTSIDE, listen};
+use super::{LAST_PANIC_OUTSIDE_RUN, install_panic_hook};
 use serde::{Deserialize, Serialize};
 use squall_engine::plan::Plan;
 use std::cell::Cell;
@@ -30,14 +30,14 @@ struct RunName {
 }
 
 impl RunName {
-    fn of(plan: &Plan) -> RunName {
+    fn from_plan(plan: &Plan) -> RunName {
         RunName { scenario: plan.name.clone(), seed: plan.seed }
     }
 }
 
 impl InternalError {
     pub(super) fn new(plan: &Plan, location: String, message: String) -> InternalError {
-        InternalError { run: Some(RunName::of(plan)), location, message }
+        InternalError { run: Some(RunName::from_plan(plan)), location, message }
     }
 
     /// Unwinds to the nearest [`catch_internal`].
@@ -68,8 +68,8 @@ impl std::error::Error for InternalError {}
 
 /// Records the current run, so that a later panic (for example while printing the result) can be
 /// attributed to it.
-pub(super) fn note_run(plan: &Plan) {
-    LAST_RUN.set(Some(RunName::of(plan)));
+pub(super) fn set_last_run(plan: &Plan) {
+    LAST_RUN.set(Some(RunName::from_plan(plan)));
 }
 
 /// Runs `work` and catches panics that originate in squall. Other panics continue to unwind.
@@ -77,8 +77,8 @@ pub(super) fn note_run(plan: &Plan) {
 /// # Errors
 /// Returns an error if squall's own code panicked.
 pub fn catch_internal<T>(work: impl FnOnce() -> T) -> Result<T, InternalError> {
-    listen();
-    OUTSIDE.set(None);
+    install_panic_hook();
+    LAST_PANIC_OUTSIDE_RUN.set(None);
     let outer = CATCHING.replace(true);
     let done = catch_unwind(AssertUnwindSafe(work));
     CATCHING.set(outer);
@@ -87,13 +87,13 @@ pub fn catch_internal<T>(work: impl FnOnce() -> T) -> Result<T, InternalError> {
         Err(Ok(error)) => return Err(*error),
         Err(Err(payload)) => payload,
     };
-    match OUTSIDE.take() {
-        Some(seen) if seen.is_internal => {
-            let run = if seen.names_its_run { None } else { LAST_RUN.take() };
-            Err(InternalError { run, location: seen.panic.place, message: seen.panic.words })
+    match LAST_PANIC_OUTSIDE_RUN.take() {
+        Some(record) if record.is_internal => {
+            let run = if record.includes_run_name { None } else { LAST_RUN.take() };
+            Err(InternalError { run, location: record.panic.place, message: record.panic.words })
         }
         other => {
-            OUTSIDE.set(other);
+            LAST_PANIC_OUTSIDE_RUN.set(other);
             resume_unwind(payload)
         }
     }
@@ -102,6 +102,7 @@ pub fn catch_internal<T>(work: impl FnOnce() -> T) -> Result<T, InternalError> {
 /// Runs `work`, attributing any internal error to the scenario and seed of `plan`. Use this when
 /// `work` derives other runs from `plan`, so that the user can reproduce the error.
 pub fn with_context<T>(plan: &Plan, work: impl FnOnce() -> T) -> T {
-    catch_internal(work)
-        .unwrap_or_else(|error| InternalError { run: Some(RunName::of(plan)), ..error }.raise())
+    catch_internal(work).unwrap_or_else(|error| {
+        InternalError { run: Some(RunName::from_plan(plan)), ..error }.raise()
+    })
 }

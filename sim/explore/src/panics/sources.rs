@@ -7,22 +7,22 @@ const CRATES: [&str; 7] = ["check", "cli", "engine", "explore", "programs", "rep
 
 /// Returns true if a source location (with or without line and column) is in one of squall's
 /// crates.
-pub(super) fn is_of_squall(location: &str) -> bool {
+pub(super) fn is_squall_source(location: &str) -> bool {
     // In a workspace, rustc records relative paths, but absolute ones for generic code that another
     // crate instantiates.
     let relative = Path::new(file!()).ancestors().find(|path| path.ends_with("src"));
-    let folders = [relative.and_then(Path::parent), Some(Path::new(env!("CARGO_MANIFEST_DIR")))];
-    folders.into_iter().flatten().any(|folder| is_beside(folder, location))
+    let dirs = [relative.and_then(Path::parent), Some(Path::new(env!("CARGO_MANIFEST_DIR")))];
+    dirs.into_iter().flatten().any(|dir| is_in_sibling_crate(dir, location))
 }
 
 /// Returns true if `location` is in a squall crate next to `explore_dir`, this crate's directory.
 /// That directory is named `explore` in a checkout, and like `squall-explore-1.2.3` in a registry.
-fn is_beside(explore: &Path, location: &str) -> bool {
-    let folder = explore.file_name().unwrap_or_default().to_string_lossy();
+fn is_in_sibling_crate(explore_dir: &Path, location: &str) -> bool {
+    let dir = explore_dir.file_name().unwrap_or_default().to_string_lossy();
     CRATES.into_iter().any(|name| {
-        let sibling = folder.replace("explore", name).replace("squall-squall", "squall");
+        let sibling = dir.replace("explore", name).replace("squall-squall", "squall");
         let Ok(file) =
-            Path::new(location).strip_prefix(explore.with_file_name(sibling).join("src"))
+            Path::new(location).strip_prefix(explore_dir.with_file_name(sibling).join("src"))
         else {
             return false;
         };
@@ -36,8 +36,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_sources_of_the_simulator_are_its_own() {
-        for (explore, location, want) in [
+    fn only_simulator_crates_count_as_squall_sources() {
+        for (explore_dir, location, want) in [
             ("sim/explore", "sim/engine/src/slab.rs:46:9", true),
             ("sim/explore", "sim/programs/src/node.rs:1:1", true),
             ("sim/explore", "sim/squall/tests/suite/mistakes.rs:85:17", false),
@@ -50,7 +50,7 @@ mod tests {
             ("/reg/squall-explore-0.1.1", "/reg/squall-0.1.1/src/tasks/mod.rs:4:1", true),
             ("/reg/squall-explore-0.1.1", "/reg/squall-raft-0.1.1/src/log.rs:4:1", false),
         ] {
-            assert_eq!(is_beside(Path::new(explore), location), want, "{location}");
+            assert_eq!(is_in_sibling_crate(Path::new(explore_dir), location), want, "{location}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Validates a parsed repro and locates errors in its source text.
 
-use super::{DIGITS, Repro};
-use crate::json::{Invalid, JsonPath};
+use super::{CHECKPOINT_DIGITS, Repro};
+use crate::json::{InvalidValue, JsonPath};
 use serde_json::Value;
 use squall_engine::plan::PLAN_VERSION;
 use squall_engine::scenario::{Position, ScenarioError};
@@ -11,9 +11,9 @@ use squall_engine::subject::Subject;
 const TRAIL_INTERVAL_MAX: u64 = 1 << 40;
 
 /// Validates the fields that do not depend on the protocol.
-pub(super) fn fields(repro: &Repro) -> Result<(), Invalid> {
+pub(super) fn check_fields(repro: &Repro) -> Result<(), InvalidValue> {
     let invalid = |key: &str, expected: &str, found: &str| {
-        Err(Invalid::new(JsonPath::parse(key), expected, crate::text::cut(found, 40)))
+        Err(InvalidValue::new(JsonPath::parse(key), expected, crate::text::truncate_end(found, 40)))
     };
     let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     if repro.plan.version != PLAN_VERSION {
@@ -34,7 +34,7 @@ pub(super) fn fields(repro: &Repro) -> Result<(), Invalid> {
         let expected = format!("1 to {TRAIL_INTERVAL_MAX}");
         return invalid("trail.every", &expected, &trail.every.to_string());
     }
-    if !(trail.digests.len().is_multiple_of(DIGITS) && is_hex(&trail.digests)) {
+    if !(trail.digests.len().is_multiple_of(CHECKPOINT_DIGITS) && is_hex(&trail.digests)) {
         let found = format!("`{}`", trail.digests);
         return invalid("trail.digests", "groups of four hexadecimal digits", &found);
     }
@@ -54,7 +54,7 @@ impl Repro {
         text: &str,
     ) -> Result<(), ScenarioError> {
         subject.check(file, &self.plan).map_err(|error| {
-            let (line, column) = path_of(&error, text).locate(text);
+            let (line, column) = error_path(&error, text).locate(text);
             let narrow = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
             let position = Position { line: narrow(line), column: narrow(column) };
             ScenarioError { position: Some(position), ..error }
@@ -64,12 +64,12 @@ impl Repro {
 
 /// Returns the JSON path of the value that an error refers to. By convention, plan errors start
 /// with `plan.KEY: `.
-fn path_of(error: &ScenarioError, text: &str) -> JsonPath {
+fn error_path(error: &ScenarioError, text: &str) -> JsonPath {
     let key = error.message.split_once(": ").map(|(key, _)| key);
     let path = JsonPath::parse(key.filter(|key| key.starts_with("plan.")).unwrap_or("plan"));
     if let [_, operations, client, nth] = path.segments()
         && operations == "operations"
-        && let Some(index) = flat_index(text, client, nth)
+        && let Some(index) = flat_operation_index(text, client, nth)
     {
         return JsonPath::parse("plan.operations").join(index).join("operation");
     }
@@ -78,7 +78,7 @@ fn path_of(error: &ScenarioError, text: &str) -> JsonPath {
 
 /// Returns the index of a client's `nth` operation, if the file stores all clients' operations in
 /// one list.
-fn flat_index(text: &str, client: &str, nth: &str) -> Option<usize> {
+fn flat_operation_index(text: &str, client: &str, nth: &str) -> Option<usize> {
     let name = format!("c{}", client.parse::<usize>().ok()? + 1);
     let repro: Value = serde_json::from_str(text).ok()?;
     let all = repro["plan"]["operations"].as_array()?.iter().enumerate();

@@ -22,16 +22,16 @@ pub struct SettingChange {
 impl fmt::Display for SettingChange {
     /// Formats the change like `scenario.calm 2s -> 0s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} -> {}", self.key, text(&self.before), text(&self.after))
+        write!(f, "{} {} -> {}", self.key, format_value(&self.before), format_value(&self.after))
     }
 }
 
-fn text(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::Null => "unset".to_string(),
         Value::String(text) => text.clone(),
         Value::Object(table) => {
-            let pairs = table.iter().map(|(key, value)| format!("{key} {}", text(value)));
+            let pairs = table.iter().map(|(key, value)| format!("{key} {}", format_value(value)));
             pairs.collect::<Vec<_>>().join(" ")
         }
         other => other.to_string(),
@@ -39,15 +39,15 @@ fn text(value: &Value) -> String {
 }
 
 /// Returns every setting that differs between the two plans, sorted by key.
-pub(super) fn between(before: &Plan, after: &Plan) -> Vec<SettingChange> {
+pub(super) fn diff_settings(before: &Plan, after: &Plan) -> Vec<SettingChange> {
     let mut changes = Vec::new();
-    compare("", &settings(before), &settings(after), &mut changes);
+    collect_changes("", &settings_as_json(before), &settings_as_json(after), &mut changes);
     changes
 }
 
 /// Returns the plan's settings as JSON, without its seeds, faults, operations and message
 /// overrides. Workload phases are also omitted, because they change only with the run's duration.
-fn settings(plan: &Plan) -> Value {
+fn settings_as_json(plan: &Plan) -> Value {
     let mut workload = plan.workload.clone();
     workload.phases.clear();
     json!({
@@ -65,7 +65,7 @@ fn settings(plan: &Plan) -> Value {
     })
 }
 
-fn compare(key: &str, before: &Value, after: &Value, changes: &mut Vec<SettingChange>) {
+fn collect_changes(key: &str, before: &Value, after: &Value, changes: &mut Vec<SettingChange>) {
     // Two tables with no key in common are alternative forms of one setting, such as a uniform and
     // a constant latency, and are reported as a single change.
     if let (Value::Object(old), Value::Object(new)) = (before, after)
@@ -74,7 +74,7 @@ fn compare(key: &str, before: &Value, after: &Value, changes: &mut Vec<SettingCh
         let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
         for name in names {
             let inner = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
-            compare(&inner, &before[name], &after[name], changes);
+            collect_changes(&inner, &before[name], &after[name], changes);
         }
     } else if before != after {
         let (before, after) = (before.clone(), after.clone());
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_changed_setting_is_listed_once() {
+    fn diff_lists_each_changed_setting_once() {
         let before = json!({
             "config": { "same": 1, "size": 8 },
             "measures": { "goodput": { "min": "5/s" } },
@@ -99,7 +99,7 @@ mod tests {
             "network": { "latency": { "constant": "3ms" } },
         });
         let mut changes = Vec::new();
-        compare("", &before, &after, &mut changes);
+        collect_changes("", &before, &after, &mut changes);
         let want = [
             "config.size 8 -> 2",
             "measures.goodput min 5/s -> unset",

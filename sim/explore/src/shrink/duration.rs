@@ -5,8 +5,8 @@
 //! violation, only the storm is shortened, and the time from the last fault and the last operation
 //! to the end of the storm is never less than in the original plan.
 
-use super::Shrinking;
-use super::class::Class;
+use super::Shrinker;
+use super::class::ViolationClass;
 use super::operations;
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
@@ -14,7 +14,7 @@ use squall_engine::subject::Report;
 use squall_engine::units::{Span, SpanRange};
 
 /// The divisors tried when shortening the run or its storm.
-const PARTS: [u64; 3] = [8, 4, 2];
+const DIVISORS: [u64; 3] = [8, 4, 2];
 
 /// The time from the end of the last fault, and from the start of the storm's last operation, to
 /// the end of the storm. Measured from the start of the run if there is no fault or no operation.
@@ -25,33 +25,35 @@ pub(super) struct Slack {
 }
 
 impl Slack {
-    pub(super) fn of(plan: &Plan, report: &Report) -> Slack {
+    pub(super) fn from_run(plan: &Plan, report: &Report) -> Slack {
         let end = storm_end(plan);
-        let injected = report.outcome.strikes.iter().filter(|strike| strike.skipped.is_none());
-        let faults = injected.map(|strike| strike.until.unwrap_or(strike.at).since(Time::ZERO));
-        let starts = plan.operations.iter().flatten().flatten().map(operations::start);
+        let injected =
+            report.outcome.strikes.iter().filter(|injection| injection.skipped.is_none());
+        let faults =
+            injected.map(|injection| injection.until.unwrap_or(injection.at).since(Time::ZERO));
+        let starts = plan.operations.iter().flatten().flatten().map(operations::earliest_start);
         Slack {
             faults: end.saturating_sub(faults.max().unwrap_or_default()),
             operations: end.saturating_sub(starts.filter(|at| *at < end).max().unwrap_or_default()),
         }
     }
 
-    pub(super) fn covers(self, least: Slack) -> bool {
-        self.faults >= least.faults && self.operations >= least.operations
+    pub(super) fn is_at_least(self, min: Slack) -> bool {
+        self.faults >= min.faults && self.operations >= min.operations
     }
 }
 
-impl Shrinking<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Records the best plan's slack as the minimum that every candidate must have.
-    pub(super) fn keep_slack(&mut self) {
+    pub(super) fn record_min_slack(&mut self) {
         let (plan, outcome) = (&self.best, &self.report.outcome);
         // A check that stopped the run early has its own deadline, so no slack is needed.
         if outcome.simulated < Time::ZERO + plan.scenario.duration {
             return;
         }
-        let mut slack = Slack::of(plan, &self.report);
+        let mut slack = Slack::from_run(plan, &self.report);
         // In a run without faults, only the time since the last operation matters, and vice versa.
-        let has_faults = outcome.strikes.iter().any(|strike| strike.skipped.is_none());
+        let has_faults = outcome.strikes.iter().any(|injection| injection.skipped.is_none());
         let has_operations = !self.report.history.is_empty();
         if has_operations && !has_faults {
             slack.faults = Span::ZERO;
@@ -59,42 +61,46 @@ impl Shrinking<'_, '_> {
         if has_faults && !has_operations {
             slack.operations = Span::ZERO;
         }
-        self.least_slack = Some(slack);
+        self.min_slack = Some(slack);
     }
 
     /// Shortens the run as far as the violation class allows.
-    pub(super) fn shorten(&mut self) {
-        self.what = "duration";
+    pub(super) fn shorten_run(&mut self) {
+        self.current_pass = "duration";
         match self.class {
-            Class::Safety => self.truncate(),
-            Class::Liveness => self.shorten_storm(),
-            Class::Load => {}
+            ViolationClass::Safety => self.truncate_run(),
+            ViolationClass::Liveness => self.shorten_storm(),
+            ViolationClass::Load => {}
         }
     }
 
-    fn truncate(&mut self) {
+    fn truncate_run(&mut self) {
         let Some(violation) = self.violation() else { return };
-        let just_after = |at: Span| whole_millis(at) + Span::millis(1);
+        let just_after = |at: Span| floor_to_millis(at) + Span::millis(1);
         let end = just_after(violation.at.since(Time::ZERO));
-        if end < self.best.scenario.duration && self.take_as_is(self.truncated(end)) {
+        if end < self.best.scenario.duration && self.try_without_reseeding(self.truncated_plan(end))
+        {
             return;
         }
         // The violation may be detected only at the end of the run or in the final reads, so try
         // ending just after the last fault or operation.
-        let faults = self.report.outcome.strikes.iter().map(|it| it.at.since(Time::ZERO));
-        let starts = self.best.operations.iter().flatten().flatten().map(operations::start);
+        let faults =
+            self.report.outcome.strikes.iter().map(|injection| injection.at.since(Time::ZERO));
+        let starts =
+            self.best.operations.iter().flatten().flatten().map(operations::earliest_start);
         let end = just_after(faults.chain(starts).max().unwrap_or_default());
-        if end < self.best.scenario.duration && self.take_as_is(self.truncated(end)) {
+        if end < self.best.scenario.duration && self.try_without_reseeding(self.truncated_plan(end))
+        {
             return;
         }
-        for part in PARTS {
-            let end = whole_millis(self.best.scenario.duration / part);
-            self.take_as_is(self.truncated(end));
+        for divisor in DIVISORS {
+            let end = floor_to_millis(self.best.scenario.duration / divisor);
+            self.try_without_reseeding(self.truncated_plan(end));
         }
     }
 
     /// Returns the best plan truncated at `end`, with no calm phase.
-    fn truncated(&self, end: Span) -> Plan {
+    fn truncated_plan(&self, end: Span) -> Plan {
         let mut plan = self.best.clone();
         let calm_begins = storm_end(&plan);
         if calm_begins < end {
@@ -104,7 +110,7 @@ impl Shrinking<'_, '_> {
         remove_faults_from(&mut plan, end);
         plan.scenario.duration = end;
         plan.scenario.calm = Span::ZERO;
-        move_phases(&mut plan, |at| at.min(end));
+        remap_phases(&mut plan, |at| at.min(end));
         plan
     }
 
@@ -114,40 +120,42 @@ impl Shrinking<'_, '_> {
         if self.best.operations.is_none() && !self.report.history.is_empty() {
             return;
         }
-        let least = self.least_slack.unwrap_or_default();
-        for part in PARTS {
-            let end = whole_millis(storm_end(&self.best) / part);
-            if end > least.faults.max(least.operations) {
-                self.take_as_is(self.with_storm_until(end, least));
+        let min = self.min_slack.unwrap_or_default();
+        for divisor in DIVISORS {
+            let end = floor_to_millis(storm_end(&self.best) / divisor);
+            if end > min.faults.max(min.operations) {
+                self.try_without_reseeding(self.with_storm_ending_at(end, min));
             }
         }
-        let slack = Slack::of(&self.best, &self.report);
-        let of_faults = slack.faults.saturating_sub(least.faults);
-        let spare = of_faults.min(slack.operations.saturating_sub(least.operations));
-        let end = whole_millis(storm_end(&self.best).saturating_sub(spare)) + Span::millis(1);
+        let slack = Slack::from_run(&self.best, &self.report);
+        let spare_after_faults = slack.faults.saturating_sub(min.faults);
+        let spare = spare_after_faults.min(slack.operations.saturating_sub(min.operations));
+        let end = floor_to_millis(storm_end(&self.best).saturating_sub(spare)) + Span::millis(1);
         if end < storm_end(&self.best) {
-            self.take_as_is(self.with_storm_until(end, least));
+            self.try_without_reseeding(self.with_storm_ending_at(end, min));
         }
     }
 
     /// Returns the best plan with its storm cut short at `end`. The calm follows immediately, and
     /// its workload phases and operations move with it.
-    fn with_storm_until(&self, end: Span, least: Slack) -> Plan {
+    fn with_storm_ending_at(&self, end: Span, min: Slack) -> Plan {
         let mut plan = self.best.clone();
         let old_end = storm_end(&plan);
         let moved = |at: Span| if at < old_end { at.min(end) } else { at - old_end + end };
-        let last_fault = end.saturating_sub(least.faults);
+        let last_fault = end.saturating_sub(min.faults);
         end_faults_at(&mut plan, &self.report, last_fault);
         remove_faults_from(&mut plan, last_fault);
-        let cut = end.saturating_sub(least.operations)..old_end;
-        operations::retain_by(&mut plan, |one| !cut.contains(&operations::start(one)));
+        let cut = end.saturating_sub(min.operations)..old_end;
+        operations::retain_operations(&mut plan, |operation| {
+            !cut.contains(&operations::earliest_start(operation))
+        });
         for PlannedOperation { at, not_before, .. } in
             plan.operations.iter_mut().flatten().flatten()
         {
             (*at, *not_before) = (at.map(moved), not_before.map(moved));
         }
         plan.scenario.duration = end + plan.scenario.calm;
-        move_phases(&mut plan, moved);
+        remap_phases(&mut plan, moved);
         plan
     }
 }
@@ -157,13 +165,13 @@ pub(super) fn storm_end(plan: &Plan) -> Span {
     plan.scenario.duration.saturating_sub(plan.scenario.calm)
 }
 
-fn whole_millis(span: Span) -> Span {
+fn floor_to_millis(span: Span) -> Span {
     Span::millis(span.as_nanos() / 1_000_000)
 }
 
 /// Maps the start and end of every workload phase through `moved`, and removes phases that become
 /// empty.
-fn move_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
+fn remap_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
     plan.workload.phases.retain_mut(|phase| {
         let end = moved(phase.at + phase.lasts);
         phase.at = moved(phase.at);
@@ -176,23 +184,24 @@ fn move_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
 fn end_faults_at(plan: &mut Plan, report: &Report, end: Span) {
     let end = Time::ZERO + end;
     for fault in plan.faults.iter_mut().filter(|fault| !fault.through_calm) {
-        let strike = report.outcome.strikes.iter().find(|strike| strike.fault == fault.name);
-        if let Some(strike) = strike
-            && strike.at < end
-            && strike.until.is_some_and(|until| until >= end)
+        let injection =
+            report.outcome.strikes.iter().find(|injection| injection.fault == fault.name);
+        if let Some(injection) = injection
+            && injection.at < end
+            && injection.until.is_some_and(|until| until >= end)
         {
-            fault.set_length(Some(SpanRange::exactly(end.since(strike.at))));
+            fault.set_length(Some(SpanRange::exactly(end.since(injection.at))));
         }
     }
 }
 
 /// Removes the faults that may start at or after `from`, and any faults scheduled to follow them.
 fn remove_faults_from(plan: &mut Plan, from: Span) {
-    let mut gone: Vec<String> = Vec::new();
+    let mut removed: Vec<String> = Vec::new();
     while let Some(index) = plan.faults.iter().position(|fault| {
         fault.at.is_some_and(|at| at.high >= from)
-            || fault.after.as_ref().is_some_and(|name| gone.contains(name))
+            || fault.after.as_ref().is_some_and(|name| removed.contains(name))
     }) {
-        gone.push(plan.faults.remove(index).name);
+        removed.push(plan.faults.remove(index).name);
     }
 }

@@ -2,16 +2,16 @@
 //!
 //! Unless the `stop` callback interrupts shrinking, the result does not depend on the machine.
 
-use crate::Ran;
+use crate::FinishedRun;
 use squall_engine::plan::Plan;
 use squall_engine::subject::PlanError;
 
 /// A function that runs plans in parallel and returns their results in the same order.
-pub type RunMany<'a> = dyn Fn(&[Plan]) -> Vec<Result<Ran, PlanError>> + 'a;
+pub type RunMany<'a> = dyn Fn(&[Plan]) -> Vec<Result<FinishedRun, PlanError>> + 'a;
 
 /// Limits on the work that shrinking may do.
 #[derive(Clone, Copy)]
-pub struct Effort<'a> {
+pub struct ShrinkLimits<'a> {
     /// Maximum number of candidates to run.
     pub runs: u64,
     /// Maximum total number of events across all candidate runs.
@@ -24,18 +24,18 @@ pub struct Effort<'a> {
     pub many: Option<&'a RunMany<'a>>,
 }
 
-impl Effort<'static> {
+impl ShrinkLimits<'static> {
     /// Limits for a thorough shrink. Higher limits rarely help.
-    pub const FULL: Effort<'static> =
-        Effort { runs: 40_000, events: 20_000_000, stop: &|| false, many: None };
+    pub const FULL: ShrinkLimits<'static> =
+        ShrinkLimits { runs: 40_000, events: 20_000_000, stop: &|| false, many: None };
     /// Lower limits, for shrinking one failure among many.
-    pub const SHORT: Effort<'static> =
-        Effort { runs: 10_000, events: 5_000_000, stop: &|| false, many: None };
+    pub const SHORT: ShrinkLimits<'static> =
+        ShrinkLimits { runs: 10_000, events: 5_000_000, stop: &|| false, many: None };
 }
 
 /// The reason why shrinking ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum StopReason {
     /// Nothing more can be removed from the plan.
     Complete,
     /// A limit was reached before all candidates were tried.

@@ -1,14 +1,14 @@
 //! Removes chunks from a plan's lists: first halves, then quarters, and so on down to single items
 //! (delta debugging: Zeller and Hildebrandt, TSE 2002).
 
-use super::Shrinking;
+use super::Shrinker;
 use super::operations;
 use squall_engine::plan::Plan;
 use std::ops::Range;
 
 /// Selects one of the lists in a plan.
 #[derive(Clone, Copy)]
-pub(super) enum List {
+pub(super) enum PlanList {
     Faults,
     /// The operations of all clients, concatenated in client order.
     Operations,
@@ -16,60 +16,65 @@ pub(super) enum List {
     Messages,
 }
 
-impl List {
-    pub(super) const ALL: [List; 3] = [List::Faults, List::Operations, List::Messages];
+impl PlanList {
+    pub(super) const ALL: [PlanList; 3] =
+        [PlanList::Faults, PlanList::Operations, PlanList::Messages];
 
     pub(super) fn len(self, plan: &Plan) -> usize {
         match self {
-            List::Faults => plan.faults.len(),
-            List::Operations => plan.operations.iter().flatten().map(Vec::len).sum(),
-            List::Messages => plan.overrides.len(),
+            PlanList::Faults => plan.faults.len(),
+            PlanList::Operations => plan.operations.iter().flatten().map(Vec::len).sum(),
+            PlanList::Messages => plan.overrides.len(),
         }
     }
 
     /// Returns a copy of the plan without the items of this list at the indices in `removed`.
-    fn without(self, plan: &Plan, gone: Range<usize>) -> Plan {
+    fn without_range(self, plan: &Plan, removed: Range<usize>) -> Plan {
         let mut candidate = plan.clone();
-        let mut places = 0..;
-        let mut stays = || places.next().is_some_and(|place| !gone.contains(&place));
+        let mut indices = 0..;
+        let mut keep_next = || indices.next().is_some_and(|index| !removed.contains(&index));
         match self {
-            List::Faults => candidate.faults.retain(|_| stays()),
-            List::Operations => operations::retain(&mut candidate, |_, _| stays()),
-            List::Messages => candidate.overrides.retain(|_| stays()),
+            PlanList::Faults => candidate.faults.retain(|_| keep_next()),
+            PlanList::Operations => {
+                operations::retain_by_position(&mut candidate, |_, _| keep_next())
+            }
+            PlanList::Messages => candidate.overrides.retain(|_| keep_next()),
         }
         candidate
     }
 }
 
-impl Shrinking<'_, '_> {
-    pub(super) fn fewer_faults(&mut self) {
-        self.what = "faults";
-        self.minimise(List::Faults, usize::MAX);
+impl Shrinker<'_, '_> {
+    pub(super) fn minimise_faults(&mut self) {
+        self.current_pass = "faults";
+        self.minimise_list(PlanList::Faults, usize::MAX);
     }
 
-    pub(super) fn fewer_operations(&mut self, pieces_max: usize) {
-        self.what = "operations";
-        self.minimise(List::Operations, pieces_max);
+    pub(super) fn minimise_operations(&mut self, max_chunks: usize) {
+        self.current_pass = "operations";
+        self.minimise_list(PlanList::Operations, max_chunks);
     }
 
-    pub(super) fn fewer_messages(&mut self) {
-        self.what = "messages";
-        self.minimise(List::Messages, usize::MAX);
+    pub(super) fn minimise_overrides(&mut self) {
+        self.current_pass = "messages";
+        self.minimise_list(PlanList::Messages, usize::MAX);
     }
 
     /// Removes as many items from a list as possible, splitting it into at most `max_chunks`
     /// chunks.
-    fn minimise(&mut self, list: List, pieces_max: usize) {
+    fn minimise_list(&mut self, list: PlanList, max_chunks: usize) {
         let mut size = list.len(&self.best);
-        while size > 0 && !self.is_spent() {
+        while size > 0 && !self.should_stop() {
             let before = list.len(&self.best);
-            if before.div_ceil(size) > pieces_max {
+            if before.div_ceil(size) > max_chunks {
                 return;
             }
             let mut at = 0;
-            while at < list.len(&self.best) && !self.is_spent() {
-                let pieces = list.len(&self.best).div_ceil(size);
-                if !self.take_one_of(pieces, list.without(&self.best, at..at + size)) {
+            while at < list.len(&self.best) && !self.should_stop() {
+                let chunks = list.len(&self.best).div_ceil(size);
+                if !self
+                    .try_with_shared_budget(chunks, list.without_range(&self.best, at..at + size))
+                {
                     at += size;
                 }
             }
@@ -82,10 +87,10 @@ impl Shrinking<'_, '_> {
     }
 
     /// Tries removing each item of a list individually, without changing the seeds.
-    pub(super) fn minimise_single(&mut self, list: List) {
+    pub(super) fn remove_single_items(&mut self, list: PlanList) {
         let mut at = 0;
-        while at < list.len(&self.best) && !self.is_spent() {
-            if !self.take_as_is(list.without(&self.best, at..at + 1)) {
+        while at < list.len(&self.best) && !self.should_stop() {
+            if !self.try_without_reseeding(list.without_range(&self.best, at..at + 1)) {
                 at += 1;
             }
         }

@@ -3,24 +3,25 @@
 //! If the bound depends on the load, as goodput does, only the faults are shrunk. If a count far
 //! exceeds its bound, the count stays at least half as high as in the original run.
 
-use super::{List, Shrinking};
+use super::{PlanList, Shrinker};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::bound::{Bound, Number};
 use squall_engine::subject::PlanError;
 
-impl Shrinking<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Repeatedly doubles the upper bound on a count while the run still violates it, and returns
     /// the original bound. This prevents shrinking from turning 160 elections, with 3 allowed, into
     /// 4 elections, which is a different problem.
-    pub(super) fn tighten(&mut self) -> Option<(String, Bound)> {
+    pub(super) fn raise_violated_bound(&mut self) -> Option<(String, Bound)> {
         let name = self.violation()?.property.clone();
         let Some(Bound::Number(old)) = self.best.measures.get(&name)?.max else { return None };
-        let mut most = old;
-        while let Some(more) = most.as_millionths().checked_mul(2).filter(|more| *more > 0) {
-            most = Number::millionths(more);
+        let mut max = old;
+        while let Some(doubled) = max.as_millionths().checked_mul(2).filter(|doubled| *doubled > 0)
+        {
+            max = Number::millionths(doubled);
             let mut candidate = self.best.clone();
-            set_max(&mut candidate, &name, Bound::Number(most));
-            if !self.take_as_is(candidate) {
+            set_upper_bound(&mut candidate, &name, Bound::Number(max));
+            if !self.try_without_reseeding(candidate) {
                 break;
             }
         }
@@ -28,9 +29,9 @@ impl Shrinking<'_, '_> {
     }
 
     /// Restores the bound that `raise_violated_bound` changed, rerunning the plan if necessary.
-    pub(super) fn loosen(&mut self, (name, old): (String, Bound)) -> Result<(), PlanError> {
+    pub(super) fn restore_bound(&mut self, (name, old): (String, Bound)) -> Result<(), PlanError> {
         let mut plan = self.best.clone();
-        set_max(&mut plan, &name, old);
+        set_upper_bound(&mut plan, &name, old);
         if plan != self.best {
             self.report = (self.run)(&plan, None)?.report;
             self.best = plan;
@@ -39,16 +40,16 @@ impl Shrinking<'_, '_> {
     }
 
     /// Shrinks the faults and leaves the workload unchanged.
-    pub(super) fn storm_alone(&mut self) {
-        self.settle_times();
-        self.fewer_faults();
-        self.fewer_targets();
-        self.minimise_single(List::Faults);
+    pub(super) fn shrink_faults_only(&mut self) {
+        self.pin_fault_times();
+        self.minimise_faults();
+        self.remove_fault_targets();
+        self.remove_single_items(PlanList::Faults);
     }
 }
 
-fn set_max(plan: &mut Plan, name: &str, most: Bound) {
+fn set_upper_bound(plan: &mut Plan, name: &str, max: Bound) {
     if let Some(bounds) = plan.measures.get_mut(name) {
-        bounds.max = Some(most);
+        bounds.max = Some(max);
     }
 }

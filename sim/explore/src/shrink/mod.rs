@@ -17,6 +17,9 @@ mod operations;
 mod participants;
 mod pool;
 mod simpler;
+
+#[doc(hidden)]
+pub use crate::compat::shrink::*;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -24,16 +27,16 @@ mod trial;
 
 pub use crate::executor::Run;
 pub use changes::SettingChange;
-pub use effort::{Effort, Ended, RunMany};
-pub(crate) use network::is_constant;
+pub use effort::{RunMany, ShrinkLimits, StopReason};
+pub(crate) use network::has_constant_network;
 
-use crate::fingerprint::{Fingerprint, fingerprint};
+use crate::fingerprint::{Fingerprint, compute_fingerprint};
 use crate::{Symptom, panics};
-use candidate::Key;
-use class::Class;
+use candidate::CandidateKey;
+use class::ViolationClass;
 use duration::Slack;
-use lists::List;
-use network::Name;
+use lists::PlanList;
+use network::MessageKey;
 use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -49,11 +52,11 @@ const RETRIES: u64 = 48;
 /// that point.
 const RETRIES_LATER: u64 = 12;
 /// The largest number of operations that counts as already small.
-const FEW: usize = 5;
+const FEW_OPERATIONS: usize = 5;
 /// Maximum number of chunks to split the operations into, until all other passes have run.
-const PIECES: usize = 64;
+const CHUNKS_MAX: usize = 64;
 /// The runs and events reserved for the final pass, which removes single items.
-const SETTLING: (u64, u64) = (2_000, 2_000_000);
+const FINAL_PASS_BUDGET: (u64, u64) = (2_000, 2_000_000);
 
 /// The size of a plan and of its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -76,7 +79,7 @@ pub struct Size {
 
 /// The result of shrinking a plan.
 #[derive(Clone, Debug)]
-pub struct Shrunk {
+pub struct ShrinkResult {
     /// The smallest plan that was found.
     pub plan: Plan,
     /// The violation signature shared by the original and the shrunk run.
@@ -92,7 +95,7 @@ pub struct Shrunk {
     /// The violation message of the shrunk run.
     pub sentence: String,
     /// The reason why shrinking ended.
-    pub ended: Ended,
+    pub ended: StopReason,
     /// The settings that differ between the original and the shrunk plan.
     pub changed: Vec<SettingChange>,
 }
@@ -117,24 +120,28 @@ pub type Progress<'a> = dyn FnMut(&str, u64, &Plan) + 'a;
 pub fn shrink(
     subject: &dyn Subject,
     plan: &Plan,
-    effort: Effort<'_>,
+    limits: ShrinkLimits<'_>,
     run: &mut Run<'_>,
     progress: &mut Progress<'_>,
-) -> Result<Shrunk, ShrinkError> {
+) -> Result<ShrinkResult, ShrinkError> {
     panics::with_context(plan, || {
-        let mut shrinking = Shrinking::new(subject, plan, effort, run, progress)?;
-        let first = shrinking.describe()?;
-        let bound = shrinking.tighten();
-        shrinking.search();
+        let mut shrinker = Shrinker::new(subject, plan, limits, run, progress)?;
+        let first = shrinker.fingerprint_and_message()?;
+        let bound = shrinker.raise_violated_bound();
+        shrinker.find_minimal_plan();
         if let Some(bound) = bound {
-            shrinking.loosen(bound).map_err(ShrinkError::Plan)?;
+            shrinker.restore_bound(bound).map_err(ShrinkError::Plan)?;
         }
-        let ended = shrinking.ended();
-        let last = if shrinking.best == *plan { first.clone() } else { shrinking.describe()? };
-        let Shrinking { best, report, runs, symptom, before, .. } = shrinking;
-        Ok(Shrunk {
-            after: Size::of(&best, &report),
-            changed: changes::between(plan, &best),
+        let ended = shrinker.stop_reason();
+        let last = if shrinker.best == *plan {
+            first.clone()
+        } else {
+            shrinker.fingerprint_and_message()?
+        };
+        let Shrinker { best, report, runs, symptom, original_size: before, .. } = shrinker;
+        Ok(ShrinkResult {
+            after: Size::from_run(&best, &report),
+            changed: changes::diff_settings(plan, &best),
             plan: best,
             signature: symptom.signature,
             before,
@@ -149,10 +156,10 @@ pub fn shrink(
 impl Size {
     /// Computes the size of a plan from the report of its run.
     #[must_use]
-    pub fn of(plan: &Plan, report: &Report) -> Size {
+    pub fn from_run(plan: &Plan, report: &Report) -> Size {
         let outcome = &report.outcome;
-        let struck = outcome.strikes.iter().filter(|strike| strike.skipped.is_none());
-        let kinds = match &plan.cluster.nodes {
+        let injected = outcome.strikes.iter().filter(|injection| injection.skipped.is_none());
+        let node_count = match &plan.cluster.nodes {
             squall_engine::scenario::tables::Nodes::Count(count) => u64::from(*count),
             squall_engine::scenario::tables::Nodes::Kinds(kinds) => {
                 kinds.values().map(|count| u64::from(*count)).sum()
@@ -160,9 +167,9 @@ impl Size {
         };
         Size {
             events: outcome.events,
-            faults: struck.count() as u64,
+            faults: injected.count() as u64,
             operations: report.history.len() as u64,
-            nodes: kinds + u64::from(plan.cluster.spares),
+            nodes: node_count + u64::from(plan.cluster.spares),
             clients: u64::from(plan.cluster.clients),
             messages: plan.overrides.len() as u64,
             simulated_ns: outcome.simulated.as_nanos(),
@@ -182,9 +189,9 @@ impl Size {
 }
 
 /// The state of a shrink in progress.
-struct Shrinking<'a, 'b> {
+struct Shrinker<'a, 'b> {
     subject: &'a dyn Subject,
-    effort: Effort<'a>,
+    limits: ShrinkLimits<'a>,
     run: &'a mut Run<'b>,
     progress: &'a mut Progress<'b>,
     symptom: Symptom,
@@ -196,20 +203,20 @@ struct Shrinking<'a, 'b> {
     runs: u64,
     events: u64,
     /// Whether a limit was reached before all candidates were tried.
-    spent: bool,
-    what: &'static str,
+    limit_reached: bool,
+    current_pass: &'static str,
     /// The send time of each message that the best plan overrides, computed on demand.
-    sent_at: Option<BTreeMap<Name, Time>>,
+    sent_at: Option<BTreeMap<MessageKey, Time>>,
     /// The keys of rejected candidates, cached because different passes often generate the same
     /// candidate.
-    tried: BTreeSet<Key>,
+    tried: BTreeSet<CandidateKey>,
     /// Maximum number of alternative seeds to try for a candidate.
     retries_max: u64,
-    class: Class,
+    class: ViolationClass,
     /// The minimum slack that a candidate must have. Only set for liveness violations.
-    least_slack: Option<Slack>,
+    min_slack: Option<Slack>,
     /// The size of the original plan.
-    before: Size,
+    original_size: Size,
     /// The last accepted plan that was no larger than the original. The best plan may temporarily
     /// be larger.
     fallback: (Plan, Report),
@@ -217,40 +224,41 @@ struct Shrinking<'a, 'b> {
     rejects_larger: bool,
     /// Whether the original plan passes scenario validation. An edited or older repro may not, in
     /// which case no candidate would pass either.
-    is_scenario: bool,
+    is_valid_scenario: bool,
     /// Whether the original plan loses messages. If so, a candidate may replace a crash with
     /// message losses.
     loses_messages: bool,
 }
 
-impl<'a, 'b> Shrinking<'a, 'b> {
+impl<'a, 'b> Shrinker<'a, 'b> {
     /// Runs the original plan and creates a shrinker for it. Returns an error if the run violates
     /// no property.
     fn new(
         subject: &'a dyn Subject,
         plan: &Plan,
-        effort: Effort<'a>,
+        limits: ShrinkLimits<'a>,
         run: &'a mut Run<'b>,
         progress: &'a mut Progress<'b>,
     ) -> Result<Self, ShrinkError> {
-        let ran = run(plan, None).map_err(ShrinkError::Plan)?;
-        let (symptom, report) = (ran.symptom(), ran.report);
+        let finished = run(plan, None).map_err(ShrinkError::Plan)?;
+        let (symptom, report) = (finished.symptom(), finished.report);
         let (Ending::Violated(violation), Some(symptom)) = (&report.outcome.ending, symptom) else {
-            let ending = crate::judgement::ending_word(&report.outcome.ending);
+            let ending = crate::judgement::ending_name(&report.outcome.ending);
             return Err(ShrinkError::Nothing(ending.to_string()));
         };
         let events = report.outcome.events;
-        let class = Class::of(violation, report.outcome.simulated, plan, &subject.facts());
-        Ok(Shrinking {
+        let class =
+            ViolationClass::classify(violation, report.outcome.simulated, plan, &subject.facts());
+        Ok(Shrinker {
             class,
-            least_slack: None,
-            before: Size::of(plan, &report),
+            min_slack: None,
+            original_size: Size::from_run(plan, &report),
             fallback: (plan.clone(), report.clone()),
             rejects_larger: false,
-            is_scenario: subject.check_as_scenario("shrink", plan).is_ok(),
+            is_valid_scenario: subject.check_as_scenario("shrink", plan).is_ok(),
             loses_messages: network::loses_messages(plan),
             subject,
-            effort,
+            limits,
             run,
             progress,
             symptom,
@@ -259,8 +267,8 @@ impl<'a, 'b> Shrinking<'a, 'b> {
             events_max: events * 4 + 20_000,
             runs: 1,
             events: subject.cost(events),
-            spent: false,
-            what: "",
+            limit_reached: false,
+            current_pass: "",
             sent_at: None,
             tried: BTreeSet::new(),
             retries_max: RETRIES,
@@ -268,116 +276,117 @@ impl<'a, 'b> Shrinking<'a, 'b> {
     }
 
     /// Returns the fingerprint and message of the best plan's violation.
-    fn describe(&mut self) -> Result<(Fingerprint, String), ShrinkError> {
+    fn fingerprint_and_message(&mut self) -> Result<(Fingerprint, String), ShrinkError> {
         let Ending::Violated(violation) = &self.report.outcome.ending else {
             unreachable!("only failing candidates are accepted")
         };
-        let found = fingerprint(&self.best, violation, self.run).map_err(ShrinkError::Plan)?;
+        let found =
+            compute_fingerprint(&self.best, violation, self.run).map_err(ShrinkError::Plan)?;
         Ok((found, violation.sentence.clone()))
     }
 
     /// Runs all passes. If the result is larger than the original plan, repeats them from the
     /// fallback plan and rejects larger candidates.
-    fn search(&mut self) {
-        let effort = self.effort;
-        self.whole();
-        if Size::of(&self.best, &self.report).exceeds(&self.before) {
+    fn find_minimal_plan(&mut self) {
+        let limits = self.limits;
+        self.run_all_passes();
+        if Size::from_run(&self.best, &self.report).exceeds(&self.original_size) {
             (self.best, self.report) = self.fallback.clone();
-            (self.effort, self.sent_at, self.rejects_larger) = (effort, None, true);
-            self.whole();
+            (self.limits, self.sent_at, self.rejects_larger) = (limits, None, true);
+            self.run_all_passes();
         }
     }
 
     /// Runs every shrinking pass. Passes that shorten the run come first, since they speed up the
     /// rest.
-    fn whole(&mut self) {
-        if self.class == Class::Load {
-            return self.storm_alone();
+    fn run_all_passes(&mut self) {
+        if self.class == ViolationClass::Load {
+            return self.shrink_faults_only();
         }
         self.remove_load_bounds();
-        self.settle_times();
-        if self.class == Class::Liveness && self.least_slack.is_none() {
-            self.list_operations();
-            self.keep_slack();
+        self.pin_fault_times();
+        if self.class == ViolationClass::Liveness && self.min_slack.is_none() {
+            self.pin_operations();
+            self.record_min_slack();
         }
-        self.shorten();
-        self.list_operations();
-        self.few_operations(few::ROUNDS);
-        self.fewer_faults();
-        self.fewer_operations(PIECES);
+        self.shorten_run();
+        self.pin_operations();
+        self.search_operation_subsets(few::ROUNDS);
+        self.minimise_faults();
+        self.minimise_operations(CHUNKS_MAX);
         // Run these passes before pinning the faults. A fault that targets a role hits the right
         // node under any seed.
-        self.shorten();
-        self.calm_network();
-        self.fewer_participants();
-        self.write_out();
-        self.shorten();
-        self.calm_network();
-        self.name_losses();
-        self.calm_network();
-        self.only_evidence();
+        self.shorten_run();
+        self.simplify_network();
+        self.remove_participants();
+        self.pin_decisions();
+        self.shorten_run();
+        self.simplify_network();
+        self.replace_losses_with_overrides();
+        self.simplify_network();
+        self.keep_witness_operations();
         for round in 0..4 {
             let before = self.best.clone();
-            self.fewer_faults();
-            self.fewer_operations(PIECES);
-            if List::Operations.len(&self.best) > FEW {
-                self.few_operations(few::ROUNDS_SHORT);
+            self.minimise_faults();
+            self.minimise_operations(CHUNKS_MAX);
+            if PlanList::Operations.len(&self.best) > FEW_OPERATIONS {
+                self.search_operation_subsets(few::ROUNDS_SHORT);
             }
-            self.fewer_messages();
-            self.fewer_participants();
-            self.fewer_targets();
-            self.losses_for_cuts();
-            self.calm_network();
-            self.default_settings();
+            self.minimise_overrides();
+            self.remove_participants();
+            self.remove_fault_targets();
+            self.replace_faults_with_drops();
+            self.simplify_network();
+            self.restore_default_settings();
             if round == 0 {
-                self.smaller_numbers();
+                self.lower_numeric_settings();
             }
-            self.times_of_faults();
-            self.shorten();
-            self.compress();
-            if self.best == before || self.is_spent() {
+            self.anchor_faults_to_times();
+            self.shorten_run();
+            self.compress_timeline();
+            if self.best == before || self.should_stop() {
                 break;
             }
             self.retries_max = RETRIES_LATER;
         }
-        if List::Operations.len(&self.best) > PIECES {
-            self.fewer_operations(usize::MAX);
+        if PlanList::Operations.len(&self.best) > CHUNKS_MAX {
+            self.minimise_operations(usize::MAX);
         }
-        self.name_latencies();
-        self.round();
-        self.shorten();
-        self.settle();
+        self.replace_latencies_with_overrides();
+        self.round_times();
+        self.shorten_run();
+        self.run_final_pass();
     }
 
     /// Removes single items, without changing the seeds, until nothing more can be removed. This
     /// pass has its own budget, so it runs even if earlier passes reached the limits.
-    fn settle(&mut self) {
-        self.what = "final pass";
-        self.spent = self.is_spent();
-        self.effort.runs = self.runs + SETTLING.0;
-        self.effort.events = self.events + SETTLING.1;
-        while !self.is_spent() {
+    fn run_final_pass(&mut self) {
+        self.current_pass = "final pass";
+        self.limit_reached = self.should_stop();
+        self.limits.runs = self.runs + FINAL_PASS_BUDGET.0;
+        self.limits.events = self.events + FINAL_PASS_BUDGET.1;
+        while !self.should_stop() {
             let before = self.best.clone();
-            List::ALL.into_iter().for_each(|list| self.minimise_single(list));
+            PlanList::ALL.into_iter().for_each(|list| self.remove_single_items(list));
             if self.best == before {
                 return;
             }
         }
-        self.spent = true;
+        self.limit_reached = true;
     }
 
     /// Returns true if a limit was reached or a stop was requested.
-    fn is_spent(&self) -> bool {
-        self.runs >= self.effort.runs || self.events >= self.effort.events || (self.effort.stop)()
+    fn should_stop(&self) -> bool {
+        self.runs >= self.limits.runs || self.events >= self.limits.events || (self.limits.stop)()
     }
 
-    fn ended(&self) -> Ended {
-        if (self.effort.stop)() {
-            Ended::Stopped
-        } else if self.spent {
-            Ended::Spent
+    fn stop_reason(&self) -> StopReason {
+        if (self.limits.stop)() {
+            StopReason::Stopped
+        } else if self.limit_reached {
+            StopReason::Spent
         } else {
-            Ended::Complete
+            StopReason::Complete
         }
     }
 
@@ -391,61 +400,63 @@ impl<'a, 'b> Shrinking<'a, 'b> {
 
     /// Pins the decisions of the run in the plan: the faults as they were injected, and the
     /// operations.
-    fn write_out(&mut self) {
-        self.what = "pinning";
+    fn pin_decisions(&mut self) {
+        self.current_pass = "pinning";
         let pinned = self.best.pinned(self.report.faults.clone());
-        self.take_as_is(pinned);
-        self.list_operations();
-        self.times_of_faults();
+        self.try_without_reseeding(pinned);
+        self.pin_operations();
+        self.anchor_faults_to_times();
     }
 
     /// Replaces each fault's random start time and duration with the values from the best run.
-    fn settle_times(&mut self) {
-        self.what = "times";
+    fn pin_fault_times(&mut self) {
+        self.current_pass = "times";
         let mut candidate = self.best.clone();
         for fault in &mut candidate.faults {
-            let struck = self.report.faults.iter().find(|struck| struck.name == fault.name);
-            let Some(struck) = struck.filter(|_| fault.at.is_some()) else { continue };
-            let at = self.report.outcome.strikes.iter().find(|strike| strike.fault == fault.name);
-            let at = at.map(|strike| SpanRange::exactly(strike.at.since(Time::ZERO)));
-            if let Some(length) = struck.length() {
+            let injected = self.report.faults.iter().find(|injected| injected.name == fault.name);
+            let Some(injected) = injected.filter(|_| fault.at.is_some()) else { continue };
+            let at =
+                self.report.outcome.strikes.iter().find(|injection| injection.fault == fault.name);
+            let at = at.map(|injection| SpanRange::exactly(injection.at.since(Time::ZERO)));
+            if let Some(length) = injected.length() {
                 fault.set_length(Some(length));
             }
             fault.at = at.filter(|_| fault.within.is_none()).or(fault.at);
         }
-        self.take_as_is(candidate);
+        self.try_without_reseeding(candidate);
     }
 
     /// Stores the generated operations in the plan as an explicit list.
-    fn list_operations(&mut self) {
-        self.what = "pinning";
+    fn pin_operations(&mut self) {
+        self.current_pass = "pinning";
         if self.best.operations.is_none()
-            && let Some(decisions) = self.decisions(&self.best.clone())
+            && let Some(decisions) = self.record_decisions(&self.best.clone())
         {
             let operations = Some(decisions.operations);
-            self.take_as_is(Plan { operations, ..self.best.clone() });
+            self.try_without_reseeding(Plan { operations, ..self.best.clone() });
         }
     }
 
     /// Converts faults that start at a given event into faults that start at that event's time,
     /// because event ids shift whenever something is removed.
-    fn times_of_faults(&mut self) {
+    fn anchor_faults_to_times(&mut self) {
         let at = |fault: &Fault, report: &Report| {
-            let strike = report.outcome.strikes.iter().find(|strike| strike.fault == fault.name)?;
-            let at = strike.at.since(squall_engine::ids::Time::ZERO);
+            let injection =
+                report.outcome.strikes.iter().find(|injection| injection.fault == fault.name)?;
+            let at = injection.at.since(squall_engine::ids::Time::ZERO);
             Some(squall_engine::units::SpanRange::exactly(at))
         };
         let all: Vec<usize> = (0..self.best.faults.len()).collect();
-        for some in std::iter::once(all.clone()).chain(all.iter().map(|index| vec![*index])) {
+        for indices in std::iter::once(all.clone()).chain(all.iter().map(|index| vec![*index])) {
             let mut candidate = self.best.clone();
-            for index in some {
+            for index in indices {
                 let fault = &mut candidate.faults[index];
                 if fault.handler.is_some() || fault.past.is_some() {
                     (fault.handler, fault.past) = (None, None);
                     fault.at = at(fault, &self.report);
                 }
             }
-            self.take(candidate);
+            self.try_candidate(candidate);
         }
     }
 }

@@ -2,41 +2,44 @@
 //!
 //! Remaining operations keep their start times.
 
-use super::Shrinking;
+use super::Shrinker;
 use squall_engine::ids::EventId;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::units::Span;
 use std::collections::BTreeSet;
 
 /// Numbers of preceding operations to keep with each witness operation, tried in order.
-const BEFORE: [usize; 4] = [0, 2, 8, 32];
+const PRECEDING_COUNTS: [usize; 4] = [0, 2, 8, 32];
 
-impl Shrinking<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Tries keeping only the operations that witness the violation, plus a few that precede them
     /// in the history.
-    pub(super) fn only_evidence(&mut self) {
-        self.what = "evidence";
+    pub(super) fn keep_witness_operations(&mut self) {
+        self.current_pass = "evidence";
         let Some(violation) = self.violation() else { return };
-        let shown: BTreeSet<EventId> =
+        let witness_events: BTreeSet<EventId> =
             violation.witnesses.iter().copied().chain([violation.event]).collect();
         let history = &self.report.history;
-        let told = history.iter().enumerate().filter(|(_, one)| {
-            shown.contains(&one.invoked) || one.completed.is_some_and(|id| shown.contains(&id))
+        let witnesses = history.iter().enumerate().filter(|(_, operation)| {
+            witness_events.contains(&operation.invoked)
+                || operation.completed.is_some_and(|id| witness_events.contains(&id))
         });
-        let told: Vec<usize> = told.map(|(place, _)| place).collect();
-        let places = self.places();
-        if told.is_empty() || places.len() != history.len() {
+        let witnesses: Vec<usize> = witnesses.map(|(index, _)| index).collect();
+        let positions = self.operation_positions();
+        if witnesses.is_empty() || positions.len() != history.len() {
             return;
         }
-        for before in BEFORE {
-            let kept: BTreeSet<(usize, usize)> = told
+        for before in PRECEDING_COUNTS {
+            let kept: BTreeSet<(usize, usize)> = witnesses
                 .iter()
-                .flat_map(|place| place.saturating_sub(before)..=*place)
-                .map(|place| places[place])
+                .flat_map(|index| index.saturating_sub(before)..=*index)
+                .map(|index| positions[index])
                 .collect();
             let mut candidate = self.best.clone();
-            retain(&mut candidate, |client, place| kept.contains(&(client, place)));
-            if self.take(candidate) {
+            retain_by_position(&mut candidate, |client, position| {
+                kept.contains(&(client, position))
+            });
+            if self.try_candidate(candidate) {
                 return;
             }
         }
@@ -44,67 +47,73 @@ impl Shrinking<'_, '_> {
 
     /// Returns the client index and start time of each operation that witnesses the violation or
     /// whose value appears in the violation message.
-    pub(super) fn evidence(&self) -> Vec<(usize, Span)> {
+    pub(super) fn witness_operations(&self) -> Vec<(usize, Span)> {
         let Some(violation) = self.violation() else { return Vec::new() };
-        let shown: BTreeSet<EventId> =
+        let witness_events: BTreeSet<EventId> =
             violation.witnesses.iter().copied().chain([violation.event]).collect();
-        let places = self.places();
-        if places.len() != self.report.history.len() {
+        let positions = self.operation_positions();
+        if positions.len() != self.report.history.len() {
             return Vec::new();
         }
-        let values = numbers(&violation.sentence);
-        let told = self.report.history.iter().zip(places).filter(|(one, _)| {
-            let names = numbers(&one.operation);
-            shown.contains(&one.invoked)
-                || one.completed.is_some_and(|id| shown.contains(&id))
-                || names.iter().any(|number| values.contains(number))
+        let values = extract_long_numbers(&violation.sentence);
+        let witnesses = self.report.history.iter().zip(positions).filter(|(operation, _)| {
+            let operation_values = extract_long_numbers(&operation.operation);
+            witness_events.contains(&operation.invoked)
+                || operation.completed.is_some_and(|id| witness_events.contains(&id))
+                || operation_values.iter().any(|number| values.contains(number))
         });
         let lists = self.best.operations.as_deref().unwrap_or_default();
-        let began = |(client, place): (usize, usize)| {
-            let one = lists.get(client)?.get(place)?;
-            Some((client, one.at.or(one.not_before)?))
+        let start_of = |(client, position): (usize, usize)| {
+            let operation = lists.get(client)?.get(position)?;
+            Some((client, operation.at.or(operation.not_before)?))
         };
-        told.filter_map(|(_, place)| began(place)).collect()
+        witnesses.filter_map(|(_, position)| start_of(position)).collect()
     }
 
     /// Maps each operation in the history to its client index and its position in that client's
     /// list.
-    fn places(&self) -> Vec<(usize, usize)> {
+    fn operation_positions(&self) -> Vec<(usize, usize)> {
         let mut next = vec![0; self.best.cluster.clients as usize];
         let client = |process: &str| {
             let number = process.strip_prefix('c')?.split('.').next()?;
             number.parse::<usize>().ok()?.checked_sub(1)
         };
-        let place = |process: &str| {
+        let next_position = |process: &str| {
             let client = client(process)?;
-            let place = next.get_mut(client)?;
-            *place += 1;
-            Some((client, *place - 1))
+            let position = next.get_mut(client)?;
+            *position += 1;
+            Some((client, *position - 1))
         };
-        self.report.history.iter().map(|one| one.process.as_str()).filter_map(place).collect()
+        self.report
+            .history
+            .iter()
+            .map(|entry| entry.process.as_str())
+            .filter_map(next_position)
+            .collect()
     }
 }
 
 /// Extracts the numbers with three or more digits, which are likely to be values written by a
 /// single operation.
-fn numbers(text: &str) -> BTreeSet<&str> {
-    let words = text.split(|letter: char| !letter.is_alphanumeric());
-    let long = |word: &&str| word.len() > 2 && word.bytes().all(|byte| byte.is_ascii_digit());
-    words.filter(long).collect()
+fn extract_long_numbers(text: &str) -> BTreeSet<&str> {
+    let tokens = text.split(|ch: char| !ch.is_alphanumeric());
+    let is_long_number =
+        |token: &&str| token.len() > 2 && token.bytes().all(|byte| byte.is_ascii_digit());
+    tokens.filter(is_long_number).collect()
 }
 
 /// Retains the operations for which `keep(client_index, position)` returns true.
-pub(super) fn retain(plan: &mut Plan, mut keep: impl FnMut(usize, usize) -> bool) {
+pub(super) fn retain_by_position(plan: &mut Plan, mut keep: impl FnMut(usize, usize) -> bool) {
     let Some(lists) = &mut plan.operations else { return };
     for (client, list) in lists.iter_mut().enumerate() {
-        let mut places = 0..;
-        list.retain(|_| places.next().is_some_and(|place| keep(client, place)));
+        let mut positions = 0..;
+        list.retain(|_| positions.next().is_some_and(|position| keep(client, position)));
     }
     while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
 /// Retains the operations for which `keep` returns true.
-pub(super) fn retain_by(plan: &mut Plan, keep: impl Fn(&PlannedOperation) -> bool) {
+pub(super) fn retain_operations(plan: &mut Plan, keep: impl Fn(&PlannedOperation) -> bool) {
     let Some(lists) = &mut plan.operations else { return };
     for list in &mut *lists {
         list.retain(&keep);
@@ -112,21 +121,26 @@ pub(super) fn retain_by(plan: &mut Plan, keep: impl Fn(&PlannedOperation) -> boo
     while lists.pop_if(|list| list.is_empty()).is_some() {}
 }
 
-pub(super) fn start(operation: &PlannedOperation) -> Span {
+pub(super) fn earliest_start(operation: &PlannedOperation) -> Span {
     operation.at.or(operation.not_before).unwrap_or_default()
 }
 
 /// Returns all operations of the plan, each paired with its client index.
-pub(super) fn listed(plan: &Plan) -> Vec<(usize, PlannedOperation)> {
+pub(super) fn flatten_operations(plan: &Plan) -> Vec<(usize, PlannedOperation)> {
     let lists = plan.operations.iter().flatten().enumerate();
-    lists.flat_map(|(client, list)| list.iter().map(move |one| (client, one.clone()))).collect()
+    lists
+        .flat_map(|(client, list)| list.iter().map(move |operation| (client, operation.clone())))
+        .collect()
 }
 
 /// Replaces the plan's operations with the given `(client index, operation)` pairs.
-pub(super) fn relist(plan: &mut Plan, all: impl Iterator<Item = (usize, PlannedOperation)>) {
+pub(super) fn set_operations(
+    plan: &mut Plan,
+    all: impl Iterator<Item = (usize, PlannedOperation)>,
+) {
     let lists = plan.operations.insert(Vec::new());
-    for (client, one) in all {
+    for (client, operation) in all {
         lists.resize(lists.len().max(client + 1), Vec::new());
-        lists[client].push(one);
+        lists[client].push(operation);
     }
 }

@@ -3,26 +3,26 @@
 //! Invariant: the remaining participants keep their relative order, and every reference to a
 //! removed participant is removed from the plan.
 
-use super::Shrinking;
-use super::class::Class;
-use super::operations::{listed, relist};
+use super::Shrinker;
+use super::class::ViolationClass;
+use super::operations::{flatten_operations, set_operations};
 use serde_json::Value;
 use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::budget::{Claim, DRAWN};
+use squall_engine::scenario::budget::{BudgetCategory, CHAOS_PREFIX};
 use squall_engine::scenario::fault::{Fault, Target};
 use squall_engine::scenario::tables::Nodes;
 use std::collections::BTreeMap;
 
 /// Maps old participant names to new names. Participants missing from the map are removed.
-type Names = BTreeMap<String, String>;
+type NameMap = BTreeMap<String, String>;
 
-impl Shrinking<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Removes clients without operations and nodes that the violation does not need.
-    pub(super) fn fewer_participants(&mut self) {
-        self.what = "nodes and clients";
-        self.fewer_clients();
-        while !self.needs_all_nodes() && self.one_node_less() {}
+    pub(super) fn remove_participants(&mut self) {
+        self.current_pass = "nodes and clients";
+        self.remove_idle_clients();
+        while !self.needs_all_nodes() && self.try_remove_node() {}
     }
 
     /// Returns true if a property depends on the cluster size. Only the default budget scales with
@@ -30,16 +30,16 @@ impl Shrinking<'_, '_> {
     /// majority.
     fn needs_all_nodes(&self) -> bool {
         let Plan { checks, budget, faults, .. } = &self.best;
-        let has_budget = Claim::ALL.into_iter().any(|claim| budget.limit(claim).is_some());
-        let has_own_faults = faults.iter().any(|fault| !fault.name.starts_with(DRAWN));
+        let has_budget = BudgetCategory::ALL.into_iter().any(|claim| budget.limit(claim).is_some());
+        let has_explicit_faults = faults.iter().any(|fault| !fault.name.starts_with(CHAOS_PREFIX));
         checks.roles.values().any(|bounds| bounds.min > Some(1))
             || (has_budget && !faults.is_empty())
-            || (has_own_faults && self.class == Class::Liveness)
+            || (has_explicit_faults && self.class == ViolationClass::Liveness)
     }
 
     /// Tries removing nodes from the target list of each fault.
-    pub(super) fn fewer_targets(&mut self) {
-        self.what = "targets";
+    pub(super) fn remove_fault_targets(&mut self) {
+        self.current_pass = "targets";
         for index in 0..self.best.faults.len() {
             let mut at = 0;
             while let Some(Target::Many(all)) = &self.best.faults[index].nodes
@@ -50,70 +50,76 @@ impl Shrinking<'_, '_> {
                 fewer.remove(at);
                 let mut candidate = self.best.clone();
                 candidate.faults[index].nodes = Some(Target::Many(fewer));
-                if !self.take(candidate) {
+                if !self.try_candidate(candidate) {
                     at += 1;
                 }
             }
         }
     }
 
-    fn fewer_clients(&mut self) {
+    fn remove_idle_clients(&mut self) {
         if self.best.operations.is_none() {
             return;
         }
-        let all = listed(&self.best);
+        let all = flatten_operations(&self.best);
         let used = all.iter().map(|(client, _)| client + 1).max().unwrap_or(0);
         let clients = used.max(usize::from(self.best.cluster.clients > 0)) as u32;
-        let kept: Names = (0..clients).map(|index| same(NodeId::client(index))).collect();
-        if let Some(mut candidate) = renamed(&self.best, 'c', &kept) {
+        let kept: NameMap =
+            (0..clients).map(|index| identity_mapping(NodeId::client(index))).collect();
+        if let Some(mut candidate) = rename_participants(&self.best, 'c', &kept) {
             candidate.cluster.clients = clients;
-            self.take(candidate);
+            self.try_candidate(candidate);
         }
         let mut busy: Vec<usize> = all.iter().map(|(client, _)| *client).collect();
         busy.sort_unstable();
         busy.dedup();
-        let place = |client: usize| busy.binary_search(&client).unwrap_or(0);
+        let new_index = |client: usize| busy.binary_search(&client).unwrap_or(0);
         let name = |index: usize| NodeId::client(index as u32).to_string();
-        let packed: Names =
-            busy.iter().map(|client| (name(*client), name(place(*client)))).collect();
-        if let Some(mut candidate) = renamed(&self.best, 'c', &packed) {
-            relist(&mut candidate, all.into_iter().map(|(client, one)| (place(client), one)));
+        let packed: NameMap =
+            busy.iter().map(|client| (name(*client), name(new_index(*client)))).collect();
+        if let Some(mut candidate) = rename_participants(&self.best, 'c', &packed) {
+            set_operations(
+                &mut candidate,
+                all.into_iter().map(|(client, operation)| (new_index(client), operation)),
+            );
             candidate.cluster.clients = busy.len() as u32;
-            self.take(candidate);
+            self.try_candidate(candidate);
         }
     }
 
     /// Tries removing a single node: any node if all are of the same kind, otherwise the last node
     /// of each kind.
-    fn one_node_less(&mut self) -> bool {
+    fn try_remove_node(&mut self) -> bool {
         match self.best.cluster.nodes.clone() {
-            Nodes::Count(count) => (0..count).rev().any(|gone| {
-                let left = (0..count).filter(|index| *index != gone).enumerate();
+            Nodes::Count(count) => (0..count).rev().any(|removed| {
+                let remaining = (0..count).filter(|index| *index != removed).enumerate();
                 let first = u32::from(self.best.cluster.first);
                 let name = |index: u32| format!("n{}", index + first);
-                let names = left.map(|(to, from)| (name(from), name(to as u32))).collect();
-                let Some(mut candidate) = renamed(&self.best, 'n', &names) else { return false };
+                let names = remaining.map(|(to, from)| (name(from), name(to as u32))).collect();
+                let Some(mut candidate) = rename_participants(&self.best, 'n', &names) else {
+                    return false;
+                };
                 candidate.cluster.nodes = Nodes::Count(count - 1);
-                count > 1 && self.take(candidate)
+                count > 1 && self.try_candidate(candidate)
             }),
             Nodes::Kinds(kinds) => kinds.iter().any(|(kind, count)| {
                 let mut fewer = kinds.clone();
                 fewer.insert(kind.clone(), count.saturating_sub(1));
                 let mut candidate = self.best.clone();
                 candidate.cluster.nodes = Nodes::Kinds(fewer);
-                *count > 1 && self.take(candidate)
+                *count > 1 && self.try_candidate(candidate)
             }),
         }
     }
 }
 
-fn same(id: NodeId) -> (String, String) {
+fn identity_mapping(id: NodeId) -> (String, String) {
     (id.to_string(), id.to_string())
 }
 
 /// Returns a copy of the plan in which the participants whose names start with `prefix` are
 /// renamed. Returns `None` if a fault cannot be converted to JSON.
-fn renamed(plan: &Plan, letter: char, names: &Names) -> Option<Plan> {
+fn rename_participants(plan: &Plan, prefix: char, names: &NameMap) -> Option<Plan> {
     let mut renamed = plan.clone();
     let mut faults = Vec::new();
     for fault in &plan.faults {
@@ -122,7 +128,7 @@ fn renamed(plan: &Plan, letter: char, names: &Names) -> Option<Plan> {
         let mut value: Value = serde_json::from_str(&serde_json::to_string(fault).ok()?).ok()?;
         let name = value.get("name").cloned()?;
         // Drop faults that have no targets left.
-        if rename(&mut value, letter, names) && !is_hollow(&value) {
+        if rename_in_json(&mut value, prefix, names) && !has_no_targets(&value) {
             value["name"] = name;
             faults.extend(serde_json::from_str::<Fault>(&value.to_string()).ok());
         }
@@ -131,46 +137,50 @@ fn renamed(plan: &Plan, letter: char, names: &Names) -> Option<Plan> {
     renamed.overrides = plan
         .overrides
         .iter()
-        .filter_map(|one| {
-            let mut one = one.clone();
-            for end in [&mut one.from, &mut one.to] {
-                if is_name(end, letter) {
+        .filter_map(|entry| {
+            let mut entry = entry.clone();
+            for end in [&mut entry.from, &mut entry.to] {
+                if is_participant_name(end, prefix) {
                     *end = names.get(end.as_str())?.clone();
                 }
             }
-            Some(one)
+            Some(entry)
         })
         .collect();
     Some(renamed)
 }
 
-fn is_name(text: &str, letter: char) -> bool {
-    let number = text.strip_prefix(letter);
+fn is_participant_name(text: &str, prefix: char) -> bool {
+    let number = text.strip_prefix(prefix);
     number.is_some_and(|digits| !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit()))
 }
 
 /// Renames every participant in a JSON value. Returns false if a removed participant is referenced
 /// outside a list.
-fn rename(value: &mut Value, letter: char, names: &Names) -> bool {
+fn rename_in_json(value: &mut Value, prefix: char, names: &NameMap) -> bool {
     match value {
-        Value::String(text) if is_name(text, letter) => match names.get(text.as_str()) {
-            Some(name) => {
-                *text = name.clone();
-                true
+        Value::String(text) if is_participant_name(text, prefix) => {
+            match names.get(text.as_str()) {
+                Some(name) => {
+                    *text = name.clone();
+                    true
+                }
+                None => false,
             }
-            None => false,
-        },
+        }
         Value::Array(items) => {
-            items.retain_mut(|item| rename(item, letter, names));
+            items.retain_mut(|item| rename_in_json(item, prefix, names));
             true
         }
-        Value::Object(fields) => fields.values_mut().all(|field| rename(field, letter, names)),
+        Value::Object(fields) => {
+            fields.values_mut().all(|field| rename_in_json(field, prefix, names))
+        }
         Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => true,
     }
 }
 
 /// Returns true if the fault's node list, or a side of its partition, is empty.
-fn is_hollow(fault: &Value) -> bool {
+fn has_no_targets(fault: &Value) -> bool {
     let empty = |value: &Value| value.as_array().is_some_and(Vec::is_empty);
     let sides = |key: &str| {
         let groups = fault["partition"][key].as_array();

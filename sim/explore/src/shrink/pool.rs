@@ -2,10 +2,10 @@
 //!
 //! Invariant: sampled operations keep their start times, and the samples depend only on the plan.
 
-use super::Shrinking;
-use super::class::Class;
-use super::network::{calm, is_constant, usual};
-use super::operations::{listed, relist, start};
+use super::Shrinker;
+use super::class::ViolationClass;
+use super::network::{constant_network, has_constant_network, typical_latency};
+use super::operations::{earliest_start, flatten_operations, set_operations};
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::scenario::tables::Network;
@@ -18,120 +18,139 @@ use std::ops::Range;
 const SEEDS: u64 = 1_000;
 /// Factors by which a degraded network multiplies its loss, duplication, corruption and reordering
 /// rates.
-const ROUGHER: [u32; 3] = [3, 6, 10];
+const DEGRADATION_FACTORS: [u32; 3] = [3, 6, 10];
 /// Upper limit on each multiplied rate.
-const ROUGH_MAX: Ratio = Ratio::ppm(200_000);
+const DEGRADED_RATE_MAX: Ratio = Ratio::ppm(200_000);
 /// A candidate's duration is extended by the time of the violation divided by this number.
-const LONGER: u64 = 4;
+const EXTENSION_DIVISOR: u64 = 4;
 
 /// The operations that started before a violation.
-pub(super) struct Pool {
+pub(super) struct OperationPool {
     /// The plan with all operations removed.
-    bare: Plan,
+    base_plan: Plan,
     /// All operations in order of start time, each with its client index.
-    all: Vec<(usize, PlannedOperation)>,
+    operations: Vec<(usize, PlannedOperation)>,
     /// Indices of the operations that witness the violation.
-    told: Vec<usize>,
+    witness_indices: Vec<usize>,
     /// For each injected fault, the number of operations that had started before the injection.
-    strikes: Vec<usize>,
+    fault_positions: Vec<usize>,
     /// Whether to try a degraded network. False for liveness violations, because degradation would
     /// slow down recovery.
-    may_roughen: bool,
+    may_degrade: bool,
 }
 
-impl Shrinking<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Collects the operations of the current best plan.
-    pub(super) fn pool(&self) -> Pool {
-        let is_safety = self.class == Class::Safety;
-        let shown = match self.violation() {
+    pub(super) fn operation_pool(&self) -> OperationPool {
+        let is_safety = self.class == ViolationClass::Safety;
+        let violation_time = match self.violation() {
             Some(violation) if is_safety => violation.at.since(Time::ZERO),
             _ => self.best.scenario.duration,
         };
-        let mut all = listed(&self.best);
-        all.retain(|(_, one)| start(one) <= shown);
-        all.sort_by_key(|(_, one)| start(one));
-        let place = |(client, at): (usize, Span)| {
-            all.iter().position(|(other, one)| *other == client && start(one) == at)
+        let mut operations = flatten_operations(&self.best);
+        operations.retain(|(_, operation)| earliest_start(operation) <= violation_time);
+        operations.sort_by_key(|(_, operation)| earliest_start(operation));
+        let index_of = |(client, at): (usize, Span)| {
+            operations
+                .iter()
+                .position(|(other, operation)| *other == client && earliest_start(operation) == at)
         };
-        let told = self.evidence().into_iter().filter_map(place).collect();
-        let struck = self.report.outcome.strikes.iter().filter(|strike| strike.skipped.is_none());
-        let begun = |at: Time| all.partition_point(|(_, one)| Time::ZERO + start(one) < at);
-        let strikes = struck.map(|strike| begun(strike.at)).collect();
-        let mut bare = Plan { operations: None, ..self.best.clone() };
-        if is_safety && bare.scenario.calm == Span::ZERO {
-            bare.scenario.duration += shown / LONGER;
+        let witness_indices = self.witness_operations().into_iter().filter_map(index_of).collect();
+        let injected =
+            self.report.outcome.strikes.iter().filter(|injection| injection.skipped.is_none());
+        let started_before = |at: Time| {
+            operations.partition_point(|(_, operation)| Time::ZERO + earliest_start(operation) < at)
+        };
+        let fault_positions = injected.map(|injection| started_before(injection.at)).collect();
+        let mut base_plan = Plan { operations: None, ..self.best.clone() };
+        if is_safety && base_plan.scenario.calm == Span::ZERO {
+            base_plan.scenario.duration += violation_time / EXTENSION_DIVISOR;
         }
-        Pool { bare, all, told, strikes, may_roughen: is_safety }
+        OperationPool {
+            base_plan,
+            operations,
+            witness_indices,
+            fault_positions,
+            may_degrade: is_safety,
+        }
     }
 }
 
-impl Pool {
+impl OperationPool {
     pub(super) fn len(&self) -> usize {
-        self.all.len()
+        self.operations.len()
     }
 
-    pub(super) fn told(&self) -> usize {
-        self.told.len()
+    pub(super) fn witness_count(&self) -> usize {
+        self.witness_indices.len()
     }
 
     /// Returns an endless sequence of plans with `count` operations each. Each `round` yields a
     /// different sequence.
-    pub(super) fn plans(&self, count: usize, round: u32) -> impl Iterator<Item = Plan> {
+    pub(super) fn sample_plans(&self, count: usize, round: u32) -> impl Iterator<Item = Plan> {
         assert!(count <= self.len(), "{count} of {} operations", self.len());
         let name = format!("shrink to {count} in round {round}");
-        let mut stream = Stream::named(self.bare.seed, StreamKind::Chaos, &name);
+        let mut stream = Stream::named(self.base_plan.seed, StreamKind::Chaos, &name);
         (0..).map(move |trial| {
-            let kept = self.choose(count, trial / 3, &mut stream);
-            let mut plan = varied(&self.bare, trial, self.may_roughen, &mut stream);
-            relist(&mut plan, kept.into_iter().map(|place| self.all[place].clone()));
+            let kept = self.sample_indices(count, trial / 3, &mut stream);
+            let mut plan =
+                vary_network_and_seed(&self.base_plan, trial, self.may_degrade, &mut stream);
+            set_operations(&mut plan, kept.into_iter().map(|index| self.operations[index].clone()));
             plan
         })
     }
 
     /// Samples `count` operation indices. Most trials keep the witness operations; the rest are
     /// taken from the end of the run, from around a fault, or from the whole run.
-    fn choose(&self, count: usize, trial: u64, stream: &mut Stream) -> BTreeSet<usize> {
+    fn sample_indices(&self, count: usize, trial: u64, stream: &mut Stream) -> BTreeSet<usize> {
         let mut kept = BTreeSet::new();
         if trial % 3 != 2 {
-            kept.extend(self.told.iter().rev().take(count));
+            kept.extend(self.witness_indices.iter().rev().take(count));
         }
         if trial.is_multiple_of(9) {
-            let last = (0..self.len()).rev().filter(|place| !kept.contains(place));
+            let last = (0..self.len()).rev().filter(|index| !kept.contains(index));
             let last: Vec<usize> = last.take(count - kept.len()).collect();
             kept.extend(last);
         }
-        let other = match self.strikes.len() {
+        let other = match self.fault_positions.len() {
             0 => 0..self.len(),
             _ if stream.below(4) == 0 => 0..self.len(),
-            strikes => self.around(self.strikes[below(strikes, stream)], count, stream),
+            fault_count => self.window_around(
+                self.fault_positions[random_index(fault_count, stream)],
+                count,
+                stream,
+            ),
         };
-        let end = self.around(self.len(), count, stream);
+        let end = self.window_around(self.len(), count, stream);
         // Probability, in quarters, of sampling from the end of the run.
         let late = stream.below(5);
         while kept.len() < count {
             let window = if stream.below(4) < late { &end } else { &other };
-            kept.insert(window.start + below(window.len(), stream));
+            kept.insert(window.start + random_index(window.len(), stream));
         }
         kept
     }
 
     /// Returns a range of indices around `index` that is 2, 4, 8 or 16 times as wide as `count`.
-    fn around(&self, place: usize, count: usize, stream: &mut Stream) -> Range<usize> {
+    fn window_around(&self, index: usize, count: usize, stream: &mut Stream) -> Range<usize> {
         let width = (count << (1 + stream.below(4))).min(self.len());
-        let first = place.saturating_sub(width * 3 / 4).min(self.len() - width);
+        let first = index.saturating_sub(width * 3 / 4).min(self.len() - width);
         first..first + width
     }
 }
 
 /// Cycles through the original, a constant and a degraded network. The first three trials use the
 /// plan's seed, and later trials use other seeds.
-fn varied(plan: &Plan, trial: u64, may_roughen: bool, stream: &mut Stream) -> Plan {
+fn vary_network_and_seed(plan: &Plan, trial: u64, may_degrade: bool, stream: &mut Stream) -> Plan {
     let mut plan = plan.clone();
     match trial % 3 {
         0 => {}
-        _ if is_constant(&plan) => {}
-        1 => plan.network = calm(&plan.network, usual(plan.network.latency)),
-        _ if may_roughen => rough(&mut plan.network, ROUGHER[below(ROUGHER.len(), stream)]),
+        _ if has_constant_network(&plan) => {}
+        1 => plan.network = constant_network(&plan.network, typical_latency(plan.network.latency)),
+        _ if may_degrade => degrade_network(
+            &mut plan.network,
+            DEGRADATION_FACTORS[random_index(DEGRADATION_FACTORS.len(), stream)],
+        ),
         _ => {}
     }
     if trial >= 3 {
@@ -143,19 +162,19 @@ fn varied(plan: &Plan, trial: u64, may_roughen: bool, stream: &mut Stream) -> Pl
 
 /// Multiplies the rates of message faults by `factor`. A later pass turns the relevant faults into
 /// overrides.
-fn rough(network: &mut Network, times: u32) {
-    let shares = [
+fn degrade_network(network: &mut Network, factor: u32) {
+    let rates = [
         &mut network.loss,
         &mut network.duplication,
         &mut network.corruption,
         &mut network.reordering.share,
     ];
-    for share in shares.into_iter().filter(|share| **share < ROUGH_MAX) {
-        let often = share.as_ppm().saturating_mul(times);
-        *share = Ratio::ppm(often).min(ROUGH_MAX);
+    for rate in rates.into_iter().filter(|rate| **rate < DEGRADED_RATE_MAX) {
+        let scaled = rate.as_ppm().saturating_mul(factor);
+        *rate = Ratio::ppm(scaled).min(DEGRADED_RATE_MAX);
     }
 }
 
-fn below(bound: usize, stream: &mut Stream) -> usize {
+fn random_index(bound: usize, stream: &mut Stream) -> usize {
     stream.below(bound as u64) as usize
 }

@@ -4,12 +4,12 @@
 //! `[budget]`, `[disk]`, `[limits]`, zones, client timeouts and retries, and every `[config]` key
 //! that the protocol does not declare shrinkable.
 
-use super::Shrinking;
+use super::Shrinker;
 use super::class::depends_on_load;
 use serde_json::Value;
 use squall_engine::plan::Plan;
 
-impl Shrinking<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Removes the bounds on other measures that only hold for the full-length run. If they were
     /// kept, the repro would still fail after its bug is fixed.
     pub(super) fn remove_load_bounds(&mut self) {
@@ -25,54 +25,56 @@ impl Shrinking<'_, '_> {
                 || expected.contains(&name.as_str())
                 || (bounds.after.is_none() && !depends_on_load(name, bounds, &facts))
         });
-        self.take_as_is(candidate);
+        self.try_without_reseeding(candidate);
     }
 
     /// Tries resetting the clocks, removing spare nodes, and restoring the default of every
     /// shrinkable key.
-    pub(super) fn default_settings(&mut self) {
-        self.what = "configuration";
-        let parts: [fn(&mut Plan); 2] =
+    pub(super) fn restore_default_settings(&mut self) {
+        self.current_pass = "configuration";
+        let resets: [fn(&mut Plan); 2] =
             [|plan| plan.clocks = Default::default(), |plan| plan.cluster.spares = 0];
-        for part in parts {
+        for reset in resets {
             let mut candidate = self.best.clone();
-            part(&mut candidate);
-            self.take(candidate);
+            reset(&mut candidate);
+            self.try_candidate(candidate);
         }
         let defaults = self.subject.default_config();
         for key in self.subject.shrinkable_keys() {
             let default = defaults.get(key);
             if self.best.config.get(key) != default
-                && !self.take(with_key(&self.best, key, default.cloned()))
+                && !self.try_candidate(with_config_value(&self.best, key, default.cloned()))
             {
-                self.smaller_number(key);
+                self.lower_numeric_setting(key);
             }
         }
     }
 
     /// Lowers every shrinkable numeric setting, even if it has its default value. A later pass
     /// restores the defaults where lowering did not help.
-    pub(super) fn smaller_numbers(&mut self) {
-        self.what = "configuration";
+    pub(super) fn lower_numeric_settings(&mut self) {
+        self.current_pass = "configuration";
         for key in self.subject.shrinkable_keys() {
-            self.smaller_number(key);
+            self.lower_numeric_setting(key);
         }
     }
 
     /// Lowers a numeric setting as far as possible, so that behaviour triggered every N operations
     /// needs fewer operations.
-    fn smaller_number(&mut self, key: &str) {
+    fn lower_numeric_setting(&mut self, key: &str) {
         while let Some(number) = self.best.config.get(key).and_then(Value::as_u64) {
             let smaller = [1, number / 4, number / 2, number.saturating_sub(1)];
-            let mut tried = smaller.into_iter().filter(|less| *less < number && *less > 0);
-            if !tried.any(|less| self.take(with_key(&self.best, key, Some(less.into())))) {
+            let mut tried = smaller.into_iter().filter(|lower| *lower < number && *lower > 0);
+            if !tried.any(|lower| {
+                self.try_candidate(with_config_value(&self.best, key, Some(lower.into())))
+            }) {
                 return;
             }
         }
     }
 }
 
-fn with_key(plan: &Plan, key: &str, value: Option<Value>) -> Plan {
+fn with_config_value(plan: &Plan, key: &str, value: Option<Value>) -> Plan {
     let mut candidate = plan.clone();
     if let Some(config) = candidate.config.as_object_mut() {
         match value {

@@ -3,28 +3,28 @@
 use super::candidate::Candidate;
 use super::*;
 use crate::watch::Watchdog;
-use crate::{Crew, Executor, Ran};
+use crate::{Executor, FinishedRun, WorkerPool};
 use squall_engine::ids::NodeId;
-use squall_engine::monitor::{Breach, Properties};
+use squall_engine::monitor::{Properties, PropertyFailure};
 use squall_engine::node::{Context, Never, Node};
-use squall_engine::plan::{NamedFate, Override, PlannedOperation};
+use squall_engine::plan::{NamedDelivery, Override, PlannedOperation};
 use squall_engine::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
 use squall_engine::scenario::Document;
-use squall_engine::subject::{Of, Planner};
+use squall_engine::subject::{Planner, ProtocolSubject};
 use squall_engine::trace::Reader;
 use squall_engine::units::Span;
 use std::time::Duration;
 
 /// Test protocol in which each node broadcasts its boot count. Receiving a count above two is a
 /// violation.
-struct Boots;
+struct BootCounter;
 
-struct Member {
+struct BootCounterNode {
     boots: u32,
-    heard: u32,
+    max_received: u32,
 }
 
-impl Node for Member {
+impl Node for BootCounterNode {
     type Message = u32;
     type Timer = Never;
 
@@ -33,18 +33,18 @@ impl Node for Member {
     }
 
     fn on_message(&mut self, _: &mut Context<'_, Self>, _: NodeId, boots: u32) {
-        self.heard = self.heard.max(boots);
+        self.max_received = self.max_received.max(boots);
     }
 }
 
-impl Protocol for Boots {
+impl Protocol for BootCounter {
     const NAME: &'static str = "boots";
     type Config = ();
-    type Node = Member;
+    type Node = BootCounterNode;
     type Model = NoClients;
 
-    fn node((): &(), boot: Boot) -> Member {
-        Member { boots: boot.restarts + 1, heard: 0 }
+    fn node((): &(), boot: Boot) -> BootCounterNode {
+        BootCounterNode { boots: boot.restarts + 1, max_received: 0 }
     }
 
     fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, u32) {
@@ -55,19 +55,21 @@ impl Protocol for Boots {
         None
     }
 
-    fn properties((): &()) -> Properties<Boots> {
+    fn properties((): &()) -> Properties<BootCounter> {
         Properties::none().always("twice", "Nobody boots a third time.", |world, moment| {
-            match moment.rested::<Boots>(world) {
-                Some((_, node)) if node.heard > 2 => Err(Breach::new("thrice", "One did.")),
+            match moment.node_at_rest::<BootCounter>(world) {
+                Some((_, node)) if node.max_received > 2 => {
+                    Err(PropertyFailure::new("thrice", "One did."))
+                }
                 _ => Ok(()),
             }
         })
     }
 }
 
-const BOOTS: Of<Boots> = Of::new();
+const BOOTS: ProtocolSubject<BootCounter> = ProtocolSubject::new();
 
-fn storm() -> Plan {
+fn failing_plan() -> Plan {
     let text = "
         format = 1
         [scenario]
@@ -85,83 +87,97 @@ fn storm() -> Plan {
     planner.plan(1).expect("the scenario has no `[vary]`")
 }
 
-fn watchdog() -> Watchdog {
-    Watchdog::of_worker(Duration::from_secs(60), |_| ())
+fn test_watchdog() -> Watchdog {
+    Watchdog::for_worker(Duration::from_secs(60), |_| ())
 }
 
-fn runner() -> Box<Run<'static>> {
-    let mut executor = Executor::untimed(&BOOTS, watchdog());
-    Box::new(move |plan, reader| executor.search(plan.clone(), reader))
+fn plan_runner() -> Box<Run<'static>> {
+    let mut executor = Executor::untimed(&BOOTS, test_watchdog());
+    Box::new(move |plan, reader| executor.run_without_history(plan.clone(), reader))
 }
 
 /// Applies a single shrinking pass and returns the resulting plan.
-fn after(plan: &Plan, run: &mut Run<'_>, step: fn(&mut Shrinking<'_, '_>)) -> Plan {
+fn apply_pass(plan: &Plan, run: &mut Run<'_>, step: fn(&mut Shrinker<'_, '_>)) -> Plan {
     let progress: &mut Progress<'_> = &mut |_, _, _| {};
-    let shrinking = Shrinking::new(&BOOTS, plan, Effort::SHORT, run, progress);
+    let shrinking = Shrinker::new(&BOOTS, plan, ShrinkLimits::SHORT, run, progress);
     let mut shrinking = shrinking.expect("the plan fails");
     step(&mut shrinking);
     shrinking.best
 }
 
 #[test]
-fn runs_side_by_side_come_to_the_same_as_one_by_one() {
-    let crew = Crew::new(&BOOTS, &|| Duration::ZERO, vec![watchdog(), watchdog(), watchdog()]);
-    let side_by_side = |plans: &[Plan]| crew.run(plans);
+fn parallel_and_sequential_shrinking_agree() {
+    let pool = WorkerPool::new(
+        &BOOTS,
+        &|| Duration::ZERO,
+        vec![test_watchdog(), test_watchdog(), test_watchdog()],
+    );
+    let run_parallel = |plans: &[Plan]| pool.run(plans);
     let shrunk = |many| {
-        let effort = Effort { many, ..Effort::SHORT };
-        shrink(&BOOTS, &storm(), effort, &mut runner(), &mut |_, _, _| {}).expect("the plan fails")
+        let effort = ShrinkLimits { many, ..ShrinkLimits::SHORT };
+        shrink(&BOOTS, &failing_plan(), effort, &mut plan_runner(), &mut |_, _, _| {})
+            .expect("the plan fails")
     };
-    let (alone, together) = (shrunk(None), shrunk(Some(&side_by_side)));
-    assert_eq!(alone.after.faults, 2, "two crashes of one node");
-    assert!(alone.runs > 100);
-    assert_eq!((alone.plan, alone.runs), (together.plan, together.runs));
+    let (sequential, parallel) = (shrunk(None), shrunk(Some(&run_parallel)));
+    assert_eq!(sequential.after.faults, 2, "two crashes of one node");
+    assert!(sequential.runs > 100);
+    assert_eq!((sequential.plan, sequential.runs), (parallel.plan, parallel.runs));
 }
 
 #[test]
-fn faults_after_the_violation_do_not_keep_a_run_long() {
-    let shown = runner()(&storm(), None).expect("the plan is valid").report.outcome.simulated;
-    let short = after(&storm(), &mut runner(), |it| it.shorten());
-    assert!(Time::ZERO + short.scenario.duration <= shown + Span::millis(1));
-    assert!(short.faults.len() < storm().faults.len());
+fn shortening_removes_faults_after_violation() {
+    let violation_time =
+        plan_runner()(&failing_plan(), None).expect("the plan is valid").report.outcome.simulated;
+    let short = apply_pass(&failing_plan(), &mut plan_runner(), |it| it.shorten_run());
+    assert!(Time::ZERO + short.scenario.duration <= violation_time + Span::millis(1));
+    assert!(short.faults.len() < failing_plan().faults.len());
 }
 
 #[test]
-fn named_messages_may_go_while_their_delays_are_rounded() {
+fn rounding_delays_can_remove_unmatched_overrides() {
     let never_sent = |nth| Override {
         from: "n1".to_string(),
         to: "n2".to_string(),
         kind: "none".to_string(),
         nth,
-        fate: NamedFate::After(Span::nanos(1_234_567)),
+        fate: NamedDelivery::After(Span::nanos(1_234_567)),
         copy: None,
     };
-    let mut given = after(&storm(), &mut runner(), |it| {
-        it.fewer_faults();
-        it.round();
+    let mut input = apply_pass(&failing_plan(), &mut plan_runner(), |it| {
+        it.minimise_faults();
+        it.round_times();
     });
-    given.overrides = vec![never_sent(1), never_sent(2)];
+    input.overrides = vec![never_sent(1), never_sent(2)];
     // Rounding a delay hides the bug, so the shrinker tries to renumber the overrides and finds no
     // matching messages.
-    let mut real = runner();
+    let mut real = plan_runner();
     let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
-        if plan.overrides.is_empty() || plan.overrides == given.overrides {
+        if plan.overrides.is_empty() || plan.overrides == input.overrides {
             return real(plan, reader);
         }
-        Ok(Ran::lost(plan.clone(), Ending::Passed))
+        Ok(FinishedRun::from_ending(plan.clone(), Ending::Passed))
     };
-    assert_eq!(after(&given, &mut run, |it| it.round()).overrides, []);
+    assert_eq!(apply_pass(&input, &mut run, |it| it.round_times()).overrides, []);
 }
 
 #[test]
-fn a_key_tells_plans_apart_however_they_were_made() {
-    let one = |value: u32| PlannedOperation { at: None, not_before: None, operation: value.into() };
-    let lists = [vec![], vec![vec![one(1)]], vec![vec![one(2)]], vec![vec![], vec![one(1)]]];
-    let listed = lists.map(|lists| Plan { operations: Some(lists), ..storm() });
+fn candidate_key_uniquely_identifies_plan() {
+    let operation =
+        |value: u32| PlannedOperation { at: None, not_before: None, operation: value.into() };
+    let lists = [
+        vec![],
+        vec![vec![operation(1)]],
+        vec![vec![operation(2)]],
+        vec![vec![], vec![operation(1)]],
+    ];
+    let listed = lists.map(|lists| Plan { operations: Some(lists), ..failing_plan() });
     let mut keys = BTreeSet::new();
-    for plan in listed.into_iter().chain([storm(), storm().pinned(Vec::new())]) {
+    for plan in listed.into_iter().chain([failing_plan(), failing_plan().pinned(Vec::new())]) {
         let candidate = Candidate::new(plan.clone());
         assert_eq!(candidate.plan, plan);
-        for Candidate { plan, key } in [candidate.reseeded(1), candidate.reseeded(2), candidate] {
+        for Candidate { plan, key } in
+            [candidate.with_alternative_seed(1), candidate.with_alternative_seed(2), candidate]
+        {
             assert_eq!(Candidate::new(plan).key, key);
             assert!(keys.insert(key));
         }

@@ -3,58 +3,58 @@
 //! Invariant: faults and operations keep their order. For a liveness violation, operations in the
 //! calm are not moved, and nothing starts later or lasts longer.
 
-use super::class::Class;
+use super::class::ViolationClass;
 use super::duration::storm_end;
-use super::{List, Shrinking};
+use super::{PlanList, Shrinker};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::units::{Span, SpanRange};
 use std::ops::Range;
 
 /// Rounding granularities, from coarse to fine.
-const STEPS: [Span; 5] =
+const GRANULARITIES: [Span; 5] =
     [Span::secs(1), Span::millis(100), Span::millis(10), Span::millis(1), Span::micros(100)];
 
-impl Shrinking<'_, '_> {
+impl Shrinker<'_, '_> {
     /// Moves faults and operations earlier by shrinking the initial delay and then each gap between
     /// start times.
-    pub(super) fn compress(&mut self) {
-        self.what = "times";
-        let until = self.movable_until();
-        let gaps = beginnings(&self.best, until).len();
+    pub(super) fn compress_timeline(&mut self) {
+        self.current_pass = "times";
+        let until = self.move_cutoff_time();
+        let gaps = start_times(&self.best, until).len();
         let mut at = 0;
-        while let Some(from) = beginnings(&self.best, until).get(at).copied() {
+        while let Some(from) = start_times(&self.best, until).get(at).copied() {
             let before = at
                 .checked_sub(1)
-                .and_then(|index| beginnings(&self.best, until).get(index).copied());
+                .and_then(|index| start_times(&self.best, until).get(index).copied());
             let gap = from.saturating_sub(before.unwrap_or_default());
-            let parts = [gap * 7 / 8, gap * 3 / 4, gap / 2, gap / 4];
-            let count = gaps * parts.len();
-            let worth = parts.into_iter().filter(|by| *by >= Span::millis(20));
-            worth
-                .into_iter()
-                .any(|by| self.take_one_of(count, earlier(&self.best, from..until, by)));
+            let shifts = [gap * 7 / 8, gap * 3 / 4, gap / 2, gap / 4];
+            let count = gaps * shifts.len();
+            let significant = shifts.into_iter().filter(|by| *by >= Span::millis(20));
+            significant.into_iter().any(|by| {
+                self.try_with_shared_budget(count, shift_earlier(&self.best, from..until, by))
+            });
             at += 1;
-            if at > 40 || self.is_spent() {
+            if at > 40 || self.should_stop() {
                 break;
             }
         }
-        self.shorter_faults();
+        self.shorten_faults();
     }
 
     /// Returns the time from which operations must not be moved.
-    fn movable_until(&self) -> Span {
-        if self.class == Class::Safety { Span::MAX } else { storm_end(&self.best) }
+    fn move_cutoff_time(&self) -> Span {
+        if self.class == ViolationClass::Safety { Span::MAX } else { storm_end(&self.best) }
     }
 
-    fn shorter_faults(&mut self) {
+    fn shorten_faults(&mut self) {
         for index in 0..self.best.faults.len() {
             let Some(length) = self.best.faults[index].length() else { continue };
-            for part in [8, 4, 2] {
+            for divisor in [8, 4, 2] {
                 let mut candidate = self.best.clone();
-                let shorter = SpanRange::exactly(length.high / part);
+                let shorter = SpanRange::exactly(length.high / divisor);
                 candidate.faults[index].set_length(Some(shorter));
-                if length.high > Span::millis(10) && self.take(candidate) {
+                if length.high > Span::millis(10) && self.try_candidate(candidate) {
                     break;
                 }
             }
@@ -62,14 +62,14 @@ impl Shrinking<'_, '_> {
     }
 
     /// Replaces randomly generated times and durations with round numbers.
-    pub(super) fn round(&mut self) {
-        self.what = "round numbers";
+    pub(super) fn round_times(&mut self) {
+        self.current_pass = "round numbers";
         for index in 0..self.best.faults.len() {
-            self.round_one(
-                |plan| exact(&plan.faults[index]),
+            self.round_span(
+                |plan| fixed_start_time(&plan.faults[index]),
                 |plan, span| plan.faults[index].at = Some(SpanRange::exactly(span)),
             );
-            self.round_one(
+            self.round_span(
                 |plan| plan.faults[index].length().map(|length| length.high),
                 |plan, span| plan.faults[index].set_length(Some(SpanRange::exactly(span))),
             );
@@ -77,7 +77,7 @@ impl Shrinking<'_, '_> {
         let lists = self.best.operations.iter().flatten().map(Vec::len).collect::<Vec<_>>();
         for (client, length) in lists.into_iter().enumerate() {
             for index in 0..length {
-                self.round_one(
+                self.round_span(
                     |plan| plan.operations.as_ref().and_then(|lists| lists[client][index].at),
                     |plan, span| {
                         plan.operations.iter_mut().for_each(|lists| {
@@ -85,7 +85,7 @@ impl Shrinking<'_, '_> {
                         });
                     },
                 );
-                self.round_one(
+                self.round_span(
                     |plan| plan.operations.as_ref().and_then(|all| all[client][index].not_before),
                     |plan, span| {
                         plan.operations.iter_mut().for_each(|lists| {
@@ -96,38 +96,38 @@ impl Shrinking<'_, '_> {
             }
         }
         for index in 0..self.best.overrides.len().min(40) {
-            use squall_engine::plan::NamedFate;
-            self.round_one(
+            use squall_engine::plan::NamedDelivery;
+            self.round_span(
                 // An accepted candidate may have fewer overrides, so `index` can be out of range.
                 |plan| match plan.overrides.get(index)?.fate {
-                    NamedFate::After(span) => Some(span),
-                    NamedFate::Drop => None,
+                    NamedDelivery::After(span) => Some(span),
+                    NamedDelivery::Drop => None,
                 },
-                |plan, span| plan.overrides[index].fate = NamedFate::After(span),
+                |plan, span| plan.overrides[index].fate = NamedDelivery::After(span),
             );
         }
     }
 
     /// Rounds a time or duration to the coarsest granularity that still reproduces the failure.
-    fn round_one(&mut self, of: impl Fn(&Plan) -> Option<Span>, put: impl Fn(&mut Plan, Span)) {
-        let Some(exact) = of(&self.best) else { return };
-        if exact >= self.movable_until() {
+    fn round_span(&mut self, get: impl Fn(&Plan) -> Option<Span>, set: impl Fn(&mut Plan, Span)) {
+        let Some(exact) = get(&self.best) else { return };
+        if exact >= self.move_cutoff_time() {
             return;
         }
-        let spans = List::ALL.iter().map(|list| list.len(&self.best)).sum();
-        for step in STEPS {
+        let spans = PlanList::ALL.iter().map(|list| list.len(&self.best)).sum();
+        for step in GRANULARITIES {
             let nanos = step.as_nanos();
             let down = exact.as_nanos() / nanos * nanos;
             for rounded in [down, down + nanos] {
                 if rounded == exact.as_nanos() {
                     return;
                 }
-                if rounded > exact.as_nanos() && self.class != Class::Safety {
+                if rounded > exact.as_nanos() && self.class != ViolationClass::Safety {
                     continue;
                 }
                 let mut candidate = self.best.clone();
-                put(&mut candidate, Span::nanos(rounded));
-                if rounded > 0 && self.take_one_of(spans, candidate) {
+                set(&mut candidate, Span::nanos(rounded));
+                if rounded > 0 && self.try_with_shared_budget(spans, candidate) {
                     return;
                 }
             }
@@ -137,30 +137,30 @@ impl Shrinking<'_, '_> {
 
 /// Returns the sorted, distinct start times before `until` of all faults and operations with a
 /// fixed start.
-fn beginnings(plan: &Plan, until: Span) -> Vec<Span> {
-    let faults = plan.faults.iter().filter_map(exact);
+fn start_times(plan: &Plan, until: Span) -> Vec<Span> {
+    let faults = plan.faults.iter().filter_map(fixed_start_time);
     let operations = plan.operations.iter().flatten().flatten();
-    let operations = operations.filter_map(|one| one.at.or(one.not_before));
+    let operations = operations.filter_map(|operation| operation.at.or(operation.not_before));
     let mut all: Vec<Span> = faults.chain(operations).filter(|at| *at < until).collect();
     all.sort_unstable();
     all.dedup();
     all
 }
 
-fn exact(fault: &Fault) -> Option<Span> {
+fn fixed_start_time(fault: &Fault) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 
 /// Returns a copy of the plan in which every start time within `window` is moved earlier by `by`.
-fn earlier(plan: &Plan, window: Range<Span>, by: Span) -> Plan {
+fn shift_earlier(plan: &Plan, window: Range<Span>, by: Span) -> Plan {
     let mut candidate = plan.clone();
     for fault in &mut candidate.faults {
-        if let Some(at) = exact(fault).filter(|at| window.contains(at)) {
+        if let Some(at) = fixed_start_time(fault).filter(|at| window.contains(at)) {
             fault.at = Some(SpanRange::exactly(at.saturating_sub(by)));
         }
     }
-    for one in candidate.operations.iter_mut().flatten().flatten() {
-        for at in [&mut one.at, &mut one.not_before].into_iter().flatten() {
+    for operation in candidate.operations.iter_mut().flatten().flatten() {
+        for at in [&mut operation.at, &mut operation.not_before].into_iter().flatten() {
             if window.contains(at) {
                 *at = at.saturating_sub(by);
             }

@@ -3,12 +3,12 @@
 //! Invariant: a group stores only its few shortest runs, with ties broken by lowest seed. The
 //! result does not depend on the order in which runs are added.
 
-use super::Known;
+use super::KnownFailures;
 use crate::fingerprint::Fingerprint;
 use crate::repro::Repro;
 use crate::shrink::{SettingChange, Size};
-use crate::symptom::lasting;
-use crate::{Judgement, Ran, Symptom};
+use crate::symptom::strip_line_and_column;
+use crate::{FinishedRun, RunVerdict, Symptom};
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::FixedHasher;
 use squall_engine::run::Ending;
@@ -18,7 +18,7 @@ use std::hash::Hasher;
 use std::sync::Arc;
 
 /// Maximum number of runs stored per group.
-const SAMPLES: usize = 3;
+const SAMPLES_MAX: usize = 3;
 
 /// A group of runs with the same failure, whether expected or not.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub struct Finding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// The verdict of the runs in this group.
-    pub judgement: Judgement,
+    pub judgement: RunVerdict,
     /// Whether the baseline contains this group.
     pub known: bool,
     /// Number of runs in the group. If a signature has several fingerprints, unshrunk runs count
@@ -55,13 +55,13 @@ pub struct Finding {
     /// The shrinking result, if the group was shrunk. In that case `events` and `sentence` describe
     /// the shrunk run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shrunk: Option<Smaller>,
+    pub shrunk: Option<ShrinkSummary>,
 }
 
 /// The result of shrinking a group's shortest run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Smaller {
+pub struct ShrinkSummary {
     /// The fingerprint of the shrunk run. `None` if shrinking hit the time limit, because the
     /// result then depends on the machine.
     pub fingerprint: Option<Fingerprint>,
@@ -83,27 +83,27 @@ pub struct Smaller {
 impl Finding {
     /// Creates a group from a single run. Returns `None` if the run passed.
     #[must_use]
-    pub fn of(scenario: &str, ran: &Ran) -> Option<Finding> {
-        let outcome = &ran.report.outcome;
-        let sentence = match &outcome.ending {
+    pub fn from_run(scenario: &str, run: &FinishedRun) -> Option<Finding> {
+        let outcome = &run.report.outcome;
+        let message = match &outcome.ending {
             Ending::Passed => return None,
             Ending::Violated(violation) => violation.sentence.clone(),
-            Ending::Undecided(words) | Ending::OutOfSteps(words) => words.clone(),
+            Ending::Undecided(message) | Ending::OutOfSteps(message) => message.clone(),
         };
-        let Symptom { signature, cause } = ran.symptom()?;
+        let Symptom { signature, cause } = run.symptom()?;
         Some(Finding {
             scenario: scenario.to_string(),
-            stem: stem(scenario, &signature, cause.as_deref()),
+            stem: file_stem(scenario, &signature, cause.as_deref()),
             signature,
             cause,
-            judgement: ran.judgement,
+            judgement: run.judgement,
             known: false,
             runs: 1,
-            seed: ran.plan.seed,
-            varied: ran.plan.varied.clone(),
+            seed: run.plan.seed,
+            varied: run.plan.varied.clone(),
             events: outcome.events,
-            sentence,
-            panicked_at: ran.panicked_at.clone(),
+            sentence: message,
+            panicked_at: run.panicked_at.clone(),
             shrunk: None,
         })
     }
@@ -116,22 +116,24 @@ impl Finding {
 
     /// Returns true if the failure is neither expected nor in the baseline.
     #[must_use]
-    pub fn is_news(&self) -> bool {
-        self.judgement != Judgement::AsExpected && !self.known
+    pub fn is_new_failure(&self) -> bool {
+        self.judgement != RunVerdict::AsExpected && !self.known
     }
 
     /// Returns true if the run fails with this group's symptom. A group stored by an earlier
     /// version may have no cause, and line numbers in the cause are ignored because the code may
     /// have moved.
     #[must_use]
-    pub fn is_shown_by(&self, ran: &Ran) -> bool {
-        let Some(Symptom { signature, cause }) = ran.symptom() else { return false };
-        let is_same = |own: &str| cause.as_deref().map(lasting) == Some(lasting(own));
+    pub fn is_reproduced_by(&self, run: &FinishedRun) -> bool {
+        let Some(Symptom { signature, cause }) = run.symptom() else { return false };
+        let is_same = |own: &str| {
+            cause.as_deref().map(strip_line_and_column) == Some(strip_line_and_column(own))
+        };
         signature == self.signature && self.cause.as_deref().is_none_or(is_same)
     }
 
-    fn key(&self, shape: Option<Fingerprint>) -> Key {
-        (self.scenario.clone(), self.signature.clone(), self.cause.clone(), shape)
+    fn group_key(&self, fingerprint: Option<Fingerprint>) -> GroupKey {
+        (self.scenario.clone(), self.signature.clone(), self.cause.clone(), fingerprint)
     }
 
     fn is_shorter_than(&self, other: &Finding) -> bool {
@@ -143,39 +145,41 @@ impl Finding {
 /// Escapes a name for use in a file name. A slash becomes a dot and a space becomes an underscore.
 /// Any other byte except ASCII letters, digits and hyphens is hex-encoded, as is a leading slash,
 /// because a leading dot would hide the file.
-fn plain(name: &str) -> String {
-    let mut plain = String::new();
+fn escape_file_name(name: &str) -> String {
+    let mut escaped = String::new();
     for byte in name.bytes() {
         match byte {
-            b'/' if !plain.is_empty() => plain.push('.'),
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' => plain.push(char::from(byte)),
-            b' ' => plain.push('_'),
-            _ => plain.push_str(&format!("~{byte:02x}")),
+            b'/' if !escaped.is_empty() => escaped.push('.'),
+            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' => escaped.push(char::from(byte)),
+            b' ' => escaped.push('_'),
+            _ => escaped.push_str(&format!("~{byte:02x}")),
         }
     }
-    plain
+    escaped
 }
 
 /// Maximum length of a file name component. Two components, two hashes, the extension and any
 /// prefix must fit in the 255 bytes that file systems allow.
-const PART_MAX: usize = 80;
+const COMPONENT_MAX: usize = 80;
 
 /// Returns a group's unique file name, without an extension. The cause is included only as a hash.
-fn stem(scenario: &str, signature: &str, cause: Option<&str>) -> String {
+fn file_stem(scenario: &str, signature: &str, cause: Option<&str>) -> String {
     let bounded = |name: &str| {
-        let plain = plain(name);
-        match plain.len() > PART_MAX {
+        let escaped = escape_file_name(name);
+        match escaped.len() > COMPONENT_MAX {
             // Keep the end of the path, which is more informative than the start.
-            true => format!("{}~{}", hashed(name), &plain[plain.len() - PART_MAX + 9..]),
-            false => plain,
+            true => {
+                format!("{}~{}", short_hash(name), &escaped[escaped.len() - COMPONENT_MAX + 9..])
+            }
+            false => escaped,
         }
     };
-    let cause = cause.map(|cause| format!("+{}", hashed(cause))).unwrap_or_default();
+    let cause = cause.map(|cause| format!("+{}", short_hash(cause))).unwrap_or_default();
     format!("{}+{}{cause}", bounded(scenario), bounded(signature))
 }
 
 /// Hashes a string to eight hexadecimal digits.
-fn hashed(text: &str) -> String {
+fn short_hash(text: &str) -> String {
     let mut hasher = FixedHasher::new();
     hasher.write(text.as_bytes());
     format!("{:08x}", hasher.finish() as u32)
@@ -193,24 +197,24 @@ pub struct Sample {
 /// All failure groups of a sweep.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Findings {
-    groups: BTreeMap<Key, Group>,
-    known: Known,
+    groups: BTreeMap<GroupKey, GroupSamples>,
+    baseline: KnownFailures,
 }
 
 /// Scenario, signature, cause and fingerprint.
-type Key = (String, String, Option<String>, Option<Fingerprint>);
+type GroupKey = (String, String, Option<String>, Option<Fingerprint>);
 
 /// The run count and the shortest runs of a failure group.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Group {
+struct GroupSamples {
     runs: u64,
     samples: Vec<Sample>,
 }
 
-impl Group {
-    fn finding(&self, known: &Known) -> Finding {
+impl GroupSamples {
+    fn to_finding(&self, baseline: &KnownFailures) -> Finding {
         let Sample { finding, .. } = self.samples.first().expect("a group has a run");
-        let known = finding.known || known.covers(finding);
+        let known = finding.known || baseline.covers(finding);
         Finding { runs: self.runs, known, ..finding.clone() }
     }
 }
@@ -218,8 +222,8 @@ impl Group {
 impl Findings {
     /// Creates an empty collection that treats the groups in the baseline as known.
     #[must_use]
-    pub fn beside(known: Known) -> Findings {
-        Findings { groups: BTreeMap::new(), known }
+    pub fn with_baseline(baseline: KnownFailures) -> Findings {
+        Findings { groups: BTreeMap::new(), baseline }
     }
 
     /// Adds a finding to its group, creating the group if needed. If the run is now the group's
@@ -229,36 +233,38 @@ impl Findings {
         finding: Finding,
         repro: impl FnOnce() -> Repro,
     ) -> Option<(Finding, Arc<Repro>)> {
-        let group = self.groups.entry(finding.key(finding.fingerprint())).or_default();
+        let group = self.groups.entry(finding.group_key(finding.fingerprint())).or_default();
         group.runs += finding.runs;
-        let place = group.samples.partition_point(|one| one.finding.is_shorter_than(&finding));
-        let there = group.samples.get(place);
-        let again = there.is_some_and(|other| !finding.is_shorter_than(&other.finding));
-        if again || place >= SAMPLES {
+        let index =
+            group.samples.partition_point(|sample| sample.finding.is_shorter_than(&finding));
+        let existing = group.samples.get(index);
+        let is_duplicate = existing.is_some_and(|other| !finding.is_shorter_than(&other.finding));
+        if is_duplicate || index >= SAMPLES_MAX {
             return None;
         }
         let repro = Arc::new(repro());
-        group.samples.insert(place, Sample { finding, repro: repro.clone() });
-        group.samples.truncate(SAMPLES);
-        (place == 0).then(|| (group.finding(&self.known), repro))
+        group.samples.insert(index, Sample { finding, repro: repro.clone() });
+        group.samples.truncate(SAMPLES_MAX);
+        (index == 0).then(|| (group.to_finding(&self.baseline), repro))
     }
 
     /// Returns the number of groups that are neither expected nor in the baseline.
     #[must_use]
-    pub fn news(&self) -> u64 {
-        let groups = self.groups.values().map(|group| group.finding(&self.known));
-        groups.filter(Finding::is_news).count() as u64
+    pub fn new_failure_count(&self) -> u64 {
+        let groups = self.groups.values().map(|group| group.to_finding(&self.baseline));
+        groups.filter(Finding::is_new_failure).count() as u64
     }
 
     /// Returns true if the group is in the baseline or was already marked as known when it was
     /// added.
-    pub(super) fn knows(&self, finding: &Finding) -> bool {
-        let group = self.groups.get(&finding.key(None)).and_then(|group| group.samples.first());
-        group.is_some_and(|sample| sample.finding.known) || self.known.covers(finding)
+    pub(super) fn is_known(&self, finding: &Finding) -> bool {
+        let group =
+            self.groups.get(&finding.group_key(None)).and_then(|group| group.samples.first());
+        group.is_some_and(|sample| sample.finding.known) || self.baseline.covers(finding)
     }
 
-    pub(super) fn known(&self) -> &Known {
-        &self.known
+    pub(super) fn baseline(&self) -> &KnownFailures {
+        &self.baseline
     }
 
     /// Returns the number of groups.
@@ -269,27 +275,28 @@ impl Findings {
 
     /// Returns the groups, most severe first.
     #[must_use]
-    pub fn ranked(&self) -> Vec<Finding> {
-        self.sampled().into_iter().map(|(finding, _)| finding).collect()
+    pub fn sorted_by_severity(&self) -> Vec<Finding> {
+        self.groups_with_samples().into_iter().map(|(finding, _)| finding).collect()
     }
 
     /// Returns the groups, most severe first, each with its shortest runs.
     #[must_use]
-    pub fn sampled(&self) -> Vec<(Finding, Vec<Sample>)> {
-        let sampled = |group: &Group| (group.finding(&self.known), group.samples.clone());
-        let mut all: Vec<(Finding, Vec<Sample>)> = self.groups.values().map(sampled).collect();
-        all.sort_by_key(|(finding, _)| rank(finding));
+    pub fn groups_with_samples(&self) -> Vec<(Finding, Vec<Sample>)> {
+        let with_samples =
+            |group: &GroupSamples| (group.to_finding(&self.baseline), group.samples.clone());
+        let mut all: Vec<(Finding, Vec<Sample>)> = self.groups.values().map(with_samples).collect();
+        all.sort_by_key(|(finding, _)| severity_key(finding));
         all
     }
 }
 
 /// Returns a sort key that puts violations first, then undecided runs, then expected and known
 /// failures. Ties go to the group with the most runs.
-pub(super) fn rank(finding: &Finding) -> impl Ord + use<> {
+pub(super) fn severity_key(finding: &Finding) -> impl Ord + use<> {
     let kind = match finding.judgement {
-        Judgement::Violated | Judgement::Otherwise => 0,
-        Judgement::Undecided | Judgement::OutOfSteps => 1,
-        Judgement::AsExpected | Judgement::Passed | Judgement::NotCome => 2,
+        RunVerdict::Violated | RunVerdict::Otherwise => 0,
+        RunVerdict::Undecided | RunVerdict::OutOfSteps => 1,
+        RunVerdict::AsExpected | RunVerdict::Passed | RunVerdict::NotCome => 2,
     };
     (finding.known, kind, Reverse(finding.runs), finding.events)
 }
@@ -301,12 +308,12 @@ pub(super) mod tests {
     use squall_engine::plan::Plan;
     use squall_engine::scenario::Document;
 
-    pub(crate) fn finding(signature: &str, seed: u64, events: u64) -> Finding {
+    pub(crate) fn example_finding(signature: &str, seed: u64, events: u64) -> Finding {
         Finding {
             scenario: "a/b".to_string(),
             signature: signature.to_string(),
             cause: None,
-            judgement: Judgement::Violated,
+            judgement: RunVerdict::Violated,
             known: false,
             runs: 1,
             seed,
@@ -314,7 +321,7 @@ pub(super) mod tests {
             events,
             sentence: String::new(),
             panicked_at: None,
-            stem: stem("a/b", signature, None),
+            stem: file_stem("a/b", signature, None),
             shrunk: None,
         }
     }
@@ -328,60 +335,66 @@ pub(super) mod tests {
         Plan::new("a/b", 1, scenario, config, Vec::new(), Vec::new())
     }
 
-    pub(crate) fn repro() -> Repro {
-        Repro::noted(example_plan(), Origin::default(), "p/r", "")
+    pub(crate) fn example_repro() -> Repro {
+        Repro::from_violation(example_plan(), Origin::default(), "p/r", "")
     }
 
     #[test]
-    fn a_group_keeps_its_shortest_run_in_whatever_order_they_come() {
+    fn group_keeps_shortest_runs_regardless_of_insertion_order() {
         let runs = [(7, 50), (3, 40), (9, 40), (1, 90)];
-        for turn in 0..runs.len() {
+        for rotation in 0..runs.len() {
             let mut findings = Findings::default();
-            for (seed, events) in runs.iter().cycle().skip(turn).take(runs.len()) {
-                findings.add(finding("p/r", *seed, *events), repro);
+            for (seed, events) in runs.iter().cycle().skip(rotation).take(runs.len()) {
+                findings.add(example_finding("p/r", *seed, *events), example_repro);
             }
-            let [group] = findings.ranked().try_into().expect("one group");
+            let [group] = findings.sorted_by_severity().try_into().expect("one group");
             assert_eq!((group.runs, group.seed, group.events), (4, 3, 40));
-            let [(_, samples)] = findings.sampled().try_into().expect("one group");
+            let [(_, samples)] = findings.groups_with_samples().try_into().expect("one group");
             let seeds: Vec<u64> = samples.iter().map(|sample| sample.finding.seed).collect();
             assert_eq!(seeds, [3, 9, 7]);
         }
     }
 
     #[test]
-    fn only_a_new_or_a_shorter_run_is_to_be_kept() {
+    fn add_returns_repro_only_for_new_shortest_run() {
         let mut findings = Findings::default();
-        assert!(findings.add(finding("p/r", 1, 10), repro).is_some());
-        assert!(findings.add(finding("p/r", 2, 11), repro).is_none());
-        assert!(findings.add(finding("p/r", 0, 10), repro).is_some());
+        assert!(findings.add(example_finding("p/r", 1, 10), example_repro).is_some());
+        assert!(findings.add(example_finding("p/r", 2, 11), example_repro).is_none());
+        assert!(findings.add(example_finding("p/r", 0, 10), example_repro).is_some());
     }
 
     #[test]
-    fn what_is_known_is_no_news() {
-        let known = Known::of([("a/b", "p/r")]);
-        let mut findings = Findings::beside(known);
-        findings.add(finding("p/r", 1, 10), repro);
-        assert_eq!(findings.news(), 0);
-        findings.add(finding("p/s", 1, 10), repro);
-        assert_eq!(findings.news(), 1);
-        assert_eq!(findings.ranked()[0].signature, "p/s");
+    fn baseline_failures_are_not_counted_as_new() {
+        let baseline = KnownFailures::from_signatures([("a/b", "p/r")]);
+        let mut findings = Findings::with_baseline(baseline);
+        findings.add(example_finding("p/r", 1, 10), example_repro);
+        assert_eq!(findings.new_failure_count(), 0);
+        findings.add(example_finding("p/s", 1, 10), example_repro);
+        assert_eq!(findings.new_failure_count(), 1);
+        assert_eq!(findings.sorted_by_severity()[0].signature, "p/s");
     }
 
     #[test]
-    fn no_two_groups_share_a_file() {
-        let one = |scenario, signature| stem(scenario, signature, None);
-        assert_eq!(one("raft/cut", "linearizable/stale-read"), "raft.cut+linearizable.stale-read");
-        assert_eq!(one("./a b.toml", "out of steps"), "~2e.a_b~2etoml+out_of_steps");
-        assert_eq!(one("/tmp/a.toml", "p"), "~2ftmp.a~2etoml+p");
-        assert_ne!(one("a.b", "c"), one("a/b", "c"));
-        assert_ne!(stem("a", "c", Some("full at x.rs:3:1")), stem("a", "c", Some("x.rs:4:1")));
+    fn file_stems_are_escaped_and_unique() {
+        let stem_of = |scenario, signature| file_stem(scenario, signature, None);
+        assert_eq!(
+            stem_of("raft/cut", "linearizable/stale-read"),
+            "raft.cut+linearizable.stale-read"
+        );
+        assert_eq!(stem_of("./a b.toml", "out of steps"), "~2e.a_b~2etoml+out_of_steps");
+        assert_eq!(stem_of("/tmp/a.toml", "p"), "~2ftmp.a~2etoml+p");
+        assert_ne!(stem_of("a.b", "c"), stem_of("a/b", "c"));
+        assert_ne!(
+            file_stem("a", "c", Some("full at x.rs:3:1")),
+            file_stem("a", "c", Some("x.rs:4:1"))
+        );
     }
 
     #[test]
-    fn however_long_a_path_is_its_files_can_be_written() {
+    fn long_paths_yield_bounded_file_stems() {
         let long = |end| format!("{}/{end}.toml", "测试".repeat(200));
-        let [one, other] = ["a", "b"].map(|end| stem(&long(end), &long(end), Some("why")));
-        assert!(one.len() < 190 && one.contains("a~2etoml+"), "{one}");
-        assert_ne!(one, other);
+        let [first, other] = ["a", "b"].map(|end| file_stem(&long(end), &long(end), Some("why")));
+        assert!(first.len() < 190 && first.contains("a~2etoml+"), "{first}");
+        assert_ne!(first, other);
     }
 }

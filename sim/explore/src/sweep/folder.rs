@@ -3,10 +3,10 @@
 //! Invariant: results are written atomically. If a sweep is killed, the directory holds all
 //! failures found so far and the seeds that were running.
 
-use super::summary::{SUMMARY_VERSION, State, Summary};
+use super::summary::{SUMMARY_VERSION, Summary, SweepStatus};
 use super::validate;
-use crate::files::{BYTE_ORDER_MARK, reason};
-use crate::json::Invalid;
+use crate::files::{BYTE_ORDER_MARK, describe_io_error};
+use crate::json::InvalidValue;
 use crate::repro::{Repro, ReproError};
 use crate::threads::lock;
 use std::fmt;
@@ -15,47 +15,47 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-const SUMMARY: &str = "summary.json";
+const SUMMARY_FILE: &str = "summary.json";
 /// File extension of a repro.
-const PLAN: &str = ".json";
+const REPRO_EXTENSION: &str = ".json";
 /// Suffix added to the file stem of a shrunk repro left by an earlier sweep.
-pub const EARLIER: &str = "+earlier";
+pub const EARLIER_SUFFIX: &str = "+earlier";
 /// Extension of the file that records a thread's current seed.
-const IN_HAND: &str = ".seed";
+const SEED_EXTENSION: &str = ".seed";
 /// Extension of a partially written file.
-const PART: &str = ".part";
+const PARTIAL_EXTENSION: &str = ".part";
 
 /// A sweep's output directory, locked for exclusive use.
 #[derive(Debug)]
-pub struct Folder {
+pub struct OutputDir {
     path: PathBuf,
     /// The lock file. The OS releases the lock when the process exits, even after a crash.
     _lock: File,
     /// The first write error, including the file's path.
-    failed: Mutex<Option<String>>,
+    first_error: Mutex<Option<String>>,
 }
 
 /// An error reading or writing an output directory. The failed operation left the directory
 /// unchanged.
 #[derive(Debug)]
-pub struct FolderError {
+pub struct OutputDirError {
     path: PathBuf,
     /// Line and column of a parse error.
     position: Option<(usize, usize)>,
     reason: String,
 }
 
-impl FolderError {
-    fn new(path: &Path, reason: impl Into<String>) -> FolderError {
-        FolderError { path: path.to_path_buf(), position: None, reason: reason.into() }
+impl OutputDirError {
+    fn new(path: &Path, reason: impl Into<String>) -> OutputDirError {
+        OutputDirError { path: path.to_path_buf(), position: None, reason: reason.into() }
     }
 
-    fn in_text(path: &Path, error: ReproError) -> FolderError {
-        FolderError { position: error.place, ..FolderError::new(path, error.message) }
+    fn from_parse_error(path: &Path, error: ReproError) -> OutputDirError {
+        OutputDirError { position: error.place, ..OutputDirError::new(path, error.message) }
     }
 }
 
-impl fmt::Display for FolderError {
+impl fmt::Display for OutputDirError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.path.display())?;
         if let Some((line, column)) = self.position {
@@ -65,16 +65,16 @@ impl fmt::Display for FolderError {
     }
 }
 
-impl std::error::Error for FolderError {}
+impl std::error::Error for OutputDirError {}
 
-fn failed(path: &Path) -> impl Fn(io::Error) -> FolderError {
+fn io_error_at(path: &Path) -> impl Fn(io::Error) -> OutputDirError {
     let path = path.to_path_buf();
-    move |error| FolderError::new(&path, reason(&error))
+    move |error| OutputDirError::new(&path, describe_io_error(&error))
 }
 
 /// The summary and repros that a sweep stored in its output directory.
 #[derive(Clone, Debug)]
-pub struct Remains {
+pub struct StoredSweep {
     /// The last summary that the sweep wrote.
     pub summary: Summary,
     /// The stored repros, each with its file stem.
@@ -83,50 +83,52 @@ pub struct Remains {
 
 /// The state recovered from the output directory of a killed sweep.
 #[derive(Debug, Default)]
-pub struct Leftovers {
+pub struct RecoveredSweep {
     /// The results of the killed sweep, or `None` if the previous sweep exited normally.
-    pub remains: Option<Remains>,
+    pub remains: Option<StoredSweep>,
     /// The names of the runs that were in progress.
     pub in_hand: Vec<String>,
 }
 
-impl Folder {
+impl OutputDir {
     /// Creates the directory if needed and locks it for exclusive use.
     ///
     /// # Errors
     /// Returns an error if the directory cannot be created or written, or if another sweep holds
     /// the lock.
-    pub fn open(path: &Path) -> Result<Folder, FolderError> {
-        fs::create_dir_all(path).map_err(failed(path))?;
-        let file = File::create(path.join(".lock")).map_err(failed(path))?;
+    pub fn open(path: &Path) -> Result<OutputDir, OutputDirError> {
+        fs::create_dir_all(path).map_err(io_error_at(path))?;
+        let file = File::create(path.join(".lock")).map_err(io_error_at(path))?;
         match file.try_lock() {
-            Ok(()) => {
-                Ok(Folder { path: path.to_path_buf(), _lock: file, failed: Mutex::new(None) })
-            }
+            Ok(()) => Ok(OutputDir {
+                path: path.to_path_buf(),
+                _lock: file,
+                first_error: Mutex::new(None),
+            }),
             Err(TryLockError::WouldBlock) => {
-                Err(FolderError::new(path, "another sweep is writing to this directory"))
+                Err(OutputDirError::new(path, "another sweep is writing to this directory"))
             }
-            Err(TryLockError::Error(error)) => Err(failed(path)(error)),
+            Err(TryLockError::Error(error)) => Err(io_error_at(path)(error)),
         }
     }
 
     /// Records the first write error, so that the caller can continue and still report its
     /// findings.
-    pub fn note(&self, written: Result<(), FolderError>) {
-        if let Err(error) = written {
-            lock(&self.failed).get_or_insert(error.to_string());
+    pub fn record_error(&self, result: Result<(), OutputDirError>) {
+        if let Err(error) = result {
+            lock(&self.first_error).get_or_insert(error.to_string());
         }
     }
 
     /// Returns the first recorded write error, if any.
     #[must_use]
-    pub fn failure(&self) -> Option<String> {
-        lock(&self.failed).clone()
+    pub fn first_write_error(&self) -> Option<String> {
+        lock(&self.first_error).clone()
     }
 
     /// Returns the path of the file `name` in this directory.
     #[must_use]
-    pub fn place(&self, name: &str) -> PathBuf {
+    pub fn file_path(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
 
@@ -134,24 +136,25 @@ impl Folder {
     ///
     /// # Errors
     /// Returns an error if the file is missing or is not a valid repro.
-    pub fn read_repro(&self, stem: &str) -> Result<Repro, FolderError> {
-        read_repro(&self.place(&format!("{stem}{PLAN}")))
+    pub fn read_repro(&self, stem: &str) -> Result<Repro, OutputDirError> {
+        read_repro(&self.file_path(&format!("{stem}{REPRO_EXTENSION}")))
     }
 
     /// Returns the path of the file in which a thread records its current seed.
     #[must_use]
-    pub fn seed_place(&self, thread: usize) -> PathBuf {
-        self.place(&format!("in-hand-{thread}{IN_HAND}"))
+    pub fn seed_file_path(&self, thread: usize) -> PathBuf {
+        self.file_path(&format!("in-hand-{thread}{SEED_EXTENSION}"))
     }
 
     /// Writes a file atomically.
     ///
     /// # Errors
     /// Returns an error if the file cannot be written or renamed.
-    pub fn write(&self, name: &str, contents: &[u8]) -> Result<(), FolderError> {
-        let (part, place) = (self.place(&format!(".{name}{PART}")), self.place(name));
-        let written = fs::write(&part, contents).and_then(|()| fs::rename(&part, &place));
-        written.map_err(failed(&place))
+    pub fn write(&self, name: &str, contents: &[u8]) -> Result<(), OutputDirError> {
+        let (temp_path, path) =
+            (self.file_path(&format!(".{name}{PARTIAL_EXTENSION}")), self.file_path(name));
+        let result = fs::write(&temp_path, contents).and_then(|()| fs::rename(&temp_path, &path));
+        result.map_err(io_error_at(&path))
     }
 
     /// Writes a repro. A shrunk repro from an earlier sweep is kept under another name until a new
@@ -159,27 +162,27 @@ impl Folder {
     ///
     /// # Errors
     /// Returns an error if a file cannot be written, renamed or removed.
-    pub fn write_repro(&self, stem: &str, repro: &Repro) -> Result<(), FolderError> {
-        let place = self.place(&format!("{stem}{PLAN}"));
+    pub fn write_repro(&self, stem: &str, repro: &Repro) -> Result<(), OutputDirError> {
+        let path = self.file_path(&format!("{stem}{REPRO_EXTENSION}"));
         // Any existing file that is not a shrunk repro is overwritten.
         let is_shrunk = |repro: &Repro| repro.digest.is_some();
         if is_shrunk(repro) {
-            self.remove_repro(&format!("{stem}{EARLIER}"))?;
-        } else if read_repro(&place).is_ok_and(|old| is_shrunk(&old)) {
-            let aside = self.place(&format!("{stem}{EARLIER}{PLAN}"));
-            fs::rename(&place, &aside).map_err(failed(&aside))?;
+            self.remove_repro(&format!("{stem}{EARLIER_SUFFIX}"))?;
+        } else if read_repro(&path).is_ok_and(|old| is_shrunk(&old)) {
+            let backup_path = self.file_path(&format!("{stem}{EARLIER_SUFFIX}{REPRO_EXTENSION}"));
+            fs::rename(&path, &backup_path).map_err(io_error_at(&backup_path))?;
         }
-        self.write(&format!("{stem}{PLAN}"), repro.text().as_bytes())
+        self.write(&format!("{stem}{REPRO_EXTENSION}"), repro.to_json().as_bytes())
     }
 
     /// Removes a repro if it exists.
     ///
     /// # Errors
     /// Returns an error if the file exists but cannot be removed.
-    pub fn remove_repro(&self, stem: &str) -> Result<(), FolderError> {
-        let place = self.place(&format!("{stem}{PLAN}"));
-        match fs::remove_file(&place) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&place)(error)),
+    pub fn remove_repro(&self, stem: &str) -> Result<(), OutputDirError> {
+        let path = self.file_path(&format!("{stem}{REPRO_EXTENSION}"));
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error_at(&path)(error)),
             Ok(()) | Err(_) => Ok(()),
         }
     }
@@ -188,31 +191,31 @@ impl Folder {
     ///
     /// # Errors
     /// Returns an error if the file cannot be written.
-    pub fn write_summary(&self, summary: &Summary) -> Result<(), FolderError> {
-        self.write(SUMMARY, (crate::pretty(summary) + "\n").as_bytes())
+    pub fn write_summary(&self, summary: &Summary) -> Result<(), OutputDirError> {
+        self.write(SUMMARY_FILE, (crate::pretty(summary) + "\n").as_bytes())
     }
 
     /// Recovers the state of a killed sweep and removes its temporary files.
     ///
     /// # Errors
     /// Returns an error if a file cannot be read or has an unsupported version.
-    pub fn leftovers(&self) -> Result<Leftovers, FolderError> {
-        let killed =
-            SummaryFile::read(&self.path)?.filter(|file| file.summary.state == State::Running);
+    pub fn recover(&self) -> Result<RecoveredSweep, OutputDirError> {
+        let killed = SummaryFile::read(&self.path)?
+            .filter(|file| file.summary.state == SweepStatus::Running);
         let remains = killed.map(|file| file.load(&self.path)).transpose()?;
-        let mut leftovers = Leftovers { remains, in_hand: Vec::new() };
-        for name in names(&self.path)? {
-            let place = self.place(&name);
-            if name.ends_with(PART) {
-                fs::remove_file(&place).map_err(failed(&place))?;
-            } else if name.ends_with(IN_HAND) {
-                let words = fs::read_to_string(&place).map_err(failed(&place))?;
-                let lines = words.lines().map(str::trim).filter(|line| !line.is_empty());
-                leftovers.in_hand.extend(lines.map(str::to_string));
-                fs::remove_file(&place).map_err(failed(&place))?;
+        let mut recovered = RecoveredSweep { remains, in_hand: Vec::new() };
+        for name in sorted_file_names(&self.path)? {
+            let path = self.file_path(&name);
+            if name.ends_with(PARTIAL_EXTENSION) {
+                fs::remove_file(&path).map_err(io_error_at(&path))?;
+            } else if name.ends_with(SEED_EXTENSION) {
+                let contents = fs::read_to_string(&path).map_err(io_error_at(&path))?;
+                let lines = contents.lines().map(str::trim).filter(|line| !line.is_empty());
+                recovered.in_hand.extend(lines.map(str::to_string));
+                fs::remove_file(&path).map_err(io_error_at(&path))?;
             }
         }
-        Ok(leftovers)
+        Ok(recovered)
     }
 }
 
@@ -221,12 +224,12 @@ impl Folder {
 /// # Errors
 /// Returns an error if the directory holds no sweep, or if a file is missing, unreadable, invalid
 /// or has an unsupported version.
-pub fn read_folder(path: &Path) -> Result<Remains, FolderError> {
+pub fn read_output_dir(path: &Path) -> Result<StoredSweep, OutputDirError> {
     if !path.is_dir() {
-        return Err(FolderError::new(path, "no such directory"));
+        return Err(OutputDirError::new(path, "no such directory"));
     }
     let Some(file) = SummaryFile::read(path)? else {
-        return Err(FolderError::new(path, "not a sweep directory: it has no summary.json"));
+        return Err(OutputDirError::new(path, "not a sweep directory: it has no summary.json"));
     };
     file.load(path)
 }
@@ -238,43 +241,46 @@ struct SummaryFile {
 }
 
 impl SummaryFile {
-    fn read(folder: &Path) -> Result<Option<SummaryFile>, FolderError> {
-        let path = folder.join(SUMMARY);
+    fn read(dir: &Path) -> Result<Option<SummaryFile>, OutputDirError> {
+        let path = dir.join(SUMMARY_FILE);
         let text = match read_text(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(failed(&path)(error)),
+            Err(error) => return Err(io_error_at(&path)(error)),
         };
-        let summary = parse_summary(&text).map_err(|error| FolderError::in_text(&path, error))?;
+        let summary =
+            parse_summary(&text).map_err(|error| OutputDirError::from_parse_error(&path, error))?;
         Ok(Some(SummaryFile { summary, text }))
     }
 
     /// Reads the repros in the same directory and validates the summary against them.
-    fn load(self, folder: &Path) -> Result<Remains, FolderError> {
-        let remains = Remains { summary: self.summary, repros: repros(folder)? };
-        validate::sweep(&remains).map_err(|Invalid { path, message }| FolderError {
-            position: Some(path.locate(&self.text)),
-            ..FolderError::new(&folder.join(SUMMARY), message)
+    fn load(self, dir: &Path) -> Result<StoredSweep, OutputDirError> {
+        let stored = StoredSweep { summary: self.summary, repros: read_all_repros(dir)? };
+        validate::validate_sweep(&stored).map_err(|InvalidValue { path, message }| {
+            OutputDirError {
+                position: Some(path.locate(&self.text)),
+                ..OutputDirError::new(&dir.join(SUMMARY_FILE), message)
+            }
         })?;
-        Ok(remains)
+        Ok(stored)
     }
 }
 
 fn parse_summary(text: &str) -> Result<Summary, ReproError> {
-    let value: serde_json::Value =
-        serde_json::from_str(text).map_err(|error| ReproError::of("not JSON", &error))?;
+    let value: serde_json::Value = serde_json::from_str(text)
+        .map_err(|error| ReproError::from_json_error("not JSON", &error))?;
     let problem = match value["version"].as_u64() {
         Some(version) if version == u64::from(SUMMARY_VERSION) => {
             // Parse the text again, because a `Value` cannot hold the 128-bit sums.
             let summary = serde_json::from_str(text);
-            return summary.map_err(|error| ReproError::of("not a summary", &error));
+            return summary.map_err(|error| ReproError::from_json_error("not a summary", &error));
         }
         Some(version) => {
             format!("unsupported version {version}; this squall reads {SUMMARY_VERSION}")
         }
         None => "not a summary: it has no `version`".to_string(),
     };
-    Err(ReproError::at("version", text, problem))
+    Err(ReproError::at_key("version", text, problem))
 }
 
 fn read_text(path: &Path) -> io::Result<String> {
@@ -282,24 +288,24 @@ fn read_text(path: &Path) -> io::Result<String> {
 }
 
 /// Reads all repros in a directory, each with its file stem.
-fn repros(folder: &Path) -> Result<Vec<(String, Repro)>, FolderError> {
+fn read_all_repros(dir: &Path) -> Result<Vec<(String, Repro)>, OutputDirError> {
     let mut repros = Vec::new();
-    for name in names(folder)? {
-        let stem = name.strip_suffix(PLAN).unwrap_or_default();
+    for name in sorted_file_names(dir)? {
+        let stem = name.strip_suffix(REPRO_EXTENSION).unwrap_or_default();
         if stem.contains('+') {
-            repros.push((stem.to_string(), read_repro(&folder.join(&name))?));
+            repros.push((stem.to_string(), read_repro(&dir.join(&name))?));
         }
     }
     Ok(repros)
 }
 
-fn read_repro(place: &Path) -> Result<Repro, FolderError> {
-    let text = read_text(place).map_err(failed(place))?;
-    Repro::parse(&text).map_err(|error| FolderError::in_text(place, error))
+fn read_repro(path: &Path) -> Result<Repro, OutputDirError> {
+    let text = read_text(path).map_err(io_error_at(path))?;
+    Repro::parse(&text).map_err(|error| OutputDirError::from_parse_error(path, error))
 }
 
-fn names(folder: &Path) -> Result<Vec<String>, FolderError> {
-    let entries = fs::read_dir(folder).map_err(failed(folder))?;
+fn sorted_file_names(dir: &Path) -> Result<Vec<String>, OutputDirError> {
+    let entries = fs::read_dir(dir).map_err(io_error_at(dir))?;
     let name = |entry: fs::DirEntry| entry.file_name().into_string().ok();
     let mut names: Vec<String> = entries.filter_map(Result::ok).filter_map(name).collect();
     names.sort();

@@ -2,7 +2,7 @@
 
 use super::Finding;
 use crate::fingerprint::Fingerprint;
-use crate::symptom::lasting;
+use crate::symptom::strip_line_and_column;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -25,25 +25,28 @@ pub struct KnownGroup {
 /// The set of known failure groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Known(BTreeSet<KnownGroup>);
+pub struct KnownFailures(BTreeSet<KnownGroup>);
 
-impl Known {
+impl KnownFailures {
     /// Returns true if the baseline contains the group. A group that has not been shrunk matches
     /// any fingerprint.
     #[must_use]
     pub fn covers(&self, finding: &Finding) -> bool {
-        let shape = finding.fingerprint();
-        let mut same = self.with_symptom_of(finding);
-        same.any(|known| shape.is_none() || known.fingerprint.is_none_or(|one| Some(one) == shape))
+        let fingerprint = finding.fingerprint();
+        let mut entries = self.entries_matching_symptom(finding);
+        entries.any(|known| {
+            fingerprint.is_none()
+                || known.fingerprint.is_none_or(|stored| Some(stored) == fingerprint)
+        })
     }
 
     /// Returns the baseline's fingerprints for the group's scenario, signature and cause.
     pub(super) fn fingerprints(&self, finding: &Finding) -> BTreeSet<Fingerprint> {
-        self.with_symptom_of(finding).filter_map(|known| known.fingerprint).collect()
+        self.entries_matching_symptom(finding).filter_map(|known| known.fingerprint).collect()
     }
 
-    fn with_symptom_of(&self, finding: &Finding) -> impl Iterator<Item = &KnownGroup> {
-        let cause = finding.cause.as_deref().map(lasting);
+    fn entries_matching_symptom(&self, finding: &Finding) -> impl Iterator<Item = &KnownGroup> {
+        let cause = finding.cause.as_deref().map(strip_line_and_column);
         self.0.iter().filter(move |known| {
             known.scenario == finding.scenario
                 && known.signature == finding.signature
@@ -56,19 +59,19 @@ impl Known {
         self.0.insert(KnownGroup {
             scenario: finding.scenario.clone(),
             signature: finding.signature.clone(),
-            cause: finding.cause.as_deref().map(|cause| lasting(cause).to_string()),
+            cause: finding.cause.as_deref().map(|cause| strip_line_and_column(cause).to_string()),
             fingerprint: finding.fingerprint(),
         });
     }
 
     #[cfg(test)]
-    pub(super) fn of<const N: usize>(groups: [(&str, &str); N]) -> Known {
+    pub(super) fn from_signatures<const N: usize>(groups: [(&str, &str); N]) -> KnownFailures {
         let group = |(scenario, signature): (&str, &str)| KnownGroup {
             scenario: scenario.to_string(),
             signature: signature.to_string(),
             cause: None,
             fingerprint: None,
         };
-        Known(groups.into_iter().map(group).collect())
+        KnownFailures(groups.into_iter().map(group).collect())
     }
 }

@@ -14,24 +14,29 @@ mod summary;
 mod validate;
 mod workers;
 
-pub use divide::{Divided, Kept, Shrinker, divide};
-pub use findings::{Finding, Findings, Sample, Smaller};
-pub use folder::{EARLIER, Folder, FolderError, Leftovers, Remains, read_folder};
-pub use known::{Known, KnownGroup};
-pub use space::{Shard, Space, Task};
-pub use strategy::{CrashPoints, Kind, Lesson, Point, Strategy};
-pub use summary::{LaneSummary, SUMMARY_VERSION, State, Summary, Swept};
-pub use workers::{Outside, Progress, Sweep, SweepError, sweep};
+pub use divide::{FailureGroup, ShrinkOptions, SplitGroups, shrink_and_split};
+pub use findings::{Finding, Findings, Sample, ShrinkSummary};
+pub use folder::{
+    EARLIER_SUFFIX, OutputDir, OutputDirError, RecoveredSweep, StoredSweep, read_output_dir,
+};
+pub use known::{KnownFailures, KnownGroup};
+pub use space::{RunSpace, Shard, Task};
+pub use strategy::{CrashPointResult, CrashPoints, RunFeedback, Strategy, StrategyKind};
+pub use summary::{SUMMARY_VERSION, Summary, SweepParams, SweepStatus, VariantSummary};
+pub use workers::{Progress, Sweep, SweepEnvironment, SweepError, sweep};
+
+#[doc(hidden)]
+pub use crate::compat::sweep::*;
 
 #[cfg(test)]
 pub(crate) use findings::tests::example_plan;
-pub(crate) use strategy::States;
+pub(crate) use strategy::StateCollector;
 
 use crate::repro::Origin;
 use squall_engine::subject::Planner;
 
 /// A scenario of a sweep, or a single cell of the scenario's grid.
-pub struct Lane<'a> {
+pub struct Variant<'a> {
     /// The scenario name as given by the user.
     pub called: String,
     /// The keys and values of the grid cell.
@@ -40,7 +45,7 @@ pub struct Lane<'a> {
     pub planner: Planner<'a>,
 }
 
-impl Lane<'_> {
+impl Variant<'_> {
     /// Returns the origin of this variant's plan for `seed`. `sets` holds the user's `key=value`
     /// overrides.
     #[must_use]

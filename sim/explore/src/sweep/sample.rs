@@ -3,9 +3,9 @@
 
 use super::Sample;
 use crate::fingerprint::Fingerprint;
-use crate::fingerprint::legacy::Variants;
-use crate::past::PastReader;
-use crate::shrink::{Effort, Run, Shrunk, shrink};
+use crate::fingerprint::legacy::LegacyCandidates;
+use crate::past::CausalHistoryReader;
+use crate::shrink::{Run, ShrinkLimits, ShrinkResult, shrink};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, Subject};
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 /// A run of a failure group after shrinking.
 pub(super) struct ShrunkSample {
-    pub(super) shrunk: Shrunk,
+    pub(super) shrunk: ShrinkResult,
     /// Whether the baseline contains this run under a version 0.1.0 fingerprint.
     pub(super) has_legacy_entry: bool,
 }
@@ -25,30 +25,30 @@ pub(super) fn shrink_sample(
     subject: &dyn Subject,
     Sample { finding, repro }: &Sample,
     known: &BTreeSet<Fingerprint>,
-    effort: Effort<'_>,
+    limits: ShrinkLimits<'_>,
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {
-    let (mut variants, mut is_first) = (Variants::default(), true);
+    let (mut variants, mut is_first) = (LegacyCandidates::default(), true);
     let mut observed_run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
-        let ran = run(plan, reader)?;
-        let fails_alike = finding.is_shown_by(&ran);
-        if std::mem::take(&mut is_first) && !fails_alike {
+        let finished = run(plan, reader)?;
+        let is_reproduced = finding.is_reproduced_by(&finished);
+        if std::mem::take(&mut is_first) && !is_reproduced {
             return Err(PlanError("the run has changed".to_string()));
         }
-        if fails_alike && !known.is_empty() {
-            let mut past = PastReader::default();
-            let ran = run(plan, Some(&mut past))?;
-            variants.add(plan, &ran.report.outcome, &past);
+        if is_reproduced && !known.is_empty() {
+            let mut history = CausalHistoryReader::default();
+            let finished = run(plan, Some(&mut history))?;
+            variants.add_run(plan, &finished.report.outcome, &history);
         }
-        Ok(ran)
+        Ok(finished)
     };
-    let shrunk = shrink(subject, &repro.plan, effort, &mut observed_run, &mut |_, _, _| {}).ok()?;
+    let shrunk = shrink(subject, &repro.plan, limits, &mut observed_run, &mut |_, _, _| {}).ok()?;
     let mut has_legacy_entry = false;
     if !known.is_empty() {
-        let mut past = PastReader::default();
-        let ran = run(&shrunk.plan, Some(&mut past)).ok()?;
-        if let Ending::Violated(violation) = &ran.report.outcome.ending {
-            let possible = variants.fingerprints(&shrunk.plan, violation, &past);
+        let mut history = CausalHistoryReader::default();
+        let finished = run(&shrunk.plan, Some(&mut history)).ok()?;
+        if let Ending::Violated(violation) = &finished.report.outcome.ending {
+            let possible = variants.fingerprints(&shrunk.plan, violation, &history);
             has_legacy_entry = !possible.is_disjoint(known);
         }
     }

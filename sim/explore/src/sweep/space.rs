@@ -93,7 +93,7 @@ pub struct Task {
 /// All runs of a sweep: every combination of seed and scenario variant, ordered by seed and then by
 /// variant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Space {
+pub struct RunSpace {
     /// Number of scenario variants.
     pub lanes: usize,
     /// The seed range across all shards.
@@ -102,13 +102,13 @@ pub struct Space {
     pub shard: Shard,
 }
 
-impl Space {
+impl RunSpace {
     /// Returns the number of runs in the shard, saturating at `u64::MAX`.
     #[must_use]
-    pub fn runs(&self) -> u64 {
+    pub fn run_count(&self) -> u64 {
         let (first, last) = (*self.seeds.start(), *self.seeds.end());
-        let behind = self.shard.index - 1;
-        let Some(width) = last.checked_sub(first).and_then(|width| width.checked_sub(behind))
+        let offset = self.shard.index - 1;
+        let Some(width) = last.checked_sub(first).and_then(|width| width.checked_sub(offset))
         else {
             return 0;
         };
@@ -119,13 +119,13 @@ impl Space {
     /// Returns the run with the given index, or `None` if the index is out of range.
     #[must_use]
     pub fn task(&self, number: u64) -> Option<Task> {
-        if number >= self.runs() {
+        if number >= self.run_count() {
             return None;
         }
-        let lanes = self.lanes as u64;
+        let variants = self.lanes as u64;
         let seed =
-            self.seeds.start() + (self.shard.index - 1) + number / lanes * self.shard.count();
-        Some(Task { number, lane: (number % lanes) as usize, seed })
+            self.seeds.start() + (self.shard.index - 1) + number / variants * self.shard.count();
+        Some(Task { number, lane: (number % variants) as usize, seed })
     }
 }
 
@@ -134,36 +134,38 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    fn all(space: &Space) -> Vec<(usize, u64)> {
-        (0..space.runs() + 3)
+    fn list_runs(space: &RunSpace) -> Vec<(usize, u64)> {
+        (0..space.run_count() + 3)
             .filter_map(|number| space.task(number))
             .map(|t| (t.lane, t.seed))
             .collect()
     }
 
     #[test]
-    fn shards_are_disjoint_and_complete_however_many_there_are() {
-        let whole = Space { lanes: 3, seeds: 5..=21, shard: Shard::WHOLE };
-        let every: BTreeSet<_> = all(&whole).into_iter().collect();
-        assert_eq!(every.len(), 51);
+    fn shards_are_disjoint_and_cover_all_runs() {
+        let whole = RunSpace { lanes: 3, seeds: 5..=21, shard: Shard::WHOLE };
+        let all_runs: BTreeSet<_> = list_runs(&whole).into_iter().collect();
+        assert_eq!(all_runs.len(), 51);
         for count in 1..=20 {
-            let part = |index| Space { shard: Shard::new(index, count).unwrap(), ..whole.clone() };
-            let parts: Vec<_> = (1..=count).flat_map(|index| all(&part(index))).collect();
-            assert_eq!(parts.len(), every.len(), "of {count}");
-            assert_eq!(parts.into_iter().collect::<BTreeSet<_>>(), every, "of {count}");
+            let shard_space =
+                |index| RunSpace { shard: Shard::new(index, count).unwrap(), ..whole.clone() };
+            let parts: Vec<_> =
+                (1..=count).flat_map(|index| list_runs(&shard_space(index))).collect();
+            assert_eq!(parts.len(), all_runs.len(), "of {count}");
+            assert_eq!(parts.into_iter().collect::<BTreeSet<_>>(), all_runs, "of {count}");
         }
     }
 
     #[test]
-    fn the_greatest_range_has_its_last_seed() {
-        let space = Space { lanes: 1, seeds: u64::MAX - 1..=u64::MAX, shard: Shard::WHOLE };
-        assert_eq!(all(&space), [(0, u64::MAX - 1), (0, u64::MAX)]);
-        let space = Space { lanes: 2, seeds: 0..=u64::MAX, shard: Shard::WHOLE };
-        assert_eq!(space.runs(), u64::MAX);
+    fn seed_range_up_to_u64_max_does_not_overflow() {
+        let space = RunSpace { lanes: 1, seeds: u64::MAX - 1..=u64::MAX, shard: Shard::WHOLE };
+        assert_eq!(list_runs(&space), [(0, u64::MAX - 1), (0, u64::MAX)]);
+        let space = RunSpace { lanes: 2, seeds: 0..=u64::MAX, shard: Shard::WHOLE };
+        assert_eq!(space.run_count(), u64::MAX);
     }
 
     #[test]
-    fn what_is_no_shard_is_refused() {
+    fn parse_rejects_invalid_shards() {
         let check = |text: &str, want: &str| assert_eq!(text.parse::<Shard>().unwrap_err(), want);
         check("0/8", "there is no shard 0 of 8");
         check("9/8", "there is no shard 9 of 8");

@@ -18,15 +18,15 @@ pub struct Summary {
     /// The version of squall that wrote the summary.
     pub squall: String,
     /// Whether the sweep is running, was interrupted or has finished.
-    pub state: State,
+    pub state: SweepStatus,
     /// The seeds, strategy and overrides of the sweep.
-    pub swept: Swept,
+    pub swept: SweepParams,
     /// The shards that this summary covers.
     pub shards: Vec<Shard>,
     /// Number of completed runs.
     pub runs: u64,
     /// The results for each scenario or grid cell.
-    pub lanes: Vec<LaneSummary>,
+    pub lanes: Vec<VariantSummary>,
     /// The failure groups, most severe first.
     pub groups: Vec<Finding>,
     /// Number of runs that were still waiting to be shrunk when the time limit expired.
@@ -44,7 +44,7 @@ fn is_zero(number: &u64) -> bool {
 /// The completion status of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum State {
+pub enum SweepStatus {
     /// The sweep is still running, or its process was killed.
     Running,
     /// The user interrupted the sweep.
@@ -56,7 +56,7 @@ pub enum State {
 /// The parameters of a sweep, which are the same for all shards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Swept {
+pub struct SweepParams {
     /// The first seed of the range.
     #[serde(with = "crate::decimal")]
     pub first_seed: u64,
@@ -72,7 +72,7 @@ pub struct Swept {
 /// The results of a single scenario or grid cell.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct LaneSummary {
+pub struct VariantSummary {
     /// The scenario name as given by the user.
     pub scenario: String,
     /// The keys and values of the grid cell.

@@ -3,9 +3,9 @@
 //! Merging sums the counts and derives the verdict from the failure groups, so a summary with a
 //! missing group must be rejected rather than treated as a pass.
 
-use super::{LaneSummary, Remains, State, Summary};
-use crate::json::{Invalid, JsonPath};
-use crate::{Judgement, Tally};
+use super::{StoredSweep, Summary, SweepStatus, VariantSummary};
+use crate::json::{InvalidValue, JsonPath};
+use crate::{RunVerdict, Tally};
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -17,53 +17,53 @@ const WALL_NS_MAX: u64 = 1 << 60;
 /// The highest bucket index in a distribution of 64-bit samples.
 const BUCKET_MAX: u64 = 3_775;
 
-pub(super) fn sweep(remains: &Remains) -> Result<(), Invalid> {
-    let summary = &remains.summary;
-    heading(summary)?;
-    for (index, lane) in summary.lanes.iter().enumerate() {
+pub(super) fn validate_sweep(stored: &StoredSweep) -> Result<(), InvalidValue> {
+    let summary = &stored.summary;
+    validate_header(summary)?;
+    for (index, variant) in summary.lanes.iter().enumerate() {
         let path = JsonPath::parse("lanes").join(index).join("tally");
-        tally(&lane.tally, &path)?;
+        validate_tally(&variant.tally, &path)?;
         // A summary written during the sweep may count failures that have no group yet.
-        if summary.state != State::Running {
-            failures_have_groups(summary, lane, &path)?;
+        if summary.state != SweepStatus::Running {
+            validate_failures_have_groups(summary, variant, &path)?;
         }
     }
-    groups(remains)
+    validate_groups(stored)
 }
 
-fn heading(summary: &Summary) -> Result<(), Invalid> {
+fn validate_header(summary: &Summary) -> Result<(), InvalidValue> {
     let key = JsonPath::parse;
     if summary.kind != "sweep" {
-        return Err(Invalid::new(key("kind"), "`sweep`", format!("`{}`", summary.kind)));
+        return Err(InvalidValue::new(key("kind"), "`sweep`", format!("`{}`", summary.kind)));
     }
     let (first, last) = (summary.swept.first_seed, summary.swept.last_seed);
     if last < first {
-        return Err(Invalid::new(key("swept.last_seed"), format!("at least {first}"), last));
+        return Err(InvalidValue::new(key("swept.last_seed"), format!("at least {first}"), last));
     }
-    at_most(summary.runs, COUNT_MAX, key("runs"))?;
+    check_at_most(summary.runs, COUNT_MAX, key("runs"))?;
     if summary.lanes.is_empty() {
-        return Err(Invalid::new(key("lanes"), "at least one scenario", "none"));
+        return Err(InvalidValue::new(key("lanes"), "at least one scenario", "none"));
     }
     let Some(count) = summary.shards.first().map(|shard| shard.count()) else {
-        return Err(Invalid::new(key("shards"), "at least one shard", "none"));
+        return Err(InvalidValue::new(key("shards"), "at least one shard", "none"));
     };
     let mut seen = BTreeSet::new();
     for (index, shard) in summary.shards.iter().enumerate() {
         if shard.count() != count || !seen.insert(shard) {
             let expected = format!("another of {count} shards");
-            return Err(Invalid::new(key("shards").join(index), expected, shard));
+            return Err(InvalidValue::new(key("shards").join(index), expected, shard));
         }
     }
     Ok(())
 }
 
-fn tally(tally: &Tally, path: &JsonPath) -> Result<(), Invalid> {
-    at_most(tally.wall_ns, WALL_NS_MAX, path.join("wall_ns"))?;
+fn validate_tally(tally: &Tally, path: &JsonPath) -> Result<(), InvalidValue> {
+    check_at_most(tally.wall_ns, WALL_NS_MAX, path.join("wall_ns"))?;
     let latency = &tally.latency;
-    at_most(latency.count(), COUNT_MAX, path.join("latency").join("count"))?;
+    check_at_most(latency.count(), COUNT_MAX, path.join("latency").join("count"))?;
     if latency.min() > latency.max() || latency.mean() > latency.max() {
         let expected = "`min` and the mean to be at most `max`";
-        return Err(Invalid::new(path.join("latency"), expected, "more"));
+        return Err(InvalidValue::new(path.join("latency"), expected, "more"));
     }
     // Validate the tally as JSON, so that new counters are covered automatically. Serialize to text
     // first, because the sum may be too large for a `Value`.
@@ -71,72 +71,76 @@ fn tally(tally: &Tally, path: &JsonPath) -> Result<(), Invalid> {
     let mut value: Value = serde_json::from_str(&text).expect("serialized JSON is valid");
     for bucket in value["latency"]["buckets"].as_object().iter().flat_map(|all| all.keys()) {
         let path = path.join("latency").join("buckets").join(bucket);
-        at_most(bucket.parse().unwrap_or(u64::MAX), BUCKET_MAX, path)?;
+        check_at_most(bucket.parse().unwrap_or(u64::MAX), BUCKET_MAX, path)?;
     }
     for time in ["/simulated_ns", "/wall_ns", "/latency/sum", "/latency/min", "/latency/max"] {
         value.pointer_mut(time).map(Value::take);
     }
-    counts(&value, path)?;
+    validate_counts(&value, path)?;
 
     let failures = tally.failures.values();
     let failed = failures.fold(0, |sum: u64, failures| sum.saturating_add(failures.runs));
     if tally.passed.saturating_add(failed) != tally.runs {
         let expected = format!("the sum of {} passed and {failed} failed runs", tally.passed);
-        return Err(Invalid::new(path.join("runs"), expected, tally.runs));
+        return Err(InvalidValue::new(path.join("runs"), expected, tally.runs));
     }
-    at_most(tally.as_expected, failed, path.join("as_expected"))
+    check_at_most(tally.as_expected, failed, path.join("as_expected"))
 }
 
 /// Checks that every number in `value` is at most `COUNT_MAX`.
-fn counts(value: &Value, path: &JsonPath) -> Result<(), Invalid> {
+fn validate_counts(value: &Value, path: &JsonPath) -> Result<(), InvalidValue> {
     match value {
         Value::Object(fields) => {
-            fields.iter().try_for_each(|(key, value)| counts(value, &path.join(key)))
+            fields.iter().try_for_each(|(key, value)| validate_counts(value, &path.join(key)))
         }
         Value::Array(items) => {
             let mut items = items.iter().enumerate();
-            items.try_for_each(|(index, value)| counts(value, &path.join(index)))
+            items.try_for_each(|(index, value)| validate_counts(value, &path.join(index)))
         }
-        _ => value.as_u64().map_or(Ok(()), |count| at_most(count, COUNT_MAX, path.clone())),
+        _ => value.as_u64().map_or(Ok(()), |count| check_at_most(count, COUNT_MAX, path.clone())),
     }
 }
 
-fn failures_have_groups(
+fn validate_failures_have_groups(
     summary: &Summary,
-    lane: &LaneSummary,
+    variant: &VariantSummary,
     path: &JsonPath,
-) -> Result<(), Invalid> {
-    for (symptom, failures) in &lane.tally.failures {
-        let wanted = (lane.scenario.as_str(), failures.signature(symptom), &failures.cause);
+) -> Result<(), InvalidValue> {
+    for (symptom, failures) in &variant.tally.failures {
+        let wanted = (variant.scenario.as_str(), failures.signature(symptom), &failures.cause);
         let mut groups = summary.groups.iter();
         if !groups.any(|group| (&*group.scenario, &*group.signature, &group.cause) == wanted) {
             let path = path.join("failures").join(symptom);
-            return Err(Invalid::new(path, "a group of these failures in `groups`", "none"));
+            return Err(InvalidValue::new(path, "a group of these failures in `groups`", "none"));
         }
     }
     Ok(())
 }
 
-fn groups(Remains { summary, repros }: &Remains) -> Result<(), Invalid> {
+fn validate_groups(StoredSweep { summary, repros }: &StoredSweep) -> Result<(), InvalidValue> {
     for (index, group) in summary.groups.iter().enumerate() {
         let path = JsonPath::parse("groups").join(index);
-        at_most(group.runs, COUNT_MAX, path.join("runs"))?;
-        if matches!(group.judgement, Judgement::Passed | Judgement::NotCome) {
-            return Err(Invalid::new(path.join("judgement"), "a failure", "a run that passed"));
+        check_at_most(group.runs, COUNT_MAX, path.join("runs"))?;
+        if matches!(group.judgement, RunVerdict::Passed | RunVerdict::NotCome) {
+            return Err(InvalidValue::new(
+                path.join("judgement"),
+                "a failure",
+                "a run that passed",
+            ));
         }
         let stem = &group.stem;
         // The groups of a killed sweep are rebuilt from its repros, so a repro may be missing.
-        if summary.state != State::Running && !repros.iter().any(|(other, _)| other == stem) {
+        if summary.state != SweepStatus::Running && !repros.iter().any(|(other, _)| other == stem) {
             let expected = format!("the repro {stem}.json in the same directory");
-            return Err(Invalid::new(path.join("stem"), expected, "none"));
+            return Err(InvalidValue::new(path.join("stem"), expected, "none"));
         }
     }
     Ok(())
 }
 
-fn at_most(number: u64, limit: u64, path: JsonPath) -> Result<(), Invalid> {
+fn check_at_most(number: u64, limit: u64, path: JsonPath) -> Result<(), InvalidValue> {
     if number > limit {
-        return Err(Invalid::new(path, format!("at most {limit}"), number));
+        return Err(InvalidValue::new(path, format!("at most {limit}"), number));
     }
     Ok(())
 }

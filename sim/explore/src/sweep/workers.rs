@@ -3,12 +3,12 @@
 //! Invariant: a thread stores each finding before it starts its next run, and every started run is
 //! completed even if the sweep is stopped.
 
-use super::{Finding, Findings, Lane, Lesson, Space, States, Strategy, Task};
+use super::{Finding, Findings, RunFeedback, RunSpace, StateCollector, Strategy, Task, Variant};
 use crate::panics::catch_internal;
 use crate::repro::Repro;
-use crate::threads::{lock, on_each};
+use crate::threads::{lock, run_on_threads};
 use crate::watch::Watchdog;
-use crate::{Executor, Ran, Tally};
+use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::{PlanError, Subject};
@@ -21,9 +21,9 @@ use std::time::Duration;
 /// The configuration of a sweep.
 pub struct Sweep<'a> {
     /// The scenarios or grid cells to run.
-    pub lanes: Vec<Lane<'a>>,
+    pub lanes: Vec<Variant<'a>>,
     /// The seeds and shard to run.
-    pub space: Space,
+    pub space: RunSpace,
     /// Number of worker threads.
     pub jobs: usize,
     /// The user's `key=value` overrides.
@@ -36,7 +36,7 @@ pub struct Sweep<'a> {
 
 /// The services that a sweep needs from its caller: a clock, a stop signal, watchdogs and storage
 /// for findings.
-pub trait Outside: Sync {
+pub trait SweepEnvironment: Sync {
     /// Returns the wall-clock time elapsed since an arbitrary fixed point.
     fn clock(&self) -> Duration;
 
@@ -56,12 +56,12 @@ pub trait Outside: Sync {
         plan: Plan,
         reader: Option<&mut dyn Reader>,
         watchdog: &mut Watchdog,
-    ) -> Result<Ran, PlanError> {
-        Executor::new(subject, &|| self.clock(), watchdog).search(plan, reader)
+    ) -> Result<FinishedRun, PlanError> {
+        Executor::new(subject, &|| self.clock(), watchdog).run_without_history(plan, reader)
     }
 
     /// Called after each run. Blocks the worker thread until it returns.
-    fn ended(&self, _: Task, _: &Ran) {}
+    fn ended(&self, _: Task, _: &FinishedRun) {}
 
     /// Called when a failure group is created or gets a shorter run. The implementation should
     /// store `repro` immediately.
@@ -85,7 +85,7 @@ pub struct Progress {
 impl Progress {
     /// Returns the progress of a sweep that has not started yet.
     #[must_use]
-    pub fn before(sweep: &Sweep<'_>) -> Progress {
+    pub fn initial(sweep: &Sweep<'_>) -> Progress {
         let tallies = vec![Tally::default(); sweep.lanes.len()];
         Progress { runs: 0, tallies, findings: sweep.findings.clone() }
     }
@@ -105,7 +105,7 @@ impl fmt::Display for SweepError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SweepError::Scenario(error) => error.fmt(f),
-            SweepError::Words(words) => f.write_str(words),
+            SweepError::Words(message) => f.write_str(message),
         }
     }
 }
@@ -120,74 +120,75 @@ impl std::error::Error for SweepError {}
 pub fn sweep(
     sweep: &Sweep<'_>,
     strategy: &mut dyn Strategy,
-    outside: &dyn Outside,
-    look: &mut dyn FnMut(&dyn Fn() -> Progress),
+    host: &dyn SweepEnvironment,
+    on_progress: &mut dyn FnMut(&dyn Fn() -> Progress),
 ) -> Result<Progress, SweepError> {
     let jobs = sweep.jobs.max(1);
-    let tallies: Vec<Tally> = sweep.lanes.iter().map(|lane| Tally::of(&lane.planner)).collect();
-    let part = |thread| Part {
+    let tallies: Vec<Tally> =
+        sweep.lanes.iter().map(|variant| Tally::for_planner(&variant.planner)).collect();
+    let new_worker = |thread| WorkerState {
         tallies: Mutex::new(tallies.clone()),
-        lessons: Mutex::new(Vec::new()),
-        watchdog: Mutex::new(outside.watchdog(thread)),
+        feedback: Mutex::new(Vec::new()),
+        watchdog: Mutex::new(host.watchdog(thread)),
     };
-    let shared = Shared {
+    let shared = SharedState {
         sweep,
-        outside,
-        parts: (0..jobs).map(part).collect(),
+        host,
+        workers: (0..jobs).map(new_worker).collect(),
         findings: Mutex::new(sweep.findings.clone()),
         next: AtomicU64::new(0),
         done: AtomicU64::new(0),
         stop: AtomicBool::new(false),
-        failed: Mutex::new(None),
+        error_slot: Mutex::new(None),
     };
     loop {
         let first = shared.next.load(Ordering::Relaxed);
-        let behind = strategy.generation().map_or(u64::MAX, |most| first.saturating_add(most));
-        let work = |thread: usize| work(&shared, thread, &*strategy, behind);
-        on_each(jobs, &work, &mut || look(&|| shared.progress()));
-        let mut lessons = shared.lessons();
-        lessons.sort_by_key(|lesson| lesson.task.number);
+        let end = strategy.generation().map_or(u64::MAX, |limit| first.saturating_add(limit));
+        let worker_main = |thread: usize| run_worker(&shared, thread, &*strategy, end);
+        run_on_threads(jobs, &worker_main, &mut || on_progress(&|| shared.progress()));
+        let mut feedback = shared.take_feedback();
+        feedback.sort_by_key(|entry| entry.task.number);
         // Task indices claimed past the end of this generation belong to the next generation.
-        shared.next.fetch_min(behind, Ordering::Relaxed);
-        let over = behind >= sweep.space.runs() || shared.is_over();
-        if over | !strategy.learn(lessons) {
+        shared.next.fetch_min(end, Ordering::Relaxed);
+        let is_done = end >= sweep.space.run_count() || shared.should_stop();
+        if is_done | !strategy.learn(feedback) {
             break;
         }
     }
     let progress = shared.progress();
-    match lock(&shared.failed).take() {
+    match lock(&shared.error_slot).take() {
         Some((_, error)) => Err(error),
         None => Ok(progress),
     }
 }
 
 /// Per-thread state. Other threads access it only occasionally, so the locks are rarely contended.
-struct Part {
+struct WorkerState {
     /// The aggregated results for each scenario variant.
     tallies: Mutex<Vec<Tally>>,
-    lessons: Mutex<Vec<Lesson>>,
+    feedback: Mutex<Vec<RunFeedback>>,
     watchdog: Mutex<Watchdog>,
 }
 
 /// State shared by all worker threads of a sweep.
-struct Shared<'a> {
+struct SharedState<'a> {
     sweep: &'a Sweep<'a>,
-    outside: &'a dyn Outside,
-    parts: Vec<Part>,
+    host: &'a dyn SweepEnvironment,
+    workers: Vec<WorkerState>,
     findings: Mutex<Findings>,
     next: AtomicU64,
     done: AtomicU64,
     stop: AtomicBool,
     /// The error that aborted the sweep and the index of its run. If several runs fail, the lowest
     /// index wins.
-    failed: Mutex<Option<(u64, SweepError)>>,
+    error_slot: Mutex<Option<(u64, SweepError)>>,
 }
 
-impl Shared<'_> {
+impl SharedState<'_> {
     fn progress(&self) -> Progress {
         let mut tallies = vec![Tally::default(); self.sweep.lanes.len()];
-        for part in &self.parts {
-            for (sum, more) in tallies.iter_mut().zip(lock(&part.tallies).iter()) {
+        for worker in &self.workers {
+            for (sum, more) in tallies.iter_mut().zip(lock(&worker.tallies).iter()) {
                 sum.merge(more);
             }
         }
@@ -195,44 +196,50 @@ impl Shared<'_> {
         Progress { runs, tallies, findings: lock(&self.findings).clone() }
     }
 
-    fn is_over(&self) -> bool {
-        self.stop.load(Ordering::Relaxed) || self.outside.enough()
+    fn should_stop(&self) -> bool {
+        self.stop.load(Ordering::Relaxed) || self.host.enough()
     }
 
     /// Claims the next task with an index below `end`. Returns `None` if there is none or the sweep
     /// is stopping.
-    fn next_task(&self, behind: u64) -> Option<Task> {
-        if self.is_over() {
+    fn next_task(&self, end: u64) -> Option<Task> {
+        if self.should_stop() {
             return None;
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        if number < behind { self.sweep.space.task(number) } else { None }
+        if number < end { self.sweep.space.task(number) } else { None }
     }
 
     /// Drains the feedback that all threads collected during the current generation.
-    fn lessons(&self) -> Vec<Lesson> {
-        let lessons = self.parts.iter().map(|part| std::mem::take(&mut *lock(&part.lessons)));
-        lessons.flatten().collect()
+    fn take_feedback(&self) -> Vec<RunFeedback> {
+        let feedback =
+            self.workers.iter().map(|worker| std::mem::take(&mut *lock(&worker.feedback)));
+        feedback.flatten().collect()
     }
 
-    fn run(&self, part: &Part, strategy: &dyn Strategy, task: Task) -> Result<(), SweepError> {
-        let lane = &self.sweep.lanes[task.lane];
-        let plan = strategy.plan(lane, task).map_err(SweepError::Scenario)?;
+    fn run_task(
+        &self,
+        worker: &WorkerState,
+        strategy: &dyn Strategy,
+        task: Task,
+    ) -> Result<(), SweepError> {
+        let variant = &self.sweep.lanes[task.lane];
+        let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { return Ok(()) };
-        let mut states = strategy.watches(task).then(States::default);
+        let mut states = strategy.watches(task).then(StateCollector::default);
         let reader = states.as_mut().map(|states| states as &mut dyn Reader);
-        let subject = lane.planner.subject();
-        let ran = self.outside.run(subject, plan, reader, &mut lock(&part.watchdog));
-        let mut ran = ran.map_err(|error| SweepError::Words(error.to_string()))?;
-        ran.plan.varied.splice(0..0, lane.cell.iter().cloned());
-        lock(&part.tallies)[task.lane].add(&ran);
-        self.outside.ended(task, &ran);
-        if let Some(finding) = Finding::of(&lane.called, &ran) {
-            self.keep(lane, finding, &ran.plan)?;
+        let subject = variant.planner.subject();
+        let finished = self.host.run(subject, plan, reader, &mut lock(&worker.watchdog));
+        let mut finished = finished.map_err(|error| SweepError::Words(error.to_string()))?;
+        finished.plan.varied.splice(0..0, variant.cell.iter().cloned());
+        lock(&worker.tallies)[task.lane].add(&finished);
+        self.host.ended(task, &finished);
+        if let Some(finding) = Finding::from_run(&variant.called, &finished) {
+            self.record_finding(variant, finding, &finished.plan)?;
         }
         if strategy.generation().is_some() {
-            let states = states.map(States::seen).unwrap_or_default();
-            lock(&part.lessons).push(strategy.lesson(task, &ran, states));
+            let states = states.map(StateCollector::into_states).unwrap_or_default();
+            lock(&worker.feedback).push(strategy.lesson(task, &finished, states));
         }
         self.done.fetch_add(1, Ordering::Relaxed);
         Ok(())
@@ -240,39 +247,44 @@ impl Shared<'_> {
 
     /// Records a finding. The lock is held while the repro is stored, so that the shortest run is
     /// written last.
-    fn keep(&self, lane: &Lane<'_>, finding: Finding, plan: &Plan) -> Result<(), SweepError> {
+    fn record_finding(
+        &self,
+        variant: &Variant<'_>,
+        finding: Finding,
+        plan: &Plan,
+    ) -> Result<(), SweepError> {
         let mut findings = lock(&self.findings);
         let (seed, signature) = (finding.seed, finding.signature.clone());
-        let sentence = finding.sentence.clone();
+        let message = finding.sentence.clone();
         let repro = || {
-            let origin = lane.origin(seed, &self.sweep.sets);
-            Repro::noted(plan.clone(), origin, &signature, &sentence)
+            let origin = variant.origin(seed, &self.sweep.sets);
+            Repro::from_violation(plan.clone(), origin, &signature, &message)
         };
         if let Some((group, repro)) = findings.add(finding, repro) {
-            self.outside.found(&group, &repro).map_err(SweepError::Words)?;
+            self.host.found(&group, &repro).map_err(SweepError::Words)?;
         }
-        if self.sweep.stop_after.is_some_and(|most| findings.news() >= most) {
+        if self.sweep.stop_after.is_some_and(|limit| findings.new_failure_count() >= limit) {
             self.stop.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
 
-    fn fail(&self, number: u64, error: SweepError) {
+    fn abort_with_error(&self, number: u64, error: SweepError) {
         self.stop.store(true, Ordering::Relaxed);
-        let mut failed = lock(&self.failed);
-        if failed.as_ref().is_none_or(|(other, _)| number < *other) {
-            *failed = Some((number, error));
+        let mut error_slot = lock(&self.error_slot);
+        if error_slot.as_ref().is_none_or(|(other, _)| number < *other) {
+            *error_slot = Some((number, error));
         }
     }
 }
 
 /// Runs tasks on the current thread until no task with an index below `end` remains.
-fn work(shared: &Shared<'_>, thread: usize, strategy: &dyn Strategy, behind: u64) {
-    let part = &shared.parts[thread];
-    while let Some(task) = shared.next_task(behind) {
-        match catch_internal(|| shared.run(part, strategy, task)) {
+fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
+    let worker = &shared.workers[thread];
+    while let Some(task) = shared.next_task(end) {
+        match catch_internal(|| shared.run_task(worker, strategy, task)) {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => shared.fail(task.number, error),
+            Ok(Err(error)) => shared.abort_with_error(task.number, error),
             Err(error) => {
                 shared.stop.store(true, Ordering::Relaxed);
                 error.raise();

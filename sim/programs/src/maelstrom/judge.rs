@@ -4,13 +4,13 @@ use super::Maelstrom;
 use super::operation::{Answer, Operation};
 use super::workload::Workload;
 use crate::machine::Run;
-use squall::check_histories::txn::{Assume, Level, LevelVerdict, judge, of_history};
+use squall::check_histories::txn::{Assumptions, Level, LevelVerdict, check_level, from_history};
 use squall::check_histories::{
-    Budget, Completion, GrowingSet, GrowingSetAnswer, GrowingSetOp, History, Kafka, KafkaStep,
-    KafkaTold, ListAppend, Model, Operation as Entry, Outcome, RegisterTxn, Verdict, kafka,
-    linearizable, survival,
+    Budget, Completion, ElementOutcome, GrowingSet, GrowingSetAnswer, GrowingSetOp, History, Kafka,
+    KafkaStep, KafkaStepResult, ListAppend, Model, Operation as Entry, RegisterTxn, Verdict,
+    check_kafka_history, check_survival, linearizable,
 };
-use squall::engine::monitor::{Opinion, Past};
+use squall::engine::monitor::{HistoryVerdict, RunHistory};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ type HistoryFor<M> = History<<M as Model>::Operation, <M as Model>::Answer>;
 const ANSWER: usize = 40;
 
 /// Judges a run of a workload.
-pub(super) fn opinion(past: &Past<'_, Maelstrom>, gauge: &mut Gauge) -> Opinion {
+pub(super) fn opinion(past: &RunHistory<'_, Maelstrom>, gauge: &mut Gauge) -> HistoryVerdict {
     let config = past.config;
     match config.workload {
         Workload::Echo => echoes(past),
@@ -43,7 +43,7 @@ pub(super) fn opinion(past: &Past<'_, Maelstrom>, gauge: &mut Gauge) -> Opinion 
             );
             by_verdict(past, linearizable::<Kv>(&history, Budget::default()))
         }
-        Workload::Kafka => by_verdict(past, kafka(&consumed(past)).verdict()),
+        Workload::Kafka => by_verdict(past, check_kafka_history(&consumed(past)).verdict()),
         Workload::TxnListAppend => {
             let history = translated::<ListAppend>(past, transaction, |answer| match answer {
                 Answer::Lists(answer) => Some(answer.clone()),
@@ -70,7 +70,7 @@ fn transaction(operation: &Operation) -> Option<squall::check_histories::Transac
 
 /// The history in the words of a model.
 fn translated<M: Model>(
-    past: &Past<'_, Maelstrom>,
+    past: &RunHistory<'_, Maelstrom>,
     asked: impl Fn(&Operation) -> Option<M::Operation>,
     told: impl Fn(&Answer) -> Option<M::Answer>,
 ) -> HistoryFor<M> {
@@ -88,7 +88,7 @@ fn translated<M: Model>(
 
 /// The history of logs and their consumers. Who never heard of an operation begins anew, as after a
 /// crash: what it may have been told is forgotten.
-fn consumed(past: &Past<'_, Maelstrom>) -> HistoryFor<Kafka> {
+fn consumed(past: &RunHistory<'_, Maelstrom>) -> HistoryFor<Kafka> {
     let mut history = translated::<Kafka>(
         past,
         |operation| match operation {
@@ -105,7 +105,7 @@ fn consumed(past: &Past<'_, Maelstrom>) -> HistoryFor<Kafka> {
         if lost.remove(&entry.process) {
             entry.operation.0.insert(0, KafkaStep::Assign(Vec::new()));
             if let Completion::Ok { answer, .. } = &mut entry.completion {
-                answer.0.insert(0, KafkaTold::Assigned);
+                answer.0.insert(0, KafkaStepResult::Assigned);
             }
         }
         if entry.completion == Completion::Unknown {
@@ -117,11 +117,11 @@ fn consumed(past: &Past<'_, Maelstrom>) -> HistoryFor<Kafka> {
 
 /// A breach with the operations that show it, the last one last.
 fn broken(
-    past: &Past<'_, Maelstrom>,
+    past: &RunHistory<'_, Maelstrom>,
     reason: &'static str,
     sentence: impl std::fmt::Display,
     operations: impl IntoIterator<Item = usize>,
-) -> Opinion {
+) -> HistoryVerdict {
     let operation = |place: usize| &past.history.operations[place];
     let ends = operations.into_iter().flat_map(|place| {
         let operation = operation(place);
@@ -129,19 +129,21 @@ fn broken(
     });
     let mut ends: Vec<u64> = ends.flatten().collect();
     ends.sort_unstable();
-    Opinion::Broken(Breach::new(reason, sentence).witnessed(ends.into_iter().map(EventId)))
+    HistoryVerdict::Broken(
+        PropertyFailure::new(reason, sentence).with_witnesses(ends.into_iter().map(EventId)),
+    )
 }
 
-fn by_verdict(past: &Past<'_, Maelstrom>, verdict: Verdict) -> Opinion {
+fn by_verdict(past: &RunHistory<'_, Maelstrom>, verdict: Verdict) -> HistoryVerdict {
     match verdict {
-        Verdict::Ok(_) => Opinion::Holds,
-        Verdict::Undecided => {
-            Opinion::Undecided("the history could not be judged: the checker gave up".to_string())
-        }
+        Verdict::Ok(_) => HistoryVerdict::Holds,
+        Verdict::Undecided => HistoryVerdict::Undecided(
+            "the history could not be judged: the checker gave up".to_string(),
+        ),
         Verdict::Violated(evidence) => {
             let places = evidence.window.iter().chain([&evidence.unexplained]);
             let places = places.map(|place| place.get());
-            broken(past, evidence.reason, brief(evidence.sentence()), places)
+            broken(past, evidence.reason, brief(evidence.message()), places)
         }
     }
 }
@@ -160,21 +162,23 @@ fn brief(sentence: &str) -> String {
 }
 
 fn isolated<M: Model>(
-    past: &Past<'_, Maelstrom>,
+    past: &RunHistory<'_, Maelstrom>,
     history: &HistoryFor<M>,
     level: Level,
-) -> Opinion {
-    let transactions = of_history::<M>(history);
-    let judgement = judge(&transactions, level, Assume::default(), Budget::default());
+) -> HistoryVerdict {
+    let transactions = from_history::<M>(history);
+    let judgement = check_level(&transactions, level, Assumptions::default(), Budget::default());
     match (judgement.verdict, judgement.against.first()) {
-        (LevelVerdict::Ok, _) => Opinion::Holds,
+        (LevelVerdict::Ok, _) => HistoryVerdict::Holds,
         (LevelVerdict::Violated, Some(anomaly)) => {
             let kind = anomaly.kind.name();
             let shown = anomaly.sentence.trim_end_matches('.');
             let sentence = format!("{kind}, which {level} forbids: {shown}.");
             broken(past, kind, sentence, anomaly.txns.iter().map(|txn| *txn as usize))
         }
-        _ => Opinion::Undecided(format!("whether the history is {level} could not be judged")),
+        _ => {
+            HistoryVerdict::Undecided(format!("whether the history is {level} could not be judged"))
+        }
     }
 }
 
@@ -186,13 +190,13 @@ fn node_of(process: Process) -> String {
 
 /// Every answer with who got it.
 fn answers<'p>(
-    past: &'p Past<'_, Maelstrom>,
+    past: &'p RunHistory<'_, Maelstrom>,
 ) -> impl Iterator<Item = (usize, &'p Entry<Operation, Answer>, &'p Answer)> {
     let entries = past.history.operations.iter().enumerate();
     entries.filter_map(|(place, entry)| Some((place, entry, entry.answer()?)))
 }
 
-fn echoes(past: &Past<'_, Maelstrom>) -> Opinion {
+fn echoes(past: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
     for (place, entry, answer) in answers(past) {
         let (Operation::Echo(number), Answer::Said(said)) = (&entry.operation, answer) else {
             continue;
@@ -203,10 +207,10 @@ fn echoes(past: &Past<'_, Maelstrom>) -> Opinion {
             return broken(past, "another-echo", sentence, [place]);
         }
     }
-    Opinion::Holds
+    HistoryVerdict::Holds
 }
 
-fn unique(past: &Past<'_, Maelstrom>) -> Opinion {
+fn unique(past: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
     let mut ids: BTreeMap<&str, (usize, Process)> = BTreeMap::new();
     let mut twice = None;
     for (place, entry, answer) in answers(past) {
@@ -215,7 +219,7 @@ fn unique(past: &Past<'_, Maelstrom>) -> Opinion {
             twice.get_or_insert((id, first, (place, entry.process)));
         }
     }
-    let Some((id, (first, one), (second, other))) = twice else { return Opinion::Holds };
+    let Some((id, (first, one), (second, other))) = twice else { return HistoryVerdict::Holds };
     let sentence = match one == other {
         true => format!("{one} was given the id {id} twice."),
         false => format!("{one} and {other} were both given the id {id}."),
@@ -224,7 +228,7 @@ fn unique(past: &Past<'_, Maelstrom>) -> Opinion {
 }
 
 /// Sets whose elements must not be lost: what `set-full` says, and its latencies.
-fn survivors(past: &Past<'_, Maelstrom>, gauge: &mut Gauge) -> Opinion {
+fn survivors(past: &RunHistory<'_, Maelstrom>, gauge: &mut Gauge) -> HistoryVerdict {
     let history = translated::<GrowingSet>(
         past,
         |operation| match operation {
@@ -240,18 +244,18 @@ fn survivors(past: &Past<'_, Maelstrom>, gauge: &mut Gauge) -> Opinion {
             _ => None,
         },
     );
-    let Some(fates) = survival::<GrowingSet>(&history) else { return Opinion::Holds };
+    let Some(fates) = check_survival::<GrowingSet>(&history) else { return HistoryVerdict::Holds };
     for (outcome, measure) in [
-        (Outcome::Stable, "stable-count"),
-        (Outcome::Lost, "lost-count"),
-        (Outcome::NeverRead, "never-read-count"),
+        (ElementOutcome::Stable, "stable-count"),
+        (ElementOutcome::Lost, "lost-count"),
+        (ElementOutcome::NeverRead, "never-read-count"),
     ] {
-        gauge.count(measure, fates.of(outcome).count() as u64);
+        gauge.count(measure, fates.with_outcome(outcome).count() as u64);
     }
     gauge.count("stale-count", fates.stale().count() as u64);
     // The same with instants in place of events says how long each took.
-    let timed = survival::<GrowingSet>(&with_times(history.clone(), past.times));
-    for fate in timed.iter().flat_map(|timed| timed.of(Outcome::Stable)) {
+    let timed = check_survival::<GrowingSet>(&with_times(history.clone(), past.times));
+    for fate in timed.iter().flat_map(|timed| timed.with_outcome(ElementOutcome::Stable)) {
         gauge.sample("stable-latencies", fate.latency.unwrap_or(0));
     }
     missed(past, &history)
@@ -259,7 +263,7 @@ fn survivors(past: &Past<'_, Maelstrom>, gauge: &mut Gauge) -> Opinion {
 
 /// An element that was known to be in before the last fault had ended, and that somebody did not
 /// find when all nodes had had time to agree.
-fn missed(past: &Past<'_, Maelstrom>, history: &HistoryFor<GrowingSet>) -> Opinion {
+fn missed(past: &RunHistory<'_, Maelstrom>, history: &HistoryFor<GrowingSet>) -> HistoryVerdict {
     let stage = &Run::current().stage;
     let settled = stage.calm + past.config.recovery;
     let entries = || history.operations.iter().enumerate();
@@ -309,8 +313,10 @@ fn missed(past: &Past<'_, Maelstrom>, history: &HistoryFor<GrowingSet>) -> Opini
         return broken(past, "element-lost", sentence, [*adder, place]);
     }
     match read && !known.is_empty() {
-        true => Opinion::Holds,
-        false => Opinion::Undecided("nothing that was added was read at the end".to_string()),
+        true => HistoryVerdict::Holds,
+        false => {
+            HistoryVerdict::Undecided("nothing that was added was read at the end".to_string())
+        }
     }
 }
 
@@ -326,7 +332,7 @@ fn with_times(mut history: HistoryFor<GrowingSet>, times: &[[Time; 2]]) -> Histo
 
 /// Counters: every read at the end has to find all that was added for certain, and of what nobody
 /// knows any part.
-fn counted(past: &Past<'_, Maelstrom>) -> Opinion {
+fn counted(past: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
     let stage = &Run::current().stage;
     let settled = stage.calm + past.config.recovery;
     let (mut sum, mut open) = (0, Vec::new());
@@ -360,8 +366,8 @@ fn counted(past: &Past<'_, Maelstrom>) -> Opinion {
         }
     }
     match read {
-        true => Opinion::Holds,
-        false => Opinion::Undecided("nobody read the counter at the end".to_string()),
+        true => HistoryVerdict::Holds,
+        false => HistoryVerdict::Undecided("nobody read the counter at the end".to_string()),
     }
 }
 

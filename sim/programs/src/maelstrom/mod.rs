@@ -22,9 +22,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall::engine::plan::Plan;
 use squall::engine::processes::Processes;
-use squall::engine::scenario::schema::{TableDoc, config_keys};
+use squall::engine::scenario::schema::{TableDoc, config_key_docs};
 use squall::engine::scenario::tables::{Arrivals, Phase, Scenario};
-use squall::engine::subject::{Of, Subject};
+use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -132,7 +132,7 @@ impl Topology {
 
 impl Config {
     fn level(&self) -> Level {
-        let named = self.consistency_model.as_deref().and_then(Level::named);
+        let named = self.consistency_model.as_deref().and_then(Level::from_name);
         named.unwrap_or(Level::StrictSerializable)
     }
 
@@ -167,13 +167,13 @@ impl NetworkModel<Message> for Beside {
         &mut self,
         envelope: Envelope<'_, Message>,
         _: [u32; 4],
-        fate: Fate<Message>,
-    ) -> Fate<Message> {
+        fate: DeliveryDecision<Message>,
+    ) -> DeliveryDecision<Message> {
         if !envelope.from.is_client() && !envelope.to.is_client() || fate.arrival == Err(Loss::Cut)
         {
             return fate;
         }
-        Fate { arrival: Ok(0), copy: None, replace: None }
+        DeliveryDecision { arrival: Ok(0), copy: None, replace: None }
     }
 }
 
@@ -197,13 +197,13 @@ impl Protocol for Maelstrom {
         count("never-read-count", "elements that nobody could have read"),
         count("server-messages", "messages between nodes, and between nodes and services"),
     ];
-    const DERIVED: &'static [Derived] = &[
-        Derived {
+    const DERIVED: &'static [DerivedMeasure] = &[
+        DerivedMeasure {
             name: "msgs-per-op",
             about: "messages between nodes, and between nodes and services, for each operation",
             formula: Formula::Each { part: "server-messages", whole: "operations" },
         },
-        Derived {
+        DerivedMeasure {
             name: "availability",
             about: "operations that succeeded, as a share of all",
             formula: Formula::Ratio { part: "good", whole: "operations" },
@@ -239,7 +239,7 @@ impl Protocol for Maelstrom {
             return Err(ConfigError::new("command", "which program do the nodes run?"));
         }
         if let Some(name) = &config.consistency_model
-            && Level::named(name).is_none()
+            && Level::from_name(name).is_none()
         {
             let names = Level::ALL.map(Level::name).join(", ");
             let message = format!("no isolation is called `{name}`; there are {names}");
@@ -266,16 +266,25 @@ impl Protocol for Maelstrom {
                 "runs",
                 "every program starts, answers `init` and keeps running",
                 |world, at| {
-                    let failed = at.rested(world).and_then(|(_, node)| node.held.failed.as_ref());
-                    failed.map_or(Ok(()), |(reason, sentence)| Err(Breach::new(reason, sentence)))
+                    let failed =
+                        at.node_at_rest(world).and_then(|(_, node)| node.held.failed.as_ref());
+                    failed.map_or(Ok(()), |(reason, sentence)| {
+                        Err(PropertyFailure::new(reason, sentence))
+                    })
                 },
             )
             .always("messages", told, |world, at| {
-                let wrong = at.rested(world).and_then(|(_, node)| node.wrong.as_ref());
-                wrong.map_or(Ok(()), |wrong| Err(Breach::new(wrong.reason, &wrong.sentence)))
+                let wrong = at.node_at_rest(world).and_then(|(_, node)| node.wrong.as_ref());
+                wrong.map_or(Ok(()), |wrong| {
+                    Err(PropertyFailure::new(wrong.reason, &wrong.sentence))
+                })
             })
-            .judged("workload", "clients get answers that the workload allows", judge::opinion)
-            .measured(|_, _, gauge| {
+            .check_history(
+                "workload",
+                "clients get answers that the workload allows",
+                judge::opinion,
+            )
+            .measure(|_, _, gauge| {
                 let sent = Run::current().stage.between_servers.take();
                 if sent > 0 {
                     gauge.count("server-messages", sent);
@@ -303,7 +312,7 @@ Left out: computing takes no time, and programs cannot reach each other through 
 /// Maelstrom's programs as the subject of a command line.
 #[must_use]
 pub fn subject() -> &'static dyn Subject {
-    const { &Machine::<Maelstrom>(Of::new()) }
+    const { &Machine::<Maelstrom>(ProtocolSubject::new()) }
 }
 
 impl Holds for Maelstrom {
@@ -336,7 +345,7 @@ impl Holds for Maelstrom {
     }
 
     fn tables() -> Vec<(&'static str, TableDoc)> {
-        vec![("roles.ROLE", config_keys::<Role>())]
+        vec![("roles.ROLE", config_key_docs::<Role>())]
     }
 
     fn complete(scenario: &mut Scenario, config: &Config) {

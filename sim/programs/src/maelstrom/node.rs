@@ -179,7 +179,7 @@ impl Node {
             return Err(Wrong::refused(&body, &why));
         }
         let stage = &self.held.run.stage;
-        let [there, back] = [(); 2].map(|()| stage.latency.sample(cx.random().word()));
+        let [there, back] = [(); 2].map(|()| stage.latency.sample(cx.random().next_u32()));
         let arrives = cx.now().as_nanos() + there;
         let number = stage.services.borrow_mut().ask(service, &self.held.name, body, arrives);
         cx.set_timer(Timer::Service(number), Span::nanos(there + back));

@@ -134,7 +134,7 @@ impl Generate for Clients {
     ];
     const READS: &'static [&'static str] = &["read", "get", "poll", "poll-all"];
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> Operation {
+    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
         match Self::KINDS[kind].name {
             "echo" => Operation::Echo(draws.unique_value()),
             "generate" => Operation::Generate,
@@ -177,7 +177,7 @@ impl Pool {
         Pool { steps, writes, next: keys, active }
     }
 
-    fn transaction(&mut self, draws: &mut Draws<'_>) -> TransactOp {
+    fn transaction(&mut self, draws: &mut OperationSource<'_>) -> TransactOp {
         let value = draws.unique_value() * u64::from(self.steps);
         let steps = (0..=draws.below(self.steps)).map(|step| {
             let place = draws.below(self.active.len() as u32) as usize;

@@ -5,7 +5,7 @@ use super::workload::Workload;
 use serde_json::{Map, Value, json};
 use squall::check_histories::format::Datum;
 use squall::check_histories::{
-    KafkaAnswer, KafkaStep, KafkaTold, TransactAnswer, TransactOp, TransactStep,
+    KafkaAnswer, KafkaStep, KafkaStepResult, TransactAnswer, TransactOp, TransactStep,
 };
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,10 +127,10 @@ pub(super) fn answer(
             let told = |step: &KafkaStep| {
                 Ok(match step {
                     KafkaStep::Send { .. } => {
-                        KafkaTold::Sent(Some(number(field(body, "offset")?, "`offset`")?))
+                        KafkaStepResult::Sent(Some(number(field(body, "offset")?, "`offset`")?))
                     }
-                    KafkaStep::Poll => KafkaTold::Polled(polled(field(body, "msgs")?)?),
-                    KafkaStep::Assign(_) | KafkaStep::Subscribe(_) => KafkaTold::Assigned,
+                    KafkaStep::Poll => KafkaStepResult::Polled(polled(field(body, "msgs")?)?),
+                    KafkaStep::Assign(_) | KafkaStep::Subscribe(_) => KafkaStepResult::Assigned,
                 })
             };
             Answer::Log(KafkaAnswer(asked.0.iter().map(told).collect::<Result<_, String>>()?))
@@ -211,7 +211,7 @@ pub(super) fn committed(body: &Value, keys: u32) -> Result<Offsets, String> {
 pub(super) fn processed(answer: &Answer) -> Offsets {
     let Answer::Log(KafkaAnswer(told)) = answer else { return Offsets::new() };
     let logs = told.iter().flat_map(|told| match told {
-        KafkaTold::Polled(logs) => &logs[..],
+        KafkaStepResult::Polled(logs) => &logs[..],
         _ => &[],
     });
     let last = |(key, log): &Log| {

@@ -1,97 +1,112 @@
 //! Exports the causal past of an event as a Mermaid sequence diagram or a Graphviz graph.
 
-use crate::causality::{Cone, Cones};
+use crate::causality::{CausalCones, CausalOrder};
 use crate::recording::Recording;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
-use squall_explore::text::one_line;
+use squall_explore::text::to_single_line;
 use std::io::{self, Write};
 
 /// Maximum number of events in a diagram. Larger diagrams are unreadable.
-const MOST: usize = 40;
+const MAX_EVENTS: usize = 40;
 
 /// Returns the most recent events in the causal past of `at`, and the number of earlier events
 /// omitted.
-fn past(recording: &Recording, at: EventId) -> (Vec<Event>, usize) {
-    let cones = Cones::of(recording, at, EventId(1), at);
-    let inside = |event: &Event| matches!(cones.stands(event.id), Cone::Before | Cone::Here);
-    let told = |event: &Event| event.kind != EventKind::Idle || event.id == at;
-    let mut events: Vec<Event> = recording.events().filter(inside).filter(told).collect();
-    let left_out = events.len().saturating_sub(MOST);
-    (events.split_off(left_out), left_out)
+fn recent_causal_past(recording: &Recording, at: EventId) -> (Vec<Event>, usize) {
+    let cones = CausalCones::new(recording, at, EventId(1), at);
+    let inside = |event: &Event| {
+        matches!(cones.causal_order(event.id), CausalOrder::Before | CausalOrder::Here)
+    };
+    let is_relevant = |event: &Event| event.kind != EventKind::Idle || event.id == at;
+    let mut events: Vec<Event> = recording.events().filter(inside).filter(is_relevant).collect();
+    let omitted = events.len().saturating_sub(MAX_EVENTS);
+    (events.split_off(omitted), omitted)
 }
 
-pub(super) fn mermaid(recording: &Recording, at: EventId, out: &mut dyn Write) -> io::Result<()> {
-    let (events, left_out) = past(recording, at);
+pub(super) fn write_mermaid(
+    recording: &Recording,
+    at: EventId,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let (events, omitted) = recent_causal_past(recording, at);
     writeln!(out, "sequenceDiagram")?;
-    let storm = events.iter().any(|event| recording.lane(event).is_none());
+    let storm = events.iter().any(|event| recording.event_lane(event).is_none());
     for lane in &recording.lanes {
-        writeln!(out, "    participant {}", escaped(&lane.name))?;
+        writeln!(out, "    participant {}", escape_mermaid(&lane.name))?;
     }
     if storm {
         writeln!(out, "    participant storm")?;
     }
     let first = recording.lanes.first().map_or("storm", |lane| &lane.name);
-    if left_out > 0 {
-        writeln!(out, "    Note over {first}: {}", before(left_out))?;
+    if omitted > 0 {
+        writeln!(out, "    Note over {first}: {}", format_omitted_note(omitted))?;
     }
     for event in events {
-        let (id, words) = (escaped(&event.id.to_string()), escaped(&recording.words(&event)));
+        let (id, description) = (
+            escape_mermaid(&event.id.to_string()),
+            escape_mermaid(&recording.describe_event(&event)),
+        );
         let line = match (event.kind, event.place) {
             (EventKind::Deliver { from, .. }, Some(to)) => {
-                format!("{}->>{}: {id} {words}", recording.name(from), recording.name(to))
+                format!("{}->>{}: {id} {description}", recording.name(from), recording.name(to))
             }
             (EventKind::Lost { from, to, .. }, _) => {
-                format!("{}-x{}: {id} {words}", recording.name(from), recording.name(to))
+                format!("{}-x{}: {id} {description}", recording.name(from), recording.name(to))
             }
-            (_, Some(place)) => {
-                format!("Note over {}: {id} {words}", recording.name(place))
+            (_, Some(participant)) => {
+                format!("Note over {}: {id} {description}", recording.name(participant))
             }
-            (_, None) => format!("Note over storm: {id} {words}"),
+            (_, None) => format!("Note over storm: {id} {description}"),
         };
         writeln!(out, "    {line}")?;
     }
     Ok(())
 }
 
-fn before(left_out: usize) -> String {
-    match left_out {
+fn format_omitted_note(omitted: usize) -> String {
+    match omitted {
         1 => "1 event before these is left out".to_string(),
-        _ => format!("{left_out} events before these are left out"),
+        _ => format!("{omitted} events before these are left out"),
     }
 }
 
 /// Escapes text for Mermaid, which treats `;` and `#` as syntax, renders HTML, and ends a label at
 /// a newline.
-fn escaped(text: &str) -> String {
-    let escape = |letter: char| match letter {
+fn escape_mermaid(text: &str) -> String {
+    let escape = |ch: char| match ch {
         '#' => "#35;".to_string(),
         ';' => "#59;".to_string(),
         '<' => "#lt;".to_string(),
         '>' => "#gt;".to_string(),
         other => other.to_string(),
     };
-    one_line(text).chars().map(escape).collect()
+    to_single_line(text).chars().map(escape).collect()
 }
 
-pub(super) fn dot(recording: &Recording, at: EventId, out: &mut dyn Write) -> io::Result<()> {
-    let (events, left_out) = past(recording, at);
+pub(super) fn write_dot(recording: &Recording, at: EventId, out: &mut dyn Write) -> io::Result<()> {
+    let (events, omitted) = recent_causal_past(recording, at);
     writeln!(out, "digraph past {{")?;
     writeln!(out, "    rankdir=TB; node [shape=box, fontname=monospace];")?;
-    if left_out > 0 {
-        writeln!(out, "    // {}", before(left_out))?;
+    if omitted > 0 {
+        writeln!(out, "    // {}", format_omitted_note(omitted))?;
     }
-    let drawn = |id: EventId| events.iter().any(|event| event.id == id);
+    let is_included = |id: EventId| events.iter().any(|event| event.id == id);
     for event in &events {
-        let label = format!("{} {}\n{}", event.id, recording.place(event), recording.words(event));
+        let label = format!(
+            "{} {}\n{}",
+            event.id,
+            recording.describe_location(event),
+            recording.describe_event(event)
+        );
         let bold = if event.id == at { ", penwidth=3" } else { "" };
         writeln!(out, "    e{} [label={label:?}{bold}];", event.id.0)?;
-        let before = recording.lane(event);
-        let before = before.and_then(|lane| recording.lane_before(lane, event.id));
-        if let Some(before) = before.filter(|before| drawn(*before) && *before != event.cause) {
+        let before = recording.event_lane(event);
+        let before = before.and_then(|lane| recording.previous_on_lane(lane, event.id));
+        if let Some(before) = before.filter(|before| is_included(*before) && *before != event.cause)
+        {
             writeln!(out, "    e{} -> e{} [style=dotted];", before.0, event.id.0)?;
         }
-        if drawn(event.cause) {
+        if is_included(event.cause) {
             writeln!(out, "    e{} -> e{};", event.cause.0, event.id.0)?;
         }
     }

@@ -39,24 +39,24 @@ pub fn export(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     match format {
-        Format::JsonLines => json_lines(recording, out),
-        Format::Shiviz => shiviz::write(recording, at, out),
-        Format::Perfetto => perfetto::write(recording, out),
+        Format::JsonLines => write_json_lines(recording, out),
+        Format::Shiviz => shiviz::write_log(recording, at, out),
+        Format::Perfetto => perfetto::write_trace(recording, out),
         Format::JepsenEdn => recording.write_history(None, out),
-        Format::Mermaid => graph::mermaid(recording, at, out),
-        Format::Dot => graph::dot(recording, at, out),
+        Format::Mermaid => graph::write_mermaid(recording, at, out),
+        Format::Dot => graph::write_dot(recording, at, out),
     }
 }
 
-fn json_lines(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
+fn write_json_lines(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
     for event in recording.events() {
         let line = json!({
             "version": 1,
             "event": event.id.0,
             "at_ns": event.at.as_nanos(),
-            "place": recording.place(&event),
-            "kind": crate::query::kind_of(event.kind),
-            "words": recording.words(&event),
+            "place": recording.describe_location(&event),
+            "kind": crate::query::event_kind_name(event.kind),
+            "words": recording.describe_event(&event),
             "cause": (event.cause.0 > 0).then_some(event.cause.0),
         });
         writeln!(out, "{line}")?;

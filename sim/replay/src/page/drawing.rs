@@ -1,96 +1,106 @@
 //! SVG figures for the HTML report: the space-time diagram and the operation history.
 
 use crate::recording::Recording;
-use squall_check::markup::escaped;
+use squall_check::markup::escape_markup;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
-use squall_engine::trace::Recorded;
+use squall_engine::trace::OperationRecord;
 use std::fmt::Write;
 
-const ROW: usize = 18;
-const LANE: usize = 46;
-const LANES: usize = 150;
+const ROW_HEIGHT: usize = 18;
+const MIN_LANE_WIDTH: usize = 46;
+const FIRST_LANE_X: usize = 150;
 /// Width of a character, in pixels.
-const LETTER: usize = 8;
+const CHAR_WIDTH: usize = 8;
 /// Maximum number of operations in the history figure.
-const BARS: usize = 40;
+const MAX_BARS: usize = 40;
 
 /// Horizontal distance between lanes, in pixels, wide enough for the longest lane name.
 #[derive(Clone, Copy)]
-struct Columns(usize);
+struct LaneSpacing(usize);
 
-impl Columns {
-    fn of(recording: &Recording) -> Columns {
+impl LaneSpacing {
+    fn from_recording(recording: &Recording) -> LaneSpacing {
         let names = recording.lanes.iter().map(|lane| lane.name.chars().count());
-        Columns((names.max().unwrap_or(0) * LETTER + 6).max(LANE))
+        LaneSpacing((names.max().unwrap_or(0) * CHAR_WIDTH + 6).max(MIN_LANE_WIDTH))
     }
 
-    fn at(self, lane: usize) -> usize {
-        LANES + lane * self.0
+    fn lane_x(self, lane: usize) -> usize {
+        FIRST_LANE_X + lane * self.0
     }
 }
 
 /// Renders the space-time diagram as two SVGs: a sticky header with the lane names, and the event
 /// rows.
-pub(super) fn diagram(recording: &Recording, events: &[EventId], cursor: EventId) -> String {
-    let height = (events.len() + 1) * ROW;
-    let columns = Columns::of(recording);
-    let text = columns.at(recording.lanes.len());
+pub(super) fn render_diagram(recording: &Recording, events: &[EventId], cursor: EventId) -> String {
+    let height = (events.len() + 1) * ROW_HEIGHT;
+    let spacing = LaneSpacing::from_recording(recording);
+    let text = spacing.lane_x(recording.lanes.len());
     let events = events.iter().filter_map(|id| recording.event(*id));
-    let letters =
-        events.clone().map(|event| recording.words(&event).chars().count()).max().unwrap_or(0);
-    let width = text + (letters + 2) * LETTER;
+    let max_chars = events
+        .clone()
+        .map(|event| recording.describe_event(&event).chars().count())
+        .max()
+        .unwrap_or(0);
+    let width = text + (max_chars + 2) * CHAR_WIDTH;
     let svg = |class: &str, height: usize| {
         format!(
             "<svg class=\"{class}\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
              height=\"{height}\" role=\"img\">\n"
         )
     };
-    let (mut names, mut rows) = (svg("lanes", ROW), svg("diagram", height));
+    let (mut names, mut rows) = (svg("lanes", ROW_HEIGHT), svg("diagram", height));
     for (index, lane) in recording.lanes.iter().enumerate() {
-        let (x, name) = (columns.at(index), escaped(&lane.name));
+        let (x, name) = (spacing.lane_x(index), escape_markup(&lane.name));
         let _ = writeln!(names, "<text x=\"{x}\" y=\"13\" text-anchor=\"middle\">{name}</text>");
         let _ =
             writeln!(rows, "<line class=\"lane\" x1=\"{x}\" y1=\"0\" x2=\"{x}\" y2=\"{height}\"/>");
     }
     for (index, event) in events.enumerate() {
-        rows += &row(recording, &event, (index + 1) * ROW, (text, width), event.id == cursor);
+        rows += &render_event_row(
+            recording,
+            &event,
+            (index + 1) * ROW_HEIGHT,
+            (text, width),
+            event.id == cursor,
+        );
     }
     format!("{names}</svg>\n{rows}</svg>\n")
 }
 
-fn row(
+fn render_event_row(
     recording: &Recording,
     event: &Event,
     y: usize,
     (text, width): (usize, usize),
-    here: bool,
+    is_cursor: bool,
 ) -> String {
     let violation = recording.violation().is_some_and(|violation| violation.event == event.id);
-    let class = match (here, violation) {
+    let class = match (is_cursor, violation) {
         (true, true) => "event here violation",
         (true, false) => "event here",
         (false, true) => "event violation",
         (false, false) => "event",
     };
-    let words = escaped(&recording.words(event));
+    let description = escape_markup(&recording.describe_event(event));
     let mut row = format!(
         "<g class=\"{class}\" id=\"e{}\"><rect class=\"back\" x=\"0\" y=\"{}\" width=\"{width}\" \
-         height=\"{ROW}\"/><text x=\"4\" y=\"{y}\">{}</text><text x=\"64\" y=\"{y}\">{}</text>",
+         height=\"{ROW_HEIGHT}\"/><text x=\"4\" y=\"{y}\">{}</text><text x=\"64\" \
+         y=\"{y}\">{}</text>",
         event.id.0,
         y - 13,
         event.id,
         event.at
     );
-    row += &marks(recording, event, y - 4);
-    let _ = writeln!(row, "<text x=\"{text}\" y=\"{y}\">{words}</text></g>");
+    row += &render_event_marker(recording, event, y - 4);
+    let _ = writeln!(row, "<text x=\"{text}\" y=\"{y}\">{description}</text></g>");
     row
 }
 
 /// Renders an event's marker on its lane, or an arrow between two lanes for a message.
-fn marks(recording: &Recording, event: &Event, y: usize) -> String {
-    let columns = Columns::of(recording);
-    let lane = |id| recording.lane_of(id).map(|lane| columns.at(lane));
+fn render_event_marker(recording: &Recording, event: &Event, y: usize) -> String {
+    let spacing = LaneSpacing::from_recording(recording);
+    let lane = |id| recording.lane_of(id).map(|lane| spacing.lane_x(lane));
     let (from, to, class) = match event.kind {
         EventKind::Deliver { from, .. } => (lane(from), event.place.and_then(lane), "arrow"),
         EventKind::Lost { from, to, .. } => (lane(from), lane(to), "lost"),
@@ -112,43 +122,43 @@ fn marks(recording: &Recording, event: &Event, y: usize) -> String {
 
 /// Renders the most recent operations invoked up to event `at` as bars. The x axis is event order,
 /// not time.
-pub(super) fn history(recording: &Recording, at: EventId) -> String {
-    let near = |operation: &&Recorded| operation.invoked <= at;
-    let before: Vec<&Recorded> = recording.operations.iter().filter(near).collect();
-    let shown = &before[before.len().saturating_sub(BARS)..];
+pub(super) fn render_history(recording: &Recording, at: EventId) -> String {
+    let is_invoked = |operation: &&OperationRecord| operation.invoked <= at;
+    let before: Vec<&OperationRecord> = recording.operations.iter().filter(is_invoked).collect();
+    let shown = &before[before.len().saturating_sub(MAX_BARS)..];
     let (Some(first), Some(last)) = (shown.first(), shown.last()) else {
         return "<p>no client operations</p>\n".to_string();
     };
     let ends = shown.iter().filter_map(|operation| operation.completed);
     let end = ends.max().unwrap_or(last.invoked).max(last.invoked).max(at);
     let (first, width) = (first.invoked.0, 1200);
-    let place = |id: EventId| 60 + (id.0 - first) * (width - 260) / (end.0 - first).max(1);
-    let height = (shown.len() + 1) * ROW;
+    let event_x = |id: EventId| 60 + (id.0 - first) * (width - 260) / (end.0 - first).max(1);
+    let height = (shown.len() + 1) * ROW_HEIGHT;
     let mut svg = format!(
         "<div class=\"wide\"><svg viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
          height=\"{height}\">\n"
     );
     for (index, operation) in shown.iter().enumerate() {
-        let y = index * ROW + 2;
-        let from = place(operation.invoked);
-        let until = operation.completed.map_or(width - 200, place).max(from + 3);
-        let guilty = recording.violation().is_some_and(|violation| {
-            let seen = |id| id == violation.event || violation.witnesses.contains(&id);
-            operation.completed.is_some_and(seen)
+        let y = index * ROW_HEIGHT + 2;
+        let from = event_x(operation.invoked);
+        let until = operation.completed.map_or(width - 200, event_x).max(from + 3);
+        let in_violation = recording.violation().is_some_and(|violation| {
+            let is_witness = |id| id == violation.event || violation.witnesses.contains(&id);
+            operation.completed.is_some_and(is_witness)
         });
-        let class = if guilty { "bar guilty" } else { "bar" };
-        let answer = operation.answer.as_deref().unwrap_or(&operation.ended);
+        let class = if in_violation { "bar guilty" } else { "bar" };
+        let result = operation.answer.as_deref().unwrap_or(&operation.ended);
         let _ = writeln!(
             svg,
             "<text x=\"2\" y=\"{}\">{}</text><rect class=\"{class}\" x=\"{from}\" y=\"{y}\" \
              width=\"{}\" height=\"13\"/><text x=\"{}\" y=\"{}\">{} = {}</text>",
             y + 11,
-            escaped(&operation.process),
+            escape_markup(&operation.process),
             until - from,
             until + 5,
             y + 11,
-            escaped(&operation.operation),
-            escaped(answer)
+            escape_markup(&operation.operation),
+            escape_markup(result)
         );
     }
     svg + "</svg></div>\n"

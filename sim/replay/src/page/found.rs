@@ -1,8 +1,8 @@
 //! Report sections that explain a violation: the failure rate of reseeded runs, and the parts of
 //! the run that the violation depends on.
 
-use crate::findings::{Findings, Jump, Need, Share};
-use squall_check::markup::escaped;
+use crate::findings::{FailureRate, FailureRateJump, Findings, Necessity};
+use squall_check::markup::escape_markup;
 use std::fmt::Write;
 
 const WIDTH: u64 = 760;
@@ -11,13 +11,13 @@ const LEFT: u64 = 44;
 const TOP: u64 = 12;
 
 /// Renders a chart of the fraction of runs that still fail when reseeded after each event.
-pub(super) fn curve(findings: &Findings) -> String {
-    let last = findings.curve.last().map_or(1, |share| share.event.0.max(1));
-    let place = |share: &Share| {
-        let x = LEFT + share.event.0 * WIDTH / last;
-        (x, TOP + HEIGHT - u64::from(share.percent()) * HEIGHT / 100)
+pub(super) fn render_failure_curve(findings: &Findings) -> String {
+    let last = findings.curve.last().map_or(1, |rate| rate.event.0.max(1));
+    let to_point = |rate: &FailureRate| {
+        let x = LEFT + rate.event.0 * WIDTH / last;
+        (x, TOP + HEIGHT - u64::from(rate.percent()) * HEIGHT / 100)
     };
-    let runs = findings.curve.first().map_or(0, |share| share.runs);
+    let runs = findings.curve.first().map_or(0, |rate| rate.runs);
     let (width, height) = (LEFT + WIDTH + 20, TOP + HEIGHT + 24);
     let mut svg = format!(
         "<p class=\"quiet\">out of {runs} runs randomized after each event, the fraction that \
@@ -36,15 +36,15 @@ pub(super) fn curve(findings: &Findings) -> String {
         );
     }
     let points: Vec<String> =
-        findings.curve.iter().map(place).map(|(x, y)| format!("{x},{y}")).collect();
+        findings.curve.iter().map(to_point).map(|(x, y)| format!("{x},{y}")).collect();
     let _ = writeln!(svg, "<polyline class=\"line\" points=\"{}\"/>", points.join(" "));
-    for share in &findings.curve {
-        let (x, y) = place(share);
+    for rate in &findings.curve {
+        let (x, y) = to_point(rate);
         let _ = writeln!(
             svg,
             "<circle class=\"dot\" cx=\"{x}\" cy=\"{y}\" r=\"4\"><title>after {}: {} of {} \
              fail</title></circle>",
-            share.event, share.failing, share.runs
+            rate.event, rate.failing, rate.runs
         );
     }
     let y = TOP + HEIGHT + 18;
@@ -54,48 +54,48 @@ pub(super) fn curve(findings: &Findings) -> String {
          <text x=\"{}\" y=\"{y}\" text-anchor=\"end\">#{last}</text>\n</svg></div>",
         LEFT + WIDTH
     );
-    svg + &jumps(&findings.jumps)
+    svg + &render_rate_jumps(&findings.jumps)
 }
 
 /// Renders a table of the events at which the failure rate rises sharply.
-fn jumps(jumps: &[Jump]) -> String {
+fn render_rate_jumps(jumps: &[FailureRateJump]) -> String {
     if jumps.is_empty() {
         return "<p>no single event makes it much more likely</p>\n".to_string();
     }
     let mut table = String::from("<div class=\"wide\"><table>\n");
-    for Jump { before, after, what } in jumps {
-        let place = match after.event.0 == before.event.0 + 1 {
+    for FailureRateJump { before, after, what } in jumps {
+        let event_range = match after.event.0 == before.event.0 + 1 {
             true => after.event.to_string(),
             false => format!("{} to {}", before.event, after.event),
         };
         let _ = writeln!(
             table,
-            "<tr><td>{place}</td><td>{}% → {}%</td><td>{}</td></tr>",
+            "<tr><td>{event_range}</td><td>{}% → {}%</td><td>{}</td></tr>",
             before.percent(),
             after.percent(),
-            escaped(what)
+            escape_markup(what)
         );
     }
     table + "</table></div>\n"
 }
 
 /// Renders a table of the parts that were removed from the run, with the outcome of each removal.
-pub(super) fn parts(findings: &Findings) -> String {
+pub(super) fn render_removal_trials(findings: &Findings) -> String {
     if findings.parts.is_empty() {
         return "<p>nothing could be left out</p>\n".to_string();
     }
     let mut table = String::from("<div class=\"wide\"><table>\n");
-    let (needed, spare): (Vec<_>, Vec<_>) =
-        findings.parts.iter().partition(|part| part.need == Need::Needed);
-    for part in needed.into_iter().chain(spare) {
-        let class = if part.need == Need::Spare { " class=\"spare\"" } else { "" };
+    let (needed, others): (Vec<_>, Vec<_>) =
+        findings.parts.iter().partition(|part| part.need == Necessity::Needed);
+    for part in needed.into_iter().chain(others) {
+        let class = if part.need == Necessity::Spare { " class=\"spare\"" } else { "" };
         let event = part.event.map(|event| event.to_string()).unwrap_or_default();
         let _ = writeln!(
             table,
             "<tr{class}><td>{}</td><td>{event}</td><td>{}</td><td>{}</td></tr>",
             part.kind,
-            escaped(&part.what),
-            escaped(&part.without)
+            escape_markup(&part.what),
+            escape_markup(&part.without)
         );
     }
     table + "</table></div>\n"

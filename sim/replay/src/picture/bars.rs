@@ -1,125 +1,143 @@
 //! The timeline at the top of the screen, which shows event density and injected faults over time.
 
-use super::Scene;
-use super::canvas::{Canvas, Tone};
+use super::RenderContext;
+use super::canvas::{Canvas, TextStyle};
 use squall_engine::ids::Time;
-use squall_engine::sim::Strike;
-use squall_explore::text::cut;
+use squall_engine::sim::Injection;
+use squall_explore::text::truncate_end;
 
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-const LABEL: u16 = 8;
+const LABEL_WIDTH: u16 = 8;
 /// Fault kinds that target nodes. All other kinds target links.
-const OF_NODES: [&str; 7] = ["crash", "restart", "wipe", "pause", "slow", "disk", "clock"];
+const NODE_FAULT_KINDS: [&str; 7] = ["crash", "restart", "wipe", "pause", "slow", "disk", "clock"];
 
 /// Draws the timeline with a heading and three rows: event density, link faults and node faults.
-pub(crate) fn wide(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
+pub(crate) fn draw_wide_timeline(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, y: u16) {
     let width = canvas.width();
-    canvas.rule(y, 0, width, "Timeline");
+    canvas.draw_rule(y, 0, width, "Timeline");
     if scene.view.playing > 0 {
-        let told = format!(" playing, {} per tick ", scene.view.playing);
-        canvas.put(width.saturating_sub(told.len() as u16 + 3), y, &told, Tone::Plain);
+        let label = format!(" playing, {} per tick ", scene.view.playing);
+        canvas.draw_text(width.saturating_sub(label.len() as u16 + 3), y, &label, TextStyle::Plain);
     }
-    density(canvas, scene, y + 1);
-    canvas.put(1, y + 2, "links", Tone::Plain);
-    canvas.put(1, y + 3, "nodes", Tone::Plain);
-    let of_nodes = |strike: &&Strike| OF_NODES.contains(&strike.kind.as_str());
-    let (nodes, links): (Vec<&Strike>, Vec<&Strike>) = struck(scene).partition(of_nodes);
-    stretches(canvas, scene, y + 2, &links);
-    stretches(canvas, scene, y + 3, &nodes);
-    markers(canvas, scene, y);
+    draw_event_density(canvas, scene, y + 1);
+    canvas.draw_text(1, y + 2, "links", TextStyle::Plain);
+    canvas.draw_text(1, y + 3, "nodes", TextStyle::Plain);
+    let is_node_fault =
+        |injection: &&Injection| NODE_FAULT_KINDS.contains(&injection.kind.as_str());
+    let (nodes, links): (Vec<&Injection>, Vec<&Injection>) =
+        injected_faults(scene).partition(is_node_fault);
+    draw_fault_intervals(canvas, scene, y + 2, &links);
+    draw_fault_intervals(canvas, scene, y + 3, &nodes);
+    draw_markers(canvas, scene, y);
 }
 
 /// Draws the timeline with two rows: event density and faults.
-pub(crate) fn middle(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
-    density(canvas, scene, y);
-    canvas.put(1, y + 1, "faults", Tone::Plain);
-    stretches(canvas, scene, y + 1, &struck(scene).collect::<Vec<&Strike>>());
-    markers(canvas, scene, y + 1);
+pub(crate) fn draw_compact_timeline(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, y: u16) {
+    draw_event_density(canvas, scene, y);
+    canvas.draw_text(1, y + 1, "faults", TextStyle::Plain);
+    draw_fault_intervals(
+        canvas,
+        scene,
+        y + 1,
+        &injected_faults(scene).collect::<Vec<&Injection>>(),
+    );
+    draw_markers(canvas, scene, y + 1);
 }
 
 /// Returns the simulated time that corresponds to screen column `x`.
-pub(crate) fn at(scene: &Scene<'_>, width: u16, x: u16) -> Option<Time> {
-    let room = u128::from(width - LABEL - 1).max(2);
-    let column = u128::from(x.checked_sub(LABEL)?).min(room - 1);
-    let nanos = column * u128::from(scene.recording.end().as_nanos()) / (room - 1);
+pub(crate) fn time_at_column(scene: &RenderContext<'_>, width: u16, x: u16) -> Option<Time> {
+    let column_count = u128::from(width - LABEL_WIDTH - 1).max(2);
+    let column = u128::from(x.checked_sub(LABEL_WIDTH)?).min(column_count - 1);
+    let nanos = column * u128::from(scene.recording.end_time().as_nanos()) / (column_count - 1);
     Some(Time::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX)))
 }
 
-fn struck<'a>(scene: &Scene<'a>) -> impl Iterator<Item = &'a Strike> {
-    scene.recording.outcome.strikes.iter().filter(|strike| strike.skipped.is_none())
+fn injected_faults<'a>(scene: &RenderContext<'a>) -> impl Iterator<Item = &'a Injection> {
+    scene.recording.outcome.strikes.iter().filter(|injection| injection.skipped.is_none())
 }
 
-fn room(canvas: &Canvas<'_>) -> u16 {
-    canvas.width() - LABEL - 1
+fn timeline_width(canvas: &Canvas<'_>) -> u16 {
+    canvas.width() - LABEL_WIDTH - 1
 }
 
-fn column(canvas: &Canvas<'_>, scene: &Scene<'_>, at: Time) -> u16 {
-    let end = u128::from(scene.recording.end().as_nanos().max(1));
-    let room = u128::from(room(canvas));
-    let column = u128::from(at.as_nanos()) * room.saturating_sub(1) / end;
-    LABEL + column.min(room.saturating_sub(1)) as u16
+fn column_at_time(canvas: &Canvas<'_>, scene: &RenderContext<'_>, at: Time) -> u16 {
+    let end = u128::from(scene.recording.end_time().as_nanos().max(1));
+    let column_count = u128::from(timeline_width(canvas));
+    let column = u128::from(at.as_nanos()) * column_count.saturating_sub(1) / end;
+    LABEL_WIDTH + column.min(column_count.saturating_sub(1)) as u16
 }
 
-fn density(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
-    canvas.put(1, y, "events", Tone::Plain);
-    let (room, end) = (u64::from(room(canvas)), scene.recording.end().as_nanos());
+fn draw_event_density(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, y: u16) {
+    canvas.draw_text(1, y, "events", TextStyle::Plain);
+    let (column_count, end) =
+        (u64::from(timeline_width(canvas)), scene.recording.end_time().as_nanos());
     let until = |column: u64| {
-        let at = u128::from(end + 1) * u128::from(column) / u128::from(room);
-        scene.recording.before(Time::from_nanos(at as u64))
+        let at = u128::from(end + 1) * u128::from(column) / u128::from(column_count);
+        scene.recording.count_events_before(Time::from_nanos(at as u64))
     };
-    let counts: Vec<usize> = (0..room).map(|at| until(at + 1) - until(at)).collect();
-    let most = counts.iter().copied().max().unwrap_or(0).max(1);
-    for (x, count) in (LABEL..).zip(counts) {
-        let level = (count * 8).div_ceil(most);
-        canvas.glyph(x, y, BLOCKS[level.min(8)], Tone::Plain);
+    let counts: Vec<usize> = (0..column_count).map(|at| until(at + 1) - until(at)).collect();
+    let max_count = counts.iter().copied().max().unwrap_or(0).max(1);
+    for (x, count) in (LABEL_WIDTH..).zip(counts) {
+        let level = (count * 8).div_ceil(max_count);
+        canvas.draw_glyph(x, y, BLOCKS[level.min(8)], TextStyle::Plain);
     }
 }
 
 /// Draws faults as intervals on one row, with a label where there is enough space.
-fn stretches(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16, strikes: &[&Strike]) {
-    let ends = strikes.iter().map(|strike| {
-        let from = column(canvas, scene, strike.at);
-        (from, column(canvas, scene, strike.until.unwrap_or(strike.at)))
+fn draw_fault_intervals(
+    canvas: &mut Canvas<'_>,
+    scene: &RenderContext<'_>,
+    y: u16,
+    injections: &[&Injection],
+) {
+    let ends = injections.iter().map(|injection| {
+        let from = column_at_time(canvas, scene, injection.at);
+        (from, column_at_time(canvas, scene, injection.until.unwrap_or(injection.at)))
     });
-    let mut all: Vec<((u16, u16), &Strike)> = ends.zip(strikes.iter().copied()).collect();
+    let mut all: Vec<((u16, u16), &Injection)> = ends.zip(injections.iter().copied()).collect();
     all.sort_by_key(|((from, until), _)| (*from, *until));
     for ((from, until), _) in &all {
         for x in from + 1..*until {
-            canvas.glyph(x, y, '─', Tone::Fault);
+            canvas.draw_glyph(x, y, '─', TextStyle::Fault);
         }
     }
-    for ((from, until), strike) in &all {
-        let (first, last) = match strike.kind.as_str() {
+    for ((from, until), injection) in &all {
+        let (first, last) = match injection.kind.as_str() {
             "crash" | "wipe" => ('✕', '↻'),
             _ => ('├', '┤'),
         };
-        canvas.glyph(*until, y, if until > from { last } else { first }, Tone::Fault);
-        canvas.glyph(*from, y, first, Tone::Fault);
+        canvas.draw_glyph(*until, y, if until > from { last } else { first }, TextStyle::Fault);
+        canvas.draw_glyph(*from, y, first, TextStyle::Fault);
     }
-    for (index, ((from, until), strike)) in all.iter().enumerate() {
+    for (index, ((from, until), injection)) in all.iter().enumerate() {
         let marks = all.iter().flat_map(|((from, until), _)| [*from, *until]);
         let next = marks.filter(|x| x > from).min().unwrap_or(*until).min(*until);
-        let room = usize::from(next.saturating_sub(*from)).saturating_sub(4);
-        let alone = all.get(index + 1).is_none_or(|((other, _), _)| other > from);
-        if room >= 3 && alone {
-            let text = cut(&format!("{} {}", strike.kind, strike.whom), room);
-            canvas.put(from + 2, y, &format!(" {text} "), Tone::Fault);
+        let label_width = usize::from(next.saturating_sub(*from)).saturating_sub(4);
+        let starts_alone = all.get(index + 1).is_none_or(|((other, _), _)| other > from);
+        if label_width >= 3 && starts_alone {
+            let text = truncate_end(&format!("{} {}", injection.kind, injection.whom), label_width);
+            canvas.draw_text(from + 2, y, &format!(" {text} "), TextStyle::Fault);
         }
     }
 }
 
 /// Draws the markers for the cursor, the violation and the bookmarks.
-fn markers(canvas: &mut Canvas<'_>, scene: &Scene<'_>, y: u16) {
+fn draw_markers(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, y: u16) {
     let at = |id| scene.recording.event(id).map(|event| event.at);
-    for (letter, id) in &scene.view.marks {
+    for (name, id) in &scene.view.marks {
         if let Some(at) = at(*id) {
-            canvas.glyph(column(canvas, scene, at), y, *letter, Tone::Bold);
+            canvas.draw_glyph(column_at_time(canvas, scene, at), y, *name, TextStyle::Bold);
         }
     }
     if let Some(violation) = scene.recording.violation() {
-        canvas.glyph(column(canvas, scene, violation.at), y, '‼', Tone::Bad);
+        canvas.draw_glyph(
+            column_at_time(canvas, scene, violation.at),
+            y,
+            '‼',
+            TextStyle::Violation,
+        );
     }
     if let Some(at) = at(scene.view.cursor) {
-        canvas.glyph(column(canvas, scene, at), y, '▼', Tone::Bold);
+        canvas.draw_glyph(column_at_time(canvas, scene, at), y, '▼', TextStyle::Bold);
     }
 }

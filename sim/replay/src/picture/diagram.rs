@@ -3,88 +3,90 @@
 //!
 //! A message is a horizontal arrow on the row of its delivery or loss, so arrows never cross.
 
-use super::Scene;
-use super::canvas::{Canvas, Tone};
-use super::lanes::{self, Columns, ends, gutter};
-use crate::causality::{Cone, Cones};
+use super::RenderContext;
+use super::canvas::{Canvas, TextStyle};
+use super::lanes::{self, ColumnLayout, draw_lane_lines, event_endpoints};
+use crate::causality::{CausalCones, CausalOrder};
 use crate::recording::Recording;
 use crate::view::View;
 use ratatui::layout::Rect;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
-use squall_explore::text::shortened;
+use squall_explore::text::truncate_middle;
 
-enum Line {
+enum DiagramLine {
     Event(EventId),
     /// A placeholder for the given number of hidden events before the given event.
     Hidden(u64, EventId),
     /// A spacer row that represents time passing before the given event.
-    Apart(EventId),
+    TimeGap(EventId),
 }
 
-pub(crate) fn diagram(canvas: &mut Canvas<'_>, scene: &Scene<'_>, area: Rect) {
-    let Scene { recording, view } = scene;
-    let columns = Columns::new(scene, area);
-    let cut_off = recording.is_cut(view.cursor);
-    let top = top(scene, area);
-    lanes::heading(canvas, &columns, area);
-    if cut_off {
-        lanes::sides(canvas, scene, &columns, area.y + 1);
+pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, area: Rect) {
+    let RenderContext { recording, view } = scene;
+    let columns = ColumnLayout::new(scene, area);
+    let is_partitioned = recording.is_partitioned(view.cursor);
+    let top = first_body_row(scene, area);
+    lanes::draw_lane_header(canvas, &columns, area);
+    if is_partitioned {
+        lanes::draw_partition_sides(canvas, scene, &columns, area.y + 1);
     }
-    let lines = lines(recording, view, usize::from(area.bottom().saturating_sub(top)));
+    let lines = visible_lines(recording, view, usize::from(area.bottom().saturating_sub(top)));
     let shown = lines.iter().filter_map(|line| match line {
-        Line::Event(id) => Some(*id),
-        Line::Hidden(..) | Line::Apart(_) => None,
+        DiagramLine::Event(id) => Some(*id),
+        DiagramLine::Hidden(..) | DiagramLine::TimeGap(_) => None,
     });
     let shown: Vec<EventId> = shown.collect();
     let (first, last) = (shown.first().copied(), shown.last().copied());
     let first = first.unwrap_or(view.cursor).min(view.cursor);
     let last = last.unwrap_or(view.cursor).max(view.cursor);
-    let cones = Cones::of(recording, view.cursor, first, last);
+    let cones = CausalCones::new(recording, view.cursor, first, last);
     for (y, line) in (top..area.bottom()).zip(&lines) {
         match line {
-            Line::Event(id) => {
+            DiagramLine::Event(id) => {
                 let event = recording.event(*id).expect("rows are events of the run");
-                row(canvas, scene, &columns, y, &event, cones.stands(*id));
+                draw_event_row(canvas, scene, &columns, y, &event, cones.causal_order(*id));
             }
-            Line::Hidden(count, next) => {
-                gutter(canvas, recording, &columns, y, *next, Some('⋮'));
+            DiagramLine::Hidden(count, next) => {
+                draw_lane_lines(canvas, recording, &columns, y, *next, Some('⋮'));
                 let plural = if *count == 1 { "" } else { "s" };
-                let words = format!("{count} event{plural} hidden");
-                canvas.put(columns.text, y, &words, Tone::Dim);
+                let text = format!("{count} event{plural} hidden");
+                canvas.draw_text(columns.text, y, &text, TextStyle::Dim);
             }
-            Line::Apart(next) => gutter(canvas, recording, &columns, y, *next, None),
+            DiagramLine::TimeGap(next) => {
+                draw_lane_lines(canvas, recording, &columns, y, *next, None)
+            }
         }
     }
 }
 
 /// Returns the screen row of the first line below the diagram's header.
-fn top(scene: &Scene<'_>, area: Rect) -> u16 {
-    area.y + 1 + u16::from(scene.recording.is_cut(scene.view.cursor))
+fn first_body_row(scene: &RenderContext<'_>, area: Rect) -> u16 {
+    area.y + 1 + u16::from(scene.recording.is_partitioned(scene.view.cursor))
 }
 
 /// Returns the event displayed on screen row `y`, if any.
-pub(crate) fn at(scene: &Scene<'_>, area: Rect, y: u16) -> Option<EventId> {
-    let top = top(scene, area);
+pub(crate) fn event_at_row(scene: &RenderContext<'_>, area: Rect, y: u16) -> Option<EventId> {
+    let top = first_body_row(scene, area);
     let height = usize::from(area.bottom().saturating_sub(top));
     let index = usize::from(y.checked_sub(top)?);
-    match lines(scene.recording, scene.view, height).get(index)? {
-        Line::Event(id) => Some(*id),
-        Line::Hidden(..) | Line::Apart(_) => None,
+    match visible_lines(scene.recording, scene.view, height).get(index)? {
+        DiagramLine::Event(id) => Some(*id),
+        DiagramLine::Hidden(..) | DiagramLine::TimeGap(_) => None,
     }
 }
 
 /// Returns the visible lines, with the cursor two thirds of the way down where possible.
-fn lines(recording: &Recording, view: &View, height: usize) -> Vec<Line> {
+fn visible_lines(recording: &Recording, view: &View, height: usize) -> Vec<DiagramLine> {
     let rows = &view.rows;
-    let here = view.row();
+    let here = view.cursor_row();
     let after = height / 3;
     let mut before = Vec::new();
     let mut index = here.min(rows.len());
     let has_cursor = rows.get(here) == Some(&view.cursor);
     if !has_cursor {
-        before.push(Line::Event(view.cursor));
-        push_gap(
+        before.push(DiagramLine::Event(view.cursor));
+        push_gap_lines(
             recording,
             view,
             index.checked_sub(1).map(|at| rows[at]),
@@ -96,9 +98,9 @@ fn lines(recording: &Recording, view: &View, height: usize) -> Vec<Line> {
     }
     while index > 0 && before.len() < height {
         index -= 1;
-        before.push(Line::Event(rows[index]));
+        before.push(DiagramLine::Event(rows[index]));
         let earlier = index.checked_sub(1).map(|at| rows[at]);
-        push_gap(recording, view, earlier, rows[index], &mut before);
+        push_gap_lines(recording, view, earlier, rows[index], &mut before);
     }
     before.truncate(height);
     let mut later = Vec::new();
@@ -108,9 +110,9 @@ fn lines(recording: &Recording, view: &View, height: usize) -> Vec<Line> {
             break;
         }
         let mut gap = Vec::new();
-        push_gap(recording, view, Some(previous), *row, &mut gap);
+        push_gap_lines(recording, view, Some(previous), *row, &mut gap);
         later.extend(gap.into_iter().rev());
-        later.push(Line::Event(*row));
+        later.push(DiagramLine::Event(*row));
         previous = *row;
     }
     let keep = before.len().min(height - after.min(later.len()));
@@ -121,75 +123,76 @@ fn lines(recording: &Recording, view: &View, height: usize) -> Vec<Line> {
 
 /// Pushes the lines that precede an event: spacers for elapsed time and a placeholder for hidden
 /// events.
-fn push_gap(
+fn push_gap_lines(
     recording: &Recording,
     view: &View,
     earlier: Option<EventId>,
     event: EventId,
-    lines: &mut Vec<Line>,
+    lines: &mut Vec<DiagramLine>,
 ) {
     let before = earlier.unwrap_or(EventId::BEGINNING);
     if view.spaced {
         let at = |id| recording.event(id).map_or(0, |event| event.at.as_nanos());
-        let apart = at(event).saturating_sub(at(before));
-        let rows = [1_000_000, 10_000_000, 100_000_000].iter().filter(|step| apart >= **step);
-        lines.extend(rows.map(|_| Line::Apart(event)));
+        let elapsed = at(event).saturating_sub(at(before));
+        let rows = [1_000_000, 10_000_000, 100_000_000].iter().filter(|step| elapsed >= **step);
+        lines.extend(rows.map(|_| DiagramLine::TimeGap(event)));
     }
     let hidden = event.0.saturating_sub(before.0 + 1);
     // Story mode hides nearly all events, so placeholders would fill the screen.
-    if hidden > 0 && view.hides() && !view.story {
-        lines.push(Line::Hidden(hidden, event));
+    if hidden > 0 && view.is_filtered() && !view.story {
+        lines.push(DiagramLine::Hidden(hidden, event));
     }
 }
 
-fn row(
+fn draw_event_row(
     canvas: &mut Canvas<'_>,
-    scene: &Scene<'_>,
-    columns: &Columns,
+    scene: &RenderContext<'_>,
+    columns: &ColumnLayout,
     y: u16,
     event: &Event,
-    cone: Cone,
+    cone: CausalOrder,
 ) {
     let recording = scene.recording;
     let (mark, tone) = match cone {
-        Cone::Before => ("<", Tone::Bold),
-        Cone::Here => ("▌", Tone::Bold),
-        Cone::After => (">", Tone::Bold),
-        Cone::Concurrent => (" ", Tone::Dim),
+        CausalOrder::Before => ("<", TextStyle::Bold),
+        CausalOrder::Here => ("▌", TextStyle::Bold),
+        CausalOrder::After => (">", TextStyle::Bold),
+        CausalOrder::Concurrent => (" ", TextStyle::Dim),
     };
-    let (numbers, times) = (columns.numbers, columns.times);
+    let (numbers, times) = (columns.id_width, columns.time_width);
     let (id, at) = (event.id.to_string(), event.at.to_string());
     let front = format!("{mark}{id:>numbers$} {at:>times$}");
-    canvas.put(0, y, &front, tone);
-    gutter(canvas, recording, columns, y, event.id, None);
-    draw(canvas, recording, columns, y, event);
+    canvas.draw_text(0, y, &front, tone);
+    draw_lane_lines(canvas, recording, columns, y, event.id, None);
+    draw_event_glyphs(canvas, recording, columns, y, event);
     let violated = recording.violation().is_some_and(|violation| violation.event == event.id);
     let witness = recording.violation().filter(|found| found.witnesses.contains(&event.id));
-    let (words, turn) = words(scene, event);
+    let (text, role_change) = describe_event(scene, event);
     let width = usize::from(columns.right.saturating_sub(columns.text + 1));
-    let room = width.saturating_sub(if violated || witness.is_some() { 2 } else { 0 });
-    let turn = turn.map(|role| format!("  → {role}")).unwrap_or_default();
-    let words = fitted(&words, room.saturating_sub(turn.chars().count())) + &turn;
-    let words = shortened(&words, room);
+    let max_width = width.saturating_sub(if violated || witness.is_some() { 2 } else { 0 });
+    let role_change = role_change.map(|role| format!("  → {role}")).unwrap_or_default();
+    let text = shorten_description(&text, max_width.saturating_sub(role_change.chars().count()))
+        + &role_change;
+    let text = truncate_middle(&text, max_width);
     let tone = match (cone, event.kind) {
-        (Cone::Here, _) => Tone::Here,
-        (_, kind) if is_fault(kind) => Tone::Fault,
+        (CausalOrder::Here, _) => TextStyle::Cursor,
+        (_, kind) if is_fault(kind) => TextStyle::Fault,
         _ => tone,
     };
-    canvas.put(columns.text, y, &words, tone);
+    canvas.draw_text(columns.text, y, &text, tone);
     if violated || witness.is_some() {
-        let x = columns.text + words.chars().count() as u16 + 1;
-        canvas.glyph(x, y, '‼', Tone::Bad);
+        let x = columns.text + text.chars().count() as u16 + 1;
+        canvas.draw_glyph(x, y, '‼', TextStyle::Violation);
     }
 }
 
 /// Shortens an event description to `max_width`, truncating the details before the outcome.
-fn fitted(words: &str, room: usize) -> String {
-    let both = words.split_once(" · ").filter(|_| words.chars().count() > room);
-    let Some((said, came)) = both else { return shortened(words, room) };
-    let name = said.split(' ').next().unwrap_or(said).chars().count() + 1;
-    let left = room.saturating_sub(came.chars().count() + 3).max(name);
-    shortened(&format!("{} · {came}", shortened(said, left)), room)
+fn shorten_description(text: &str, max_width: usize) -> String {
+    let both = text.split_once(" · ").filter(|_| text.chars().count() > max_width);
+    let Some((details, outcome)) = both else { return truncate_middle(text, max_width) };
+    let name = details.split(' ').next().unwrap_or(details).chars().count() + 1;
+    let left = max_width.saturating_sub(outcome.chars().count() + 3).max(name);
+    truncate_middle(&format!("{} · {outcome}", truncate_middle(details, left)), max_width)
 }
 
 fn is_fault(kind: EventKind) -> bool {
@@ -207,28 +210,34 @@ fn is_fault(kind: EventKind) -> bool {
 
 /// Returns the story step's description in story mode. Otherwise returns the event's description
 /// and the node's new role, if the role changed.
-fn words<'a>(scene: &Scene<'a>, event: &Event) -> (String, Option<&'a str>) {
-    let found = scene.view.findings.as_ref().filter(|_| scene.view.story);
-    if let Some(told) = found.and_then(|found| found.told(event.id)) {
-        return (told.sentence.clone(), None);
+fn describe_event<'a>(scene: &RenderContext<'a>, event: &Event) -> (String, Option<&'a str>) {
+    let findings = scene.view.findings.as_ref().filter(|_| scene.view.story);
+    if let Some(step) = findings.and_then(|findings| findings.find_step(event.id)) {
+        return (step.sentence.clone(), None);
     }
-    (scene.recording.words(event), turn(scene.recording, event))
+    (scene.recording.describe_event(event), role_after_change(scene.recording, event))
 }
 
 /// Returns the node's new role if `event` changed it.
-fn turn<'a>(recording: &'a Recording, event: &Event) -> Option<&'a str> {
-    let node = event.place.filter(|place| !place.is_client())?.index();
+fn role_after_change<'a>(recording: &'a Recording, event: &Event) -> Option<&'a str> {
+    let node = event.place.filter(|participant| !participant.is_client())?.index();
     let before = EventId(event.id.0 - 1);
-    let changed = recording.change(node, None, before, true) == Some(event.id);
+    let changed = recording.find_change(node, None, before, true) == Some(event.id);
     let role = recording.role(node, event.id);
-    let news = changed && !role.is_empty() && !recording.role(node, before).is_empty();
-    news.then_some(role)
+    let is_transition = changed && !role.is_empty() && !recording.role(node, before).is_empty();
+    is_transition.then_some(role)
 }
 
-fn draw(canvas: &mut Canvas<'_>, recording: &Recording, columns: &Columns, y: u16, event: &Event) {
-    let [from, to] = ends(recording, event);
-    let lane = |end: usize| columns.groups.lane(end);
-    let Some(to) = to.map(lane) else { return storm(canvas, columns, y) };
+fn draw_event_glyphs(
+    canvas: &mut Canvas<'_>,
+    recording: &Recording,
+    columns: &ColumnLayout,
+    y: u16,
+    event: &Event,
+) {
+    let [from, to] = event_endpoints(recording, event);
+    let lane = |end: usize| columns.groups.lane_of(end);
+    let Some(to) = to.map(lane) else { return draw_global_event(canvas, columns, y) };
     let glyph = match event.kind {
         EventKind::Deliver { .. } => '●',
         EventKind::Lost { .. } => '╳',
@@ -238,21 +247,21 @@ fn draw(canvas: &mut Canvas<'_>, recording: &Recording, columns: &Columns, y: u1
         _ => '◇',
     };
     let tone = match event.kind {
-        EventKind::Crash | EventKind::Lost { .. } | EventKind::Pause => Tone::Fault,
-        _ => Tone::Bold,
+        EventKind::Crash | EventKind::Lost { .. } | EventKind::Pause => TextStyle::Fault,
+        _ => TextStyle::Bold,
     };
     if let Some(from) = from.map(lane).filter(|from| *from != to) {
-        arrow(canvas, columns, y, (from, to));
+        draw_arrow(canvas, columns, y, (from, to));
     }
-    if let Some(x) = columns.of(to) {
-        canvas.glyph(x, y, glyph, tone);
+    if let Some(x) = columns.lane_column(to) {
+        canvas.draw_glyph(x, y, glyph, tone);
     }
 }
 
 /// Draws a horizontal arrow between two lanes. An endpoint that is scrolled out of view is clamped
 /// to the edge.
-fn arrow(canvas: &mut Canvas<'_>, columns: &Columns, y: u16, (from, to): (usize, usize)) {
-    let edge = |lane: usize| match columns.of(lane) {
+fn draw_arrow(canvas: &mut Canvas<'_>, columns: &ColumnLayout, y: u16, (from, to): (usize, usize)) {
+    let edge = |lane: usize| match columns.lane_column(lane) {
         Some(x) => x,
         None if lane < columns.first => columns.lanes,
         None => columns.text.saturating_sub(2),
@@ -260,23 +269,30 @@ fn arrow(canvas: &mut Canvas<'_>, columns: &Columns, y: u16, (from, to): (usize,
     let (start, end) = (edge(from), edge(to));
     let (low, high) = (start.min(end), start.max(end));
     for x in low + 1..high {
-        canvas.glyph(x, y, if columns.crosses(x) { '┼' } else { '─' }, Tone::Plain);
+        canvas.draw_glyph(
+            x,
+            y,
+            if columns.is_lane_column(x) { '┼' } else { '─' },
+            TextStyle::Plain,
+        );
     }
-    if columns.of(from).is_some() {
-        canvas.glyph(start, y, '○', Tone::Plain);
+    if columns.lane_column(from).is_some() {
+        canvas.draw_glyph(start, y, '○', TextStyle::Plain);
     }
     match high.checked_sub(low) {
-        Some(apart) if apart > 1 && end > start => canvas.glyph(end - 1, y, '►', Tone::Plain),
-        Some(apart) if apart > 1 => canvas.glyph(end + 1, y, '◄', Tone::Plain),
+        Some(distance) if distance > 1 && end > start => {
+            canvas.draw_glyph(end - 1, y, '►', TextStyle::Plain)
+        }
+        Some(distance) if distance > 1 => canvas.draw_glyph(end + 1, y, '◄', TextStyle::Plain),
         _ => {}
     }
 }
 
 /// Draws a dashed line across all lanes, for an event that belongs to no single participant.
-fn storm(canvas: &mut Canvas<'_>, columns: &Columns, y: u16) {
+fn draw_global_event(canvas: &mut Canvas<'_>, columns: &ColumnLayout, y: u16) {
     for x in columns.lanes..columns.text.saturating_sub(1) {
-        if !columns.crosses(x) {
-            canvas.glyph(x, y, '╌', Tone::Fault);
+        if !columns.is_lane_column(x) {
+            canvas.draw_glyph(x, y, '╌', TextStyle::Fault);
         }
     }
 }

@@ -3,58 +3,67 @@
 //!
 //! Two bars overlap on the screen if and only if the operations are concurrent.
 
-use super::Scene;
-use super::canvas::{Row, Tone, span};
+use super::RenderContext;
+use super::canvas::{Row, TextStyle, plain_span};
 use crate::recording::Recording;
 use squall_engine::ids::EventId;
-use squall_engine::trace::Recorded;
-use squall_explore::text::{cut, wrapped};
+use squall_engine::trace::OperationRecord;
+use squall_explore::text::{truncate_end, wrap_words};
 
 /// Renders the operations near the cursor that access the same key as the current or violating
 /// operation.
-pub(crate) fn history(scene: &Scene<'_>, width: usize, height: usize) -> Vec<Row> {
-    let Scene { recording, view } = scene;
-    let told = recording.violation().map(|violation| wrapped(&violation.sentence, width));
-    let told: Vec<String> = told.unwrap_or_default().into_iter().take(height / 2).collect();
-    let told = told.into_iter().map(|line| vec![(line, Tone::Bad)]);
+pub(crate) fn render_history_panel(
+    scene: &RenderContext<'_>,
+    width: usize,
+    height: usize,
+) -> Vec<Row> {
+    let RenderContext { recording, view } = scene;
+    let message = recording.violation().map(|violation| wrap_words(&violation.sentence, width));
+    let message: Vec<String> = message.unwrap_or_default().into_iter().take(height / 2).collect();
+    let message = message.into_iter().map(|line| vec![(line, TextStyle::Violation)]);
     if recording.operations.is_empty() {
-        return std::iter::once(vec![span("no client operations")]).chain(told).collect();
+        return std::iter::once(vec![plain_span("no client operations")]).chain(message).collect();
     }
-    let chosen = chosen(recording, view.cursor, height.saturating_sub(told.len()).max(1));
-    let mut ends: Vec<EventId> = chosen.iter().map(|operation| operation.invoked).collect();
-    ends.extend(chosen.iter().filter_map(|operation| operation.completed));
-    ends.sort();
-    ends.dedup();
-    let names = chosen.iter().map(|operation| operation.process.len()).max().unwrap_or(0);
-    let room = width.saturating_sub(names + 2).max(10);
-    let place = |end: EventId| {
-        let rank = ends.binary_search(&end).unwrap_or(0);
-        rank * (room - 1) / ends.len().saturating_sub(1).max(1)
+    let selected =
+        select_operations(recording, view.cursor, height.saturating_sub(message.len()).max(1));
+    let mut endpoints: Vec<EventId> = selected.iter().map(|operation| operation.invoked).collect();
+    endpoints.extend(selected.iter().filter_map(|operation| operation.completed));
+    endpoints.sort();
+    endpoints.dedup();
+    let names = selected.iter().map(|operation| operation.process.len()).max().unwrap_or(0);
+    let bar_width = width.saturating_sub(names + 2).max(10);
+    let column_of = |end: EventId| {
+        let rank = endpoints.binary_search(&end).unwrap_or(0);
+        rank * (bar_width - 1) / endpoints.len().saturating_sub(1).max(1)
     };
-    let row = |operation: &&Recorded| {
-        let from = place(operation.invoked);
-        let until = operation.completed.map_or(room, place);
+    let row = |operation: &&OperationRecord| {
+        let from = column_of(operation.invoked);
+        let until = operation.completed.map_or(bar_width, column_of);
         let violation = recording.violation();
-        let bad = violation.is_some_and(|violation| {
+        let in_violation = violation.is_some_and(|violation| {
             operation.completed == Some(violation.event)
                 || operation.completed.is_some_and(|end| violation.witnesses.contains(&end))
         });
-        let bar = bar(operation, (from, until, room), bad);
-        let tone = if bad { Tone::Bad } else { Tone::Plain };
-        vec![span(format!("{:<names$}  ", operation.process)), (bar, tone)]
+        let bar = format_operation_bar(operation, (from, until, bar_width), in_violation);
+        let tone = if in_violation { TextStyle::Violation } else { TextStyle::Plain };
+        vec![plain_span(format!("{:<names$}  ", operation.process)), (bar, tone)]
     };
-    let rows = chosen.iter().map(row);
-    rows.chain(told).collect()
+    let rows = selected.iter().map(row);
+    rows.chain(message).collect()
 }
 
-fn bar(operation: &Recorded, (from, until, room): (usize, usize, usize), bad: bool) -> String {
-    let answer = match (&operation.answer, operation.completed) {
-        (Some(answer), _) => format!(" = {answer}"),
+fn format_operation_bar(
+    operation: &OperationRecord,
+    (from, until, bar_width): (usize, usize, usize),
+    in_violation: bool,
+) -> String {
+    let result = match (&operation.answer, operation.completed) {
+        (Some(result), _) => format!(" = {result}"),
         (None, Some(_)) => format!(" {}", operation.ended),
         (None, None) => " ?".to_string(),
     };
-    let mark = if bad { " ‼" } else { "" };
-    let label = format!(" {}{answer}{mark} ", operation.operation);
+    let mark = if in_violation { " ‼" } else { "" };
+    let label = format!(" {}{result}{mark} ", operation.operation);
     let inside = until.saturating_sub(from + 1);
     let open = operation.completed.is_none();
     if label.chars().count() <= inside {
@@ -65,45 +74,51 @@ fn bar(operation: &Recorded, (from, until, room): (usize, usize, usize), bad: bo
     let line = "─".repeat(inside);
     let end = if open { "" } else { "┤" };
     let bar = format!("├{line}{end}");
-    match from > label.chars().count() && until + label.chars().count() > room {
+    match from > label.chars().count() && until + label.chars().count() > bar_width {
         true => format!("{}{label}{bar}", " ".repeat(from - label.chars().count())),
-        false => cut(&format!("{}{bar}{label}", " ".repeat(from)), room),
+        false => truncate_end(&format!("{}{bar}{label}", " ".repeat(from)), bar_width),
     }
 }
 
 /// Returns the key that an operation accesses: the second token of its description, up to any `=`.
-fn subject(operation: &Recorded) -> &str {
-    let word = operation.operation.split_whitespace().nth(1).unwrap_or_default();
-    word.split('=').next().unwrap_or(word)
+fn operation_key(operation: &OperationRecord) -> &str {
+    let token = operation.operation.split_whitespace().nth(1).unwrap_or_default();
+    token.split('=').next().unwrap_or(token)
 }
 
 /// Selects up to `limit` operations: first those involved in a nearby violation, then the most
 /// recent ones on the current operation's key.
-fn chosen(recording: &Recording, cursor: EventId, most: usize) -> Vec<&Recorded> {
+fn select_operations(
+    recording: &Recording,
+    cursor: EventId,
+    limit: usize,
+) -> Vec<&OperationRecord> {
     let operations = &recording.operations;
     let violation = recording.violation();
-    let guilty = |operation: &&Recorded| {
+    let in_violation = |operation: &&OperationRecord| {
         violation.is_some_and(|violation| {
-            let seen = |id: EventId| id == violation.event || violation.witnesses.contains(&id);
-            seen(operation.invoked) || operation.completed.is_some_and(seen)
+            let is_witness =
+                |id: EventId| id == violation.event || violation.witnesses.contains(&id);
+            is_witness(operation.invoked) || operation.completed.is_some_and(is_witness)
         })
     };
     let near = violation.is_some_and(|violation| violation.event.0.abs_diff(cursor.0) < 200);
-    let mut chosen: Vec<&Recorded> =
-        operations.iter().filter(|operation| near && guilty(operation)).take(most).collect();
-    let own = recording.operation(cursor).or(chosen.first().copied());
-    let begun = operations.iter().filter(|operation| operation.invoked <= cursor);
-    let about = own.or_else(|| begun.clone().next_back()).map(subject).unwrap_or_default();
-    for operation in begun.rev().take(20_000) {
-        if chosen.len() >= most {
+    let mut selected: Vec<&OperationRecord> =
+        operations.iter().filter(|operation| near && in_violation(operation)).take(limit).collect();
+    let current = recording.operation(cursor).or(selected.first().copied());
+    let invoked = operations.iter().filter(|operation| operation.invoked <= cursor);
+    let key =
+        current.or_else(|| invoked.clone().next_back()).map(operation_key).unwrap_or_default();
+    for operation in invoked.rev().take(20_000) {
+        if selected.len() >= limit {
             break;
         }
-        let same = subject(operation) == about;
-        let known = chosen.iter().any(|other| std::ptr::eq(*other, operation));
-        if same && !known && operation.ended != "failed" {
-            chosen.push(operation);
+        let same = operation_key(operation) == key;
+        let is_selected = selected.iter().any(|other| std::ptr::eq(*other, operation));
+        if same && !is_selected && operation.ended != "failed" {
+            selected.push(operation);
         }
     }
-    chosen.sort_by_key(|operation| operation.invoked);
-    chosen
+    selected.sort_by_key(|operation| operation.invoked);
+    selected
 }

@@ -6,11 +6,11 @@
 use ratatui::buffer::Buffer;
 use ratatui::style::{Color, Modifier, Style};
 
-use super::canvas::Tone;
+use super::canvas::TextStyle;
 
 /// The number of colours that the terminal supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Depth {
+pub enum ColorDepth {
     /// No colours. Only bold, dim and reverse video are used.
     None,
     /// The 16 standard ANSI colours.
@@ -23,15 +23,15 @@ pub enum Depth {
 
 /// The colour and glyph settings used to render a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Look {
+pub struct Theme {
     /// The colour depth of the terminal.
-    pub depth: Depth,
+    pub depth: ColorDepth,
     /// Whether to draw only ASCII characters.
     pub ascii: bool,
 }
 
 /// The ASCII replacement for each Unicode glyph.
-const ASCII: [(char, char); 39] = [
+const ASCII_FALLBACKS: [(char, char); 39] = [
     ('●', '*'),
     ('○', 'o'),
     ('►', '>'),
@@ -73,33 +73,33 @@ const ASCII: [(char, char); 39] = [
     ('←', '<'),
 ];
 
-impl Look {
+impl Theme {
     /// Returns the terminal colour and attributes for a text style.
-    pub(crate) fn style(self, tone: Tone) -> Style {
+    pub(crate) fn style(self, tone: TextStyle) -> Style {
         let plain = Style::new();
         let (true_color, palette, sixteen) = match tone {
-            Tone::Plain => return plain,
-            Tone::Bold => return plain.add_modifier(Modifier::BOLD),
-            Tone::Dim => return plain.add_modifier(Modifier::DIM),
-            Tone::Here => return plain.add_modifier(Modifier::REVERSED),
-            Tone::Bad | Tone::Minus => ((213, 94, 0), 166, Color::Red),
-            Tone::Fault => ((176, 132, 0), 136, Color::Magenta),
-            Tone::Lead => ((0, 135, 215), 32, Color::Blue),
-            Tone::Plus => ((0, 150, 105), 29, Color::Green),
-            Tone::Changed => ((204, 102, 170), 169, Color::Magenta),
+            TextStyle::Plain => return plain,
+            TextStyle::Bold => return plain.add_modifier(Modifier::BOLD),
+            TextStyle::Dim => return plain.add_modifier(Modifier::DIM),
+            TextStyle::Cursor => return plain.add_modifier(Modifier::REVERSED),
+            TextStyle::Violation | TextStyle::Removed => ((213, 94, 0), 166, Color::Red),
+            TextStyle::Fault => ((176, 132, 0), 136, Color::Magenta),
+            TextStyle::Leader => ((0, 135, 215), 32, Color::Blue),
+            TextStyle::Added => ((0, 150, 105), 29, Color::Green),
+            TextStyle::Changed => ((204, 102, 170), 169, Color::Magenta),
         };
-        let bold = matches!(tone, Tone::Bad | Tone::Lead);
+        let bold = matches!(tone, TextStyle::Violation | TextStyle::Leader);
         let plain = if bold { plain.add_modifier(Modifier::BOLD) } else { plain };
         match self.depth {
-            Depth::None => plain,
-            Depth::Sixteen => plain.fg(sixteen),
-            Depth::Palette => plain.fg(Color::Indexed(palette)),
-            Depth::True => plain.fg(Color::Rgb(true_color.0, true_color.1, true_color.2)),
+            ColorDepth::None => plain,
+            ColorDepth::Sixteen => plain.fg(sixteen),
+            ColorDepth::Palette => plain.fg(Color::Indexed(palette)),
+            ColorDepth::True => plain.fg(Color::Rgb(true_color.0, true_color.1, true_color.2)),
         }
     }
 
     /// Replaces all non-ASCII glyphs in `buffer` if the theme is ASCII-only.
-    pub(crate) fn finish(self, buffer: &mut Buffer) {
+    pub(crate) fn apply_ascii_fallback(self, buffer: &mut Buffer) {
         if !self.ascii {
             return;
         }
@@ -107,8 +107,8 @@ impl Look {
             let Some(glyph) = cell.symbol().chars().next().filter(|glyph| !glyph.is_ascii()) else {
                 continue;
             };
-            let other = ASCII.iter().find(|(known, _)| *known == glyph);
-            cell.set_char(other.map_or('?', |(_, ascii)| *ascii));
+            let fallback = ASCII_FALLBACKS.iter().find(|(unicode, _)| *unicode == glyph);
+            cell.set_char(fallback.map_or('?', |(_, ascii)| *ascii));
         }
     }
 }
@@ -127,11 +127,18 @@ mod tests {
     }
 
     #[test]
-    fn every_color_can_be_read_on_black_and_on_white() {
-        let look = Look { depth: Depth::True, ascii: false };
-        let tones = [Tone::Bad, Tone::Fault, Tone::Lead, Tone::Plus, Tone::Minus, Tone::Changed];
+    fn colors_have_enough_contrast_on_black_and_white() {
+        let theme = Theme { depth: ColorDepth::True, ascii: false };
+        let tones = [
+            TextStyle::Violation,
+            TextStyle::Fault,
+            TextStyle::Leader,
+            TextStyle::Added,
+            TextStyle::Removed,
+            TextStyle::Changed,
+        ];
         for tone in tones {
-            let Some(Color::Rgb(red, green, blue)) = look.style(tone).fg else {
+            let Some(Color::Rgb(red, green, blue)) = theme.style(tone).fg else {
                 panic!("{tone:?} has no colour")
             };
             let bright = luminance([red, green, blue]) + 0.05;

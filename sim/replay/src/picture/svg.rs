@@ -2,28 +2,29 @@
 
 use ratatui::buffer::{Buffer, Cell};
 use ratatui::style::{Color, Modifier};
-use squall_check::markup::escaped;
+use squall_check::markup::escape_markup;
 use std::fmt::Write;
 
-const WIDTH: f32 = 8.4;
-const HEIGHT: f32 = 17.0;
-const INK: &str = "#d8dee9";
-const PAPER: &str = "#15191f";
+const CELL_WIDTH: f32 = 8.4;
+const CELL_HEIGHT: f32 = 17.0;
+const FOREGROUND: &str = "#d8dee9";
+const BACKGROUND: &str = "#15191f";
 
 /// Converts a rendered frame to an SVG image in the colours of a dark terminal.
 #[must_use]
-pub fn as_svg(buffer: &Buffer) -> String {
+pub fn frame_to_svg(buffer: &Buffer) -> String {
     let (columns, rows) = (buffer.area.width, buffer.area.height);
-    let (width, height) = (f32::from(columns) * WIDTH + 16.0, f32::from(rows) * HEIGHT + 12.0);
+    let (width, height) =
+        (f32::from(columns) * CELL_WIDTH + 16.0, f32::from(rows) * CELL_HEIGHT + 12.0);
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\">\n\
          <style>text {{ font: 14px ui-monospace, monospace; white-space: pre }}</style>\n\
-         <rect width=\"100%\" height=\"100%\" fill=\"{PAPER}\"/>\n"
+         <rect width=\"100%\" height=\"100%\" fill=\"{BACKGROUND}\"/>\n"
     );
     for (y, row) in buffer.content.chunks(usize::from(columns).max(1)).enumerate() {
         let mut x = 0;
         for run in row.chunk_by(|one, other| one.style() == other.style()) {
-            cells(&mut svg, run, x, y);
+            write_cells(&mut svg, run, x, y);
             x += run.len();
         }
     }
@@ -31,35 +32,37 @@ pub fn as_svg(buffer: &Buffer) -> String {
 }
 
 /// Writes a sequence of adjacent cells that share one style.
-fn cells(svg: &mut String, run: &[Cell], column: usize, row: usize) {
+fn write_cells(svg: &mut String, run: &[Cell], column: usize, row: usize) {
     let text: String = run.iter().map(Cell::symbol).collect();
     let style = run.first().map(Cell::style).unwrap_or_default();
     let is = |modifier| style.add_modifier.contains(modifier);
     if text.trim().is_empty() && !is(Modifier::REVERSED) {
         return;
     }
-    let color = style.fg.and_then(hex).unwrap_or_else(|| INK.to_string());
-    let (x, y) = (8.0 + column as f32 * WIDTH, 6.0 + row as f32 * HEIGHT);
-    let width = run.len() as f32 * WIDTH;
-    let mut ink = color.clone();
+    let color = style.fg.and_then(color_to_hex).unwrap_or_else(|| FOREGROUND.to_string());
+    let (x, y) = (8.0 + column as f32 * CELL_WIDTH, 6.0 + row as f32 * CELL_HEIGHT);
+    let width = run.len() as f32 * CELL_WIDTH;
+    let mut text_color = color.clone();
     if is(Modifier::REVERSED) {
         let _ = write!(
             svg,
-            "<rect x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{HEIGHT}\" fill=\"{color}\"/>"
+            "<rect x=\"{x}\" y=\"{y}\" width=\"{width}\" height=\"{CELL_HEIGHT}\" \
+             fill=\"{color}\"/>"
         );
-        ink = PAPER.to_string();
+        text_color = BACKGROUND.to_string();
     }
     let weight = if is(Modifier::BOLD) { " font-weight=\"700\"" } else { "" };
     let faint = if is(Modifier::DIM) { " opacity=\"0.6\"" } else { "" };
     let _ = writeln!(
         svg,
-        "<text x=\"{x}\" y=\"{}\" textLength=\"{width}\" fill=\"{ink}\"{weight}{faint}>{}</text>",
+        "<text x=\"{x}\" y=\"{}\" textLength=\"{width}\" \
+         fill=\"{text_color}\"{weight}{faint}>{}</text>",
         y + 13.0,
-        escaped(&text)
+        escape_markup(&text)
     );
 }
 
-fn hex(color: Color) -> Option<String> {
+fn color_to_hex(color: Color) -> Option<String> {
     let (red, green, blue) = match color {
         Color::Rgb(red, green, blue) => (red, green, blue),
         Color::Indexed(166) | Color::Red => (213, 94, 0),

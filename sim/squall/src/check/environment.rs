@@ -6,50 +6,53 @@ use squall_explore::seeds;
 use std::path::{Path, PathBuf};
 
 /// Environment variable that makes every check run only the given seed.
-pub(super) const SEED: &str = "SQUALL_SEED";
+pub(super) const SEED_VAR: &str = "SQUALL_SEED";
 /// Environment variable that makes every check run the given range of seeds.
-const SEEDS: &str = "SQUALL_SEEDS";
+const SEEDS_VAR: &str = "SQUALL_SEEDS";
 /// Environment variable that sets how many seeds run in parallel.
-const JOBS: &str = "SQUALL_JOBS";
+const JOBS_VAR: &str = "SQUALL_JOBS";
 
 /// Returns the seeds that `SQUALL_SEED` or `SQUALL_SEEDS` specifies, if either is set.
-pub(super) fn wanted_seeds() -> Result<Option<Vec<u64>>, Failure> {
-    if let Some(text) = variable(SEED) {
-        let seed = seeds::seed(&text);
-        let seed = seed.map_err(|error| Failure::misused(format!("{SEED}: {error}")))?;
+pub(super) fn seed_override() -> Result<Option<Vec<u64>>, Failure> {
+    if let Some(text) = read_var(SEED_VAR) {
+        let seed = seeds::parse_seed(&text);
+        let seed = seed.map_err(|error| Failure::from_message(format!("{SEED_VAR}: {error}")))?;
         return Ok(Some(vec![seed]));
     }
-    if let Some(text) = variable(SEEDS) {
-        let range = seeds::range(&text);
-        let range = range.map_err(|error| Failure::misused(format!("{SEEDS} {text}: {error}")))?;
+    if let Some(text) = read_var(SEEDS_VAR) {
+        let range = seeds::parse_range(&text);
+        let range =
+            range.map_err(|error| Failure::from_message(format!("{SEEDS_VAR} {text}: {error}")))?;
         return Ok(Some(range.collect()));
     }
     Ok(None)
 }
 
 /// Returns the number of seeds to run in parallel: `SQUALL_JOBS`, or 1 by default.
-pub(super) fn jobs() -> Result<usize, Failure> {
-    let Some(text) = variable(JOBS) else { return Ok(1) };
+pub(super) fn job_count() -> Result<usize, Failure> {
+    let Some(text) = read_var(JOBS_VAR) else { return Ok(1) };
     match text.parse() {
         Ok(jobs) if jobs > 0 => Ok(jobs),
-        _ => Err(Failure::misused(format!("{JOBS}: expected a positive number such as 4, found `{text}`"))),
+        _ => Err(Failure::from_message(format!(
+            "{JOBS_VAR}: expected a positive number such as 4, found `{text}`"
+        ))),
     }
 }
 
 /// Returns the directory of the crate under test, or the current directory if the test does not run
 /// under Cargo.
-pub(super) fn manifest() -> PathBuf {
-    variable("CARGO_MANIFEST_DIR").map(PathBuf::from).unwrap_or_default()
+pub(super) fn manifest_dir() -> PathBuf {
+    read_var("CARGO_MANIFEST_DIR").map(PathBuf::from).unwrap_or_default()
 }
 
 /// Returns the name of the Cargo package under test.
-pub(super) fn package() -> Option<String> {
-    variable("CARGO_PKG_NAME")
+pub(super) fn package_name() -> Option<String> {
+    read_var("CARGO_PKG_NAME")
 }
 
 /// Returns the name of the running test. The name comes from the `--exact` filter if the test has
 /// its own process, and otherwise from the thread name.
-pub(super) fn test() -> Option<String> {
+pub(super) fn test_name() -> Option<String> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if arguments.iter().any(|argument| argument == "--exact") {
         let mut names = arguments.into_iter().filter(|argument| !argument.starts_with("--"));
@@ -63,27 +66,27 @@ pub(super) fn test() -> Option<String> {
 
 /// Returns the target directory that contains the test binary, identified by Cargo's `CACHEDIR.TAG`
 /// file.
-pub(super) fn target() -> PathBuf {
-    let program = std::env::current_exe().unwrap_or_default();
-    let marked = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").is_file());
-    marked.map_or_else(|| manifest().join("target"), Path::to_path_buf)
+pub(super) fn target_dir() -> PathBuf {
+    let executable = std::env::current_exe().unwrap_or_default();
+    let marked = executable.ancestors().find(|dir| dir.join("CACHEDIR.TAG").is_file());
+    marked.map_or_else(|| manifest_dir().join("target"), Path::to_path_buf)
 }
 
 /// Returns the command that reruns this test with the given environment variable assignment.
-pub(super) fn command(assignment: &str) -> String {
-    let runner = if variable("NEXTEST").is_some() { "nextest run" } else { "test" };
-    let package = package().map(|name| format!(" -p {name}")).unwrap_or_default();
-    let test = test().map(|name| format!(" {name}")).unwrap_or_default();
+pub(super) fn rerun_command(assignment: &str) -> String {
+    let runner = if read_var("NEXTEST").is_some() { "nextest run" } else { "test" };
+    let package = package_name().map(|name| format!(" -p {name}")).unwrap_or_default();
+    let test = test_name().map(|name| format!(" {name}")).unwrap_or_default();
     format!("{assignment} cargo {runner}{package}{test}")
 }
 
 /// Returns the command that starts a CLI for this crate's protocols: the crate's own binary if it
 /// has the `cli` feature that `squall new` generates, and `squall` otherwise.
-pub(super) fn program() -> String {
-    let settings = std::fs::read_to_string(manifest().join("Cargo.toml")).unwrap_or_default();
-    let has_feature = settings.lines().any(|line| line.starts_with("cli ="));
-    match package() {
-        Some(package) if has_feature && manifest().join("src/main.rs").is_file() => {
+pub(super) fn cli_command() -> String {
+    let cargo_toml = std::fs::read_to_string(manifest_dir().join("Cargo.toml")).unwrap_or_default();
+    let has_feature = cargo_toml.lines().any(|line| line.starts_with("cli ="));
+    match package_name() {
+        Some(package) if has_feature && manifest_dir().join("src/main.rs").is_file() => {
             format!("cargo run -p {package} --features cli --")
         }
         _ => "squall".to_string(),
@@ -91,6 +94,6 @@ pub(super) fn program() -> String {
 }
 
 #[expect(clippy::disallowed_methods, reason = "environment variables never reach a run")]
-pub(super) fn variable(name: &str) -> Option<String> {
+pub(super) fn read_var(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }

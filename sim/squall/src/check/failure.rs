@@ -1,12 +1,12 @@
 //! Formats the message of a failing test: the problem, the seed and the command that reproduces it.
 
 use super::environment;
-use super::evidence::Evidence;
+use super::evidence::Diagnostics;
 use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
-use squall_engine::sim::Oversight;
+use squall_engine::sim::ProtocolWarning;
 use squall_explore::determinism::Difference;
-use squall_explore::{Gap, Ran};
+use squall_explore::{FinishedRun, Gap};
 use std::fmt;
 
 /// The explanation that is printed when two runs of the same plan differ.
@@ -15,7 +15,7 @@ pub(super) const NOT_DETERMINISTIC: &str = "\
     run, such as the order of a HashMap, a clock, an address or a static";
 
 /// Width of the label column, in characters.
-const LABEL: usize = 8;
+const LABEL_WIDTH: usize = 8;
 
 /// A test failure, with all the text that the panic message contains.
 #[derive(Debug)]
@@ -23,73 +23,76 @@ pub(super) struct Failure {
     headline: String,
     lines: Vec<String>,
     story: Vec<String>,
-    rows: Vec<Row>,
+    rows: Vec<LabelledRow>,
 }
 
 /// A labelled file path or follow-up command at the end of a failure message.
 #[derive(Debug)]
-pub(super) struct Row(&'static str, String);
+pub(super) struct LabelledRow(&'static str, String);
 
-impl Row {
-    pub(super) fn new(label: &'static str, text: impl Into<String>) -> Row {
-        Row(label, text.into())
+impl LabelledRow {
+    pub(super) fn new(label: &'static str, text: impl Into<String>) -> LabelledRow {
+        LabelledRow(label, text.into())
     }
 }
 
 /// Statistics that are reported when no run violated the property that the test expects to fail.
 #[derive(Debug, Default)]
-pub(super) struct Unfound {
+pub(super) struct SearchStats {
     pub(super) seeds: usize,
     pub(super) undecided: usize,
     /// The first protocol warning, which may explain why no violation occurred.
-    pub(super) mistake: Option<String>,
+    pub(super) warning: Option<String>,
 }
 
 impl Failure {
     /// Creates a failure that has only a headline, typically for an error in the test's own setup.
-    pub(super) fn misused(headline: impl Into<String>) -> Failure {
+    pub(super) fn from_message(headline: impl Into<String>) -> Failure {
         let headline = headline.into();
         Failure { headline, lines: Vec::new(), story: Vec::new(), rows: Vec::new() }
     }
 
-    pub(super) fn scenario(error: ScenarioError) -> Failure {
-        Failure::misused(error.to_string())
+    pub(super) fn invalid_scenario(error: ScenarioError) -> Failure {
+        Failure::from_message(error.to_string())
     }
 
     /// Creates the failure for a run that violated a property, was undecided or reached a limit.
-    pub(super) fn not_passed(ran: &Ran) -> Failure {
-        let (name, seed) = (&ran.plan.name, ran.plan.seed);
-        let what = match &ran.report.outcome.ending {
+    pub(super) fn from_failed_run(run: &FinishedRun) -> Failure {
+        let (name, seed) = (&run.plan.name, run.plan.seed);
+        let summary = match &run.report.outcome.ending {
             Ending::Passed => unreachable!("the run must not have passed"),
             Ending::Violated(violation) if violation.property == "panic" => "panic".to_string(),
             Ending::Violated(violation) => format!("{} violated", violation.property),
             Ending::Undecided(_) => "undecided".to_string(),
             Ending::OutOfSteps(_) => "out of steps".to_string(),
         };
-        Failure::of(ran, format!("{name}: {what} in seed {seed}"))
+        Failure::with_run_details(run, format!("{name}: {summary} in seed {seed}"))
     }
 
     /// Creates the failure for a run that violated a different property than the test expects.
-    pub(super) fn unexpected(ran: &Ran, expected: &str) -> Failure {
-        let (name, seed) = (&ran.plan.name, ran.plan.seed);
-        let broken = match &ran.report.outcome.ending {
+    pub(super) fn unexpected_violation(run: &FinishedRun, expected: &str) -> Failure {
+        let (name, seed) = (&run.plan.name, run.plan.seed);
+        let signature = match &run.report.outcome.ending {
             Ending::Violated(violation) => violation.signature(),
             _ => unreachable!("the run must have ended in a violation"),
         };
-        Failure::of(ran, format!("{name}: {broken} violated in seed {seed}, expected {expected}"))
+        Failure::with_run_details(
+            run,
+            format!("{name}: {signature} violated in seed {seed}, expected {expected}"),
+        )
     }
 
     /// Creates the failure for an expected violation that no run produced.
-    pub(super) fn not_found(name: &str, property: &str, unfound: Unfound) -> Failure {
-        let Unfound { seeds, undecided, mistake } = unfound;
+    pub(super) fn violation_not_found(name: &str, property: &str, stats: SearchStats) -> Failure {
+        let SearchStats { seeds, undecided, warning } = stats;
         let headline = format!("{name}: expected {property} to be violated, but it never was");
-        let mut failure = Failure::misused(headline);
+        let mut failure = Failure::from_message(headline);
         let undecided = match undecided {
             0 => String::new(),
             undecided => format!(", {undecided} of them undecided"),
         };
         failure.lines.push(format!("{seeds} seeds ran{undecided}"));
-        failure.lines.extend(mistake);
+        failure.lines.extend(warning);
         failure.lines.push(
             "try more seeds, more clients or other faults: `squall help guide checks`".to_string(),
         );
@@ -99,85 +102,90 @@ impl Failure {
     /// Creates the failure for runs that passed but were vacuous. `runs` describes them, such as
     /// `20 seeds`.
     pub(super) fn vacuous(name: &str, runs: &str, gaps: &[Gap]) -> Failure {
-        let mut failure = Failure::misused(format!("{name}: vacuous: {runs} passed, but"));
-        failure.lines.extend(gaps.iter().map(Gap::sentence));
+        let mut failure = Failure::from_message(format!("{name}: vacuous: {runs} passed, but"));
+        failure.lines.extend(gaps.iter().map(Gap::message));
         failure
     }
 
     /// Adds the first events of a seed's run to the failure message.
-    pub(super) fn beginning_with(mut self, seed: u64, events: Vec<String>) -> Failure {
+    pub(super) fn with_first_events(mut self, seed: u64, events: Vec<String>) -> Failure {
         self.story = vec![format!("  seed {seed} begins with:"), String::new()];
         self.story.extend(events);
-        self.rows.push(again(seed));
+        self.rows.push(rerun_row(seed));
         self
     }
 
     /// Creates the failure for a run that passed but raised a protocol warning.
-    pub(super) fn likely_mistake(ran: &Ran, mistake: &Oversight) -> Failure {
-        let (name, seed) = (&ran.plan.name, ran.plan.seed);
-        let Oversight { reason, event, .. } = mistake;
-        let mut failure = Failure::of(ran, format!("{name}: {reason} at {event} in seed {seed}"));
+    pub(super) fn from_protocol_warning(run: &FinishedRun, warning: &ProtocolWarning) -> Failure {
+        let (name, seed) = (&run.plan.name, run.plan.seed);
+        let ProtocolWarning { reason, event, .. } = warning;
+        let mut failure =
+            Failure::with_run_details(run, format!("{name}: {reason} at {event} in seed {seed}"));
         failure.lines.push(format!("if this is intended, add `.allow(\"{reason}\")`"));
         failure
     }
 
     /// Creates the failure for a plan whose second run differed from the first.
-    pub(super) fn not_deterministic(ran: &Ran, difference: &Difference) -> Failure {
-        let (name, seed) = (&ran.plan.name, ran.plan.seed);
-        let mut failure = Failure::of(ran, format!("{name}: seed {seed} is not deterministic"));
+    pub(super) fn nondeterministic_run(run: &FinishedRun, difference: &Difference) -> Failure {
+        let (name, seed) = (&run.plan.name, run.plan.seed);
+        let mut failure =
+            Failure::with_run_details(run, format!("{name}: seed {seed} is not deterministic"));
         failure.lines = vec![NOT_DETERMINISTIC.to_string()];
         let mut runs = difference.summaries.clone();
         if let Some((event, descriptions)) = &difference.event {
             failure.lines.push(format!("first difference at {event}"));
             runs = descriptions.clone().map(|line| line.unwrap_or("the run has ended".to_string()));
         }
-        let [one, another] = runs;
-        failure.lines.extend([format!("  one run  {one}"), format!("  another  {another}")]);
+        let [first, second] = runs;
+        failure.lines.extend([format!("  one run  {first}"), format!("  another  {second}")]);
         failure
     }
 
-    fn of(ran: &Ran, headline: String) -> Failure {
-        let mut lines = match &ran.report.outcome.ending {
+    fn with_run_details(run: &FinishedRun, headline: String) -> Failure {
+        let mut lines = match &run.report.outcome.ending {
             Ending::Passed => Vec::new(),
-            Ending::Undecided(why) | Ending::OutOfSteps(why) => vec![why.clone()],
+            Ending::Undecided(reason) | Ending::OutOfSteps(reason) => vec![reason.clone()],
             Ending::Violated(violation) => vec![
                 violation.sentence.clone(),
                 format!("{} at event {}", violation.reason, violation.event),
             ],
         };
-        lines.extend(ran.report.outcome.oversights.iter().map(mistake));
-        lines.extend(ran.panicked_at.iter().map(|place| format!("panicked at {place}")));
-        for (key, value) in &ran.plan.varied {
+        lines.extend(run.report.outcome.oversights.iter().map(format_warning));
+        lines.extend(run.panicked_at.iter().map(|location| format!("panicked at {location}")));
+        for (key, value) in &run.plan.varied {
             lines.push(format!("varied: {key} = {value}"));
         }
-        Failure { headline, lines, story: Vec::new(), rows: vec![again(ran.plan.seed)] }
+        Failure { headline, lines, story: Vec::new(), rows: vec![rerun_row(run.plan.seed)] }
     }
 
     /// Adds the shrunk run, its story and the paths of its files to the failure message.
-    pub(super) fn with(mut self, evidence: Evidence) -> Failure {
-        self.story.extend(evidence.story);
-        self.rows.extend(evidence.rows);
+    pub(super) fn with_diagnostics(mut self, diagnostics: Diagnostics) -> Failure {
+        self.story.extend(diagnostics.story);
+        self.rows.extend(diagnostics.rows);
         self
     }
 
     /// Adds a row that states whether and where the failing seed was saved.
-    pub(super) fn saved(mut self, place: String) -> Failure {
-        self.rows.push(Row::new("saved", place));
+    pub(super) fn with_save_status(mut self, status: String) -> Failure {
+        self.rows.push(LabelledRow::new("saved", status));
         self
     }
 }
 
-fn again(seed: u64) -> Row {
-    Row::new("again", environment::command(&format!("{}={seed}", environment::SEED)))
+fn rerun_row(seed: u64) -> LabelledRow {
+    LabelledRow::new(
+        "again",
+        environment::rerun_command(&format!("{}={seed}", environment::SEED_VAR)),
+    )
 }
 
 /// Formats a protocol warning on one line, with its first event and repeat count.
-pub(super) fn mistake(found: &Oversight) -> String {
-    let Oversight { sentence, event, times, .. } = found;
+pub(super) fn format_warning(warning: &ProtocolWarning) -> String {
+    let ProtocolWarning { sentence: message, event, times, .. } = warning;
     match times {
-        1 => format!("{sentence} ({event})"),
-        2 => format!("{sentence} ({event}, and once more)"),
-        _ => format!("{sentence} ({event}, and {} more times)", times - 1),
+        1 => format!("{message} ({event})"),
+        2 => format!("{message} ({event}, and once more)"),
+        _ => format!("{message} ({event}, and {} more times)", times - 1),
     }
 }
 
@@ -190,8 +198,8 @@ impl fmt::Display for Failure {
         if !self.story.is_empty() {
             write!(f, "\n\n{}\n", self.story.join("\n"))?;
         }
-        for Row(label, text) in &self.rows {
-            write!(f, "\n  {label:<LABEL$}{text}")?;
+        for LabelledRow(label, text) in &self.rows {
+            write!(f, "\n  {label:<LABEL_WIDTH$}{text}")?;
         }
         Ok(())
     }

@@ -5,14 +5,14 @@
 
 use super::environment;
 use squall_engine::subject::Subject;
-use squall_explore::isolated::{Asked, Isolated, answered};
-use squall_explore::watch::PATIENCE;
-use squall_explore::worker::{Lost, answer, asked, watchdog};
+use squall_explore::isolated::{Isolated, RunRequest, handle_request};
+use squall_explore::watch::DEFAULT_TIMEOUT;
+use squall_explore::worker::{WorkerFailure, exit_on_hang_watchdog, format_response, read_request};
 use std::io::Write;
 use std::process::Command;
 
 /// Environment variable that marks a test process as a worker. Its value is the protocol's name.
-const WORKER: &str = "SQUALL_WORKER";
+const WORKER_VAR: &str = "SQUALL_WORKER";
 
 /// Wraps a protocol so that each run executes in a separate process. In a worker process for that
 /// protocol, runs the requested plan and exits instead.
@@ -20,32 +20,33 @@ const WORKER: &str = "SQUALL_WORKER";
 /// # Panics
 /// Panics if the name of the current test cannot be determined.
 #[track_caller]
-pub(super) fn isolated(subject: &'static dyn Subject) -> &'static dyn Subject {
+pub(super) fn isolate_subject(subject: &'static dyn Subject) -> &'static dyn Subject {
     let protocol = subject.facts().protocol;
-    if environment::variable(WORKER).as_deref() == Some(protocol) {
-        work(subject);
+    if environment::read_var(WORKER_VAR).as_deref() == Some(protocol) {
+        run_worker(subject);
     }
-    let Some(test) = environment::test() else {
+    let Some(test) = environment::test_name() else {
         panic!("`isolate` cannot determine the name of this test: use at least two test threads");
     };
     let command = move || {
-        let program = std::env::current_exe()
-            .map_err(|error| Lost::Ended(format!("cannot locate the test executable: {error}")))?;
+        let program = std::env::current_exe().map_err(|error| {
+            WorkerFailure::Ended(format!("cannot locate the test executable: {error}"))
+        })?;
         let mut command = Command::new(program);
         command.args([&test, "--exact", "--nocapture", "--include-ignored"]);
-        command.env(WORKER, protocol);
+        command.env(WORKER_VAR, protocol);
         Ok(command)
     };
     // The leak is small, because each test creates its check only once.
-    Box::leak(Box::new(Isolated::new(subject, PATIENCE, command)))
+    Box::leak(Box::new(Isolated::new(subject, DEFAULT_TIMEOUT, command)))
 }
 
 /// Runs the request from stdin, prints the response and exits the process.
-fn work(subject: &dyn Subject) -> ! {
-    let asked: Asked = asked().expect("the parent process sends a valid request");
-    let mut watchdog = watchdog(asked.patience);
-    let said = answer(&answered(subject, asked, &mut watchdog));
+fn run_worker(subject: &dyn Subject) -> ! {
+    let request: RunRequest = read_request().expect("the parent process sends a valid request");
+    let mut watchdog = exit_on_hang_watchdog(request.patience);
+    let response = format_response(&handle_request(subject, request, &mut watchdog));
     // Ignore write errors, because the parent process may have exited.
-    let _ = writeln!(std::io::stdout().lock(), "{said}");
+    let _ = writeln!(std::io::stdout().lock(), "{response}");
     std::process::exit(0);
 }

@@ -10,14 +10,14 @@ mod runs;
 pub mod strategies;
 mod vacuity;
 
-use failure::{Failure, Unfound};
-use regressions::Regressions;
+use failure::{Failure, SearchStats};
+use regressions::RegressionFile;
 use squall_engine::protocol::Protocol;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
 use squall_engine::sim::Violation;
-use squall_engine::subject::{Of, Planner, Subject};
-use squall_explore::Ran;
+use squall_engine::subject::{Planner, ProtocolSubject, Subject};
+use squall_explore::FinishedRun;
 use squall_explore::repro::Origin;
 use std::path::{Path, PathBuf};
 
@@ -34,19 +34,19 @@ use std::path::{Path, PathBuf};
 /// ```
 pub fn check<P: Protocol>() -> Check {
     Check {
-        subject: const { &Of::<P>::new() },
+        subject: const { &ProtocolSubject::<P>::new() },
         source: None,
         name: None,
         settings: Vec::new(),
         seeds: Vec::new(),
         regressions: None,
         allowed: Vec::new(),
-        rerun_every: RERUN_EVERY,
+        rerun_every: DEFAULT_RERUN_INTERVAL,
     }
 }
 
 /// By default, one in this many seeds is run twice to check determinism.
-const RERUN_EVERY: u32 = 32;
+const DEFAULT_RERUN_INTERVAL: u32 = 32;
 
 /// A builder for a test that runs a protocol in a scenario under many seeds. Created by
 /// [`check()`].
@@ -114,15 +114,15 @@ impl Check {
 
     /// Sets the directory in which failing seeds are saved. The default is `regressions` next to
     /// the scenario file, or in the crate root if the scenario is given as text.
-    pub fn regressions(self, folder: impl Into<PathBuf>) -> Check {
-        Check { regressions: Some(folder.into()), ..self }
+    pub fn regressions(self, dir: impl Into<PathBuf>) -> Check {
+        Check { regressions: Some(dir.into()), ..self }
     }
 
     /// Allows a protocol warning that would otherwise fail the test: `message-to-nobody`,
     /// `timer-unhandled` or `answers-unheard`. Like `checks.allow`, this method can also waive a
     /// vacuity rule such as `no-faults`.
-    pub fn allow(mut self, mistake: &str) -> Check {
-        self.allowed.push(mistake.to_string());
+    pub fn allow(mut self, warning: &str) -> Check {
+        self.allowed.push(warning.to_string());
         self
     }
 
@@ -149,13 +149,13 @@ impl Check {
     /// thread.
     #[track_caller]
     pub fn isolate(self) -> Check {
-        Check { subject: isolated::isolated(self.subject), ..self }
+        Check { subject: isolated::isolate_subject(self.subject), ..self }
     }
 
     /// The former name of [`Check::allow`].
     #[doc(hidden)]
-    pub fn overlook(self, mistake: &str) -> Check {
-        self.allow(mistake)
+    pub fn overlook(self, warning: &str) -> Check {
+        self.allow(warning)
     }
 
     /// The former name of [`Check::check_determinism_every`].
@@ -217,142 +217,153 @@ impl Check {
     /// Panics if the scenario is invalid or there are no seeds.
     #[track_caller]
     pub fn outcomes(self) -> impl Iterator<Item = (u64, Outcome)> {
-        let ready = match self.ready() {
-            Ok(ready) => ready,
+        let prepared = match self.prepare() {
+            Ok(prepared) => prepared,
             Err(failure) => panic!("{failure}"),
         };
-        let Ready { planner, seeds, .. } = ready;
-        let mut executor = runs::executor(planner.subject());
-        seeds.into_iter().map(move |seed| match runs::one(&planner, seed, &mut executor) {
-            Ok(ran) => (seed, ran.report.outcome),
+        let PreparedCheck { planner, seeds, .. } = prepared;
+        let mut executor = runs::new_executor(planner.subject());
+        seeds.into_iter().map(move |seed| match runs::run_seed(&planner, seed, &mut executor) {
+            Ok(run) => (seed, run.report.outcome),
             Err(failure) => panic!("{failure}"),
         })
     }
 
     fn try_holds(self) -> Result<(), Failure> {
-        let ready = self.ready()?;
-        let seeds = ready.regressions_first()?;
-        let mut coverage = vacuity::coverage(&ready.planner, &ready.allowed);
+        let prepared = self.prepare()?;
+        let seeds = prepared.seeds_with_regressions_first()?;
+        let mut coverage = vacuity::empty_coverage(&prepared.planner, &prepared.allowed);
         let mut runs = 0;
-        runs::each(&ready.planner, &seeds, ready.jobs, |ran| {
+        runs::run_seeds(&prepared.planner, &seeds, prepared.jobs, |run| {
             // If the test has a single seed, exclude the regression seeds so that the vacuity rules
             // still see one seed.
-            if ready.seeds.len() > 1 || ready.seeds == [ran.plan.seed] {
-                coverage.add(&ran);
+            if prepared.seeds.len() > 1 || prepared.seeds == [run.plan.seed] {
+                coverage.add_run(&run);
             }
-            ready.check_determinism(&ran, runs)?;
+            prepared.check_determinism(&run, runs)?;
             runs += 1;
-            ready.check_passed(&ran)
+            prepared.check_passed(&run)
         })?;
-        let gaps = vacuity::judge(ready.name(), &coverage);
+        let gaps = vacuity::check_vacuity(prepared.scenario_name(), &coverage);
         if gaps.is_empty() {
             // This output is visible with `cargo test -- --nocapture`.
-            let never: Vec<String> = coverage.never().iter().map(ToString::to_string).collect();
+            let never: Vec<String> = coverage.uncovered().iter().map(ToString::to_string).collect();
             if !never.is_empty() {
-                println!("{}: never in {} seeds: {}", ready.name(), seeds.len(), never.join(", "));
+                println!(
+                    "{}: never in {} seeds: {}",
+                    prepared.scenario_name(),
+                    seeds.len(),
+                    never.join(", ")
+                );
             }
             return Ok(());
         }
-        let first =
-            runs::one(&ready.planner, seeds[0], &mut runs::executor(ready.planner.subject()))?;
-        let beginning = evidence::beginning(ready.planner.subject(), &first);
+        let first = runs::run_seed(
+            &prepared.planner,
+            seeds[0],
+            &mut runs::new_executor(prepared.planner.subject()),
+        )?;
+        let first_events = evidence::format_first_events(prepared.planner.subject(), &first);
         let failure = Failure::vacuous(&first.plan.name, &format!("{} seeds", seeds.len()), &gaps);
-        Err(ready.with_evidence(&first, failure.beginning_with(seeds[0], beginning)))
+        Err(prepared.attach_diagnostics(&first, failure.with_first_events(seeds[0], first_events)))
     }
 
     fn try_finds(self, property: &str) -> Result<Vec<u64>, Failure> {
-        let ready = self.ready()?;
+        let prepared = self.prepare()?;
         let (mut found, mut other_reason) = (Vec::new(), None);
-        let mut is_name = false;
-        let mut unfound = Unfound { seeds: ready.seeds.len(), ..Unfound::default() };
+        let mut is_property_name = false;
+        let mut stats = SearchStats { seeds: prepared.seeds.len(), ..SearchStats::default() };
         let mut runs = 0;
-        runs::each(&ready.planner, &ready.seeds, ready.jobs, |ran| {
-            ready.check_determinism(&ran, runs)?;
+        runs::run_seeds(&prepared.planner, &prepared.seeds, prepared.jobs, |run| {
+            prepared.check_determinism(&run, runs)?;
             runs += 1;
-            if unfound.mistake.is_none() {
-                unfound.mistake = ran.report.outcome.oversights.first().map(failure::mistake);
+            if stats.warning.is_none() {
+                stats.warning = run.report.outcome.oversights.first().map(failure::format_warning);
             }
-            let violation = match &ran.report.outcome.ending {
+            let violation = match &run.report.outcome.ending {
                 Ending::Passed => return Ok(()),
                 Ending::Undecided(_) | Ending::OutOfSteps(_) => {
-                    unfound.undecided += 1;
+                    stats.undecided += 1;
                     return Ok(());
                 }
                 Ending::Violated(violation) => violation,
             };
-            match compare(violation, property) {
-                Found::Wanted => {
-                    is_name |= violation.property == property;
-                    found.push(ran.plan.seed);
+            match match_violation(violation, property) {
+                ViolationMatch::Expected => {
+                    is_property_name |= violation.property == property;
+                    found.push(run.plan.seed);
                 }
-                Found::OtherReason => {
-                    other_reason.get_or_insert(ran);
+                ViolationMatch::OtherReason => {
+                    other_reason.get_or_insert(run);
                 }
-                Found::OtherProperty => return Err(ready.unexpected(&ran, property)),
+                ViolationMatch::OtherProperty => {
+                    return Err(prepared.unexpected_violation(&run, property));
+                }
             }
             Ok(())
         })?;
         if found.is_empty() {
-            return Err(Failure::not_found(ready.name(), property, unfound));
+            return Err(Failure::violation_not_found(prepared.scenario_name(), property, stats));
         }
         // A name such as `order/strict` can be a separate property rather than a reason code of
         // `order`. In that case a violation of `order` is unexpected.
         match other_reason {
-            Some(ran) if is_name => Err(ready.unexpected(&ran, property)),
+            Some(run) if is_property_name => Err(prepared.unexpected_violation(&run, property)),
             _ => Ok(found),
         }
     }
 
-    fn source(&self) -> Result<Source<'_>, Failure> {
+    fn scenario_source(&self) -> Result<ScenarioSource<'_>, Failure> {
         match &self.source {
-            Some(source) => Source::parse(source),
-            None => Err(Failure::misused("no scenario: add `.scenario(text or file)`")),
+            Some(source) => ScenarioSource::parse(source),
+            None => Err(Failure::from_message("no scenario: add `.scenario(text or file)`")),
         }
     }
 
     /// Loads the scenario, applies the overrides and validates the result.
-    fn planner(&self) -> Result<Planner<'static>, Failure> {
-        let mut document = self.document(&self.source()?)?;
+    fn build_planner(&self) -> Result<Planner<'static>, Failure> {
+        let mut document = self.load_document(&self.scenario_source()?)?;
         for assignment in &self.settings {
-            document.set(assignment).map_err(Failure::scenario)?;
+            document.set(assignment).map_err(Failure::invalid_scenario)?;
         }
-        Planner::new(self.subject, document).map_err(Failure::scenario)
+        Planner::new(self.subject, document).map_err(Failure::invalid_scenario)
     }
 
     /// Validates the scenario and determines which seeds to run.
-    fn ready(self) -> Result<Ready, Failure> {
-        let (planner, source) = (self.planner()?, self.source()?);
-        let wanted = environment::wanted_seeds()?;
-        let seeds = wanted.unwrap_or_else(|| self.seeds.clone());
+    fn prepare(self) -> Result<PreparedCheck, Failure> {
+        let (planner, source) = (self.build_planner()?, self.scenario_source()?);
+        let seed_override = environment::seed_override()?;
+        let seeds = seed_override.unwrap_or_else(|| self.seeds.clone());
         if seeds.is_empty() {
-            return Err(Failure::misused("no seeds: add `.seeds(0..500)` or `.seed(7)`"));
+            return Err(Failure::from_message("no seeds: add `.seeds(0..500)` or `.seed(7)`"));
         }
-        let folder = self.regressions.clone();
-        let folder = folder.unwrap_or_else(|| source.folder().join("regressions"));
-        let name = source.name().or(self.name.clone()).or_else(environment::test);
+        let dir = self.regressions.clone();
+        let dir = dir.unwrap_or_else(|| source.base_dir().join("regressions"));
+        let name = source.file_stem().or(self.name.clone()).or_else(environment::test_name);
         let name = name.unwrap_or_else(|| self.subject.facts().protocol.to_string());
-        Ok(Ready {
+        Ok(PreparedCheck {
             planner,
             seeds,
-            regressions: Regressions::new(folder, &name, &self.settings),
+            regressions: RegressionFile::new(dir, &name, &self.settings),
             settings: self.settings,
-            jobs: environment::jobs()?,
+            jobs: environment::job_count()?,
             allowed: self.allowed,
             rerun_every: self.rerun_every,
         })
     }
 
-    fn document(&self, source: &Source<'_>) -> Result<Document, Failure> {
+    fn load_document(&self, source: &ScenarioSource<'_>) -> Result<Document, Failure> {
         let protocol = self.subject.facts().protocol;
         let parse = |name: &str, text: &str| {
             let name = self.name.as_deref().unwrap_or(name);
-            Document::parse_in_test(name, text, protocol).map_err(Failure::scenario)
+            Document::parse_in_test(name, text, protocol).map_err(Failure::invalid_scenario)
         };
         match source {
-            Source::Text(text) => parse("scenario", text),
-            Source::File(path) => {
-                let read = std::fs::read_to_string(environment::manifest().join(path));
-                let text = read.map_err(|error| Failure::misused(format!("{path}: {error}")))?;
+            ScenarioSource::Text(text) => parse("scenario", text),
+            ScenarioSource::File(path) => {
+                let read = std::fs::read_to_string(environment::manifest_dir().join(path));
+                let text =
+                    read.map_err(|error| Failure::from_message(format!("{path}: {error}")))?;
                 parse(path, &text)
             }
         }
@@ -360,40 +371,40 @@ impl Check {
 }
 
 /// A scenario given either as inline text or as a file path.
-enum Source<'a> {
+enum ScenarioSource<'a> {
     Text(&'a str),
     File(&'a str),
 }
 
-impl<'a> Source<'a> {
-    fn parse(source: &'a str) -> Result<Source<'a>, Failure> {
+impl<'a> ScenarioSource<'a> {
+    fn parse(source: &'a str) -> Result<ScenarioSource<'a>, Failure> {
         if source.contains(['\n', '=']) {
-            return Ok(Source::Text(source));
+            return Ok(ScenarioSource::Text(source));
         }
         if source.ends_with(".toml") {
-            return Ok(Source::File(source));
+            return Ok(ScenarioSource::File(source));
         }
-        Err(Failure::misused(format!(
+        Err(Failure::from_message(format!(
             "`{source}` is neither the text of a scenario nor the path of a .toml file"
         )))
     }
 
     /// Returns the directory of the scenario file, or the crate root for an inline scenario.
-    fn folder(&self) -> PathBuf {
+    fn base_dir(&self) -> PathBuf {
         match self {
-            Source::Text(_) => environment::manifest(),
-            Source::File(path) => {
-                let file = environment::manifest().join(path);
+            ScenarioSource::Text(_) => environment::manifest_dir(),
+            ScenarioSource::File(path) => {
+                let file = environment::manifest_dir().join(path);
                 file.parent().map(Path::to_path_buf).unwrap_or_default()
             }
         }
     }
 
     /// Returns the scenario's file name without its extension.
-    fn name(&self) -> Option<String> {
+    fn file_stem(&self) -> Option<String> {
         match self {
-            Source::Text(_) => None,
-            Source::File(path) => {
+            ScenarioSource::Text(_) => None,
+            ScenarioSource::File(path) => {
                 Path::new(path).file_stem().map(|stem| stem.to_string_lossy().into_owned())
             }
         }
@@ -402,8 +413,8 @@ impl<'a> Source<'a> {
 
 /// How a violation compares with the violation that a test expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Found {
-    Wanted,
+enum ViolationMatch {
+    Expected,
     /// The expected property was violated, but with a different reason code.
     OtherReason,
     OtherProperty,
@@ -411,85 +422,89 @@ enum Found {
 
 /// Compares a violation with an expected property, which may include a reason code
 /// (`linearizable/stale-read`).
-fn compare(violation: &Violation, wanted: &str) -> Found {
-    if violation.property == wanted || violation.signature() == wanted {
-        return Found::Wanted;
+fn match_violation(violation: &Violation, expected: &str) -> ViolationMatch {
+    if violation.property == expected || violation.signature() == expected {
+        return ViolationMatch::Expected;
     }
-    match wanted.strip_prefix(&violation.property) {
-        Some(rest) if rest.starts_with('/') => Found::OtherReason,
-        _ => Found::OtherProperty,
+    match expected.strip_prefix(&violation.property) {
+        Some(rest) if rest.starts_with('/') => ViolationMatch::OtherReason,
+        _ => ViolationMatch::OtherProperty,
     }
 }
 
 /// A validated scenario together with the seeds and settings for running it.
-struct Ready {
+struct PreparedCheck {
     planner: Planner<'static>,
     seeds: Vec<u64>,
     settings: Vec<String>,
-    regressions: Regressions,
+    regressions: RegressionFile,
     jobs: usize,
     allowed: Vec<String>,
     rerun_every: u32,
 }
 
-impl Ready {
+impl PreparedCheck {
     /// Reruns the plan and compares the two runs if `index` is a multiple of the rerun interval.
-    fn check_determinism(&self, ran: &Ran, index: u32) -> Result<(), Failure> {
+    fn check_determinism(&self, run: &FinishedRun, index: u32) -> Result<(), Failure> {
         if self.rerun_every > 0 && index.is_multiple_of(self.rerun_every) {
-            runs::check_determinism(self.planner.subject(), ran)?;
+            runs::check_determinism(self.planner.subject(), run)?;
         }
         Ok(())
     }
 
     /// Returns an error if the run did not pass or raised a protocol warning that is not allowed.
-    fn check_passed(&self, ran: &Ran) -> Result<(), Failure> {
-        match &ran.report.outcome.ending {
+    fn check_passed(&self, run: &FinishedRun) -> Result<(), Failure> {
+        match &run.report.outcome.ending {
             Ending::Passed => {}
             Ending::Undecided(_) | Ending::OutOfSteps(_) => {
-                return Err(self.with_evidence(ran, Failure::not_passed(ran)));
+                return Err(self.attach_diagnostics(run, Failure::from_failed_run(run)));
             }
             Ending::Violated(violation) => {
-                let why = format!("{}: {}", violation.signature(), violation.sentence);
-                let saved = self.regressions.save(ran.plan.seed, &why);
-                return Err(self.with_evidence(ran, Failure::not_passed(ran)).saved(saved));
+                let reason = format!("{}: {}", violation.signature(), violation.sentence);
+                let saved = self.regressions.save_seed(run.plan.seed, &reason);
+                return Err(self
+                    .attach_diagnostics(run, Failure::from_failed_run(run))
+                    .with_save_status(saved));
             }
         }
-        for mistake in &ran.report.outcome.oversights {
-            if !self.allowed.contains(&mistake.reason) {
-                return Err(self.with_evidence(ran, Failure::likely_mistake(ran, mistake)));
+        for warning in &run.report.outcome.oversights {
+            if !self.allowed.contains(&warning.reason) {
+                return Err(
+                    self.attach_diagnostics(run, Failure::from_protocol_warning(run, warning))
+                );
             }
         }
         Ok(())
     }
 
     /// Builds the failure, with diagnostics, for a run that violated an unexpected property.
-    fn unexpected(&self, ran: &Ran, expected: &str) -> Failure {
-        self.with_evidence(ran, Failure::unexpected(ran, expected))
+    fn unexpected_violation(&self, run: &FinishedRun, expected: &str) -> Failure {
+        self.attach_diagnostics(run, Failure::unexpected_violation(run, expected))
     }
 
-    fn name(&self) -> &str {
+    fn scenario_name(&self) -> &str {
         self.planner.document().name()
     }
 
     /// Returns the saved regression seeds followed by the remaining seeds. If `SQUALL_SEED` is set,
     /// returns only that seed, because the variable is used to reproduce a failure.
-    fn regressions_first(&self) -> Result<Vec<u64>, Failure> {
-        if environment::variable(environment::SEED).is_some() {
+    fn seeds_with_regressions_first(&self) -> Result<Vec<u64>, Failure> {
+        if environment::read_var(environment::SEED_VAR).is_some() {
             return Ok(self.seeds.clone());
         }
-        let saved = self.regressions.seeds()?;
+        let saved = self.regressions.load_seeds()?;
         let others = self.seeds.iter().copied().filter(|seed| !saved.contains(seed));
         Ok(saved.iter().copied().chain(others).collect())
     }
 
     /// Adds the shrunk run, its story and the paths of its files to a failure.
-    fn with_evidence(&self, ran: &Ran, failure: Failure) -> Failure {
+    fn attach_diagnostics(&self, run: &FinishedRun, failure: Failure) -> Failure {
         let origin = Origin {
-            scenario: self.name().to_string(),
-            seed: ran.plan.seed.to_string(),
+            scenario: self.scenario_name().to_string(),
+            seed: run.plan.seed.to_string(),
             sets: self.settings.clone(),
             text: self.planner.document().text().to_string(),
         };
-        failure.with(evidence::gather(self.planner.subject(), ran, origin))
+        failure.with_diagnostics(evidence::collect_diagnostics(self.planner.subject(), run, origin))
     }
 }

@@ -8,24 +8,27 @@ use std::path::PathBuf;
 /// The comment at the top of every regressions file.
 const HEADING: &str = "# Seeds that failed before. Tests run them first. Commit this file.\n";
 /// Separates a seed and its settings from the reason why it failed.
-const WHY: &str = " # ";
+const REASON_SEPARATOR: &str = " # ";
 
 /// The append-only file of failing seeds for one test or scenario.
 #[derive(Debug)]
-pub(super) struct Regressions {
+pub(super) struct RegressionFile {
     path: PathBuf,
     /// The test's scenario overrides, formatted as `--set` arguments.
     settings: String,
 }
 
-impl Regressions {
-    pub(super) fn new(folder: PathBuf, name: &str, settings: &[String]) -> Regressions {
-        let path = folder.join(format!("{}.txt", file_name(name)));
-        Regressions { path, settings: settings.iter().map(|set| format!(" --set {set}")).collect() }
+impl RegressionFile {
+    pub(super) fn new(dir: PathBuf, name: &str, settings: &[String]) -> RegressionFile {
+        let path = dir.join(format!("{}.txt", sanitize_file_name(name)));
+        RegressionFile {
+            path,
+            settings: settings.iter().map(|set| format!(" --set {set}")).collect(),
+        }
     }
 
     /// Returns the saved seeds that failed with the same overrides, oldest first.
-    pub(super) fn seeds(&self) -> Result<Vec<u64>, Failure> {
+    pub(super) fn load_seeds(&self) -> Result<Vec<u64>, Failure> {
         let text = match fs::read_to_string(&self.path) {
             Ok(text) => text,
             Err(error)
@@ -34,7 +37,7 @@ impl Regressions {
                 return Ok(Vec::new());
             }
             Err(error) => {
-                return Err(Failure::misused(format!("{}: {error}", self.path.display())));
+                return Err(Failure::from_message(format!("{}: {error}", self.path.display())));
             }
         };
         let mut seeds = Vec::new();
@@ -42,10 +45,11 @@ impl Regressions {
             if line.starts_with('#') || line.trim().is_empty() {
                 continue;
             }
-            let entry = line.split_once(WHY).map_or(line, |(entry, _)| entry).trim_end();
+            let entry =
+                line.split_once(REASON_SEPARATOR).map_or(line, |(entry, _)| entry).trim_end();
             let (seed, settings) = entry.split_at(entry.find(' ').unwrap_or(entry.len()));
-            let seed = squall_explore::seeds::seed(seed).map_err(|error| {
-                Failure::misused(format!("{}:{}: {error}", self.path.display(), index + 1))
+            let seed = squall_explore::seeds::parse_seed(seed).map_err(|error| {
+                Failure::from_message(format!("{}:{}: {error}", self.path.display(), index + 1))
             })?;
             if settings == self.settings && !seeds.contains(&seed) {
                 seeds.push(seed);
@@ -56,29 +60,29 @@ impl Regressions {
 
     /// Saves a seed and the reason for its failure. Returns a message with the file's path or the
     /// write error, which is not fatal.
-    pub(super) fn save(&self, seed: u64, why: &str) -> String {
-        let known = self.seeds().is_ok_and(|seeds| seeds.contains(&seed));
-        let saved = if known { Ok(()) } else { self.append(seed, why) };
+    pub(super) fn save_seed(&self, seed: u64, reason: &str) -> String {
+        let known = self.load_seeds().is_ok_and(|seeds| seeds.contains(&seed));
+        let saved = if known { Ok(()) } else { self.append_entry(seed, reason) };
         match saved {
             Ok(()) => format!("{}: seed {seed} runs first from now on", self.path.display()),
             Err(error) => format!("no: cannot write {}: {error}", self.path.display()),
         }
     }
 
-    fn append(&self, seed: u64, why: &str) -> std::io::Result<()> {
+    fn append_entry(&self, seed: u64, reason: &str) -> std::io::Result<()> {
         fs::create_dir_all(self.path.parent().unwrap_or(&self.path))?;
         let mut file = OpenOptions::new().append(true).create(true).open(&self.path)?;
         let heading = if file.metadata()?.len() == 0 { HEADING } else { "" };
-        let why = why.replace(char::is_control, " ");
+        let reason = reason.replace(char::is_control, " ");
         // Use a single write, because other tests may append to the file concurrently.
-        let line = format!("{heading}{seed}{}{WHY}{why}\n", self.settings);
+        let line = format!("{heading}{seed}{}{REASON_SEPARATOR}{reason}\n", self.settings);
         file.write_all(line.as_bytes())
     }
 }
 
 /// Converts a name into a safe file name by replacing runs of special characters with `-`.
-pub(super) fn file_name(name: &str) -> String {
-    let plain = |letter: char| letter.is_alphanumeric() || "-_.".contains(letter);
-    let parts = name.split(|letter| !plain(letter)).filter(|part| !part.is_empty());
+pub(super) fn sanitize_file_name(name: &str) -> String {
+    let is_safe = |ch: char| ch.is_alphanumeric() || "-_.".contains(ch);
+    let parts = name.split(|ch| !is_safe(ch)).filter(|part| !part.is_empty());
     parts.collect::<Vec<_>>().join("-")
 }

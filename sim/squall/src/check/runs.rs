@@ -5,63 +5,63 @@
 use super::failure::Failure;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Planner, Subject};
-use squall_explore::watch::{PATIENCE, Watchdog};
-use squall_explore::{Crew, Executor, Ran};
+use squall_explore::watch::{DEFAULT_TIMEOUT, Watchdog};
+use squall_explore::{Executor, FinishedRun, WorkerPool};
 use std::time::Duration;
 
 /// Number of seeds that each job runs before the results are checked. The batch is small so that a
 /// test stops soon after a failure.
-const BATCH: usize = 4;
+const SEEDS_PER_JOB: usize = 4;
 
 /// Runs the seeds and passes each result to `on_run`, stopping at the first error.
-pub(super) fn each(
+pub(super) fn run_seeds(
     planner: &Planner<'_>,
     seeds: &[u64],
     jobs: usize,
-    mut take: impl FnMut(Ran) -> Result<(), Failure>,
+    mut on_run: impl FnMut(FinishedRun) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let watchdogs = std::iter::repeat_with(watchdog).take(jobs).collect();
-    let crew = Crew::new(planner.subject(), &|| Duration::ZERO, watchdogs);
-    for batch in seeds.chunks(if jobs == 1 { 1 } else { jobs * BATCH }) {
-        let plans = batch.iter().map(|seed| planner.plan(*seed).map_err(Failure::scenario));
+    let watchdogs = std::iter::repeat_with(aborting_watchdog).take(jobs).collect();
+    let pool = WorkerPool::new(planner.subject(), &|| Duration::ZERO, watchdogs);
+    for batch in seeds.chunks(if jobs == 1 { 1 } else { jobs * SEEDS_PER_JOB }) {
+        let plans = batch.iter().map(|seed| planner.plan(*seed).map_err(Failure::invalid_scenario));
         let plans = plans.collect::<Result<Vec<Plan>, Failure>>()?;
-        for (seed, ran) in batch.iter().zip(crew.run(&plans)) {
-            take(ran.map_err(|error| not_run(*seed, &error))?)?;
+        for (seed, run) in batch.iter().zip(pool.run(&plans)) {
+            on_run(run.map_err(|error| plan_failure(*seed, &error))?)?;
         }
     }
     Ok(())
 }
 
-pub(super) fn one(
+pub(super) fn run_seed(
     planner: &Planner<'_>,
     seed: u64,
     executor: &mut Executor<'_>,
-) -> Result<Ran, Failure> {
-    let plan = planner.plan(seed).map_err(Failure::scenario)?;
-    executor.search(plan, None).map_err(|error| not_run(seed, &error))
+) -> Result<FinishedRun, Failure> {
+    let plan = planner.plan(seed).map_err(Failure::invalid_scenario)?;
+    executor.run_without_history(plan, None).map_err(|error| plan_failure(seed, &error))
 }
 
 /// Reruns a plan and returns an error if the second run differs from the first.
-pub(super) fn check_determinism(subject: &dyn Subject, ran: &Ran) -> Result<(), Failure> {
-    match executor(subject).first_difference(ran) {
+pub(super) fn check_determinism(subject: &dyn Subject, run: &FinishedRun) -> Result<(), Failure> {
+    match new_executor(subject).first_difference(run) {
         Ok(None) => Ok(()),
-        Ok(Some(difference)) => Err(Failure::not_deterministic(ran, &difference)),
-        Err(error) => Err(not_run(ran.plan.seed, &error)),
+        Ok(Some(difference)) => Err(Failure::nondeterministic_run(run, &difference)),
+        Err(error) => Err(plan_failure(run.plan.seed, &error)),
     }
 }
 
-fn not_run(seed: u64, error: &PlanError) -> Failure {
-    Failure::misused(format!("seed {seed}: {error}"))
+fn plan_failure(seed: u64, error: &PlanError) -> Failure {
+    Failure::from_message(format!("seed {seed}: {error}"))
 }
 
-pub(super) fn executor(subject: &dyn Subject) -> Executor<'_> {
-    Executor::untimed(subject, watchdog())
+pub(super) fn new_executor(subject: &dyn Subject) -> Executor<'_> {
+    Executor::untimed(subject, aborting_watchdog())
 }
 
 /// Creates a watchdog that aborts the process, which is the only way to stop a handler that never
 /// returns.
-fn watchdog() -> Watchdog {
-    Watchdog::new(PATIENCE, |stuck| {
+fn aborting_watchdog() -> Watchdog {
+    Watchdog::new(DEFAULT_TIMEOUT, |stuck| {
         eprintln!("squall: {stuck}");
         squall_explore::watch::cleanup::run();
         std::process::abort();

@@ -8,22 +8,22 @@ use squall_explore::{Coverage, Gap};
 use std::io::Write;
 
 /// Returns empty coverage for a scenario, with the vacuity rules named in `allowed` waived.
-pub(super) fn coverage(planner: &Planner<'_>, allowed: &[String]) -> Coverage {
-    let mut intent = Intent::of(planner);
-    intent.waivers.extend(allowed.iter().filter_map(|name| Waiver::named(name)));
-    Coverage::of(intent)
+pub(super) fn empty_coverage(planner: &Planner<'_>, allowed: &[String]) -> Coverage {
+    let mut intent = Intent::from_planner(planner);
+    intent.waivers.extend(allowed.iter().filter_map(|name| Waiver::from_name(name)));
+    Coverage::from_intent(intent)
 }
 
 /// Prints coverage warnings for a set of passing runs, and returns the gaps that make the runs
 /// vacuous.
-pub(super) fn judge(scenario: &str, coverage: &Coverage) -> Vec<Gap> {
+pub(super) fn check_vacuity(scenario: &str, coverage: &Coverage) -> Vec<Gap> {
     let (vacuous, warnings): (Vec<Gap>, Vec<Gap>) =
         coverage.gaps(true).into_iter().partition(|gap| gap.is_vacuous);
-    let test = environment::test().map(|name| format!("{name}: ")).unwrap_or_default();
+    let test = environment::test_name().map(|name| format!("{name}: ")).unwrap_or_default();
     for gap in warnings {
         // Write directly to stderr, because the test runner discards `eprintln!` output when the
         // test passes.
-        let line = format!("squall: warning: {test}{scenario}: {}\n", gap.sentence());
+        let line = format!("squall: warning: {test}{scenario}: {}\n", gap.message());
         let _ = std::io::stderr().write_all(line.as_bytes());
     }
     vacuous

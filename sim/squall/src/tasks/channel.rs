@@ -35,17 +35,17 @@ impl std::error::Error for Closed {}
 
 /// State shared by the senders and the receiver of a channel.
 #[derive(Debug)]
-struct Pipe<T> {
+struct ChannelState<T> {
     values: VecDeque<T>,
     capacity: usize,
     senders: usize,
     has_receiver: bool,
-    waiting: Vec<Waker>,
+    wakers: Vec<Waker>,
 }
 
-impl<T> Pipe<T> {
-    fn wake(&mut self) {
-        for waker in self.waiting.drain(..) {
+impl<T> ChannelState<T> {
+    fn wake_all(&mut self) {
+        for waker in self.wakers.drain(..) {
             waker.wake();
         }
     }
@@ -53,11 +53,11 @@ impl<T> Pipe<T> {
 
 /// The sending end of a channel.
 #[derive(Debug)]
-pub struct Sender<T>(Rc<RefCell<Pipe<T>>>);
+pub struct Sender<T>(Rc<RefCell<ChannelState<T>>>);
 
 /// The receiving end of a channel.
 #[derive(Debug)]
-pub struct Receiver<T>(Rc<RefCell<Pipe<T>>>);
+pub struct Receiver<T>(Rc<RefCell<ChannelState<T>>>);
 
 /// Creates an unbounded channel. [`Sender::send`] must still be awaited; use [`Sender::try_send`]
 /// to send without awaiting.
@@ -74,25 +74,25 @@ pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
 #[must_use]
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     blame_protocol(|| assert!(capacity > 0, "a channel holds at least one value"));
-    let (values, waiting) = (VecDeque::new(), Vec::new());
-    let pipe = Pipe { values, capacity, senders: 1, has_receiver: true, waiting };
-    let pipe = Rc::new(RefCell::new(pipe));
-    (Sender(pipe.clone()), Receiver(pipe))
+    let (values, wakers) = (VecDeque::new(), Vec::new());
+    let state = ChannelState { values, capacity, senders: 1, has_receiver: true, wakers };
+    let state = Rc::new(RefCell::new(state));
+    (Sender(state.clone()), Receiver(state))
 }
 
 /// A sender that does not keep the channel open.
 #[derive(Debug)]
-pub struct WeakSender<T>(Rc<RefCell<Pipe<T>>>);
+pub struct WeakSender<T>(Rc<RefCell<ChannelState<T>>>);
 
 impl<T> WeakSender<T> {
     /// Returns a [`Sender`], or `None` if all senders have been dropped.
     #[must_use]
     pub fn upgrade(&self) -> Option<Sender<T>> {
-        let mut pipe = self.0.borrow_mut();
-        if pipe.senders == 0 {
+        let mut state = self.0.borrow_mut();
+        if state.senders == 0 {
             return None;
         }
-        pipe.senders += 1;
+        state.senders += 1;
         Some(Sender(self.0.clone()))
     }
 }
@@ -124,18 +124,18 @@ impl<T> Sender<T> {
     /// Returns the value as the error if the receiver has been dropped.
     pub async fn send_or_return(&self, value: T) -> Result<(), T> {
         let mut value = Some(value);
-        poll_fn(|waiting| {
-            let mut pipe = self.0.borrow_mut();
-            if pipe.has_receiver && pipe.values.len() >= pipe.capacity {
-                pipe.waiting.push(waiting.waker().clone());
+        poll_fn(|cx| {
+            let mut state = self.0.borrow_mut();
+            if state.has_receiver && state.values.len() >= state.capacity {
+                state.wakers.push(cx.waker().clone());
                 return Poll::Pending;
             }
-            let value = blame_protocol(|| value.take().expect("future polled after completion"));
-            if !pipe.has_receiver {
+            let value = blame_protocol(|| value.take().expect("nobody polls what has ended"));
+            if !state.has_receiver {
                 return Poll::Ready(Err(value));
             }
-            pipe.values.push_back(value);
-            pipe.wake();
+            state.values.push_back(value);
+            state.wake_all();
             Poll::Ready(Ok(()))
         })
         .await
@@ -146,12 +146,12 @@ impl<T> Sender<T> {
     /// # Errors
     /// Returns the value as the error if the channel is full or the receiver has been dropped.
     pub fn try_send(&self, value: T) -> Result<(), T> {
-        let mut pipe = self.0.borrow_mut();
-        if !pipe.has_receiver || pipe.values.len() >= pipe.capacity {
+        let mut state = self.0.borrow_mut();
+        if !state.has_receiver || state.values.len() >= state.capacity {
             return Err(value);
         }
-        pipe.values.push_back(value);
-        pipe.wake();
+        state.values.push_back(value);
+        state.wake_all();
         Ok(())
     }
 }
@@ -165,9 +165,9 @@ impl<T> Clone for Sender<T> {
 
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        let mut pipe = self.0.borrow_mut();
-        pipe.senders -= 1;
-        pipe.wake();
+        let mut state = self.0.borrow_mut();
+        state.senders -= 1;
+        state.wake_all();
     }
 }
 
@@ -175,14 +175,14 @@ impl<T> Receiver<T> {
     /// Receives the next value. Returns `None` if the channel is empty and all senders have been
     /// dropped.
     pub async fn recv(&mut self) -> Option<T> {
-        poll_fn(|waiting| self.poll_recv(waiting)).await
+        poll_fn(|cx| self.poll_recv(cx)).await
     }
 
     /// Receives a value without waiting. Returns `None` if the channel is empty.
     pub fn try_recv(&mut self) -> Option<T> {
-        let mut pipe = self.0.borrow_mut();
-        let value = pipe.values.pop_front();
-        pipe.wake();
+        let mut state = self.0.borrow_mut();
+        let value = state.values.pop_front();
+        state.wake_all();
         value
     }
 }
@@ -196,16 +196,16 @@ impl<T> Receiver<T> {
     }
 
     /// Polls for the next value. Yields `None` once the channel is empty and closed.
-    fn poll_recv(&mut self, waiting: &mut Context<'_>) -> Poll<Option<T>> {
-        let mut pipe = self.0.borrow_mut();
-        match pipe.values.pop_front() {
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        let mut state = self.0.borrow_mut();
+        match state.values.pop_front() {
             Some(value) => {
-                pipe.wake();
+                state.wake_all();
                 Poll::Ready(Some(value))
             }
-            None if pipe.senders == 0 => Poll::Ready(None),
+            None if state.senders == 0 => Poll::Ready(None),
             None => {
-                pipe.waiting.push(waiting.waker().clone());
+                state.wakers.push(cx.waker().clone());
                 Poll::Pending
             }
         }
@@ -214,9 +214,9 @@ impl<T> Receiver<T> {
 
 impl<T> Drop for Receiver<T> {
     fn drop(&mut self) {
-        let mut pipe = self.0.borrow_mut();
-        pipe.has_receiver = false;
-        pipe.wake();
+        let mut state = self.0.borrow_mut();
+        state.has_receiver = false;
+        state.wake_all();
     }
 }
 
@@ -270,8 +270,8 @@ pub struct OneshotReceiver<T>(Receiver<T>);
 impl<T> Future for OneshotReceiver<T> {
     type Output = Result<T, Closed>;
 
-    fn poll(mut self: Pin<&mut Self>, waiting: &mut Context<'_>) -> Poll<Result<T, Closed>> {
-        self.0.poll_recv(waiting).map(|value| value.ok_or(Closed))
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<T, Closed>> {
+        self.0.poll_recv(cx).map(|value| value.ok_or(Closed))
     }
 }
 
@@ -290,16 +290,16 @@ impl<T> OneshotReceiver<T> {
 
 /// State shared by the senders and receivers of a watch channel.
 #[derive(Debug)]
-struct Board<T> {
+struct WatchState<T> {
     value: T,
     version: u64,
     senders: usize,
-    waiting: Vec<Waker>,
+    wakers: Vec<Waker>,
 }
 
-impl<T> Board<T> {
-    fn wake(&mut self) {
-        for waker in self.waiting.drain(..) {
+impl<T> WatchState<T> {
+    fn wake_all(&mut self) {
+        for waker in self.wakers.drain(..) {
             waker.wake();
         }
     }
@@ -316,20 +316,20 @@ impl<T> Board<T> {
 /// ```
 #[must_use]
 pub fn watch<T>(value: T) -> (WatchSender<T>, WatchReceiver<T>) {
-    let board = Board { value, version: 0, senders: 1, waiting: Vec::new() };
-    let board = Rc::new(RefCell::new(board));
-    (WatchSender(board.clone()), WatchReceiver { board, seen: 0 })
+    let state = WatchState { value, version: 0, senders: 1, wakers: Vec::new() };
+    let state = Rc::new(RefCell::new(state));
+    (WatchSender(state.clone()), WatchReceiver { state, seen_version: 0 })
 }
 
 /// The sending end of a watch channel.
 #[derive(Debug)]
-pub struct WatchSender<T>(Rc<RefCell<Board<T>>>);
+pub struct WatchSender<T>(Rc<RefCell<WatchState<T>>>);
 
 impl<T> WatchSender<T> {
     /// Replaces the current value and notifies the receivers.
     pub fn send(&self, value: T) {
-        self.send_if(|held| {
-            *held = value;
+        self.send_if(|current| {
+            *current = value;
             true
         });
     }
@@ -337,25 +337,25 @@ impl<T> WatchSender<T> {
     /// Modifies the value in place and notifies the receivers only if `change` returns true.
     /// Returns the result of `change`.
     pub fn send_if(&self, change: impl FnOnce(&mut T) -> bool) -> bool {
-        let mut board = self.0.borrow_mut();
-        let is_news = change(&mut board.value);
-        if is_news {
-            board.version += 1;
-            board.wake();
+        let mut state = self.0.borrow_mut();
+        let is_modified = change(&mut state.value);
+        if is_modified {
+            state.version += 1;
+            state.wake_all();
         }
-        is_news
+        is_modified
     }
 
     /// Borrows the latest value. Do not hold the borrow across an `.await`.
     #[must_use]
     pub fn borrow(&self) -> Ref<'_, T> {
-        Ref::map(self.0.borrow(), |board| &board.value)
+        Ref::map(self.0.borrow(), |state| &state.value)
     }
 
     /// Creates a receiver for which the current value is already marked as seen.
     #[must_use]
     pub fn subscribe(&self) -> WatchReceiver<T> {
-        WatchReceiver { board: self.0.clone(), seen: self.0.borrow().version }
+        WatchReceiver { state: self.0.clone(), seen_version: self.0.borrow().version }
     }
 
     /// The former name of [`WatchSender::send`].
@@ -374,22 +374,22 @@ impl<T> Clone for WatchSender<T> {
 
 impl<T> Drop for WatchSender<T> {
     fn drop(&mut self) {
-        let mut board = self.0.borrow_mut();
-        board.senders -= 1;
-        board.wake();
+        let mut state = self.0.borrow_mut();
+        state.senders -= 1;
+        state.wake_all();
     }
 }
 
 /// The receiving end of a watch channel.
 #[derive(Debug)]
 pub struct WatchReceiver<T> {
-    board: Rc<RefCell<Board<T>>>,
-    seen: u64,
+    state: Rc<RefCell<WatchState<T>>>,
+    seen_version: u64,
 }
 
 impl<T> Clone for WatchReceiver<T> {
     fn clone(&self) -> Self {
-        WatchReceiver { board: self.board.clone(), seen: self.seen }
+        WatchReceiver { state: self.state.clone(), seen_version: self.seen_version }
     }
 }
 
@@ -397,13 +397,13 @@ impl<T> WatchReceiver<T> {
     /// Borrows the latest value. Do not hold the borrow across an `.await`.
     #[must_use]
     pub fn borrow(&self) -> Ref<'_, T> {
-        Ref::map(self.board.borrow(), |board| &board.value)
+        Ref::map(self.state.borrow(), |state| &state.value)
     }
 
     /// Borrows the latest value and marks it as seen.
     #[must_use]
     pub fn borrow_and_update(&mut self) -> Ref<'_, T> {
-        self.seen = self.board.borrow().version;
+        self.seen_version = self.state.borrow().version;
         self.borrow()
     }
 
@@ -411,17 +411,17 @@ impl<T> WatchReceiver<T> {
     ///
     /// # Errors
     /// Returns an error if there is no unseen value and all senders have been dropped.
-    pub async fn updated(&mut self) -> Result<(), Closed> {
-        poll_fn(|waiting| {
-            let mut board = self.board.borrow_mut();
-            if board.version > self.seen {
-                self.seen = board.version;
+    pub async fn wait_for_update(&mut self) -> Result<(), Closed> {
+        poll_fn(|cx| {
+            let mut state = self.state.borrow_mut();
+            if state.version > self.seen_version {
+                self.seen_version = state.version;
                 return Poll::Ready(Ok(()));
             }
-            if board.senders == 0 {
+            if state.senders == 0 {
                 return Poll::Ready(Err(Closed));
             }
-            board.waiting.push(waiting.waker().clone());
+            state.wakers.push(cx.waker().clone());
             Poll::Pending
         })
         .await
@@ -438,7 +438,7 @@ impl<T: Clone> WatchReceiver<T> {
     /// Waits for a value that this receiver has not seen yet. Returns `None` if there is no such
     /// value and all senders have been dropped.
     pub async fn changed(&mut self) -> Option<T> {
-        self.updated().await.ok().map(|()| self.latest())
+        self.wait_for_update().await.ok().map(|()| self.latest())
     }
 }
 

@@ -3,7 +3,7 @@
 //! Invariant: a task's effects are applied in order when the task next yields.
 
 use super::runtime::Sleep;
-use super::{Job, Message, TaskNode, channel};
+use super::{BoxedTask, Message, TaskNode, channel};
 use squall_engine::disk::{DiskAccess, DiskError, Ticket};
 use squall_engine::ids::{LocalTime, NodeId};
 use squall_engine::misuse::blame_protocol;
@@ -23,37 +23,37 @@ use std::task::{Poll, Waker};
 /// An effect that a task has queued, to be run with the context of the current handler.
 pub(crate) type Command<M> = Box<dyn FnOnce(&mut Context<'_, TaskNode<M>>)>;
 /// A predicate that returns true if a message is the response to a pending request.
-type Answers<M> = Box<dyn Fn(NodeId, &M) -> bool>;
+type ResponseMatcher<M> = Box<dyn Fn(NodeId, &M) -> bool>;
 
 /// State shared by all tasks of a node.
-pub(crate) struct State<M: Message> {
+pub(crate) struct SharedState<M: Message> {
     id: NodeId,
     peers: Vec<NodeId>,
     pub(super) now: LocalTime,
     pub(super) stream: Stream,
     pub(super) view: View,
-    pub(super) spawned: Vec<Job>,
+    pub(super) spawned: Vec<BoxedTask>,
     pub(super) commands: VecDeque<Command<M>>,
     inbox: VecDeque<(NodeId, M)>,
-    readers: Vec<Waker>,
+    inbox_wakers: Vec<Waker>,
     sessions: VecDeque<(NodeId, Session)>,
-    listeners: Vec<Waker>,
+    session_wakers: Vec<Waker>,
     /// Requests that are waiting for a response, keyed by request id.
-    requests: BTreeMap<u64, (Answers<M>, channel::OneshotSender<M>)>,
+    requests: BTreeMap<u64, (ResponseMatcher<M>, channel::OneshotSender<M>)>,
     /// The most recently assigned id. Requests and sleeps share this counter.
-    pub(super) counted: u64,
+    pub(super) last_id: u64,
     pub(super) sleepers: BTreeMap<u64, Option<Waker>>,
     pub(super) syncs: Vec<(Ticket, channel::OneshotSender<Result<(), DiskError>>)>,
     /// A newly exposed value, which monitors can read after the current handler returns.
     pub(super) exposed: Option<Rc<dyn Any>>,
 }
 
-impl<M: Message> State<M> {
-    pub(super) fn new(cx: &mut Context<'_, TaskNode<M>>) -> State<M> {
+impl<M: Message> SharedState<M> {
+    pub(super) fn new(cx: &mut Context<'_, TaskNode<M>>) -> SharedState<M> {
         // Tasks get a separate random stream, so that they can sample without the handler's
         // context.
-        let seed = cx.random().long();
-        State {
+        let seed = cx.random().next_u64();
+        SharedState {
             id: cx.id(),
             peers: cx.peers().collect(),
             now: cx.now(),
@@ -62,11 +62,11 @@ impl<M: Message> State<M> {
             spawned: Vec::new(),
             commands: VecDeque::new(),
             inbox: VecDeque::new(),
-            readers: Vec::new(),
+            inbox_wakers: Vec::new(),
             sessions: VecDeque::new(),
-            listeners: Vec::new(),
+            session_wakers: Vec::new(),
             requests: BTreeMap::new(),
-            counted: 0,
+            last_id: 0,
             sleepers: BTreeMap::new(),
             syncs: Vec::new(),
             exposed: None,
@@ -74,38 +74,38 @@ impl<M: Message> State<M> {
     }
 
     /// Delivers a message to the oldest pending request that matches it, or otherwise to the inbox.
-    pub(super) fn arrive(&mut self, from: NodeId, message: M) {
-        let found = self.requests.iter().find(|(_, (answers, _))| answers(from, &message));
-        if let Some(number) = found.map(|(number, _)| *number)
-            && let Some((_, sender)) = self.requests.remove(&number)
+    pub(super) fn deliver_message(&mut self, from: NodeId, message: M) {
+        let found = self.requests.iter().find(|(_, (is_response, _))| is_response(from, &message));
+        if let Some(request_id) = found.map(|(request_id, _)| *request_id)
+            && let Some((_, sender)) = self.requests.remove(&request_id)
         {
             return sender.send(message);
         }
         self.inbox.push_back((from, message));
-        wake_all(&mut self.readers);
+        wake_all(&mut self.inbox_wakers);
     }
 
     /// Wakes the task whose sleep timer has fired.
-    pub(super) fn ring(&mut self, alarm: u64) {
+    pub(super) fn wake_sleeper(&mut self, alarm: u64) {
         if let Some(Some(sleeper)) = self.sleepers.remove(&alarm) {
             sleeper.wake();
         }
     }
 
-    pub(super) fn synced(&mut self, ticket: Ticket, result: Result<(), DiskError>) {
+    pub(super) fn complete_sync(&mut self, ticket: Ticket, result: Result<(), DiskError>) {
         if let Some(index) = self.syncs.iter().position(|(other, _)| *other == ticket) {
             self.syncs.remove(index).1.send(result);
         }
     }
 
-    pub(super) fn session(&mut self, peer: NodeId, session: Session) {
-        self.sessions.push_back((peer, session));
-        wake_all(&mut self.listeners);
+    pub(super) fn session_event(&mut self, peer: NodeId, session_event: Session) {
+        self.sessions.push_back((peer, session_event));
+        wake_all(&mut self.session_wakers);
     }
 }
 
-fn wake_all(waiting: &mut Vec<Waker>) {
-    for waker in waiting.drain(..) {
+fn wake_all(wakers: &mut Vec<Waker>) {
+    for waker in wakers.drain(..) {
         waker.wake();
     }
 }
@@ -149,7 +149,7 @@ impl std::error::Error for Elapsed {}
 /// }
 /// # let _ = ask;
 /// ```
-pub struct Handle<M: Message>(Weak<RefCell<State<M>>>);
+pub struct Handle<M: Message>(Weak<RefCell<SharedState<M>>>);
 
 impl<M: Message> Clone for Handle<M> {
     fn clone(&self) -> Self {
@@ -164,46 +164,46 @@ impl<M: Message> fmt::Debug for Handle<M> {
 }
 
 impl<M: Message> Handle<M> {
-    pub(super) fn new(state: &Rc<RefCell<State<M>>>) -> Handle<M> {
+    pub(super) fn new(state: &Rc<RefCell<SharedState<M>>>) -> Handle<M> {
         Handle(Rc::downgrade(state))
     }
 
     /// Calls a closure with mutable access to the node's shared state.
-    pub(super) fn with<R>(&self, look: impl FnOnce(&mut State<M>) -> R) -> R {
+    pub(super) fn with_state<R>(&self, f: impl FnOnce(&mut SharedState<M>) -> R) -> R {
         let state = blame_protocol(|| self.0.upgrade().expect("tasks do not outlive their node"));
         // The state is already borrowed if the handle is used inside one of its own callbacks.
-        look(&mut blame_protocol(|| state.borrow_mut()))
+        f(&mut blame_protocol(|| state.borrow_mut()))
     }
 
     /// Calls a closure with the node's shared state, unless the node has been dropped. Intended for
     /// destructors.
-    pub(super) fn if_alive(&self, look: impl FnOnce(&mut State<M>)) {
+    pub(super) fn with_state_if_alive(&self, f: impl FnOnce(&mut SharedState<M>)) {
         if let Some(state) = self.0.upgrade() {
-            look(&mut state.borrow_mut());
+            f(&mut state.borrow_mut());
         }
     }
 
     /// Returns the id of this node.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.with(|state| state.id)
+        self.with_state(|state| state.id)
     }
 
     /// Returns the ids of all other nodes in the initial cluster.
     #[must_use]
     pub fn peers(&self) -> Vec<NodeId> {
-        self.with(|state| state.peers.clone())
+        self.with_state(|state| state.peers.clone())
     }
 
     /// Returns the current time on this node's monotonic clock.
     #[must_use]
     pub fn now(&self) -> LocalTime {
-        self.with(|state| state.now)
+        self.with_state(|state| state.now)
     }
 
     /// Calls a closure with the node's random stream and returns the closure's result.
-    pub fn random<R>(&self, draw: impl FnOnce(&mut Stream) -> R) -> R {
-        self.with(|state| draw(&mut state.stream))
+    pub fn random<R>(&self, sample: impl FnOnce(&mut Stream) -> R) -> R {
+        self.with_state(|state| sample(&mut state.stream))
     }
 
     /// Returns a random duration within `range`.
@@ -224,32 +224,32 @@ impl<M: Message> Handle<M> {
 
     /// Queues a closure to run with the handler's [`Context`], for example to record marks,
     /// measures, notes or claims.
-    pub fn with_context(&self, act: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
-        self.with(|state| state.commands.push_back(Box::new(act)));
+    pub fn with_context(&self, action: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
+        self.with_state(|state| state.commands.push_back(Box::new(action)));
     }
 
     /// The former name of [`Handle::with_context`].
     #[doc(hidden)]
-    pub fn tell(&self, act: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
-        self.with_context(act);
+    pub fn tell(&self, action: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
+        self.with_context(action);
     }
 
     /// Runs a closure like [`Handle::with_context`] and waits for its result.
-    pub async fn ask<R: 'static>(
+    pub async fn query_context<R: 'static>(
         &self,
-        ask: impl FnOnce(&mut Context<'_, TaskNode<M>>) -> R + 'static,
+        query: impl FnOnce(&mut Context<'_, TaskNode<M>>) -> R + 'static,
     ) -> R {
         let (sender, receiver) = channel::oneshot();
-        self.with_context(move |cx| sender.send(ask(cx)));
+        self.with_context(move |cx| sender.send(query(cx)));
         receiver.recv().await.expect("queued commands run before the task is polled again")
     }
 
     /// Runs a closure with access to the node's disk and waits for its result.
     pub async fn disk<R: 'static>(
         &self,
-        using: impl for<'d> FnOnce(DiskAccess<'d>) -> R + 'static,
+        access: impl for<'d> FnOnce(DiskAccess<'d>) -> R + 'static,
     ) -> R {
-        self.ask(move |cx| using(cx.disk())).await
+        self.query_context(move |cx| access(cx.disk())).await
     }
 
     /// Waits until all earlier writes are durable. Other tasks keep running during the sync.
@@ -258,25 +258,25 @@ impl<M: Message> Handle<M> {
     /// Returns an error if the disk fails.
     pub async fn sync(&self) -> Result<(), DiskError> {
         let (sender, receiver) = channel::oneshot();
-        let tasks = self.clone();
+        let handle = self.clone();
         self.with_context(move |cx| {
             let ticket = cx.disk().begin_sync();
-            tasks.with(|state| state.syncs.push((ticket, sender)));
+            handle.with_state(|state| state.syncs.push((ticket, sender)));
         });
         receiver.await.expect("a pending sync completes unless the node is dropped")
     }
 
     /// Replaces the node's view, which holds the fields that appear in traces.
-    pub fn show(&self, show: impl FnOnce(&mut View)) {
+    pub fn update_view(&self, update_view: impl FnOnce(&mut View)) {
         let mut view = View::default();
-        show(&mut view);
-        self.with(|state| state.view = view);
+        update_view(&mut view);
+        self.with_state(|state| state.view = view);
     }
 
     /// Makes a value available to the protocol's monitors through [`TaskNode::exposed`]. Tasks can
     /// keep updating the value through interior mutability.
     pub fn expose(&self, value: Rc<impl Any>) {
-        self.with(|state| state.exposed = Some(value));
+        self.with_state(|state| state.exposed = Some(value));
     }
 
     /// Spawns a new task on this node. The returned receiver can be awaited for the task's result,
@@ -287,17 +287,17 @@ impl<M: Message> Handle<M> {
     ) -> channel::OneshotReceiver<T> {
         let (sender, receiver) = channel::oneshot();
         let job = async move { sender.send(task.await) };
-        self.with(|state| state.spawned.push(Box::pin(job)));
+        self.with_state(|state| state.spawned.push(Box::pin(job)));
         receiver
     }
 
     /// Receives the next message that is not the response to a pending request.
     pub async fn recv(&self) -> (NodeId, M) {
-        poll_fn(|waiting| {
-            self.with(|state| match state.inbox.pop_front() {
+        poll_fn(|cx| {
+            self.with_state(|state| match state.inbox.pop_front() {
                 Some(arrived) => Poll::Ready(arrived),
                 None => {
-                    state.readers.push(waiting.waker().clone());
+                    state.inbox_wakers.push(cx.waker().clone());
                     Poll::Pending
                 }
             })
@@ -308,11 +308,11 @@ impl<M: Message> Handle<M> {
     /// Waits until a session with another node or client goes up or down. Sessions exist only on
     /// stream links.
     pub async fn session(&self) -> (NodeId, Session) {
-        poll_fn(|waiting| {
-            self.with(|state| match state.sessions.pop_front() {
-                Some(told) => Poll::Ready(told),
+        poll_fn(|cx| {
+            self.with_state(|state| match state.sessions.pop_front() {
+                Some(event) => Poll::Ready(event),
                 None => {
-                    state.listeners.push(waiting.waker().clone());
+                    state.session_wakers.push(cx.waker().clone());
                     Poll::Pending
                 }
             })
@@ -330,23 +330,23 @@ impl<M: Message> Handle<M> {
         to: NodeId,
         message: M,
         deadline: Span,
-        answers: impl Fn(NodeId, &M) -> bool + 'static,
+        is_response: impl Fn(NodeId, &M) -> bool + 'static,
     ) -> Result<M, Elapsed> {
         let (sender, receiver) = channel::oneshot();
-        let number = self.with(|state| {
-            state.counted += 1;
-            state.requests.insert(state.counted, (Box::new(answers), sender));
-            state.counted
+        let request_id = self.with_state(|state| {
+            state.last_id += 1;
+            state.requests.insert(state.last_id, (Box::new(is_response), sender));
+            state.last_id
         });
-        let _waiting = Waiting { handle: self, number };
+        let _guard = RequestGuard { handle: self, request_id };
         self.send(to, message);
-        let answer = self.timeout(deadline, receiver.recv()).await?;
-        Ok(answer.expect("a pending request stays registered while it is awaited"))
+        let response = self.timeout(deadline, receiver.recv()).await?;
+        Ok(response.expect("a pending request stays registered while it is awaited"))
     }
 
     /// Sleeps for the given duration of simulated time.
     pub async fn sleep(&self, time: Span) {
-        Sleep::begin(self.0.clone(), time).await;
+        Sleep::start(self.0.clone(), time).await;
     }
 
     /// Waits at most `time` for a future to complete.
@@ -356,12 +356,12 @@ impl<M: Message> Handle<M> {
     pub async fn timeout<T>(
         &self,
         time: Span,
-        what: impl Future<Output = T>,
+        future: impl Future<Output = T>,
     ) -> Result<T, Elapsed> {
-        let (mut what, mut sleep) = (pin!(what), pin!(self.sleep(time)));
-        poll_fn(|waiting| match what.as_mut().poll(waiting) {
+        let (mut future, mut sleep) = (pin!(future), pin!(self.sleep(time)));
+        poll_fn(|cx| match future.as_mut().poll(cx) {
             Poll::Ready(done) => Poll::Ready(Ok(done)),
-            Poll::Pending => sleep.as_mut().poll(waiting).map(|()| Err(Elapsed)),
+            Poll::Pending => sleep.as_mut().poll(cx).map(|()| Err(Elapsed)),
         })
         .await
     }
@@ -374,17 +374,17 @@ impl<M: Message> Handle<M> {
         right: impl Future<Output = B>,
     ) -> Either<A, B> {
         let (mut left, mut right) = (pin!(left), pin!(right));
-        poll_fn(|waiting| {
-            let left_first = self.coin();
-            if left_first && let Poll::Ready(done) = left.as_mut().poll(waiting) {
+        poll_fn(|cx| {
+            let left_first = self.flip_coin();
+            if left_first && let Poll::Ready(done) = left.as_mut().poll(cx) {
                 return Poll::Ready(Either::Left(done));
             }
-            if let Poll::Ready(done) = right.as_mut().poll(waiting) {
+            if let Poll::Ready(done) = right.as_mut().poll(cx) {
                 return Poll::Ready(Either::Right(done));
             }
             match left_first {
                 true => Poll::Pending,
-                false => left.as_mut().poll(waiting).map(Either::Left),
+                false => left.as_mut().poll(cx).map(Either::Left),
             }
         })
         .await
@@ -398,14 +398,14 @@ impl<M: Message> Handle<M> {
     ) -> (A, B) {
         let (mut left, mut right) = (pin!(left), pin!(right));
         let (mut first, mut second) = (None, None);
-        poll_fn(|waiting| {
-            let left_first = self.coin();
-            for turn in [left_first, !left_first] {
-                if turn && first.is_none() {
-                    first = ready(left.as_mut().poll(waiting));
+        poll_fn(|cx| {
+            let left_first = self.flip_coin();
+            for poll_left in [left_first, !left_first] {
+                if poll_left && first.is_none() {
+                    first = ready_value(left.as_mut().poll(cx));
                 }
-                if !turn && second.is_none() {
-                    second = ready(right.as_mut().poll(waiting));
+                if !poll_left && second.is_none() {
+                    second = ready_value(right.as_mut().poll(cx));
                 }
             }
             match (first.take(), second.take()) {
@@ -419,12 +419,12 @@ impl<M: Message> Handle<M> {
         .await
     }
 
-    fn coin(&self) -> bool {
+    fn flip_coin(&self) -> bool {
         self.random(|stream| stream.below(2) == 0)
     }
 }
 
-fn ready<T>(poll: Poll<T>) -> Option<T> {
+fn ready_value<T>(poll: Poll<T>) -> Option<T> {
     match poll {
         Poll::Ready(done) => Some(done),
         Poll::Pending => None,
@@ -432,13 +432,13 @@ fn ready<T>(poll: Poll<T>) -> Option<T> {
 }
 
 /// Unregisters a pending request when its future completes or is dropped.
-struct Waiting<'a, M: Message> {
+struct RequestGuard<'a, M: Message> {
     handle: &'a Handle<M>,
-    number: u64,
+    request_id: u64,
 }
 
-impl<M: Message> Drop for Waiting<'_, M> {
+impl<M: Message> Drop for RequestGuard<'_, M> {
     fn drop(&mut self) {
-        self.handle.if_alive(|state| drop(state.requests.remove(&self.number)));
+        self.handle.with_state_if_alive(|state| drop(state.requests.remove(&self.request_id)));
     }
 }

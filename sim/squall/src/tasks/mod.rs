@@ -10,7 +10,7 @@ pub mod runtime;
 
 pub use handle::{Either, Elapsed, Handle};
 
-use handle::{Command, State};
+use handle::{Command, SharedState};
 use squall_engine::disk::{DiskError, Ticket};
 use squall_engine::ids::NodeId;
 use squall_engine::node::{Context, Node, Session};
@@ -36,9 +36,9 @@ impl<M: Clone + Debug + Hash + 'static> Message for M {}
 pub struct Alarm(u64);
 
 /// A spawned task, stored as a boxed future.
-pub(crate) type Job = Pin<Box<dyn Future<Output = ()>>>;
+pub(crate) type BoxedTask = Pin<Box<dyn Future<Output = ()>>>;
 /// A closure that creates the main task of a node.
-type Start<M> = Box<dyn FnOnce(Handle<M>) -> Job>;
+type MainTaskFactory<M> = Box<dyn FnOnce(Handle<M>) -> BoxedTask>;
 
 /// Creates a node that runs an async main task. A crash drops the main task and all tasks that it
 /// spawned, and the next boot starts the main task again.
@@ -58,20 +58,20 @@ type Start<M> = Box<dyn FnOnce(Handle<M>) -> Job>;
 /// # drop(echo());
 /// ```
 pub fn task_node<M: Message, F: Future<Output = ()> + 'static>(
-    first: impl FnOnce(Handle<M>) -> F + 'static,
+    main_task: impl FnOnce(Handle<M>) -> F + 'static,
 ) -> TaskNode<M> {
-    TaskNode { start: Some(Box::new(|handle| Box::pin(first(handle)))), running: None }
+    TaskNode { start: Some(Box::new(|handle| Box::pin(main_task(handle)))), executor: None }
 }
 
 /// A node implemented as async tasks. Created by [`task_node`].
 pub struct TaskNode<M: Message> {
-    start: Option<Start<M>>,
-    running: Option<Running<M>>,
+    start: Option<MainTaskFactory<M>>,
+    executor: Option<TaskExecutor<M>>,
 }
 
 impl<M: Message> Debug for TaskNode<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let tasks = self.running.as_ref().map(|running| running.tasks.len());
+        let tasks = self.executor.as_ref().map(|executor| executor.tasks.len());
         f.debug_struct("TaskNode").field("tasks", &tasks).finish_non_exhaustive()
     }
 }
@@ -105,58 +105,58 @@ impl<M: Message> TaskNode<M> {
     /// ```
     #[must_use]
     pub fn exposed<T: 'static>(&self) -> Option<&T> {
-        self.running.as_ref()?.exposed.as_ref()?.downcast_ref()
+        self.executor.as_ref()?.exposed.as_ref()?.downcast_ref()
     }
 }
 
 /// The executor that owns and polls the tasks of a running node.
-struct Running<M: Message> {
-    tasks: BTreeMap<u64, (Job, Waker)>,
-    spawned: u64,
-    ready: Arc<Ready>,
-    state: Rc<RefCell<State<M>>>,
+struct TaskExecutor<M: Message> {
+    tasks: BTreeMap<u64, (BoxedTask, Waker)>,
+    last_task_id: u64,
+    ready: Arc<ReadyQueue>,
+    state: Rc<RefCell<SharedState<M>>>,
     exposed: Option<Rc<dyn Any>>,
 }
 
 /// The ids of the tasks that were woken and not yet polled, in wake order.
 #[derive(Default)]
-struct Ready(Mutex<Vec<u64>>);
+struct ReadyQueue(Mutex<Vec<u64>>);
 
-impl Ready {
-    fn list(&self) -> MutexGuard<'_, Vec<u64>> {
+impl ReadyQueue {
+    fn lock(&self) -> MutexGuard<'_, Vec<u64>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A waker that adds its task to the ready queue.
-struct Bell {
+struct TaskWaker {
     task: u64,
-    ready: Arc<Ready>,
+    ready: Arc<ReadyQueue>,
 }
 
-impl Wake for Bell {
+impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
-        let mut ready = self.ready.list();
+        let mut ready = self.ready.lock();
         if !ready.contains(&self.task) {
             ready.push(self.task);
         }
     }
 }
 
-impl<M: Message> Running<M> {
+impl<M: Message> TaskExecutor<M> {
     /// Polls tasks until none is ready.
-    fn run(&mut self, cx: &mut Context<'_, TaskNode<M>>) {
+    fn run_until_idle(&mut self, cx: &mut Context<'_, TaskNode<M>>) {
         self.state.borrow_mut().now = cx.now();
-        let _entered = runtime::Entered::into(self.state.clone());
+        let _entered = runtime::EnterGuard::enter(self.state.clone());
         loop {
-            self.adopt();
-            let Some(task) = self.next() else { break };
+            self.register_spawned_tasks();
+            let Some(task) = self.pop_ready_task() else { break };
             if let Some((job, waker)) = self.tasks.get_mut(&task)
                 && job.as_mut().poll(&mut std::task::Context::from_waker(waker)).is_ready()
             {
                 self.tasks.remove(&task);
             }
-            self.perform(cx);
+            self.run_queued_commands(cx);
         }
         if let Some(exposed) = self.state.borrow_mut().exposed.take() {
             self.exposed = Some(exposed);
@@ -164,29 +164,30 @@ impl<M: Message> Running<M> {
     }
 
     /// Registers newly spawned tasks and marks them as ready.
-    fn adopt(&mut self) {
+    fn register_spawned_tasks(&mut self) {
         for job in std::mem::take(&mut self.state.borrow_mut().spawned) {
-            self.spawned += 1;
-            let bell = Arc::new(Bell { task: self.spawned, ready: self.ready.clone() });
-            let waker = Waker::from(bell);
+            self.last_task_id += 1;
+            let task_waker =
+                Arc::new(TaskWaker { task: self.last_task_id, ready: self.ready.clone() });
+            let waker = Waker::from(task_waker);
             waker.wake_by_ref();
-            self.tasks.insert(self.spawned, (job, waker));
+            self.tasks.insert(self.last_task_id, (job, waker));
         }
     }
 
     /// Removes and returns a randomly chosen task from the ready queue.
-    fn next(&self) -> Option<u64> {
-        let mut ready = self.ready.list();
+    fn pop_ready_task(&self) -> Option<u64> {
+        let mut ready = self.ready.lock();
         let index = match ready.len() {
             0 => return None,
             1 => 0,
-            several => self.state.borrow_mut().stream.below(several as u64) as usize,
+            len => self.state.borrow_mut().stream.below(len as u64) as usize,
         };
         Some(ready.remove(index))
     }
 
     /// Applies the effects that the last polled task queued, in order.
-    fn perform(&mut self, cx: &mut Context<'_, TaskNode<M>>) {
+    fn run_queued_commands(&mut self, cx: &mut Context<'_, TaskNode<M>>) {
         loop {
             let command: Option<Command<M>> = self.state.borrow_mut().commands.pop_front();
             let Some(command) = command else { return };
@@ -198,10 +199,14 @@ impl<M: Message> Running<M> {
 
 impl<M: Message> TaskNode<M> {
     /// Applies an event to the shared state and then polls the tasks that were woken.
-    fn notify(&mut self, cx: &mut Context<'_, Self>, event: impl FnOnce(&mut State<M>)) {
-        if let Some(running) = &mut self.running {
-            event(&mut running.state.borrow_mut());
-            running.run(cx);
+    fn dispatch_event(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        event: impl FnOnce(&mut SharedState<M>),
+    ) {
+        if let Some(executor) = &mut self.executor {
+            event(&mut executor.state.borrow_mut());
+            executor.run_until_idle(cx);
         }
     }
 }
@@ -211,20 +216,20 @@ impl<M: Message> Node for TaskNode<M> {
     type Timer = Alarm;
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        let Some(first) = self.start.take() else { return };
-        let state = Rc::new(RefCell::new(State::new(cx)));
-        state.borrow_mut().spawned.push(first(Handle::new(&state)));
+        let Some(main_task) = self.start.take() else { return };
+        let state = Rc::new(RefCell::new(SharedState::new(cx)));
+        state.borrow_mut().spawned.push(main_task(Handle::new(&state)));
         let (tasks, ready) = (BTreeMap::new(), Arc::default());
-        self.running = Some(Running { tasks, spawned: 0, ready, state, exposed: None });
-        self.notify(cx, |_| {});
+        self.executor = Some(TaskExecutor { tasks, last_task_id: 0, ready, state, exposed: None });
+        self.dispatch_event(cx, |_| {});
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: M) {
-        self.notify(cx, |state| state.arrive(from, message));
+        self.dispatch_event(cx, |state| state.deliver_message(from, message));
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, Alarm(alarm): Alarm) {
-        self.notify(cx, |state| state.ring(alarm));
+        self.dispatch_event(cx, |state| state.wake_sleeper(alarm));
     }
 
     fn on_disk(
@@ -233,16 +238,16 @@ impl<M: Message> Node for TaskNode<M> {
         ticket: Ticket,
         result: Result<(), DiskError>,
     ) {
-        self.notify(cx, |state| state.synced(ticket, result));
+        self.dispatch_event(cx, |state| state.complete_sync(ticket, result));
     }
 
     fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
-        self.notify(cx, |state| state.session(peer, session));
+        self.dispatch_event(cx, |state| state.session_event(peer, session));
     }
 
     fn view(&self, view: &mut View) {
-        if let Some(running) = &self.running {
-            view.clone_from(&running.state.borrow().view);
+        if let Some(executor) = &self.executor {
+            view.clone_from(&executor.state.borrow().view);
         }
     }
 }

@@ -25,8 +25,8 @@
 //! # drop(node());
 //! ```
 
-use super::handle::State;
-use super::{Alarm, Elapsed, Job, Message, channel};
+use super::handle::SharedState;
+use super::{Alarm, BoxedTask, Elapsed, Message, channel};
 use squall_engine::ids::LocalTime;
 use squall_engine::misuse::blame_protocol;
 use squall_engine::units::Span;
@@ -37,46 +37,46 @@ use std::task::{Context, Poll, Waker};
 
 thread_local! {
     /// The node whose task is currently running. It is set only while a handler runs.
-    static HOME: RefCell<Option<Rc<dyn Home>>> = const { RefCell::new(None) };
+    static CURRENT_NODE: RefCell<Option<Rc<dyn NodeRuntime>>> = const { RefCell::new(None) };
 }
 
 /// The node services that tasks can use without knowing the message type.
-pub(super) trait Home {
+pub(super) trait NodeRuntime {
     fn now(&self) -> LocalTime;
-    fn draw(&self) -> u64;
-    fn adopt(&self, job: Job);
+    fn random_u64(&self) -> u64;
+    fn spawn_task(&self, job: BoxedTask);
     fn set_alarm(&self, time: Span) -> u64;
-    fn wait_for(&self, alarm: u64, waiting: &Waker) -> Poll<()>;
+    fn poll_alarm(&self, alarm: u64, waker: &Waker) -> Poll<()>;
     fn cancel_alarm(&self, alarm: u64);
 }
 
-impl<M: Message> Home for RefCell<State<M>> {
+impl<M: Message> NodeRuntime for RefCell<SharedState<M>> {
     fn now(&self) -> LocalTime {
         blame_protocol(|| self.borrow()).now
     }
 
-    fn draw(&self) -> u64 {
-        blame_protocol(|| self.borrow_mut()).stream.long()
+    fn random_u64(&self) -> u64 {
+        blame_protocol(|| self.borrow_mut()).stream.next_u64()
     }
 
-    fn adopt(&self, job: Job) {
+    fn spawn_task(&self, job: BoxedTask) {
         self.borrow_mut().spawned.push(job);
     }
 
     fn set_alarm(&self, time: Span) -> u64 {
         let mut state = self.borrow_mut();
-        state.counted += 1;
-        let alarm = state.counted;
+        state.last_id += 1;
+        let alarm = state.last_id;
         state.sleepers.insert(alarm, None);
         state.commands.push_back(Box::new(move |cx| cx.set_timer(Alarm(alarm), time)));
         alarm
     }
 
-    fn wait_for(&self, alarm: u64, waiting: &Waker) -> Poll<()> {
+    fn poll_alarm(&self, alarm: u64, task_waker: &Waker) -> Poll<()> {
         match self.borrow_mut().sleepers.get_mut(&alarm) {
             None => Poll::Ready(()),
             Some(waker) => {
-                *waker = Some(waiting.clone());
+                *waker = Some(task_waker.clone());
                 Poll::Pending
             }
         }
@@ -91,23 +91,23 @@ impl<M: Message> Home for RefCell<State<M>> {
 }
 
 /// Sets the current node for this thread, and restores the previous node when dropped.
-pub(super) struct Entered(Option<Rc<dyn Home>>);
+pub(super) struct EnterGuard(Option<Rc<dyn NodeRuntime>>);
 
-impl Entered {
-    pub(super) fn into(home: Rc<dyn Home>) -> Entered {
-        Entered(HOME.replace(Some(home)))
+impl EnterGuard {
+    pub(super) fn enter(node: Rc<dyn NodeRuntime>) -> EnterGuard {
+        EnterGuard(CURRENT_NODE.replace(Some(node)))
     }
 }
 
-impl Drop for Entered {
+impl Drop for EnterGuard {
     fn drop(&mut self) {
-        HOME.set(self.0.take());
+        CURRENT_NODE.set(self.0.take());
     }
 }
 
-fn home() -> Rc<dyn Home> {
-    let home = HOME.with_borrow(Clone::clone);
-    blame_protocol(|| home.expect("squall::runtime can only be used from a node's task"))
+fn current_node() -> Rc<dyn NodeRuntime> {
+    let node = CURRENT_NODE.with_borrow(Clone::clone);
+    blame_protocol(|| node.expect("squall::runtime works in the tasks of a node alone"))
 }
 
 /// Spawns a task on the current node. The returned receiver can be awaited for the task's result,
@@ -117,47 +117,47 @@ fn home() -> Rc<dyn Home> {
 /// Panics if called outside a node's task, like every function in this module.
 pub fn spawn<T: 'static>(task: impl Future<Output = T> + 'static) -> channel::OneshotReceiver<T> {
     let (sender, receiver) = channel::oneshot();
-    home().adopt(Box::pin(async move { sender.send(task.await) }));
+    current_node().spawn_task(Box::pin(async move { sender.send(task.await) }));
     receiver
 }
 
 /// Returns the current time on the node's monotonic clock.
 #[must_use]
 pub fn now() -> LocalTime {
-    home().now()
+    current_node().now()
 }
 
 /// Returns a random number, for example to seed a library's own generator.
 #[must_use]
 pub fn random() -> u64 {
-    home().draw()
+    current_node().random_u64()
 }
 
 /// Returns a future that completes after the given duration of simulated time.
 pub fn sleep(time: Span) -> Sleep {
-    Sleep::begin(Rc::downgrade(&home()), time)
+    Sleep::start(Rc::downgrade(&current_node()), time)
 }
 
 /// Wraps a future so that it fails with [`Elapsed`] unless it completes within `time`.
-pub fn timeout<F: Future>(time: Span, what: F) -> Timeout<F> {
-    Timeout { what: Box::pin(what), sleep: sleep(time) }
+pub fn timeout<F: Future>(time: Span, future: F) -> Timeout<F> {
+    Timeout { future: Box::pin(future), sleep: sleep(time) }
 }
 
 /// A future with a time limit. Created by [`timeout`].
 #[derive(Debug)]
 #[must_use = "futures do nothing unless you `.await` or poll them"]
 pub struct Timeout<F> {
-    what: Pin<Box<F>>,
+    future: Pin<Box<F>>,
     sleep: Sleep,
 }
 
 impl<F: Future> Future for Timeout<F> {
     type Output = Result<F::Output, Elapsed>;
 
-    fn poll(mut self: Pin<&mut Self>, waiting: &mut Context<'_>) -> Poll<Self::Output> {
-        match self.what.as_mut().poll(waiting) {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        match self.future.as_mut().poll(cx) {
             Poll::Ready(done) => Poll::Ready(Ok(done)),
-            Poll::Pending => Pin::new(&mut self.sleep).poll(waiting).map(|()| Err(Elapsed)),
+            Poll::Pending => Pin::new(&mut self.sleep).poll(cx).map(|()| Err(Elapsed)),
         }
     }
 }
@@ -165,7 +165,7 @@ impl<F: Future> Future for Timeout<F> {
 /// The future returned by [`sleep`]. Dropping the future cancels its timer.
 #[must_use = "futures do nothing unless you `.await` or poll them"]
 pub struct Sleep {
-    home: Weak<dyn Home>,
+    node: Weak<dyn NodeRuntime>,
     alarm: u64,
 }
 
@@ -177,29 +177,29 @@ impl std::fmt::Debug for Sleep {
 
 impl Sleep {
     /// Creates the future and starts its timer immediately.
-    pub(super) fn begin(home: Weak<dyn Home>, time: Span) -> Sleep {
-        let alarm = upgrade(&home).set_alarm(time);
-        Sleep { home, alarm }
+    pub(super) fn start(node: Weak<dyn NodeRuntime>, time: Span) -> Sleep {
+        let alarm = upgrade_node(&node).set_alarm(time);
+        Sleep { node, alarm }
     }
 }
 
 impl Future for Sleep {
     type Output = ();
 
-    fn poll(self: Pin<&mut Self>, waiting: &mut Context<'_>) -> Poll<()> {
-        let home = upgrade(&self.home);
-        home.wait_for(self.alarm, waiting.waker())
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let node = upgrade_node(&self.node);
+        node.poll_alarm(self.alarm, cx.waker())
     }
 }
 
 impl Drop for Sleep {
     fn drop(&mut self) {
-        if let Some(home) = self.home.upgrade() {
-            home.cancel_alarm(self.alarm);
+        if let Some(node) = self.node.upgrade() {
+            node.cancel_alarm(self.alarm);
         }
     }
 }
 
-fn upgrade<T: ?Sized>(home: &Weak<T>) -> Rc<T> {
-    blame_protocol(|| home.upgrade().expect("tasks do not outlive their node"))
+fn upgrade_node<T: ?Sized>(node: &Weak<T>) -> Rc<T> {
+    blame_protocol(|| node.upgrade().expect("tasks do not outlive their node"))
 }

@@ -23,34 +23,34 @@ const SMALL: &str = "
 /// The temporary directory for these tests.
 const SCRATCH: &str = env!("CARGO_TARGET_TMPDIR");
 
-fn copies(more: &str) -> Check {
-    let mut here = std::thread::current().name().unwrap_or("main").replace("::", "-");
+fn copies_check(more: &str) -> Check {
+    let mut test_name = std::thread::current().name().unwrap_or("main").replace("::", "-");
     // Saved seeds run first, so a test whose seeds are overridden needs its own regressions
     // directory.
     #[expect(clippy::disallowed_methods, reason = "it only names a directory")]
     if env::var_os("SQUALL_SEEDS").or(env::var_os("SQUALL_SEED")).is_some() {
-        here += "-other-seeds";
+        test_name += "-other-seeds";
     }
     let check = squall::check::<Copies>().scenario(&format!("{SMALL}{more}")).named("copies");
-    check.regressions(Path::new(SCRATCH).join("regressions").join(here))
+    check.regressions(Path::new(SCRATCH).join("regressions").join(test_name))
 }
 
 /// Runs `fails` and returns its panic message, with host-specific paths replaced by placeholders.
-fn said(fails: impl FnOnce()) -> String {
+fn failure_message(fails: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(fails)).expect_err("expected a panic");
-    let said = panic.downcast_ref::<String>().expect("the panic payload is a string");
+    let message = panic.downcast_ref::<String>().expect("the panic payload is a string");
     let target = Path::new(SCRATCH).parent().expect("the directory has a parent");
-    said.replace(SCRATCH, "SCRATCH").replace(&*target.to_string_lossy(), "TARGET")
+    message.replace(SCRATCH, "SCRATCH").replace(&*target.to_string_lossy(), "TARGET")
 }
 
-fn check(fails: impl FnOnce(), want: Expect) {
-    want.assert_eq(&said(fails));
+fn assert_failure_message(fails: impl FnOnce(), want: Expect) {
+    want.assert_eq(&failure_message(fails));
 }
 
 #[test]
-fn a_violation_names_its_seed() {
-    check(
-        || copies("").seeds(0..50).holds(),
+fn violation_reports_seed() {
+    assert_failure_message(
+        || copies_check("").seeds(0..50).holds(),
         expect![[r#"
             copies: linearizable violated in seed 0
               c2 read 22002, but c2's write of 23002 had completed at #307, before that read began at #308.
@@ -86,9 +86,9 @@ fn a_violation_names_its_seed() {
 }
 
 #[test]
-fn another_violation_is_told() {
-    check(
-        || drop(copies("").seeds(0..50).finds("panic")),
+fn finds_reports_unexpected_violation() {
+    assert_failure_message(
+        || drop(copies_check("").seeds(0..50).finds("panic")),
         expect![[r#"
             copies: linearizable/stale-read violated in seed 0, expected panic
               c2 read 22002, but c2's write of 23002 had completed at #307, before that read began at #308.
@@ -123,9 +123,9 @@ fn another_violation_is_told() {
 }
 
 #[test]
-fn nothing_found_is_a_failure() {
-    let steady = copies("").set("cluster.nodes=1");
-    check(
+fn finds_fails_without_violation() {
+    let steady = copies_check("").set("cluster.nodes=1");
+    assert_failure_message(
         || drop(steady.seeds(0..3).finds("linearizable")),
         expect![[r#"
         copies: expected linearizable to be violated, but it never was
@@ -135,17 +135,17 @@ fn nothing_found_is_a_failure() {
 }
 
 #[test]
-fn a_reason_narrows_what_is_looked_for() {
-    let seeds = copies("").seeds(0..50).finds("linearizable/stale-read");
+fn finds_accepts_property_with_reason_code() {
+    let seeds = copies_check("").seeds(0..50).finds("linearizable/stale-read");
     assert!(!seeds.is_empty());
 }
 
 /// A protocol whose nodes each violate one of three similarly named properties, chosen at random.
-struct Liars;
+struct ViolatingProtocol;
 
-struct Liar;
+struct ViolatingNode;
 
-impl Node for Liar {
+impl Node for ViolatingNode {
     type Message = ();
     type Timer = Never;
 
@@ -157,14 +157,14 @@ impl Node for Liar {
     fn on_message(&mut self, _: &mut Context<'_, Self>, _: NodeId, (): ()) {}
 }
 
-impl Protocol for Liars {
+impl Protocol for ViolatingProtocol {
     type Config = ();
-    type Node = Liar;
+    type Node = ViolatingNode;
     type Model = NoClients;
     const NAME: &'static str = "liars";
 
-    fn node((): &(), _: Boot) -> Liar {
-        Liar
+    fn node((): &(), _: Boot) -> ViolatingNode {
+        ViolatingNode
     }
 
     fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, ()) {
@@ -177,18 +177,18 @@ impl Protocol for Liars {
 }
 
 #[test]
-fn another_broken_property_fails_the_test_whatever_the_names() {
+fn finds_distinguishes_properties_with_similar_names() {
     for property in ["order", "order-strict", "order/strict"] {
-        let liars = squall::check::<Liars>().scenario("cluster.nodes = 1").seeds(0..20);
-        let said = said(|| drop(liars.finds(property)));
-        assert!(said.contains(&format!(", expected {property}\n")), "{said}");
+        let check = squall::check::<ViolatingProtocol>().scenario("cluster.nodes = 1").seeds(0..20);
+        let message = failure_message(|| drop(check.finds(property)));
+        assert!(message.contains(&format!(", expected {property}\n")), "{message}");
     }
 }
 
 #[test]
-fn seeds_that_covered_nothing_are_vacuous() {
-    let idle = || copies("").set("cluster.nodes=1").set("workload.operations=0");
-    check(
+fn seeds_without_operations_are_vacuous() {
+    let idle = || copies_check("").set("cluster.nodes=1").set("workload.operations=0");
+    assert_failure_message(
         || idle().seeds(0..3).holds(),
         expect![[r#"
             copies: vacuous: 3 seeds passed, but
@@ -208,17 +208,17 @@ fn seeds_that_covered_nothing_are_vacuous() {
 
 /// A trigger that never fires makes the check vacuous if the trigger is marked as required.
 #[test]
-fn a_required_trigger_that_was_never_pulled_is_vacuous() {
-    let waits = |required: bool| {
-        copies(&format!(
+fn unfired_required_trigger_is_vacuous() {
+    let with_trigger = |required: bool| {
+        copies_check(&format!(
             "[[faults]]\nname = 'late'\nnodes = 'it'\npause = {{}}\nfor = '1ms'
              when = {{ event = 'timer', nth = 1000, required = {required} }}"
         ))
         .set("cluster.nodes=1")
         .seeds(0..3)
     };
-    check(
-        || waits(true).holds(),
+    assert_failure_message(
+        || with_trigger(true).holds(),
         expect![[r#"
             copies: vacuous: 3 seeds passed, but
               `late` was never triggered; run more seeds, or set `required = false` in `when`
@@ -242,13 +242,13 @@ fn a_required_trigger_that_was_never_pulled_is_vacuous() {
               trace   TARGET/squall/squall/check-unfired_required_trigger_is_vacuous-0.trace
               watch   squall replay TARGET/squall/squall/check-unfired_required_trigger_is_vacuous-0.trace"#]],
     );
-    waits(false).allow("no-faults").holds();
+    with_trigger(false).allow("no-faults").holds();
 }
 
 #[test]
-fn a_run_that_is_stopped_does_not_hold() {
-    let short = || copies("[limits]\nevents = 100").set("cluster.nodes=1").seeds(0..3);
-    check(
+fn holds_fails_at_event_limit() {
+    let short = || copies_check("[limits]\nevents = 100").set("cluster.nodes=1").seeds(0..3);
+    assert_failure_message(
         || short().holds(),
         expect![[r#"
             copies: out of steps in seed 0
@@ -257,7 +257,7 @@ fn a_run_that_is_stopped_does_not_hold() {
               trace   TARGET/squall/squall/check-holds_fails_at_event_limit-0.trace
               watch   squall replay TARGET/squall/squall/check-holds_fails_at_event_limit-0.trace"#]],
     );
-    check(
+    assert_failure_message(
         || drop(short().finds("panic")),
         expect![[r#"
         copies: expected panic to be violated, but it never was
@@ -267,50 +267,54 @@ fn a_run_that_is_stopped_does_not_hold() {
 }
 
 #[test]
-fn a_mistake_in_the_scenario_has_its_place() {
-    check(
-        || copies("[netwrok]\n").seeds(0..3).holds(),
+fn scenario_error_reports_location() {
+    assert_failure_message(
+        || copies_check("[netwrok]\n").seeds(0..3).holds(),
         expect!["copies:9:2: unknown key `netwrok` at the top; did you mean `network`?"],
     );
-    check(
-        || copies("").set("network.los=1%").seeds(0..3).holds(),
+    assert_failure_message(
+        || copies_check("").set("network.los=1%").seeds(0..3).holds(),
         expect!["--set network.los: unknown key `los` in [network]; did you mean `loss`?"],
     );
 }
 
 #[test]
-fn what_the_harness_needs_is_asked_for() {
-    check(|| copies("").holds(), expect!["no seeds: add `.seeds(0..500)` or `.seed(7)`"]);
-    check(
+fn missing_seeds_or_scenario_is_reported() {
+    assert_failure_message(
+        || copies_check("").holds(),
+        expect!["no seeds: add `.seeds(0..500)` or `.seed(7)`"],
+    );
+    assert_failure_message(
         || squall::check::<Copies>().seeds(0..3).holds(),
         expect!["no scenario: add `.scenario(text or file)`"],
     );
-    check(
+    assert_failure_message(
         || squall::check::<Copies>().scenario("steady").seed(1).holds(),
         expect!["`steady` is neither the text of a scenario nor the path of a .toml file"],
     );
 }
 
 #[test]
-fn outcomes_are_those_of_the_seeds_in_order() {
-    let outcomes: Vec<_> = copies("").seeds([3, 1]).outcomes().collect();
+fn outcomes_are_returned_in_seed_list_order() {
+    let outcomes: Vec<_> = copies_check("").seeds([3, 1]).outcomes().collect();
     assert_eq!(outcomes.iter().map(|(seed, _)| *seed).collect::<Vec<_>>(), [3, 1]);
-    let (_, alone) = copies("").seed(1).outcomes().next().expect("one seed, one outcome");
+    let (_, alone) = copies_check("").seed(1).outcomes().next().expect("one seed, one outcome");
     assert_eq!(alone, outcomes[1].1);
 }
 
 #[test]
-fn a_seed_that_failed_is_tried_first() {
-    let folder = Path::new(SCRATCH).join("remembered");
-    let _ = fs::remove_dir_all(&folder);
-    let all = |first| copies("").regressions(&folder).seeds(first..50);
-    let failed = |check: Check| said(|| check.holds()).lines().next().map(str::to_string);
+fn previously_failing_seed_runs_first() {
+    let dir = Path::new(SCRATCH).join("remembered");
+    let _ = fs::remove_dir_all(&dir);
+    let all = |first| copies_check("").regressions(&dir).seeds(first..50);
+    let failed =
+        |check: Check| failure_message(|| check.holds()).lines().next().map(str::to_string);
     let seed = |seed| Some(format!("copies: linearizable violated in seed {seed}"));
     assert_eq!(failed(all(4)), seed(4));
     assert_eq!(failed(all(0)), seed(4));
     // Saved seeds apply only to a check with the same settings.
     assert_eq!(failed(all(0).set("network.latency=\"2ms\"")), seed(0));
-    let kept = fs::read_to_string(folder.join("copies.txt")).expect("the seeds were saved");
+    let saved = fs::read_to_string(dir.join("copies.txt")).expect("the seeds were saved");
     let want = concat!(
         "# Seeds that failed before. Tests run them first. Commit this file.\n",
         "4 # linearizable/stale-read: c1 read 1001, but c1 had read 1002 by #28, ",
@@ -318,9 +322,9 @@ fn a_seed_that_failed_is_tried_first() {
         "0 --set network.latency=\"2ms\" # linearizable/stale-read: c2 read 23001, but c2 had ",
         "read 23002 by #316, before that read began at #317.\n",
     );
-    assert_eq!(kept, want);
-    fs::write(folder.join("copies.txt"), "# mine\n\nseven # why\n").expect("the file is writable");
-    check(
+    assert_eq!(saved, want);
+    fs::write(dir.join("copies.txt"), "# mine\n\nseven # why\n").expect("the file is writable");
+    assert_failure_message(
         || all(0).holds(),
         expect![
             "SCRATCH/remembered/copies.txt:3: invalid seed `seven`; expected a number such as 42 or 0x2a"
@@ -329,35 +333,41 @@ fn a_seed_that_failed_is_tried_first() {
 }
 
 #[test]
-fn where_nothing_can_be_written_only_the_seed_is_lost() {
+fn unwritable_regressions_dir_is_reported_in_failure_message() {
     let blocked = Path::new(SCRATCH).join("blocked");
     fs::write(&blocked, "").expect("the file is writable");
-    let said = said(|| copies("").regressions(blocked.join("regressions")).seeds(0..50).holds());
+    let message = failure_message(|| {
+        copies_check("").regressions(blocked.join("regressions")).seeds(0..50).holds()
+    });
     let want = "  saved   no: cannot write SCRATCH/blocked/regressions/copies.txt: ";
-    let last = said.lines().last().unwrap_or_default();
+    let last = message.lines().last().unwrap_or_default();
     assert!(last.starts_with(want), "{last}");
 }
 
 /// Runs one test in a subprocess with an extra environment variable. Returns whether the test
 /// passed, and its output.
-fn again(test: &str, variable: &str, value: &str) -> (bool, String) {
+fn run_test_with_env(test: &str, variable: &str, value: &str) -> (bool, String) {
     let mut command = Command::new(env::current_exe().expect("the test binary has a path"));
     command.args(["--exact", test, "--test-threads=1", "--nocapture"]).env(variable, value);
     let output = command.env_remove("UPDATE_EXPECT").output().expect("the test binary starts");
-    let told = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8_lossy(&told).into_owned())
+    let printed = [output.stdout, output.stderr].concat();
+    (output.status.success(), String::from_utf8_lossy(&printed).into_owned())
 }
 
 #[test]
-fn jobs_change_nothing() {
-    let (passed, told) = again("check::violation_reports_seed", "SQUALL_JOBS", "3");
-    assert!(passed, "{told}");
-    let (passed, told) = again("check::finds_fails_without_violation", "SQUALL_JOBS", "none");
-    assert!(!passed && told.contains("SQUALL_JOBS: `none` is not a number of jobs such as 4"));
+fn job_count_does_not_affect_output() {
+    let (passed, printed) = run_test_with_env("check::violation_reports_seed", "SQUALL_JOBS", "3");
+    assert!(passed, "{printed}");
+    let (passed, printed) =
+        run_test_with_env("check::finds_fails_without_violation", "SQUALL_JOBS", "none");
+    assert!(
+        !passed
+            && printed.contains("SQUALL_JOBS: expected a positive number such as 4, found `none`")
+    );
 }
 
 #[test]
-fn the_environment_has_the_last_word_on_seeds() {
+fn environment_variables_override_seeds() {
     let test = "check::violation_reports_seed";
     for (variable, value, want) in [
         ("SQUALL_SEED", "7", "linearizable violated in seed 7"),
@@ -365,7 +375,7 @@ fn the_environment_has_the_last_word_on_seeds() {
         ("SQUALL_SEED", "x", "SQUALL_SEED: invalid seed `x`; expected a number such as 42 or 0x2a"),
         ("SQUALL_SEEDS", "5..5", "SQUALL_SEEDS 5..5: the range is empty"),
     ] {
-        let (passed, told) = again(test, variable, value);
-        assert!(!passed && told.contains(want), "{variable}={value}:\n{told}");
+        let (passed, printed) = run_test_with_env(test, variable, value);
+        assert!(!passed && printed.contains(want), "{variable}={value}:\n{printed}");
     }
 }

@@ -6,41 +6,44 @@ use squall::engine::scenario::tables::Nodes;
 use squall::example::{Copies, Message};
 use squall::prelude::*;
 
-fn node() -> Harness<Copies> {
+fn copies_harness() -> Harness<Copies> {
     Harness::new((), Nodes::Count(3), NodeId::node(0), 1)
 }
 
 /// Formats each sent message as a short description.
-fn told(sent: Vec<(NodeId, Message)>) -> Vec<String> {
-    let words = |(to, message)| match message {
+fn describe_messages(sent: Vec<(NodeId, Message)>) -> Vec<String> {
+    let describe = |(to, message)| match message {
         Message::Ask(_) => format!("{to} gets a request"),
         Message::Tell(reply) => format!("{to} gets reply {reply}"),
         Message::Copy(value) => format!("{to} copies {value}"),
     };
-    sent.into_iter().map(words).collect()
+    sent.into_iter().map(describe).collect()
 }
 
 #[test]
-fn what_it_says_is_taken_in_order() {
-    let mut node = node();
-    let begun = node.now();
+fn sent_drains_messages_in_order() {
+    let mut node = copies_harness();
+    let start = node.now();
     let write = node.request(RegisterOp::Write(7));
     node.deliver(NodeId::client(0), Message::Ask(write));
-    assert_eq!(told(node.sent()), ["n2 copies 7", "n3 copies 7", "c1 gets reply ok"]);
-    assert!(told(node.sent()).is_empty());
+    assert_eq!(
+        describe_messages(node.take_sent()),
+        ["n2 copies 7", "n3 copies 7", "c1 gets reply ok"]
+    );
+    assert!(describe_messages(node.take_sent()).is_empty());
     // The node synced the write before replying, and the sync took 1 ms.
-    assert_eq!(node.now() - begun, Span::millis(1));
+    assert_eq!(node.now() - start, Span::millis(1));
     assert_eq!(node.disk().durable_slot("value"), Some(7_u64));
 }
 
 #[test]
-fn a_crash_leaves_what_was_synced() {
-    let mut node = node();
+fn synced_data_survives_crash() {
+    let mut node = copies_harness();
     node.deliver(NodeId::node(1), Message::Copy(5));
     node.crash(Unsynced::Drop);
     let read = node.request(RegisterOp::Read);
     node.deliver(NodeId::client(0), Message::Ask(read));
-    assert_eq!(told(node.sent()), ["c1 gets reply 5"]);
+    assert_eq!(describe_messages(node.take_sent()), ["c1 gets reply 5"]);
 }
 
 /// A node that counts down once per second and halts at zero.
@@ -71,9 +74,9 @@ impl Node for Countdown {
     }
 }
 
-struct Launch;
+struct CountdownProtocol;
 
-impl Protocol for Launch {
+impl Protocol for CountdownProtocol {
     const NAME: &'static str = "launch";
     const MARKS: &'static [&'static str] = &["ticked"];
     type Config = ();
@@ -94,20 +97,22 @@ impl Protocol for Launch {
 }
 
 #[test]
-fn timers_fire_when_the_test_says_so() {
-    let mut node: Harness<Launch> = Harness::new((), Nodes::Count(1), NodeId::node(0), 1);
+fn timers_fire_only_when_fired_explicitly() {
+    let mut node: Harness<CountdownProtocol> =
+        Harness::new((), Nodes::Count(1), NodeId::node(0), 1);
     assert_eq!(node.timers(), [(Tick, node.now() + Span::secs(1))]);
     node.wait(Span::secs(5));
-    assert_eq!(node.marks(), Vec::<&str>::new());
+    assert_eq!(node.take_marks(), Vec::<&str>::new());
     node.fire(Tick);
-    assert_eq!((node.marks(), node.timers().len()), (vec!["ticked"], 1));
+    assert_eq!((node.take_marks(), node.timers().len()), (vec!["ticked"], 1));
     node.deliver(NodeId::client(0), ());
     assert!(node.timers().is_empty());
 }
 
 #[test]
-fn a_node_that_ends_its_process_is_down_until_it_boots_again() {
-    let mut node: Harness<Launch> = Harness::new((), Nodes::Count(1), NodeId::node(0), 1);
+fn halted_node_stays_down_until_restart() {
+    let mut node: Harness<CountdownProtocol> =
+        Harness::new((), Nodes::Count(1), NodeId::node(0), 1);
     node.fire(Tick);
     node.fire(Tick);
     assert!(node.node().is_none() && node.timers().is_empty());
@@ -117,8 +122,9 @@ fn a_node_that_ends_its_process_is_down_until_it_boots_again() {
 
 #[test]
 #[should_panic(expected = "the timer Tick is not pending")]
-fn a_timer_that_is_not_pending_does_not_fire() {
-    let mut node: Harness<Launch> = Harness::new((), Nodes::Count(1), NodeId::node(0), 1);
+fn firing_cancelled_timer_panics() {
+    let mut node: Harness<CountdownProtocol> =
+        Harness::new((), Nodes::Count(1), NodeId::node(0), 1);
     node.deliver(NodeId::client(0), ());
     node.fire(Tick);
 }

@@ -5,12 +5,12 @@ use squall::prelude::*;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The number of nodes created in this process. Imitates a library with global state.
-static MADE: AtomicU32 = AtomicU32::new(0);
+static NODES_CREATED: AtomicU32 = AtomicU32::new(0);
 
 /// A node that stores how many nodes were created before it in this process.
-struct Numbered(u32);
+struct NumberedNode(u32);
 
-impl Node for Numbered {
+impl Node for NumberedNode {
     type Message = ();
     type Timer = Never;
 
@@ -19,7 +19,7 @@ impl Node for Numbered {
     fn on_message(&mut self, _: &mut Context<'_, Self>, _: NodeId, (): ()) {}
 }
 
-struct Counts;
+struct GlobalCounterProtocol;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -28,17 +28,17 @@ struct Settings {
     aborts: bool,
 }
 
-impl Protocol for Counts {
+impl Protocol for GlobalCounterProtocol {
     type Config = Settings;
-    type Node = Numbered;
+    type Node = NumberedNode;
     type Model = NoClients;
     const NAME: &'static str = "counts";
 
-    fn node(settings: &Settings, _: Boot) -> Numbered {
+    fn node(settings: &Settings, _: Boot) -> NumberedNode {
         if settings.aborts {
             std::process::abort();
         }
-        Numbered(MADE.fetch_add(1, Ordering::Relaxed))
+        NumberedNode(NODES_CREATED.fetch_add(1, Ordering::Relaxed))
     }
 
     fn ask(_: Request<NoClients>, cluster: &Cluster<'_>) -> (NodeId, ()) {
@@ -49,30 +49,37 @@ impl Protocol for Counts {
         None
     }
 
-    fn properties(_: &Settings) -> Properties<Counts> {
-        Properties::none().always("first", "The node is the first in its process.", |world, moment| match moment
-            .rested(world)
-        {
-            Some((_, Numbered(before @ 1..))) => {
-                Err(Breach::new("later", format!("{before} nodes were created earlier.")))
-            }
-            _ => Ok(()),
-        })
+    fn properties(_: &Settings) -> Properties<GlobalCounterProtocol> {
+        Properties::none().always(
+            "first",
+            "The node is the first in its process.",
+            |world, moment| match moment.node_at_rest(world) {
+                Some((_, NumberedNode(before @ 1..))) => Err(PropertyFailure::new(
+                    "later",
+                    format!("{before} nodes were created earlier."),
+                )),
+                _ => Ok(()),
+            },
+        )
     }
 }
 
-const ALONE: &str = "[cluster]\nnodes = 1";
+const SINGLE_NODE: &str = "[cluster]\nnodes = 1";
 
 #[test]
-fn nothing_is_left_of_the_run_before() {
-    squall::check::<Counts>().isolate().scenario(ALONE).seeds(0..4).holds();
-    let here = squall::check::<Counts>().scenario(ALONE).seeds(0..4).outcomes();
-    let passed = here.filter(|(_, outcome)| matches!(outcome.ending, Ending::Passed));
+fn isolated_runs_do_not_share_global_state() {
+    squall::check::<GlobalCounterProtocol>().isolate().scenario(SINGLE_NODE).seeds(0..4).holds();
+    let in_process =
+        squall::check::<GlobalCounterProtocol>().scenario(SINGLE_NODE).seeds(0..4).outcomes();
+    let passed = in_process.filter(|(_, outcome)| matches!(outcome.ending, Ending::Passed));
     assert_eq!(passed.count(), 1, "without isolation, only the first run passes");
 }
 
 #[test]
-fn a_process_that_ends_is_a_violation() {
-    let check = squall::check::<Counts>().isolate().scenario(ALONE).set("config.aborts=true");
+fn process_abort_is_a_violation() {
+    let check = squall::check::<GlobalCounterProtocol>()
+        .isolate()
+        .scenario(SINGLE_NODE)
+        .set("config.aborts=true");
     assert_eq!(check.seeds(0..2).finds("process/ended"), [0, 1]);
 }

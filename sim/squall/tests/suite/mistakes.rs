@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A node that makes the mistake selected in its configuration.
-struct Mistaken(Mistake);
+struct BuggyNode(Mistake);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(crate = "squall::serde", default)]
@@ -48,7 +48,7 @@ enum Message {
     Hello(u64),
 }
 
-impl Node for Mistaken {
+impl Node for BuggyNode {
     type Message = Message;
     type Timer = &'static str;
 
@@ -77,7 +77,9 @@ impl Node for Mistaken {
         match self.0 {
             Mistake::Riddle => return cx.send(from, Message::Hello(7)),
             Mistake::Panic => {
-                let RegisterOp::Read = request.operation() else { panic!("writes are not supported") };
+                let RegisterOp::Read = request.operation() else {
+                    panic!("writes are not supported")
+                };
             }
             Mistake::Endless => loop {
                 cx.send(from, Message::Hello(1));
@@ -88,16 +90,16 @@ impl Node for Mistaken {
     }
 }
 
-struct Mistakes;
+struct BuggyProtocol;
 
-impl Protocol for Mistakes {
+impl Protocol for BuggyProtocol {
     type Config = Config;
-    type Node = Mistaken;
+    type Node = BuggyNode;
     type Model = Register;
     const NAME: &'static str = "mistakes";
 
-    fn node(config: &Config, _: Boot) -> Mistaken {
-        Mistaken(config.mistake)
+    fn node(config: &Config, _: Boot) -> BuggyNode {
+        BuggyNode(config.mistake)
     }
 
     fn ask(request: Request<Register>, cluster: &Cluster<'_>) -> (NodeId, Message) {
@@ -116,44 +118,44 @@ const SMALL: &str = scenario! {
     [workload] operations = 10
 };
 
-fn mistaken(mistake: &str) -> Check {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("mistakes");
-    let check = squall::check::<Mistakes>().scenario(SMALL).named("mistakes").seeds(4..6);
-    check.regressions(folder).set(&format!("config.mistake={mistake}"))
+fn check_with_mistake(mistake: &str) -> Check {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("mistakes");
+    let check = squall::check::<BuggyProtocol>().scenario(SMALL).named("mistakes").seeds(4..6);
+    check.regressions(dir).set(&format!("config.mistake={mistake}"))
 }
 
-fn said(check: Check) -> String {
+fn failure_message(check: Check) -> String {
     let panic = catch_unwind(AssertUnwindSafe(|| check.holds())).expect_err("expected a panic");
     panic.downcast_ref::<String>().expect("the panic payload is a string").clone()
 }
 
 #[track_caller]
-fn check(mistake: &str, want: &[&str]) {
-    let said = said(mistaken(mistake));
-    let all = want.iter().all(|words| said.contains(words));
-    assert!(all, "{said}\n\nexpected it to contain {want:?}");
+fn assert_failure_contains(mistake: &str, want: &[&str]) {
+    let message = failure_message(check_with_mistake(mistake));
+    let all = want.iter().all(|fragment| message.contains(fragment));
+    assert!(all, "{message}\n\nexpected it to contain {want:?}");
 }
 
 #[test]
-fn a_message_to_nobody() {
-    check(
+fn message_to_unknown_node_is_reported() {
+    assert_failure_contains(
         "nobody",
         &[
             "mistakes: message-to-nobody at #",
-            " in seed 4\n  n1 sends Hello to n4, but there are n1 to n3 (#",
+            " in seed 4\n  n1 sends Hello to n4, but are n1 to n3 (#",
             "and 2 more times",
             "if this is intended, add `.allow(\"message-to-nobody\")`",
             "again   SQUALL_SEED=4 cargo test -p squall",
         ],
     );
-    let tolerant = mistaken("nobody").allow("message-to-nobody");
+    let tolerant = check_with_mistake("nobody").allow("message-to-nobody");
     // With this warning allowed, the only remaining problem is that no operation succeeded.
-    assert!(said(tolerant).contains("vacuous"));
+    assert!(failure_message(tolerant).contains("vacuous"));
 }
 
 #[test]
-fn a_timer_that_nobody_handles() {
-    check(
+fn unhandled_timer_is_reported() {
+    assert_failure_contains(
         "timer",
         &[
             "mistakes: timer-unhandled at #",
@@ -163,29 +165,29 @@ fn a_timer_that_nobody_handles() {
 }
 
 #[test]
-fn answers_that_are_none() {
-    check(
+fn unrecognised_reply_is_reported() {
+    assert_failure_contains(
         "riddle",
         &[
             "mistakes: answers-unheard at #",
-            " sends c1 Hello, but `answer` takes nothing for an answer (#",
+            " sends c1 Hello, but `answer` never returns a reply (#",
         ],
     );
 }
 
 #[test]
-fn a_run_that_is_another_when_it_is_run_again() {
+fn nondeterminism_is_reported() {
     let leak = "mistakes: seed 4 is not deterministic\n  a second run of the same plan diverged: \
                 the protocol reads something that differs";
-    check("order", &[leak, "first difference at #", " n1  "]);
-    check("static", &[leak, "first difference at #"]);
-    let never = said(mistaken("static").check_determinism_every(0));
-    assert!(never.contains("vacuous"), "{never}");
+    assert_failure_contains("order", &[leak, "first difference at #", " n1  "]);
+    assert_failure_contains("static", &[leak, "first difference at #"]);
+    let unchecked = failure_message(check_with_mistake("static").check_determinism_every(0));
+    assert!(unchecked.contains("vacuous"), "{unchecked}");
 }
 
 #[test]
-fn a_panic() {
-    check(
+fn handler_panic_is_reported_with_location() {
+    assert_failure_contains(
         "panic",
         &[
             "mistakes: panic in seed 4\n  a handler of n",
@@ -196,6 +198,9 @@ fn a_panic() {
 }
 
 #[test]
-fn a_handler_that_says_too_much() {
-    check("endless", &["mistakes: out of steps in seed 4\n  one handler of n", " said more than "]);
+fn handler_exceeding_effect_limit_is_reported() {
+    assert_failure_contains(
+        "endless",
+        &["mistakes: out of steps in seed 4\n  one handler of n", " said more than "],
+    );
 }

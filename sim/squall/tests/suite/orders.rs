@@ -16,14 +16,14 @@ const SCENARIO: &str = r#"
     reordering = { share = "20%", by = "20ms..100ms" }
 "#;
 
-fn copies(consistency: &str) -> Check {
+fn check_with_consistency(consistency: &str) -> Check {
     let set = format!("checks.consistency={consistency}");
     squall::check::<Copies>().scenario(SCENARIO).set(&set)
 }
 
 #[test]
-fn copies_that_race_break_every_order() {
-    let orders = [
+fn racing_replicas_violate_every_consistency_model() {
+    let models = [
         ("sequential", "sequential/no-order"),
         ("causal", "causal/causal-violation"),
         ("pram", "pram/pram-violation"),
@@ -33,14 +33,14 @@ fn copies_that_race_break_every_order() {
         ("writes-follow-reads", "writes-follow-reads/writes-follow-reads"),
         ("convergent", "convergent/diverged"),
     ];
-    for (order, violation) in orders {
-        copies(order).seeds(0..20).finds(violation);
+    for (model, violation) in models {
+        check_with_consistency(model).seeds(0..20).finds(violation);
     }
 }
 
 #[test]
-fn one_copy_keeps_every_order() {
-    for order in [
+fn single_replica_satisfies_every_consistency_model() {
+    for model in [
         "sequential",
         "causal",
         "pram",
@@ -50,12 +50,12 @@ fn one_copy_keeps_every_order() {
         "writes-follow-reads",
         "convergent",
     ] {
-        copies(order).set("cluster.nodes=1").seeds(0..5).holds();
+        check_with_consistency(model).set("cluster.nodes=1").seeds(0..5).holds();
     }
 }
 
 #[test]
-fn a_write_that_nobody_answered_leaves_convergence_decided() {
-    let lossy = copies("convergent").set("cluster.nodes=1").set("network.loss=5%");
+fn convergence_holds_despite_unacknowledged_writes() {
+    let lossy = check_with_consistency("convergent").set("cluster.nodes=1").set("network.loss=5%");
     lossy.seeds(0..5).holds();
 }

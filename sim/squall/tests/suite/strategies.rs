@@ -18,19 +18,19 @@ const STORM: &str = scenario! {
     [workload] operations = 200
 };
 
-fn storm() -> Check {
+fn chaos_check() -> Check {
     squall::check::<Copies>().scenario(STORM)
 }
 
-fn runner() -> TestRunner {
+fn deterministic_runner() -> TestRunner {
     let config = Config { cases: 20, failure_persistence: None, ..Config::default() };
     let generator = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     TestRunner::new_with_rng(config, generator)
 }
 
 #[test]
-fn a_plan_shrinks_to_what_its_bug_needs() {
-    let shrunk = runner().run(&storm().plans(), |case| case.holds());
+fn failing_plan_shrinks_to_minimal_repro() {
+    let shrunk = deterministic_runner().run(&chaos_check().plans(), |case| case.holds());
     let Err(TestError::Fail(reason, case)) = shrunk else { panic!("no case fails: {shrunk:?}") };
     assert!(reason.message().contains("linearizable violated"), "{reason}");
     let operations: usize = case.plan().operations.iter().flatten().map(Vec::len).sum();
@@ -39,38 +39,42 @@ fn a_plan_shrinks_to_what_its_bug_needs() {
 }
 
 #[test]
-fn faults_and_workloads_shrink_by_themselves() {
-    let most = |faults: usize| move |list: Vec<_>| check(list.len() <= faults);
-    let shrunk = runner().run(&storm().faults(), most(2));
+fn faults_and_workloads_shrink_independently() {
+    let at_most = |faults: usize| move |list: Vec<_>| to_test_result(list.len() <= faults);
+    let shrunk = deterministic_runner().run(&chaos_check().faults(), at_most(2));
     let Err(TestError::Fail(_, faults)) = shrunk else { panic!("expected a failure: {shrunk:?}") };
     assert_eq!(faults.len(), 3);
     let shortest = faults.iter().filter_map(|fault| fault.lasts);
     assert!(shortest.clone().all(|lasts| lasts.high < Span::millis(2)), "{faults:?}");
 
-    let asked = |lists: &Vec<Vec<_>>| lists.iter().map(Vec::len).sum::<usize>();
-    let shrunk = runner().run(&storm().workloads(), |lists| check(asked(&lists) < 5));
+    let count_operations = |lists: &Vec<Vec<_>>| lists.iter().map(Vec::len).sum::<usize>();
+    let shrunk = deterministic_runner()
+        .run(&chaos_check().workloads(), |lists| to_test_result(count_operations(&lists) < 5));
     let Err(TestError::Fail(_, lists)) = shrunk else { panic!("expected a failure: {shrunk:?}") };
-    assert_eq!(asked(&lists), 5);
+    assert_eq!(count_operations(&lists), 5);
 }
 
-fn check(holds: bool) -> Result<(), TestCaseError> {
+fn to_test_result(holds: bool) -> Result<(), TestCaseError> {
     if holds { Ok(()) } else { Err(TestCaseError::fail("too many")) }
 }
 
 #[test]
-fn what_one_strategy_drew_another_plan_may_have() {
-    let strategy = (storm().faults(), storm().workloads(), 0..9_u64);
-    let ran = runner().run(&strategy.prop_map(|drawn| drawn), |(faults, workload, seed)| {
-        let case = storm().case(seed).with_faults(faults.clone()).with_workload(workload);
-        let outcome = case.outcome()?;
-        check(outcome.events > 0 && case.plan().faults == faults)
-    });
-    assert!(ran.is_ok(), "{ran:?}");
+fn generated_faults_and_workloads_combine_with_any_seed() {
+    let strategy = (chaos_check().faults(), chaos_check().workloads(), 0..9_u64);
+    let result = deterministic_runner().run(
+        &strategy.prop_map(|values| values),
+        |(faults, workload, seed)| {
+            let case = chaos_check().case(seed).with_faults(faults.clone()).with_workload(workload);
+            let outcome = case.outcome()?;
+            to_test_result(outcome.events > 0 && case.plan().faults == faults)
+        },
+    );
+    assert!(result.is_ok(), "{result:?}");
 }
 
 #[test]
-fn a_plan_that_cannot_be_is_rejected() {
-    let mut case = storm().case(1);
+fn invalid_plan_is_rejected() {
+    let mut case = chaos_check().case(1);
     let mut faults = case.plan().faults.clone();
     faults.truncate(1);
     faults[0].after = Some("nothing".to_string());

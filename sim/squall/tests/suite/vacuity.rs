@@ -63,9 +63,9 @@ impl Node for Store {
     }
 }
 
-struct Single;
+struct SingleStore;
 
-impl Protocol for Single {
+impl Protocol for SingleStore {
     type Config = Config;
     type Node = Store;
     type Model = Kv;
@@ -89,13 +89,14 @@ impl Protocol for Single {
 const CRASHES: &str = "[chaos]\ncrash = { every = '300ms', down = '50ms' }";
 
 /// Returns a three-second check of the store with three nodes, two clients and the given bug.
-fn store(bug: &str, tables: &str) -> Check {
+fn store_check(bug: &str, tables: &str) -> Check {
     let text = format!(
         "[scenario]\nduration = '3s'\ncalm = '1s'\n[cluster]\nnodes = 3\nclients = 2\n\
          [network]\nlatency = '5ms'\n{tables}"
     );
     let regressions = concat!(env!("CARGO_TARGET_TMPDIR"), "/vacuity");
-    let check = squall::check::<Single>().scenario(&text).named("single").regressions(regressions);
+    let check =
+        squall::check::<SingleStore>().scenario(&text).named("single").regressions(regressions);
     check.set(&format!("config.bug={bug}")).set("workload.timeout=100ms")
 }
 
@@ -118,11 +119,12 @@ fn assert_vacuous(check: &Check, reason: &str, rule: &str) {
 }
 
 #[test]
-fn crashes_that_the_budget_excludes_are_vacuous() {
+fn crashes_blocked_by_budget_are_vacuous() {
     for nodes in [1, 2] {
-        let check = store("forgets-on-restart", CRASHES).set(&format!("cluster.nodes={nodes}"));
-        let reason = "`chaos.crash` never took effect: the budget has no room for it; \
-                      set `budget.down = 1`";
+        let check =
+            store_check("forgets-on-restart", CRASHES).set(&format!("cluster.nodes={nodes}"));
+        let reason =
+            "`chaos.crash` never took effect: the budget does not allow it; set `budget.down = 1`";
         assert_vacuous(&check, reason, "no-faults");
         check.set("budget.down=1").seeds(0..6).finds("linearizable");
     }
@@ -130,7 +132,7 @@ fn crashes_that_the_budget_excludes_are_vacuous() {
 
 #[test]
 fn wipes_without_a_budget_are_vacuous() {
-    let check = store("none", "[chaos]\nwipe = { every = '300ms', down = '50ms' }");
+    let check = store_check("none", "[chaos]\nwipe = { every = '300ms', down = '50ms' }");
     assert_vacuous(&check, "set `budget.wiped = 1`", "no-faults");
     check.set("budget.wiped=1").seeds(0..20).finds("linearizable");
 }
@@ -143,8 +145,8 @@ fn faults_that_never_take_effect_are_vacuous() {
     for (tables, reason) in [
         (listed(&format!("at = '1s'\nnodes = 'leader'\n{crash}")), "no node is in that role"),
         (listed(&format!("{trigger}\nnodes = 'n1'\n{crash}")), "its trigger never fired"),
-        (listed(&format!("step = 1000000\nnodes = 'n1'\n{crash}")), "no run came to it"),
-        (listed("at = '1s'\nfor = '0s'\nnodes = 'n1'\npause = {}"), "it lasts no time"),
+        (listed(&format!("step = 1000000\nnodes = 'n1'\n{crash}")), "no run reached it"),
+        (listed("at = '1s'\nfor = '0s'\nnodes = 'n1'\npause = {}"), "its duration is zero"),
         (listed("at = '1s'\nnodes = 'n1'\ndegrade = { loss = '0%' }"), "makes nothing worse"),
         (listed("at = '1s'\nnodes = 'n1'\nslow = { cpu = '1x' }"), "makes nothing worse"),
         (listed("at = '1s'\nnodes = 'n1'\nlag = { by = '0s' }"), "makes nothing worse"),
@@ -152,18 +154,19 @@ fn faults_that_never_take_effect_are_vacuous() {
         (CRASHES.replace(" }", ", whom = ['cluster'] }"), "set `budget.down = 3`"),
         ("[chaos]\ncrash = { every = '100h', down = '1s' }".to_string(), "shorten its `every`"),
     ] {
-        assert_vacuous(&store("forgets-on-restart", &tables), reason, "no-faults");
+        assert_vacuous(&store_check("forgets-on-restart", &tables), reason, "no-faults");
     }
-    let alone = |tables: &str| store("forgets-on-restart", tables).set("cluster.nodes=1");
-    let partitions = alone("[chaos]\npartition = { every = '300ms', for = '50ms' }");
+    let single_node =
+        |tables: &str| store_check("forgets-on-restart", tables).set("cluster.nodes=1");
+    let partitions = single_node("[chaos]\npartition = { every = '300ms', for = '50ms' }");
     assert_vacuous(&partitions.set("cluster.nodes=2"), "set `budget.cut = 1`", "no-faults");
-    let pauses = alone("[chaos]\npause = { every = '300ms', for = '50ms' }");
+    let pauses = single_node("[chaos]\npause = { every = '300ms', for = '50ms' }");
     assert_vacuous(&pauses, "keep to a minority", "no-faults");
 }
 
 #[test]
 fn omitted_clients_are_vacuous_if_only_the_model_is_checked() {
-    let check = squall::check::<Single>().scenario("[cluster]\nnodes = 3").named("single");
+    let check = squall::check::<SingleStore>().scenario("[cluster]\nnodes = 3").named("single");
     assert_vacuous(&check, "add `clients = 2` to `[cluster]`", "no-clients");
     check.clone().set("cluster.clients=0").seeds(0..6).holds();
     check.set("checks.roles.leader={ max = 1 }").seeds(0..6).holds();
@@ -171,37 +174,40 @@ fn omitted_clients_are_vacuous_if_only_the_model_is_checked() {
 
 #[test]
 fn reads_or_writes_that_never_succeed_are_vacuous() {
-    assert_vacuous(&store("ignores-reads", ""), "no read succeeded", "no-reads");
-    assert_vacuous(&store("refuses-reads", ""), "no read succeeded", "no-reads");
-    assert_vacuous(&store("ignores-writes", ""), "no write succeeded", "no-writes");
-    store("ignores-writes", "[workload]\nmix = { read = 1 }").seeds(0..6).holds();
-    store("ignores-reads", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
+    assert_vacuous(&store_check("ignores-reads", ""), "no read succeeded", "no-reads");
+    assert_vacuous(&store_check("refuses-reads", ""), "no read succeeded", "no-reads");
+    assert_vacuous(&store_check("ignores-writes", ""), "no write succeeded", "no-writes");
+    store_check("ignores-writes", "[workload]\nmix = { read = 1 }").seeds(0..6).holds();
+    store_check("ignores-reads", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
 }
 
 /// All of these checks pass. `warnings_are_printed_although_output_is_captured` verifies their
 /// warnings.
 #[test]
-fn partial_gaps_only_warn() {
+fn partial_coverage_gaps_only_warn() {
     let unused = "[[faults]]\nname = 'idle'\nat = '1s'\nnodes = 'leader'\ncrash = {}";
-    store("none", &format!("{CRASHES}\n{unused}")).seeds(0..6).holds();
-    store("ignores-cas", "[workload]\nmix = { read = 1, write = 1, cas = 1 }").seeds(0..6).holds();
+    store_check("none", &format!("{CRASHES}\n{unused}")).seeds(0..6).holds();
+    store_check("ignores-cas", "[workload]\nmix = { read = 1, write = 1, cas = 1 }")
+        .seeds(0..6)
+        .holds();
     let late = "[workload]\noperations = 20\n[[faults]]\nat = '1s'\nnodes = 'n1'\ncrash = {}";
-    store("forgets-on-restart", late).seeds(0..6).holds();
-    store("forgets-on-restart", late).allow("idle-clients").seeds(0..6).holds();
+    store_check("forgets-on-restart", late).seeds(0..6).holds();
+    store_check("forgets-on-restart", late).allow("idle-clients").seeds(0..6).holds();
     let early = "[[faults]]\nat = '0s'\nnodes = 'n1'\ncrash = { down = '50ms' }";
-    store("forgets-on-restart", early).seeds(0..6).holds();
-    store("none", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
-    store("none", "[checks]\nconsistency = 'none'").seeds(0..6).holds();
+    store_check("forgets-on-restart", early).seeds(0..6).holds();
+    store_check("none", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
+    store_check("none", "[checks]\nconsistency = 'none'").seeds(0..6).holds();
     let roles = "[cluster]\nnodes = 3\n[checks.roles]\nleader = { max = 1 }";
-    squall::check::<Single>().scenario(roles).seeds(0..6).holds();
-    store("none", CRASHES).seeds(0..6).holds();
+    squall::check::<SingleStore>().scenario(roles).seeds(0..6).holds();
+    store_check("none", CRASHES).seeds(0..6).holds();
 }
 
 /// Runs one test of this module in a subprocess. Returns whether the test passed, and its output.
-fn run_test(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
+fn run_test_in_subprocess(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
     let mut command = Command::new(std::env::current_exe().expect("the test binary has a path"));
     command.args([&format!("vacuity::{name}"), "--exact"]).envs(variables.iter().copied());
-    let output = command.env_remove("RUST_TEST_NOCAPTURE").output().expect("the test binary starts");
+    let output =
+        command.env_remove("RUST_TEST_NOCAPTURE").output().expect("the test binary starts");
     let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(printed.contains("running 1 test"), "{printed}");
     (output.status.success(), printed)
@@ -209,7 +215,7 @@ fn run_test(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
 
 #[test]
 fn warnings_are_printed_although_output_is_captured() {
-    let (passed, printed) = run_test("partial_coverage_gaps_only_warn", &[]);
+    let (passed, printed) = run_test_in_subprocess("partial_coverage_gaps_only_warn", &[]);
     assert!(passed, "{printed}");
     assert_eq!(printed.matches("squall: warning: ").count(), 7, "{printed}");
     for warning in [
@@ -228,29 +234,31 @@ fn warnings_are_printed_although_output_is_captured() {
 /// The saved seed 900 runs before the requested seeds. `saved_seeds_run_even_with_seeds_env_var`
 /// reruns this test with `SQUALL_SEEDS` set.
 #[test]
-fn a_saved_seed_runs_first() {
+fn saved_seed_runs_first() {
     let name = format!("saved-{}", std::process::id());
     let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let tables = "[workload]\noperations = 20\n[[faults]]\nat = '50ms'\nnodes = 'n1'\n\
                   crash = { down = '1ms' }";
-    let check = store("forgets-on-restart", tables).regressions(&directory);
+    let check = store_check("forgets-on-restart", tables).regressions(&directory);
     let settings = "--set config.bug=forgets-on-restart --set workload.timeout=100ms";
     std::fs::create_dir_all(&directory).expect("the target directory is writable");
-    std::fs::write(directory.join("single.txt"), format!("900 {settings}\n")).expect("the file is writable");
+    std::fs::write(directory.join("single.txt"), format!("900 {settings}\n"))
+        .expect("the file is writable");
     let message = panic_message(|| check.seeds(0..6).holds());
     std::fs::remove_dir_all(&directory).expect("the directory can be removed");
     assert!(message.starts_with("single: linearizable violated in seed 900\n"), "{message}");
 }
 
 #[test]
-fn saved_seeds_run_with_squall_seeds() {
-    let (passed, printed) = run_test("saved_seed_runs_first", &[("SQUALL_SEEDS", "1..3")]);
+fn saved_seeds_run_even_with_seeds_env_var() {
+    let (passed, printed) =
+        run_test_in_subprocess("saved_seed_runs_first", &[("SQUALL_SEEDS", "1..3")]);
     assert!(passed, "{printed}");
 }
 
 #[cfg(feature = "proptest")]
 mod cases {
-    use super::{CRASHES, panic_message, store};
+    use super::{CRASHES, panic_message, store_check};
     use proptest::strategy::Strategy;
     use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
     use squall::strategies::Case;
@@ -263,25 +271,32 @@ mod cases {
     }
 
     #[test]
-    fn plans_are_vacuous_where_seeds_are() {
+    fn proptest_cases_follow_same_vacuity_rules_as_seeds() {
         for (check, reason) in [
-            (store("ignores-reads", ""), "no read succeeded"),
-            (store("ignores-reads", "[workload]\nmix = { read = 1 }"), "no operation succeeded"),
-            (store("none", "[checks]\nsometimes = ['rare']"), "`rare` was never reached"),
-            (store("none", CRASHES).set("cluster.nodes=1"), "`chaos.crash` never took effect"),
+            (store_check("ignores-reads", ""), "no read succeeded"),
+            (
+                store_check("ignores-reads", "[workload]\nmix = { read = 1 }"),
+                "no operation succeeded",
+            ),
+            (store_check("none", "[checks]\nsometimes = ['rare']"), "`rare` was never reached"),
+            (
+                store_check("none", CRASHES).set("cluster.nodes=1"),
+                "`chaos.crash` never took effect",
+            ),
         ] {
             let message = panic_message(|| assert_holds(&check.plans()));
             assert!(message.starts_with("single: vacuous: 6 cases passed"), "{message}");
             assert!(message.contains(reason), "{message}");
         }
-        assert_holds(&store("none", CRASHES).plans());
-        assert_holds(&store("ignores-reads", "").allow("no-reads").plans());
+        assert_holds(&store_check("none", CRASHES).plans());
+        assert_holds(&store_check("ignores-reads", "").allow("no-reads").plans());
     }
 
     #[test]
-    fn cases_with_drawn_settings_are_judged_together() {
-        let plans =
-            |nodes: u32| store("none", CRASHES).set(&format!("cluster.nodes={nodes}")).plans();
+    fn vacuity_is_evaluated_across_cases_with_different_settings() {
+        let plans = |nodes: u32| {
+            store_check("none", CRASHES).set(&format!("cluster.nodes={nodes}")).plans()
+        };
         assert_holds(&(2..5_u32).prop_flat_map(plans));
         let message = panic_message(|| assert_holds(&(1..3_u32).prop_flat_map(plans)));
         assert!(message.contains("`chaos.crash` never took effect"), "{message}");

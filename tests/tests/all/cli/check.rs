@@ -1,10 +1,10 @@
 //! Tests of `squall check`, which checks externally recorded histories.
 
-use super::desk::{Folder, say_to, squall};
+use super::desk::{TempDir, run_cli_with_input, run_squall};
 use super::office::catalogue;
 use expect_test::{Expect, expect};
 
-const STALE: &str = "\
+const STALE_READ_HISTORY: &str = "\
 {:process 0, :type :invoke, :f :write, :value 5}
 {:process 0, :type :ok, :f :write, :value 5}
 {:process 1, :type :invoke, :f :write, :value 7}
@@ -13,14 +13,14 @@ const STALE: &str = "\
 {:process 0, :type :ok, :f :read, :value 5}
 ";
 
-const FRESH: &str = "\
+const VALID_HISTORY: &str = "\
 {:process 0, :type :invoke, :f :write, :value 5}
 {:process 0, :type :ok, :f :write, :value 5}
 {:process 1, :type :invoke, :f :read, :value nil}
 {:process 1, :type :ok, :f :read, :value 5}
 ";
 
-const SKEW: &str = r#"
+const WRITE_SKEW_HISTORY: &str = r#"
 {"index":0,"type":"invoke","process":0,"f":"txn","value":[["r","x",null],["append","y",1]]}
 {"index":1,"type":"invoke","process":1,"f":"txn","value":[["r","y",null],["append","x",2]]}
 {"index":2,"type":"ok","process":0,"f":"txn","value":[["r","x",[]],["append","y",1]]}
@@ -29,26 +29,26 @@ const SKEW: &str = r#"
 
 /// Runs `squall check` with `input` on stdin and compares stdout, stderr (each line prefixed with
 /// `!`) and the exit code with a snapshot.
-fn check(arguments: &str, input: &str, want: Expect) {
-    let said = say_to(&catalogue(), &format!("check {arguments}"), input);
-    let words: String = said.err.lines().map(|line| format!("! {line}\n")).collect();
-    want.assert_eq(&format!("{}{words}exit {}\n", said.out, said.exit));
+fn assert_check_output(arguments: &str, input: &str, want: Expect) {
+    let output = run_cli_with_input(&catalogue(), &format!("check {arguments}"), input);
+    let stderr: String = output.err.lines().map(|line| format!("! {line}\n")).collect();
+    want.assert_eq(&format!("{}{stderr}exit {}\n", output.out, output.exit));
 }
 
 #[test]
-fn standard_input_is_judged() {
-    check(
+fn checks_history_from_stdin() {
+    assert_check_output(
         "-",
-        FRESH,
+        VALID_HISTORY,
         expect![[r#"
         linearizable as kv
         ! read as Jepsen EDN: 2 operations, 0 pending, ordered by line
         exit 0
     "#]],
     );
-    check(
+    assert_check_output(
         "- --model register --verify",
-        STALE,
+        STALE_READ_HISTORY,
         expect![[r#"
         not linearizable as register: stale-read: c0 read 5, but c1's write of 7 had completed at line 4, before that read began at line 5.
         possible states before: 7
@@ -64,19 +64,19 @@ fn standard_input_is_judged() {
 }
 
 #[test]
-fn a_weaker_order_may_hold() {
-    check(
+fn stale_read_satisfies_weaker_consistency_levels() {
+    assert_check_output(
         "- --level sequential",
-        STALE,
+        STALE_READ_HISTORY,
         expect![[r#"
         sequential as kv
         ! read as Jepsen EDN: 3 operations, 0 pending, ordered by line
         exit 0
     "#]],
     );
-    check(
+    assert_check_output(
         "- --level read-your-writes",
-        STALE,
+        STALE_READ_HISTORY,
         expect![[r#"
         read-your-writes as kv
         ! read as Jepsen EDN: 3 operations, 0 pending, ordered by line
@@ -86,10 +86,10 @@ fn a_weaker_order_may_hold() {
 }
 
 #[test]
-fn transactions_have_levels() {
-    check(
+fn checks_transactions_against_isolation_levels() {
+    assert_check_output(
         "-",
-        SKEW,
+        WRITE_SKEW_HISTORY,
         expect![[r#"
         strongest level that holds: strong-session-snapshot-isolation
         not repeatable-read: G2-item: T1 (c0, line 2, index 0) read the initial value of x, which T2 replaced with 2; T2 (c1, line 3, index 1) read the initial value of y, which T1 replaced with 1
@@ -98,9 +98,9 @@ fn transactions_have_levels() {
         exit 1
     "#]],
     );
-    check(
+    assert_check_output(
         "- --level snapshot-isolation",
-        SKEW,
+        WRITE_SKEW_HISTORY,
         expect![[r#"
         snapshot-isolation: ok
         strongest level that holds: strong-session-snapshot-isolation
@@ -110,31 +110,31 @@ fn transactions_have_levels() {
         exit 0
     "#]],
     );
-    check(
+    assert_check_output(
         "- --level sequential",
-        SKEW,
+        WRITE_SKEW_HISTORY,
         expect![[r#"
-        ! squall: standard input: no level of transactions is called `sequential`; there are read-uncommitted, read-committed, monotonic-atomic-view, strong-session-monotonic-atomic-view, read-atomic, strong-session-read-atomic, cursor-stability, causal, prefix, strong-session-prefix, parallel-snapshot-isolation, strong-session-parallel-snapshot-isolation, repeatable-read, external-snapshot-isolation, snapshot-isolation, strong-session-snapshot-isolation, serializable, strong-session-serializable, strict-serializable
+        ! squall: standard input: unknown level `sequential` for transactions; expected one of read-uncommitted, read-committed, monotonic-atomic-view, strong-session-monotonic-atomic-view, read-atomic, strong-session-read-atomic, cursor-stability, causal, prefix, strong-session-prefix, parallel-snapshot-isolation, strong-session-parallel-snapshot-isolation, repeatable-read, external-snapshot-isolation, snapshot-isolation, strong-session-snapshot-isolation, serializable, strong-session-serializable, strict-serializable
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "- --level serializable",
-        STALE,
+        STALE_READ_HISTORY,
         expect![[r#"
-        ! squall: standard input: no level of operations is called `serializable`; there are linearizable, sequential, causal, pram, read-your-writes, monotonic-reads, monotonic-writes, writes-follow-reads, converged
+        ! squall: standard input: unknown level `serializable` for operations; expected one of linearizable, sequential, causal, pram, read-your-writes, monotonic-reads, monotonic-writes, writes-follow-reads, converged
         exit 2
     "#]],
     );
 }
 
 #[test]
-fn a_spent_budget_has_a_code_of_its_own() {
-    check(
+fn exhausted_budget_exits_as_undecided() {
+    assert_check_output(
         "- --budget 0",
-        STALE,
+        STALE_READ_HISTORY,
         expect![[r#"
-        undecided whether linearizable as kv: 0 steps were not enough; give it more with --budget
+        undecided whether linearizable as kv: 0 steps were not enough; raise the limit with --budget
         ! read as Jepsen EDN: 3 operations, 0 pending, ordered by line
         exit 4
     "#]],
@@ -142,49 +142,49 @@ fn a_spent_budget_has_a_code_of_its_own() {
 }
 
 #[test]
-fn json_is_one_object_with_its_kind() {
-    let said = say_to(&catalogue(), "check - --json", STALE);
-    let data: serde_json::Value = serde_json::from_str(&said.out).expect("valid JSON");
+fn json_output_has_version_kind_and_verdict() {
+    let output = run_cli_with_input(&catalogue(), "check - --json", STALE_READ_HISTORY);
+    let data: serde_json::Value = serde_json::from_str(&output.out).expect("valid JSON");
     assert_eq!((data["version"].as_u64(), data["kind"].as_str()), (Some(1), Some("check")));
-    assert_eq!((data["verdict"].as_str(), said.exit), (Some("violated"), 1));
+    assert_eq!((data["verdict"].as_str(), output.exit), (Some("violated"), 1));
 }
 
 #[test]
-fn mistakes_are_told_with_file_line_and_field() {
-    let bad = FRESH.replacen(":ok", ":okay", 1);
-    check(
+fn invalid_history_or_option_gives_specific_error() {
+    let bad = VALID_HISTORY.replacen(":ok", ":okay", 1);
+    assert_check_output(
         "-",
         &bad,
         expect![[r#"
-        ! squall: standard input:2: field `type`: `okay` is none of invoke, ok, fail, info
+        ! squall: standard input:2: field expected invoke, ok, fail or info, found `type`: `okay`
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "- --format edm",
-        FRESH,
+        VALID_HISTORY,
         expect![[r#"
-        ! squall: no format is called `edm`; did you mean `edn`?
+        ! squall: no format named `edm`; did you mean `edn`?
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "- --model registr",
-        FRESH,
+        VALID_HISTORY,
         expect![[r#"
-        ! squall: no model is called `registr`; did you mean `register`?
+        ! squall: no model named `registr`; did you mean `register`?
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "- --level serialisable",
-        FRESH,
+        VALID_HISTORY,
         expect![[r#"
-        ! squall: no level is called `serialisable`; did you mean `serializable`?
+        ! squall: no level named `serialisable`; did you mean `serializable`?
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "-",
         "what is this",
         expect![[r#"
@@ -195,8 +195,8 @@ fn mistakes_are_told_with_file_line_and_field() {
 }
 
 #[test]
-fn what_is_not_there_is_told() {
-    check(
+fn reports_missing_arguments_and_files() {
+    assert_check_output(
         "",
         "",
         expect![[r#"
@@ -204,7 +204,7 @@ fn what_is_not_there_is_told() {
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "no-such-file",
         "",
         expect![[r#"
@@ -212,7 +212,7 @@ fn what_is_not_there_is_told() {
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "- --root .",
         "",
         expect![[r#"
@@ -220,55 +220,61 @@ fn what_is_not_there_is_told() {
         exit 2
     "#]],
     );
-    let folder = Folder::new("bad-history");
-    let path = folder.with("bad.edn", FRESH.replacen(":ok", ":okay", 1));
-    let said = squall(&format!("check {path}"));
-    let told = said.err.strip_prefix(&format!("squall: {path}"));
-    assert_eq!(told, Some(":2: field `type`: `okay` is none of invoke, ok, fail, info\n"));
+    let dir = TempDir::new("bad-history");
+    let path = dir.write_file("bad.edn", VALID_HISTORY.replacen(":ok", ":okay", 1));
+    let output = run_squall(&format!("check {path}"));
+    let message = output.err.strip_prefix(&format!("squall: {path}"));
+    assert_eq!(
+        message,
+        Some(":2: field expected invoke, ok, fail or info, found `type`: `okay`\n")
+    );
 }
 
 #[test]
-fn convergence_may_be_called_as_in_a_scenario() {
-    let judged = |level: &str| {
-        let said =
-            say_to(&catalogue(), &format!("check - --model register --level {level}"), FRESH);
-        (said.exit, said.out, said.err)
+fn convergent_is_alias_for_converged_level() {
+    let check_at_level = |level: &str| {
+        let output = run_cli_with_input(
+            &catalogue(),
+            &format!("check - --model register --level {level}"),
+            VALID_HISTORY,
+        );
+        (output.exit, output.out, output.err)
     };
-    assert_eq!(judged("convergent"), judged("converged"));
-    assert_eq!(judged("convergent").0, 0);
+    assert_eq!(check_at_level("convergent"), check_at_level("converged"));
+    assert_eq!(check_at_level("convergent").0, 0);
 }
 
 #[test]
-fn a_page_is_written() {
-    let folder = Folder::new("page");
-    let path = folder.with("stale.edn", STALE);
-    let page = folder.path().join("out.html");
-    let said = squall(&format!("check {path} --html {}", page.display()));
-    assert_eq!(said.exit, 1, "{}", said.err);
+fn html_flag_writes_report() {
+    let dir = TempDir::new("page");
+    let path = dir.write_file("stale.edn", STALE_READ_HISTORY);
+    let page = dir.path().join("out.html");
+    let output = run_squall(&format!("check {path} --html {}", page.display()));
+    assert_eq!(output.exit, 1, "{}", output.err);
     let page = std::fs::read_to_string(page).expect("file was written");
     assert!(page.starts_with("<!doctype html>") && page.contains("class=\"bad\""));
-    let said = squall(&format!("check {path} --html {}/no/out.html", folder.path().display()));
-    assert_eq!(said.exit, 2);
-    assert!(said.err.ends_with("/no/out.html: no such folder\n"), "{}", said.err);
+    let output = run_squall(&format!("check {path} --html {}/no/out.html", dir.path().display()));
+    assert_eq!(output.exit, 2);
+    assert!(output.err.ends_with("/no/out.html: no such directory\n"), "{}", output.err);
 }
 
 /// Runs `squall check` and compares its output with a snapshot. `DIR` is a placeholder for the
 /// directory's path in both the arguments and the output.
-fn check_in(folder: &Folder, arguments: &str, want: Expect) {
-    let path = folder.path().display().to_string();
-    let said = squall(&format!("check {arguments}").replace("DIR", &path));
-    let words: String = said.err.lines().map(|line| format!("! {line}\n")).collect();
-    let told = format!("{}{words}exit {}\n", said.out, said.exit);
-    want.assert_eq(&told.replace(&path, "DIR"));
+fn assert_check_output_in_dir(dir: &TempDir, arguments: &str, want: Expect) {
+    let path = dir.path().display().to_string();
+    let output = run_squall(&format!("check {arguments}").replace("DIR", &path));
+    let stderr: String = output.err.lines().map(|line| format!("! {line}\n")).collect();
+    let transcript = format!("{}{stderr}exit {}\n", output.out, output.exit);
+    want.assert_eq(&transcript.replace(&path, "DIR"));
 }
 
 #[test]
-fn a_folder_is_judged_file_by_file() {
-    let folder = Folder::new("histories");
-    folder.with("fresh.edn", FRESH);
-    folder.with("notes.txt", "what is this");
-    check_in(
-        &folder,
+fn checks_each_file_in_directory() {
+    let dir = TempDir::new("histories");
+    dir.write_file("fresh.edn", VALID_HISTORY);
+    dir.write_file("notes.txt", "what is this");
+    assert_check_output_in_dir(
+        &dir,
         "DIR",
         expect![[r#"
         DIR/fresh.edn: linearizable as kv in 0.0ns
@@ -277,9 +283,9 @@ fn a_folder_is_judged_file_by_file() {
         exit 2
     "#]],
     );
-    folder.with("stale.edn", STALE);
-    check_in(
-        &folder,
+    dir.write_file("stale.edn", STALE_READ_HISTORY);
+    assert_check_output_in_dir(
+        &dir,
         "DIR",
         expect![[r#"
         DIR/fresh.edn: linearizable as kv in 0.0ns
@@ -289,8 +295,8 @@ fn a_folder_is_judged_file_by_file() {
         exit 1
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         "DIR --json",
         expect![[r#"
         {"file":"DIR/fresh.edn","kind":"file","seconds":0.0,"verdict":"ok","version":1}
@@ -300,8 +306,8 @@ fn a_folder_is_judged_file_by_file() {
         exit 1
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         "DIR --html DIR/out.html",
         expect![[r#"
         ! squall: --html shows one history: name one file
@@ -311,31 +317,34 @@ fn a_folder_is_judged_file_by_file() {
 }
 
 #[test]
-fn verdicts_are_compared_with_a_table() {
-    let folder = Folder::new("table");
-    folder.with("fresh.edn", FRESH);
-    folder.with("stale.edn", STALE);
-    folder.with("right.csv", "file,model,verdict\nfresh.edn,kv,ok\nstale.edn,register,illegal\n");
-    folder.with("wrong.csv", "file,level,valid\nstale.edn,linearizable,true\ngone.edn,,true\n");
-    folder.with("odd.csv", "file,verdict\nfresh.edn,maybe\n");
-    check_in(
-        &folder,
+fn compares_verdicts_with_expected_csv() {
+    let dir = TempDir::new("table");
+    dir.write_file("fresh.edn", VALID_HISTORY);
+    dir.write_file("stale.edn", STALE_READ_HISTORY);
+    dir.write_file(
+        "right.csv",
+        "file,model,verdict\nfresh.edn,kv,ok\nstale.edn,register,illegal\n",
+    );
+    dir.write_file("wrong.csv", "file,level,valid\nstale.edn,linearizable,true\ngone.edn,,true\n");
+    dir.write_file("odd.csv", "file,verdict\nfresh.edn,maybe\n");
+    assert_check_output_in_dir(
+        &dir,
         "DIR --verdicts DIR/right.csv",
         expect![[r#"
         2 verdicts: 2 as expected, 0 not (0 undecided), 0 unreadable, in 0.0ns
         exit 0
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         "--verdicts DIR/right.csv",
         expect![[r#"
         2 verdicts: 2 as expected, 0 not (0 undecided), 0 unreadable, in 0.0ns
         exit 0
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         "--verdicts DIR/wrong.csv --root DIR",
         expect![[r#"
         stale.edn: expected true, found violated in 0.0ns
@@ -344,8 +353,8 @@ fn verdicts_are_compared_with_a_table() {
         exit 1
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         "--verdicts DIR/wrong.csv --json",
         expect![[r#"
         {"expected":"ok","file":"stale.edn","kind":"mismatch","seconds":0.0,"verdict":"violated","version":1}
@@ -354,19 +363,19 @@ fn verdicts_are_compared_with_a_table() {
         exit 1
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         "--verdicts DIR/odd.csv",
         expect![[r#"
-        ! squall: DIR/odd.csv:2: field `verdict`: `maybe` is no verdict; write ok, violated or undecided
+        ! squall: DIR/odd.csv:2: field `verdict`: `maybe` is not a valid verdict; expected ok, violated or undecided
         exit 2
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         "--verdicts DIR/right.csv --root DIR/gone",
         expect![[r#"
-        ! squall: DIR/gone: no such folder
+        ! squall: DIR/gone: no such directory
         exit 2
     "#]],
     );
@@ -374,52 +383,52 @@ fn verdicts_are_compared_with_a_table() {
 
 /// Options can supply facts that the history lacks, such as the clock error and the version order.
 #[test]
-fn what_is_known_besides_can_be_said() {
+fn accepts_version_order_and_clock_error_options() {
     let transactions = "\
 {:process 0, :type :ok, :f :txn, :value [[:w :x 1]]}
 {:process 1, :type :ok, :f :txn, :value [[:w :x 2] [:w :y 1]]}
 {:process 2, :type :ok, :f :txn, :value [[:r :x 1] [:r :y 1]]}
 ";
-    let folder = Folder::new("known");
-    folder.with("history.edn", transactions);
-    folder.with("order.edn", "{x [1 2]}");
-    folder.with("odd.edn", "{x [1 2");
+    let dir = TempDir::new("known");
+    dir.write_file("history.edn", transactions);
+    dir.write_file("order.edn", "{x [1 2]}");
+    dir.write_file("odd.edn", "{x [1 2");
     let level = "DIR/history.edn --level serializable";
     let verdict = |options: &str| {
-        let path = folder.path().display().to_string();
-        squall(&format!("check {level} {options}").replace("DIR", &path)).exit
+        let path = dir.path().display().to_string();
+        run_squall(&format!("check {level} {options}").replace("DIR", &path)).exit
     };
     assert_eq!([verdict(""), verdict("--versions DIR/order.edn")], [0, 1]);
     assert_eq!(verdict("--assume linearizable-keys --assume unseen-writes"), 1);
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         &format!("{level} --versions DIR/odd.edn"),
         expect![[r#"
-        ! squall: DIR/odd.edn:1: the file ends in the middle of what begins on line 1
+        ! squall: DIR/odd.edn:1: unexpected end of file in the entry that begins on line 1
         exit 2
     "#]],
     );
-    check_in(
-        &folder,
+    assert_check_output_in_dir(
+        &dir,
         &format!("{level} --versions DIR/none.edn"),
         expect![[r#"
         ! squall: cannot read DIR/none.edn: there is no such file
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "- --clock-error=-1",
-        FRESH,
+        VALID_HISTORY,
         expect![[r#"
         ! squall: --clock-error -1: must be at least 0
         exit 2
     "#]],
     );
-    check(
+    assert_check_output(
         "- --clock-error 1",
-        FRESH,
+        VALID_HISTORY,
         expect![[r#"
-        ! squall: --clock-error needs an instant in every entry, such as `at` or `time`
+        ! squall: --clock-error needs a timestamp in every entry, such as `at` or `time`
         exit 2
     "#]],
     );

@@ -9,29 +9,33 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Path of a repro with long messages, relative to the tests' working directory.
-pub(crate) const WORDY: &str =
+pub(crate) const WIDE_REPRO: &str =
     "../scenarios/regressions/two-phase-commit-read-locks-released-early.json";
 
 /// The captured stdout, stderr and exit code of a command.
-pub(crate) struct Said {
+pub(crate) struct CommandOutput {
     pub(crate) out: String,
     pub(crate) err: String,
     pub(crate) exit: u8,
 }
 
 /// Runs a command with the given catalogue. `arguments` is split on whitespace.
-pub(crate) fn say(catalogue: &Catalogue, arguments: &str) -> Said {
-    say_to(catalogue, arguments, "")
+pub(crate) fn run_cli(catalogue: &Catalogue, arguments: &str) -> CommandOutput {
+    run_cli_with_input(catalogue, arguments, "")
 }
 
 /// Runs a command with `input` on stdin.
-pub(crate) fn say_to(catalogue: &Catalogue, arguments: &str, input: &str) -> Said {
-    say_in(catalogue, arguments, &World { input, ..World::default() })
+pub(crate) fn run_cli_with_input(
+    catalogue: &Catalogue,
+    arguments: &str,
+    input: &str,
+) -> CommandOutput {
+    run_cli_with_env(catalogue, arguments, &CliEnv { input, ..CliEnv::default() })
 }
 
 /// The simulated process environment of a command.
 #[derive(Clone, Copy)]
-pub(crate) struct World<'a> {
+pub(crate) struct CliEnv<'a> {
     /// The contents of stdin.
     pub(crate) input: &'a str,
     /// Whether the user has pressed Ctrl-C.
@@ -44,9 +48,9 @@ pub(crate) struct World<'a> {
     pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
 }
 
-impl Default for World<'_> {
+impl Default for CliEnv<'_> {
     fn default() -> Self {
-        World {
+        CliEnv {
             input: "",
             interrupted: false,
             variables: &[],
@@ -57,9 +61,13 @@ impl Default for World<'_> {
 }
 
 /// Runs a command in the given environment.
-pub(crate) fn say_in(catalogue: &Catalogue, arguments: &str, world: &World<'_>) -> Said {
-    let World { input, interrupted, variables, columns, clock } = *world;
-    let words = std::iter::once("squall").chain(arguments.split_whitespace());
+pub(crate) fn run_cli_with_env(
+    catalogue: &Catalogue,
+    arguments: &str,
+    env: &CliEnv<'_>,
+) -> CommandOutput {
+    let CliEnv { input, interrupted, variables, columns, clock } = *env;
+    let argv = std::iter::once("squall").chain(arguments.split_whitespace());
     let (mut out, mut err) = (Vec::new(), Vec::new());
     let mut console = Console {
         input: &mut input.as_bytes(),
@@ -79,45 +87,45 @@ pub(crate) fn say_in(catalogue: &Catalogue, arguments: &str, world: &World<'_>) 
         },
         paint: Default::default(),
     };
-    let exit = run_command(catalogue, words.map(OsString::from), &mut console).code();
+    let exit = run_command(catalogue, argv.map(OsString::from), &mut console).code();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("all output is UTF-8");
-    Said { out: text(out), err: text(err), exit }
+    CommandOutput { out: text(out), err: text(err), exit }
 }
 
 /// Runs a command with the catalogue of the `office` test protocol.
-pub(crate) fn squall(arguments: &str) -> Said {
-    say(&catalogue(), arguments)
+pub(crate) fn run_squall(arguments: &str) -> CommandOutput {
+    run_cli(&catalogue(), arguments)
 }
 
 /// Runs a command and compares stdout, stderr (each line prefixed with `!`) and the exit code with
 /// a snapshot file.
-pub(crate) fn check(arguments: &str, want: ExpectFile) {
-    let said = squall(arguments);
-    let words: String = said.err.lines().map(|line| format!("! {line}\n")).collect();
-    want.assert_eq(&masked(&format!("{}{words}exit {}\n", said.out, said.exit)));
+pub(crate) fn assert_snapshot(arguments: &str, want: ExpectFile) {
+    let output = run_squall(arguments);
+    let stderr: String = output.err.lines().map(|line| format!("! {line}\n")).collect();
+    want.assert_eq(&mask_digests(&format!("{}{stderr}exit {}\n", output.out, output.exit)));
 }
 
 /// Replaces every digest in `text` with an ellipsis.
-pub(crate) fn masked(text: &str) -> String {
+pub(crate) fn mask_digests(text: &str) -> String {
     let mut parts = text.split("digest ");
-    let mut whole = parts.next().unwrap_or_default().to_string();
+    let mut result = parts.next().unwrap_or_default().to_string();
     for part in parts {
-        whole.push_str("digest …");
+        result.push_str("digest …");
         // The replay screen may truncate a digest with an ellipsis.
-        let digest = |letter: char| letter.is_ascii_hexdigit() || letter == '…';
-        whole.push_str(part.trim_start_matches(digest));
+        let is_digest_char = |character: char| character.is_ascii_hexdigit() || character == '…';
+        result.push_str(part.trim_start_matches(is_digest_char));
     }
-    whole
+    result
 }
 
 /// A temporary directory that is removed on drop.
-pub(crate) struct Folder(PathBuf);
+pub(crate) struct TempDir(PathBuf);
 
-impl Folder {
-    pub(crate) fn new(name: &str) -> Folder {
+impl TempDir {
+    pub(crate) fn new(name: &str) -> TempDir {
         let path = std::env::temp_dir().join(format!("squall-{}-{name}", std::process::id()));
         fs::create_dir_all(&path).expect("temp directory is writable");
-        Folder(path)
+        TempDir(path)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -125,14 +133,14 @@ impl Folder {
     }
 
     /// Writes a file and returns its path.
-    pub(crate) fn with(&self, name: &str, text: impl AsRef<[u8]>) -> String {
+    pub(crate) fn write_file(&self, name: &str, text: impl AsRef<[u8]>) -> String {
         let path = self.0.join(name);
         fs::write(&path, text).expect("directory is writable");
         path.display().to_string()
     }
 
     /// Returns the sorted names of the files in the directory.
-    pub(crate) fn names(&self) -> Vec<String> {
+    pub(crate) fn file_names(&self) -> Vec<String> {
         let entries = fs::read_dir(&self.0).expect("directory is readable");
         let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
         let mut names: Vec<String> = entries.filter_map(Result::ok).map(name).collect();
@@ -141,7 +149,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         // Cleanup is best-effort, so errors are ignored.
         let _ = fs::remove_dir_all(&self.0);

@@ -2,56 +2,58 @@
 
 mod round_trip;
 
-use super::desk::{Folder, squall};
+use super::desk::{TempDir, run_squall};
 use serde_json::Value;
 
-fn exported(format: &str, run: &str) -> String {
-    let said = squall(&format!("export {run} --format {format}"));
-    assert_eq!((said.exit, said.err.as_str()), (0, ""));
-    said.out
+fn export_run(format: &str, run: &str) -> String {
+    let output = run_squall(&format!("export {run} --format {format}"));
+    assert_eq!((output.exit, output.err.as_str()), (0, ""));
+    output.out
 }
 
-const STALE: &str = "office/bugs/stale --seed 4";
+const STALE_RUN: &str = "office/bugs/stale --seed 4";
 
 #[test]
-fn perfetto_gets_a_track_for_each_and_flows_that_end() {
-    let trace: Value = serde_json::from_str(&exported("perfetto", STALE)).expect("valid JSON");
+fn perfetto_export_has_tracks_and_paired_flow_events() {
+    let trace: Value =
+        serde_json::from_str(&export_run("perfetto", STALE_RUN)).expect("valid JSON");
     let events = trace["traceEvents"].as_array().expect("a list of events");
-    let phase = |wanted: &str| events.iter().filter(|event| event["ph"] == wanted).count();
-    assert!(phase("M") > 3);
-    assert!(phase("s") > 0);
-    assert_eq!(phase("s"), phase("f"));
+    let count_phase = |wanted: &str| events.iter().filter(|event| event["ph"] == wanted).count();
+    assert!(count_phase("M") > 3);
+    assert!(count_phase("s") > 0);
+    assert_eq!(count_phase("s"), count_phase("f"));
     assert!(events.iter().all(|event| event["tid"] != 0), "Perfetto hides thread 0");
 }
 
 /// Perfetto binds each end of a flow arrow to the slice that encloses its timestamp.
 #[test]
-fn the_ends_of_an_arrow_of_perfetto_are_in_the_slices_of_its_events() {
-    let trace: Value = serde_json::from_str(&exported("perfetto", STALE)).expect("valid JSON");
+fn perfetto_flow_endpoints_lie_inside_event_slices() {
+    let trace: Value =
+        serde_json::from_str(&export_run("perfetto", STALE_RUN)).expect("valid JSON");
     let events = trace["traceEvents"].as_array().expect("a list of events");
     let number = |event: &Value, key: &str| event[key].as_f64().expect("a number");
     let slices: Vec<&Value> = events.iter().filter(|event| event["ph"] == "X").collect();
-    let around = |end: &Value| {
-        let holds = |slice: &&&Value| {
-            let begins = number(slice, "ts");
+    let enclosing_slice = |end: &Value| {
+        let encloses = |slice: &&&Value| {
+            let start = number(slice, "ts");
             slice["tid"] == end["tid"]
-                && (begins..begins + number(slice, "dur")).contains(&number(end, "ts"))
+                && (start..start + number(slice, "dur")).contains(&number(end, "ts"))
         };
-        let found: Vec<&&Value> = slices.iter().filter(holds).collect();
+        let found: Vec<&&Value> = slices.iter().filter(encloses).collect();
         assert_eq!(found.len(), 1, "{end} is in {found:?}");
         found[0]["args"].clone()
     };
     for end in events.iter().filter(|event| event["ph"] == "f") {
-        let begins = events.iter().find(|event| event["ph"] == "s" && event["id"] == end["id"]);
-        let (cause, effect) = (around(begins.expect("a flow start")), around(end));
+        let start = events.iter().find(|event| event["ph"] == "s" && event["id"] == end["id"]);
+        let (cause, effect) = (enclosing_slice(start.expect("a flow start")), enclosing_slice(end));
         assert_eq!(effect["event"], format!("#{}", end["id"]));
         assert_eq!(effect["cause"], cause["event"]);
     }
 }
 
 #[test]
-fn shiviz_gets_clocks_that_grow_by_one() {
-    let log = exported("shiviz", STALE);
+fn shiviz_vector_clocks_increment_by_one() {
+    let log = export_run("shiviz", STALE_RUN);
     let lines: Vec<&str> = log.lines().skip(2).collect();
     let mut counts: std::collections::BTreeMap<String, u64> = Default::default();
     for pair in lines.chunks(2) {
@@ -65,10 +67,10 @@ fn shiviz_gets_clocks_that_grow_by_one() {
 }
 
 #[test]
-fn diagrams_end_with_the_violation() {
-    let lines = exported("jsonl", STALE);
-    let mermaid = exported("mermaid", STALE);
-    let dot = exported("dot", STALE);
+fn exported_diagrams_end_at_violation() {
+    let lines = export_run("jsonl", STALE_RUN);
+    let mermaid = export_run("mermaid", STALE_RUN);
+    let dot = export_run("dot", STALE_RUN);
     assert!(mermaid.starts_with("sequenceDiagram\n"));
     assert!(dot.starts_with("digraph past {\n") && dot.ends_with("}\n"));
     let bold = dot.lines().find(|line| line.contains("penwidth=3")).expect("a bold node");
@@ -79,21 +81,21 @@ fn diagrams_end_with_the_violation() {
 }
 
 #[test]
-fn the_page_needs_nothing_from_anywhere() {
-    let folder = Folder::new("page");
-    let path = folder.path().join("page.html").display().to_string();
-    let said = squall(&format!("report {STALE} --html {path}"));
-    assert_eq!(said.exit, 0);
-    let lines: Vec<&str> = said.err.lines().collect();
-    assert!(lines[0].starts_with("shrunk from "), "{}", said.err);
-    assert!(lines[1].starts_with("changed: "), "{}", said.err);
+fn html_report_is_self_contained() {
+    let dir = TempDir::new("page");
+    let path = dir.path().join("page.html").display().to_string();
+    let output = run_squall(&format!("report {STALE_RUN} --html {path}"));
+    assert_eq!(output.exit, 0);
+    let lines: Vec<&str> = output.err.lines().collect();
+    assert!(lines[0].starts_with("shrunk from "), "{}", output.err);
+    assert!(lines[1].starts_with("changed: "), "{}", output.err);
     assert_eq!(lines.last(), Some(&format!("report written to {path}").as_str()));
-    assert_eq!(folder.names(), ["page.html"]);
+    assert_eq!(dir.file_names(), ["page.html"]);
     let page = std::fs::read_to_string(&path).expect("file was written");
-    for word in ["http://", "https://", "<link", "src=", "@import"] {
-        assert!(!page.contains(word), "the page has {word}");
+    for snippet in ["http://", "https://", "<link", "src=", "@import"] {
+        assert!(!page.contains(snippet), "the page has {snippet}");
     }
-    for word in [
+    for snippet in [
         "VIOLATED",
         "<h2>Properties</h2>",
         "\"role\"",
@@ -103,23 +105,23 @@ fn the_page_needs_nothing_from_anywhere() {
         "<p class=\"quiet\">clerks answer by themselves</p>",
         "<p class=\"quiet\">shrunk from office/bugs/stale, seed 4</p>",
     ] {
-        assert!(page.contains(word), "the page lacks {word}");
+        assert!(page.contains(snippet), "the page lacks {snippet}");
     }
-    let said = squall(&format!("report {STALE} --html {path}/no"));
-    assert_eq!(said.exit, 2);
-    assert_eq!(folder.names(), ["page.html"]);
+    let output = run_squall(&format!("report {STALE_RUN} --html {path}/no"));
+    assert_eq!(output.exit, 2);
+    assert_eq!(dir.file_names(), ["page.html"]);
 }
 
 /// A user who lacks the protocol's code can still generate the report from a trace.
 #[test]
-fn the_page_of_a_trace_has_the_seed_of_the_repro_beside_it() {
-    let folder = Folder::new("page-of-trace");
-    let path = |end: &str| folder.path().join(format!("small.{end}")).display().to_string();
+fn trace_report_takes_seed_from_adjacent_repro() {
+    let dir = TempDir::new("page-of-trace");
+    let path = |end: &str| dir.path().join(format!("small.{end}")).display().to_string();
     let (repro, trace) = (path("json"), path("trace"));
-    assert_eq!(squall(&format!("shrink {STALE} --out {repro}")).exit, 0);
-    assert_eq!(squall(&format!("run {repro} --trace {trace}")).exit, 0);
+    assert_eq!(run_squall(&format!("shrink {STALE_RUN} --out {repro}")).exit, 0);
+    assert_eq!(run_squall(&format!("run {repro} --trace {trace}")).exit, 0);
     let title = || {
-        assert_eq!(squall(&format!("report {trace}")).exit, 0);
+        assert_eq!(run_squall(&format!("report {trace}")).exit, 0);
         let page = std::fs::read_to_string(path("html")).expect("file was written");
         let title = page.lines().find(|line| line.starts_with("<title>"));
         title.expect("a title").to_string()
@@ -131,10 +133,10 @@ fn the_page_of_a_trace_has_the_seed_of_the_repro_beside_it() {
 
 /// If text could wrap anywhere, a narrow screen would squeeze columns to a single character.
 #[test]
-fn only_values_and_sentences_of_the_page_may_break_within_words() {
-    let folder = Folder::new("narrow-page");
-    let path = folder.path().join("page.html").display().to_string();
-    assert_eq!(squall(&format!("report {STALE} --quick --html {path}")).exit, 0);
+fn report_breaks_words_only_in_values_and_descriptions() {
+    let dir = TempDir::new("narrow-page");
+    let path = dir.path().join("page.html").display().to_string();
+    assert_eq!(run_squall(&format!("report {STALE_RUN} --quick --html {path}")).exit, 0);
     let page = std::fs::read_to_string(&path).expect("file was written");
     let breaking = page.lines().filter(|line| line.contains("-wrap:") || line.contains("-break:"));
     let want = "#state td:last-child, .story td:last-child { overflow-wrap: anywhere; }";

@@ -1,13 +1,13 @@
 //! Test protocol for shrinking and internal errors. The first node accepts writes and replicates
 //! the largest value to the other nodes after a delay.
 
-use super::desk::{Said, World, say_in};
+use super::desk::{CliEnv, CommandOutput, run_cli_with_env};
 use squall::Catalogue;
 use squall::engine::scenario::fault::Fault;
 use squall::prelude::*;
 use std::cell::Cell;
 
-pub(super) struct Mirror;
+pub(super) struct MirrorProtocol;
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -72,11 +72,11 @@ impl Node for Replica {
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         match message {
             Message::Ask(request) => {
-                let answer = match *request.operation() {
+                let response = match *request.operation() {
                     RegisterOp::Read => RegisterAnswer::Value(self.value),
                     RegisterOp::Write(value) => self.write(cx, value),
                 };
-                cx.send(from, Message::Tell(request.reply(answer)));
+                cx.send(from, Message::Tell(request.reply(response)));
             }
             Message::Copy(value) => self.value = self.value.max(value),
             Message::Tell(_) => {}
@@ -101,7 +101,7 @@ impl Replica {
     }
 }
 
-impl Protocol for Mirror {
+impl Protocol for MirrorProtocol {
     const NAME: &'static str = "mirror";
     const CONSISTENCY: Consistency = Consistency::None;
     const SHRINKABLE: &'static [&'static str] = &["buffer"];
@@ -129,17 +129,17 @@ impl Protocol for Mirror {
         Ok(())
     }
 
-    fn properties(_: &Config) -> Properties<Mirror> {
+    fn properties(_: &Config) -> Properties<MirrorProtocol> {
         let about = "All nodes have the same value at the end of the run.";
-        Properties::<Mirror>::none().always_at_end("copied", about, |world, _| {
-            if world.config().bug == "engine-in-monitor" {
+        Properties::<MirrorProtocol>::none().always_at_end("copied", about, |env, _| {
+            if env.config().bug == "engine-in-monitor" {
                 panic_in_engine();
             }
-            let values: Vec<u64> = at_rest(world).map(|(_, node)| node.value).collect();
+            let values: Vec<u64> = at_rest(env).map(|(_, node)| node.value).collect();
             if values.iter().all(|value| *value == values[0]) {
                 return Ok(());
             }
-            Err(Breach::new("behind", format!("the values are {values:?}")))
+            Err(PropertyFailure::new("behind", format!("the values are {values:?}")))
         })
     }
 }
@@ -169,11 +169,12 @@ timeout = "700ms"
 inbox = 500
 "#;
 
-pub(super) fn squall(arguments: &str) -> Said {
-    squall_in(arguments, &World::default())
+pub(super) fn run_squall(arguments: &str) -> CommandOutput {
+    run_squall_with_env(arguments, &CliEnv::default())
 }
 
-pub(super) fn squall_in(arguments: &str, world: &World<'_>) -> Said {
-    let catalogue = Catalogue::new().protocol::<Mirror>().scenario("mirror/writes", SCENARIO);
-    say_in(&catalogue, arguments, world)
+pub(super) fn run_squall_with_env(arguments: &str, env: &CliEnv<'_>) -> CommandOutput {
+    let catalogue =
+        Catalogue::new().protocol::<MirrorProtocol>().scenario("mirror/writes", SCENARIO);
+    run_cli_with_env(&catalogue, arguments, env)
 }

@@ -1,7 +1,7 @@
 //! Tests of `squall new`, the built-in guide, and loading a catalogue from a directory, as a
 //! generated crate does.
 
-use super::desk::{World, say, say_in};
+use super::desk::{CliEnv, run_cli, run_cli_with_env};
 use super::office::catalogue;
 use squall::Catalogue;
 use squall_tests::workspace::root;
@@ -9,73 +9,78 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Creates an empty scratch directory, removing any previous contents.
-fn scratch(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("scratch directory can be created");
-    folder
+fn create_scratch_dir(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).expect("scratch directory can be created");
+    dir
 }
 
 /// The tutorial test checks that the generated crate builds and passes its tests.
 #[test]
-fn a_new_crate_has_everything_that_its_author_needs() {
-    let path = scratch("new").join("one-keeper");
-    let said = say(&Catalogue::new(), &format!("new {}", path.display()));
-    assert_eq!(said.exit, 0, "{}", said.err);
-    assert!(said.out.contains("\nsquall  from "), "{}", said.out);
-    let has = |file: &str, text: &str| {
-        let whole = fs::read_to_string(path.join(file)).unwrap_or_else(|_| panic!("no {file}"));
-        assert!(whole.contains(text), "{file}:\n{whole}");
+fn new_crate_contains_all_template_files() {
+    let path = create_scratch_dir("new").join("one-keeper");
+    let output = run_cli(&Catalogue::new(), &format!("new {}", path.display()));
+    assert_eq!(output.exit, 0, "{}", output.err);
+    assert!(output.out.contains("\nsquall  from "), "{}", output.out);
+    let assert_contains = |file: &str, text: &str| {
+        let contents = fs::read_to_string(path.join(file)).unwrap_or_else(|_| panic!("no {file}"));
+        assert!(contents.contains(text), "{file}:\n{contents}");
     };
-    has("scenarios/crashes.toml", "#:schema ./schema.json\nformat = 1\n");
-    has("scenarios/schema.json", "\"$schema\"");
-    has("scenarios/regressions/crashes.txt", "Seeds that failed before");
-    has("src/lib.rs", "impl Protocol for OneKeeper {");
-    has("tests/storms.rs", "use one_keeper::OneKeeper;");
-    has(".github/workflows/storms.yml", "actions/cache");
-    has(".github/workflows/storms.yml", "upload-artifact");
-    has(".github/workflows/storms.yml", "cargo clippy --all-targets --features cli ");
-    has("clippy.toml", "std::collections::HashMap");
-    has("Cargo.toml", "[profile.dev.package.\"*\"]\nopt-level = 3");
+    assert_contains("scenarios/crashes.toml", "#:schema ./schema.json\nformat = 1\n");
+    assert_contains("scenarios/schema.json", "\"$schema\"");
+    assert_contains("scenarios/regressions/crashes.txt", "Seeds that failed before");
+    assert_contains("src/lib.rs", "impl Protocol for OneKeeper {");
+    assert_contains("tests/storms.rs", "use one_keeper::OneKeeper;");
+    assert_contains(".github/workflows/storms.yml", "actions/cache");
+    assert_contains(".github/workflows/storms.yml", "upload-artifact");
+    assert_contains(".github/workflows/storms.yml", "cargo clippy --all-targets --features cli ");
+    assert_contains("clippy.toml", "std::collections::HashMap");
+    assert_contains("Cargo.toml", "[profile.dev.package.\"*\"]\nopt-level = 3");
     // A local path dependency does not work on other machines, so the user gets a hint.
-    has("Cargo.toml", "Before you share this crate, name the repository:\n# squall = { git = ");
-    assert!(said.out.ends_with("or create it with --squall URL\n"), "{}", said.out);
-    has(".gitignore", "/target");
+    assert_contains(
+        "Cargo.toml",
+        "Before you share this crate, name the repository:\n# squall = { git = ",
+    );
+    assert!(output.out.ends_with("or create it with --squall URL\n"), "{}", output.out);
+    assert_contains(".gitignore", "/target");
 }
 
 #[test]
-fn a_new_crate_can_depend_on_a_git_address() {
-    let path = scratch("new-git").join("shared");
-    let address = "https://example.org/squall";
-    let said = say(&Catalogue::new(), &format!("new {} --squall {address}", path.display()));
-    assert!(said.out.ends_with(&format!("squall  from {address}\n")), "{}{}", said.out, said.err);
+fn new_crate_can_depend_on_git_url() {
+    let path = create_scratch_dir("new-git").join("shared");
+    let url = "https://example.org/squall";
+    let output = run_cli(&Catalogue::new(), &format!("new {} --squall {url}", path.display()));
+    assert!(output.out.ends_with(&format!("squall  from {url}\n")), "{}{}", output.out, output.err);
     let manifest = fs::read_to_string(path.join("Cargo.toml")).expect("the crate has a manifest");
-    let dependency = format!("[dependencies]\nsquall = {{ git = \"{address}\" }}\n");
+    let dependency = format!("[dependencies]\nsquall = {{ git = \"{url}\" }}\n");
     assert!(manifest.contains(&dependency), "{manifest}");
 }
 
 #[test]
-fn the_guide_is_there_without_a_network() {
-    let said = say(&Catalogue::new(), "help guide");
-    assert!(said.out.contains("\n  checks          Choosing checks\n"), "{}", said.out);
-    assert!(said.out.contains("\n\n# A first protocol\n"), "{}", said.out);
-    assert!(said.out.contains("# What squall cannot find"), "{}", said.out);
+fn guide_is_available_offline() {
+    let output = run_cli(&Catalogue::new(), "help guide");
+    assert!(output.out.contains("\n  checks          Choosing checks\n"), "{}", output.out);
+    assert!(output.out.contains("\n\n# A first protocol\n"), "{}", output.out);
+    assert!(output.out.contains("# What squall cannot find"), "{}", output.out);
     // Hidden doctest lines are not printed.
-    assert!(!said.out.contains("# drop("), "{}", said.out);
-    assert_eq!(said.exit, 0);
-    let page = say(&Catalogue::new(), "help guide checks");
+    assert!(!output.out.contains("# drop("), "{}", output.out);
+    assert_eq!(output.exit, 0);
+    let page = run_cli(&Catalogue::new(), "help guide checks");
     assert!(page.out.starts_with("# Choosing checks\n") && page.exit == 0, "{}", page.out);
-    let wrong = say(&Catalogue::new(), "help guide chekcs");
-    assert!(wrong.err.contains("the guide has no page `chekcs`; its pages are first-protocol, "));
-    assert_eq!(wrong.exit, 2);
+    let misspelled = run_cli(&Catalogue::new(), "help guide chekcs");
+    assert!(
+        misspelled.err.contains("the guide has no page `chekcs`; its pages are first-protocol, ")
+    );
+    assert_eq!(misspelled.exit, 2);
 }
 
 /// On a terminal, the guide prints a page index whose descriptions match the README.
 #[test]
-fn on_a_terminal_the_guide_begins_with_a_list_of_its_pages() {
+fn guide_prints_page_index_on_terminal() {
     let on_terminal = |arguments: &str| {
-        let world = World { columns: Some(100), ..World::default() };
-        say_in(&Catalogue::new(), arguments, &world)
+        let env = CliEnv { columns: Some(100), ..CliEnv::default() };
+        run_cli_with_env(&Catalogue::new(), arguments, &env)
     };
     let readme = fs::read_to_string(root().join("README.md")).expect("path exists");
     let list = on_terminal("help guide").out;
@@ -88,12 +93,15 @@ fn on_a_terminal_the_guide_begins_with_a_list_of_its_pages() {
     }
     assert_eq!(pages, readme.matches(".md) (").count(), "{list}");
     assert_eq!(on_terminal("guide").out, list);
-    assert_eq!(on_terminal("guide checks").out, say(&Catalogue::new(), "help guide checks").out);
-    assert_eq!(on_terminal("guide all").out, say(&Catalogue::new(), "help guide").out);
+    assert_eq!(
+        on_terminal("guide checks").out,
+        run_cli(&Catalogue::new(), "help guide checks").out
+    );
+    assert_eq!(on_terminal("guide all").out, run_cli(&Catalogue::new(), "help guide").out);
 }
 
 #[test]
-fn the_lints_of_a_new_crate_are_those_of_this_project() {
+fn template_lints_match_workspace_lints() {
     let lints = |path: &str| {
         let text = fs::read_to_string(root().join(path)).expect("path exists");
         let lines = text.lines().filter(|line| !line.starts_with('#'));
@@ -103,43 +111,43 @@ fn the_lints_of_a_new_crate_are_those_of_this_project() {
 }
 
 #[test]
-fn what_cannot_be_made_is_refused() {
-    let folder = scratch("refused");
-    let here = folder.display();
+fn new_rejects_invalid_names_and_paths() {
+    let dir = create_scratch_dir("refused");
+    let parent = dir.display();
     let check = |arguments: &str, want: &str| {
-        let said = say(&Catalogue::new(), arguments);
-        assert_eq!((said.err.as_str(), said.exit), (format!("squall: {want}\n").as_str(), 2));
+        let output = run_cli(&Catalogue::new(), arguments);
+        assert_eq!((output.err.as_str(), output.exit), (format!("squall: {want}\n").as_str(), 2));
     };
-    check(&format!("new {here}"), &format!("{here} already exists"));
-    let named = |name: &str, why: &str| {
-        let want = format!("`{name}` cannot be the name of a crate: {why}");
-        check(&format!("new {here}/{name}"), &want);
+    check(&format!("new {parent}"), &format!("{parent} already exists"));
+    let check_name = |name: &str, reason: &str| {
+        let want = format!("`{name}` is not a valid crate name: {reason}");
+        check(&format!("new {parent}/{name}"), &want);
     };
-    named("9Lives", "use lower-case letters, digits, - and _, as in `my-protocol`");
-    named("async", "it is a keyword of Rust");
-    named("std", "the name is taken");
+    check_name("9Lives", "use lower-case letters, digits, - and _, as in `my-protocol`");
+    check_name("async", "it is a Rust keyword");
+    check_name("std", "the name is reserved");
     check(
-        &format!("new {here}/mine --squall {here}"),
-        &format!("--squall {here}: expected a git address, or a folder with a checkout of squall"),
+        &format!("new {parent}/mine --squall {parent}"),
+        &format!("--squall {parent}: expected a git URL, or a directory with a checkout of squall"),
     );
-    assert_eq!(fs::read_dir(&folder).expect("path exists").count(), 0);
+    assert_eq!(fs::read_dir(&dir).expect("path exists").count(), 0);
 }
 
 #[test]
-fn a_catalogue_has_every_scenario_of_a_folder() {
-    let folder = scratch("folder");
+fn catalogue_loads_all_scenarios_from_directory() {
+    let dir = create_scratch_dir("folder");
     let (_, text) = catalogue().scenarios().next().expect("the office has scenarios");
-    fs::create_dir(folder.join("deep")).expect("mkdir succeeds");
+    fs::create_dir(dir.join("deep")).expect("mkdir succeeds");
     for path in ["first.toml", "deep/second.toml", "deep/notes.txt"] {
-        fs::write(folder.join(path), text).expect("file is writable");
+        fs::write(dir.join(path), text).expect("file is writable");
     }
-    let whole = catalogue().folder(&folder);
-    let names: Vec<&str> = whole.scenarios().map(|(name, _)| name).collect();
+    let extended = catalogue().scenario_dir(&dir);
+    let names: Vec<&str> = extended.scenarios().map(|(name, _)| name).collect();
     assert!(names.contains(&"first") && names.contains(&"deep/second"), "{names:?}");
     assert_eq!(names.len(), catalogue().scenarios().count() + 2);
 
-    let missing = folder.join("missing");
-    let said = say(&catalogue().folder(&missing), "list");
-    assert!(said.err.starts_with(&format!("squall: {}: ", missing.display())), "{}", said.err);
-    assert_eq!((said.err.lines().count(), said.exit), (1, 2));
+    let missing = dir.join("missing");
+    let output = run_cli(&catalogue().scenario_dir(&missing), "list");
+    assert!(output.err.starts_with(&format!("squall: {}: ", missing.display())), "{}", output.err);
+    assert_eq!((output.err.lines().count(), output.exit), (1, 2));
 }

@@ -5,7 +5,7 @@ use squall::Catalogue;
 use squall::prelude::*;
 
 /// A single-leader register protocol, used as a test fixture.
-pub(crate) struct Office;
+pub(crate) struct OfficeProtocol;
 
 /// Settings of the `office` protocol.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -33,7 +33,7 @@ pub(crate) enum Letter {
     Mumble,
 }
 
-pub(crate) struct Member {
+pub(crate) struct OfficeNode {
     bug: Option<Bug>,
     value: u64,
     writes: u32,
@@ -41,7 +41,7 @@ pub(crate) struct Member {
 
 const CHIEF: NodeId = NodeId::node(0);
 
-impl Node for Member {
+impl Node for OfficeNode {
     type Message = Letter;
     type Timer = Never;
 
@@ -52,21 +52,21 @@ impl Node for Member {
         }
     }
 
-    fn on_message(&mut self, cx: &mut Context<'_, Self>, _: NodeId, letter: Letter) {
-        let (request, client) = match letter {
+    fn on_message(&mut self, cx: &mut Context<'_, Self>, _: NodeId, message: Letter) {
+        let (request, client) = match message {
             Letter::Ask(request, client) => (request, client),
             Letter::Mumble => return cx.send(CHIEF, Letter::Mumble),
             Letter::Tell(_) => return,
         };
-        let read = *request.operation() == RegisterOp::Read;
-        if cx.id() != CHIEF && !(read && self.bug == Some(Bug::Stale)) {
+        let is_read = *request.operation() == RegisterOp::Read;
+        if cx.id() != CHIEF && !(is_read && self.bug == Some(Bug::Stale)) {
             return cx.send(CHIEF, Letter::Ask(request, client));
         }
-        let answer = match *request.operation() {
+        let response = match *request.operation() {
             RegisterOp::Read => RegisterAnswer::Value(self.value),
             RegisterOp::Write(value) => self.write(cx, value),
         };
-        cx.send(client, Letter::Tell(request.reply(answer)));
+        cx.send(client, Letter::Tell(request.reply(response)));
     }
 
     fn view(&self, view: &mut View) {
@@ -75,7 +75,7 @@ impl Node for Member {
     }
 }
 
-impl Member {
+impl OfficeNode {
     fn write(&mut self, cx: &mut Context<'_, Self>, value: u64) -> RegisterAnswer {
         self.writes += 1;
         assert!(self.bug != Some(Bug::Panic) || self.writes < 3, "the third write was too much");
@@ -88,7 +88,7 @@ impl Member {
     }
 }
 
-impl Protocol for Office {
+impl Protocol for OfficeProtocol {
     const NAME: &'static str = "office";
     const ABOUT: &'static str = "a chief stores a register, and clerks forward requests to it";
     const ROLES: &'static [&'static str] = &["chief", "clerk"];
@@ -96,11 +96,11 @@ impl Protocol for Office {
     const MEASURES: &'static [Measure] =
         &[Measure { name: "writes", about: "Number of writes by the chief.", unit: Unit::Number }];
     type Config = Config;
-    type Node = Member;
+    type Node = OfficeNode;
     type Model = Register;
 
-    fn node(config: &Config, _: Boot) -> Member {
-        Member { bug: config.bug, value: 0, writes: 0 }
+    fn node(config: &Config, _: Boot) -> OfficeNode {
+        OfficeNode { bug: config.bug, value: 0, writes: 0 }
     }
 
     fn ask(request: Request<Register>, cluster: &Cluster<'_>) -> (NodeId, Letter) {
@@ -108,8 +108,8 @@ impl Protocol for Office {
         (cluster.any(), Letter::Ask(request, client))
     }
 
-    fn answer(letter: Letter) -> Option<Reply<Register>> {
-        match letter {
+    fn answer(message: Letter) -> Option<Reply<Register>> {
+        match message {
             Letter::Tell(reply) => Some(reply),
             Letter::Ask(..) | Letter::Mumble => None,
         }
@@ -119,14 +119,16 @@ impl Protocol for Office {
         Properties::none()
             .always("one-chief", "Only the first node writes.", |world, _| {
                 match at_rest(world)
-                    .find(|(id, member): &(NodeId, &Member)| *id != CHIEF && member.writes > 0)
+                    .find(|(id, node): &(NodeId, &OfficeNode)| *id != CHIEF && node.writes > 0)
                 {
-                    Some((id, _)) => Err(Breach::new("usurped", format!("{id} has written"))),
+                    Some((id, _)) => {
+                        Err(PropertyFailure::new("usurped", format!("{id} has written")))
+                    }
                     None => Ok(()),
                 }
             })
             .eventually("open", "All nodes are up.", |world, _| {
-                at_rest::<Office>(world).count() == world.size() as usize
+                at_rest::<OfficeProtocol>(world).count() == world.size() as usize
             })
     }
 }
@@ -134,7 +136,7 @@ impl Protocol for Office {
 /// Returns the catalogue with the `office` protocol and its scenarios.
 pub(crate) fn catalogue() -> Catalogue {
     Catalogue::new()
-        .protocol::<Office>()
+        .protocol::<OfficeProtocol>()
         .scenario("office/quiet", QUIET)
         .scenario("office/storm", STORM)
         .scenario("office/varied", VARIED)

@@ -1,33 +1,34 @@
 //! Tests of the output for runs with phases: the phase table, the JSON fields and the time series.
 
-use super::desk::say;
+use super::desk::run_cli;
 use serde_json::Value;
 
 const RUN: &str = "run balancing/bugs/retry-storm --seed 0";
 
 #[test]
-fn a_run_with_phases_has_a_table_of_them() {
-    let said = say(&squall_scenarios::catalogue(), RUN);
+fn run_with_phases_prints_phase_table() {
+    let output = run_cli(&squall_scenarios::catalogue(), RUN);
     let rows: Vec<Vec<&str>> =
-        said.out.lines().map(|line| line.split_whitespace().collect()).collect();
-    let at = rows.iter().position(|row| row.first() == Some(&"phases"));
-    let at = at.unwrap_or_else(|| panic!("expected a table of phases: {}", said.out));
-    let header = &rows[at];
-    assert_eq!(header[1..3], ["phase", "from"], "{}", said.out);
+        output.out.lines().map(|line| line.split_whitespace().collect()).collect();
+    let table_start = rows.iter().position(|row| row.first() == Some(&"phases"));
+    let table_start =
+        table_start.unwrap_or_else(|| panic!("expected a table of phases: {}", output.out));
+    let header = &rows[table_start];
+    assert_eq!(header[1..3], ["phase", "from"], "{}", output.out);
     for column in ["throughput", "goodput", "retry-ratio", "p50", "p99", "p99.9"] {
-        assert!(header.contains(&column), "{column}: {}", said.out);
+        assert!(header.contains(&column), "{column}: {}", output.out);
     }
-    assert_eq!(rows[at + 1][..2], ["before", "surge"], "{}", said.out);
-    assert_eq!(rows[at + 2][0], "surge", "{}", said.out);
-    assert_eq!(rows[at + 3][..2], ["after", "surge"], "{}", said.out);
+    assert_eq!(rows[table_start + 1][..2], ["before", "surge"], "{}", output.out);
+    assert_eq!(rows[table_start + 2][0], "surge", "{}", output.out);
+    assert_eq!(rows[table_start + 3][..2], ["after", "surge"], "{}", output.out);
 }
 
 #[test]
-fn json_has_phases_and_windows_that_add_up() {
-    let said = say(&squall_scenarios::catalogue(), &format!("{RUN} --json"));
-    let run: Value = serde_json::from_str(&said.out).expect("a single JSON object");
+fn json_phase_and_window_counts_sum_to_totals() {
+    let output = run_cli(&squall_scenarios::catalogue(), &format!("{RUN} --json"));
+    let run: Value = serde_json::from_str(&output.out).expect("a single JSON object");
     let sum = |list: &Value, key: &str| -> u64 {
-        list.as_array().into_iter().flatten().filter_map(|one| one[key].as_u64()).sum()
+        list.as_array().into_iter().flatten().filter_map(|item| item[key].as_u64()).sum()
     };
     assert_eq!(run["phases"].as_array().map(Vec::len), Some(3));
     assert_eq!(sum(&run["phases"], "ok"), run["operations"]["ok"].as_u64().expect("a number"));
@@ -40,14 +41,15 @@ fn json_has_phases_and_windows_that_add_up() {
 }
 
 #[test]
-fn measures_are_described_with_what_bounds_them() {
+fn describe_lists_bound_type_of_each_measure() {
     let shipped = squall_scenarios::catalogue();
     for page in ["describe balancing", "describe checks"] {
-        let said = say(&shipped, page);
-        for words in ["goodput (bounds: a rate", "retry-ratio (bounds: a ratio", "latency (bounds:"]
+        let output = run_cli(&shipped, page);
+        for expected in
+            ["goodput (bounds: a rate", "retry-ratio (bounds: a ratio", "latency (bounds:"]
         {
-            assert!(said.out.contains(words), "{words}: {}", said.out);
+            assert!(output.out.contains(expected), "{expected}: {}", output.out);
         }
     }
-    assert!(say(&shipped, "describe balancing").out.contains("Left out:"));
+    assert!(run_cli(&shipped, "describe balancing").out.contains("Left out:"));
 }

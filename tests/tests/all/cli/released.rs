@@ -1,7 +1,7 @@
 //! Backward compatibility tests. Files written by earlier releases, stored in `tests/released`,
 //! must still open and keep their meaning.
 
-use super::desk::{Folder, Said, say};
+use super::desk::{CommandOutput, TempDir, run_cli};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,54 +12,54 @@ const RELEASES: [&str; 2] = ["d686107", "7ece5b9"];
 pub(super) const FORMATS: [&str; 5] = ["jsonl", "shiviz", "perfetto", "mermaid", "dot"];
 
 /// Runs a command with the built-in catalogue.
-pub(super) fn squall(arguments: &str) -> Said {
-    say(&squall_scenarios::catalogue(), arguments)
+pub(super) fn run_squall(arguments: &str) -> CommandOutput {
+    run_cli(&squall_scenarios::catalogue(), arguments)
 }
 
-pub(super) fn json(path: impl AsRef<Path>) -> Value {
+pub(super) fn read_json(path: impl AsRef<Path>) -> Value {
     let text = fs::read_to_string(path).expect("file exists");
     serde_json::from_str(&text).expect("valid JSON")
 }
 
 /// Returns the sorted paths in `directory` that end with `suffix`.
-pub(super) fn files(directory: &str, ending: &str) -> Vec<String> {
+pub(super) fn files_with_suffix(directory: &str, suffix: &str) -> Vec<String> {
     let entries = fs::read_dir(directory).expect("directory exists");
     let paths = entries.map(|entry| entry.expect("path is readable").path().display().to_string());
-    let mut paths: Vec<String> = paths.filter(|path| path.ends_with(ending)).collect();
+    let mut paths: Vec<String> = paths.filter(|path| path.ends_with(suffix)).collect();
     paths.sort();
-    assert!(!paths.is_empty(), "{directory} has no {ending} files");
+    assert!(!paths.is_empty(), "{directory} has no {suffix} files");
     paths
 }
 
 #[track_caller]
-fn expect_exit(arguments: &str, exit: u8) -> Said {
-    let said = squall(arguments);
-    assert_eq!(said.exit, exit, "{arguments}\n{}{}", said.out, said.err);
-    said
+fn run_expecting_exit(arguments: &str, exit: u8) -> CommandOutput {
+    let output = run_squall(arguments);
+    assert_eq!(output.exit, exit, "{arguments}\n{}{}", output.out, output.err);
+    output
 }
 
 /// Returns the paths of a release's repros: shrunk, pinned and found by its sweep.
-fn repros(release: &str) -> Vec<String> {
-    let mut repros = files(&format!("released/{release}/sweep"), ".json");
+fn repro_paths(release: &str) -> Vec<String> {
+    let mut repros = files_with_suffix(&format!("released/{release}/sweep"), ".json");
     repros.retain(|path| path.contains('+'));
     repros.extend(["pinned", "shrunk"].map(|name| format!("released/{release}/{name}.json")));
     repros
 }
 
 /// Runs `replay`, `export` and `report` on a stored run. Returns the HTML report.
-fn view(path: &str, scratch: &Folder) -> String {
-    expect_exit(&format!("replay {path} --headless"), 0);
+fn run_all_viewers(path: &str, scratch: &TempDir) -> String {
+    run_expecting_exit(&format!("replay {path} --headless"), 0);
     for format in FORMATS {
-        assert_ne!(expect_exit(&format!("export {path} --format {format}"), 0).out, "");
+        assert_ne!(run_expecting_exit(&format!("export {path} --format {format}"), 0).out, "");
     }
     let html = scratch.path().join("report.html");
-    expect_exit(&format!("report {path} --quick --html {}", html.display()), 0);
+    run_expecting_exit(&format!("report {path} --quick --html {}", html.display()), 0);
     fs::read_to_string(html).expect("file was written")
 }
 
 /// Returns the scenario, signature and run count of each failure group in a sweep directory.
-fn groups(directory: &Path) -> Vec<String> {
-    let summary = json(directory.join("summary.json"));
+fn read_groups(directory: &Path) -> Vec<String> {
+    let summary = read_json(directory.join("summary.json"));
     let groups = summary["groups"].as_array().expect("a list").iter();
     let describe = |group: &Value| {
         let [scenario, signature, runs] = ["scenario", "signature", "runs"].map(|key| &group[key]);
@@ -71,54 +71,60 @@ fn groups(directory: &Path) -> Vec<String> {
 }
 
 #[test]
-fn released_scenarios_run() {
+fn released_scenarios_still_run() {
     for release in RELEASES {
-        expect_exit(&format!("run released/{release}/scenario.toml --seed 1"), 0);
+        run_expecting_exit(&format!("run released/{release}/scenario.toml --seed 1"), 0);
     }
 }
 
 #[test]
-fn released_repros_reproduce_with_their_digest() {
-    let scratch = Folder::new("released-repros");
-    for path in RELEASES.into_iter().flat_map(repros) {
-        let repro = json(&path);
+fn released_repros_reproduce_recorded_digest() {
+    let scratch = TempDir::new("released-repros");
+    for path in RELEASES.into_iter().flat_map(repro_paths) {
+        let repro = read_json(&path);
         let signature = repro["signature"].as_str().expect("a recorded failure");
         let is_violation = signature.contains('/');
-        let said = expect_exit(&format!("run {path} --json"), if is_violation { 1 } else { 4 });
-        assert_eq!(said.err.lines().filter(|line| line.contains("no longer")).count(), 0, "{path}");
-        let run: Value = serde_json::from_str(&said.out).expect("valid JSON");
+        let output =
+            run_expecting_exit(&format!("run {path} --json"), if is_violation { 1 } else { 4 });
+        assert_eq!(
+            output.err.lines().filter(|line| line.contains("no longer")).count(),
+            0,
+            "{path}"
+        );
+        let run: Value = serde_json::from_str(&output.out).expect("valid JSON");
         if is_violation {
             assert_eq!(run["violation"]["signature"], signature, "{path}");
             assert_eq!(run["digest"], repro["digest"], "{path}");
         }
-        view(&path, &scratch);
+        run_all_viewers(&path, &scratch);
     }
 }
 
 #[test]
-fn released_repros_shrink_and_are_explained() {
-    let scratch = Folder::new("released-shrink");
+fn released_repros_can_be_shrunk_and_explained() {
+    let scratch = TempDir::new("released-shrink");
     for release in RELEASES {
         for name in ["pinned", "shrunk"] {
             let path = format!("released/{release}/{name}.json");
-            let signature = &json(&path)["signature"];
+            let signature = &read_json(&path)["signature"];
             let out = scratch.path().join("smaller.json");
-            expect_exit(&format!("shrink {path} --out {}", out.display()), 0);
-            assert_eq!(json(out)["signature"], *signature, "{path}");
-            let said = expect_exit(&format!("explain {path} --no-shrink --json"), 0);
-            assert!(said.out.contains(&signature.to_string()), "{path}: {}", said.out);
+            run_expecting_exit(&format!("shrink {path} --out {}", out.display()), 0);
+            assert_eq!(read_json(out)["signature"], *signature, "{path}");
+            let output = run_expecting_exit(&format!("explain {path} --no-shrink --json"), 0);
+            assert!(output.out.contains(&signature.to_string()), "{path}: {}", output.out);
         }
     }
 }
 
 #[test]
-fn released_traces_open() {
-    let scratch = Folder::new("released-traces");
+fn released_traces_still_open() {
+    let scratch = TempDir::new("released-traces");
     for release in RELEASES {
         let directories = ["", "/sweep", "/shard-1"].map(|sub| format!("released/{release}{sub}"));
-        for path in directories.iter().flat_map(|directory| files(directory, ".trace")) {
-            let repro = json(Path::new(&path).with_extension("json"));
-            let report = view(&path, &scratch);
+        for path in directories.iter().flat_map(|directory| files_with_suffix(directory, ".trace"))
+        {
+            let repro = read_json(Path::new(&path).with_extension("json"));
+            let report = run_all_viewers(&path, &scratch);
             let signature = repro["signature"].as_str().expect("a recorded failure");
             let verdict = match signature.split_once('/') {
                 Some((property, _)) => format!("VIOLATED: {property}"),
@@ -128,54 +134,54 @@ fn released_traces_open() {
         }
         let path = format!("released/{release}/sweep/released.scenarios.stale-read~2etoml");
         let export = format!("export {path}+linearizable.stale-read.trace --format jepsen-edn");
-        assert!(expect_exit(&export, 0).out.contains(":invoke"));
+        assert!(run_expecting_exit(&export, 0).out.contains(":invoke"));
     }
 }
 
 #[test]
-fn released_sweeps_merge() {
+fn released_sweeps_can_be_merged() {
     for release in RELEASES {
-        let (out, stored) = (Folder::new("released-merge"), format!("released/{release}"));
+        let (out, stored) = (TempDir::new("released-merge"), format!("released/{release}"));
         let options = format!("--out {} --no-shrink", out.path().display());
-        assert_eq!(expect_exit(&format!("merge {stored}/sweep {options}"), 1).err, "");
-        assert_eq!(groups(out.path()), groups(Path::new(&format!("{stored}/sweep"))));
+        assert_eq!(run_expecting_exit(&format!("merge {stored}/sweep {options}"), 1).err, "");
+        assert_eq!(read_groups(out.path()), read_groups(Path::new(&format!("{stored}/sweep"))));
 
         let shards = format!("{stored}/shard-1 {stored}/shard-2");
-        assert_eq!(expect_exit(&format!("merge {shards} {options}"), 1).err, "");
+        assert_eq!(run_expecting_exit(&format!("merge {shards} {options}"), 1).err, "");
         let want = [
             r#""released/scenarios/raft-panic.toml" "panic/panicked" 4"#,
             r#""released/scenarios/split-decision.toml" "atomicity/split-decision" 3"#,
         ];
-        assert_eq!(groups(out.path()), want);
+        assert_eq!(read_groups(out.path()), want);
     }
 }
 
 /// Sweeps with a release's baseline and the same seeds as that release. Returns the summary.
-fn sweep_with_baseline(out: &Folder, release: &str, arguments: &str) -> Value {
+fn sweep_with_baseline(out: &TempDir, release: &str, arguments: &str) -> Value {
     let directory = out.path().display();
     let options = format!("--seeds 6 --baseline released/{release}/baseline.json");
-    let said = squall(&format!("sweep {arguments} {options} --jobs 1 --out {directory}"));
-    assert!(said.exit < 2, "{}{}", said.out, said.err);
-    expect_exit(&format!("merge {directory} --out {directory}/merged"), said.exit);
+    let output = run_squall(&format!("sweep {arguments} {options} --jobs 1 --out {directory}"));
+    assert!(output.exit < 2, "{}{}", output.out, output.err);
+    run_expecting_exit(&format!("merge {directory} --out {directory}/merged"), output.exit);
     let [summary, merged] =
-        ["", "merged"].map(|sub| json(out.path().join(sub).join("summary.json")));
+        ["", "merged"].map(|sub| read_json(out.path().join(sub).join("summary.json")));
     assert_eq!(summary["groups"], merged["groups"], "merging should preserve the groups");
     summary
 }
 
 #[test]
-fn every_known_failure_is_still_known() {
+fn released_baselines_still_match_known_failures() {
     let symptoms = |groups: &Value| -> BTreeSet<String> {
         let groups = groups.as_array().expect("a list").iter();
         groups.map(|group| format!("{} {}", group["scenario"], group["signature"])).collect()
     };
     for release in RELEASES {
-        let scenarios = files("released/scenarios", ".toml").join(" ");
-        let summary = sweep_with_baseline(&Folder::new("released-known"), release, &scenarios);
+        let scenarios = files_with_suffix("released/scenarios", ".toml").join(" ");
+        let summary = sweep_with_baseline(&TempDir::new("released-known"), release, &scenarios);
         for group in summary["groups"].as_array().expect("a list") {
             assert_eq!(group["known"], true, "{release}: {group}");
         }
-        let baseline = json(format!("released/{release}/baseline.json"));
+        let baseline = read_json(format!("released/{release}/baseline.json"));
         assert_eq!(symptoms(&summary["groups"]), symptoms(&baseline["known"]));
         // An unshrunk group would match the baseline by signature only, which would weaken this
         // test.
@@ -184,7 +190,7 @@ fn every_known_failure_is_still_known() {
 }
 
 #[test]
-fn a_released_baseline_does_not_hide_another_bug_with_the_same_signature() {
+fn baseline_does_not_hide_new_bug_with_same_signature() {
     let other_bug = [
         "released/scenarios/split-decision.toml",
         "--set config.bug=unilateral_abort_after_yes",
@@ -192,7 +198,7 @@ fn a_released_baseline_does_not_hide_another_bug_with_the_same_signature() {
     ];
     for release in RELEASES {
         let summary =
-            sweep_with_baseline(&Folder::new("released-new"), release, &other_bug.join(" "));
+            sweep_with_baseline(&TempDir::new("released-new"), release, &other_bug.join(" "));
         assert_eq!(summary["exit"], 1);
         assert_eq!(summary["groups"][0]["signature"], "atomicity/split-decision");
         assert_eq!(summary["groups"][0]["known"], false);
@@ -202,13 +208,13 @@ fn a_released_baseline_does_not_hide_another_bug_with_the_same_signature() {
 /// The last event before a missed deadline depends on the shrinker, which has changed since the
 /// release.
 #[test]
-fn a_missed_deadline_stays_known() {
-    let folder = Folder::new("released-deadline");
+fn missed_deadline_still_matches_released_baseline() {
+    let dir = TempDir::new("released-deadline");
     let sweep = format!(
         "sweep released/scenarios/deadline/stalled-disk.toml --seeds 2 --jobs 1 --out {} \
          --baseline released/7ece5b9/deadline.json",
-        folder.path().display()
+        dir.path().display()
     );
-    let said = super::desk::say(&squall_scenarios::catalogue(), &sweep);
-    assert!(said.exit == 0 && said.out.contains("progress/livelock, known"), "{}", said.out);
+    let output = super::desk::run_cli(&squall_scenarios::catalogue(), &sweep);
+    assert!(output.exit == 0 && output.out.contains("progress/livelock, known"), "{}", output.out);
 }

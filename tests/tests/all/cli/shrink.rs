@@ -1,7 +1,7 @@
 //! End-to-end tests of `squall shrink`. The result must be small, fail in the same way, and contain
 //! no unnecessary faults or operations.
 
-use super::desk::{Folder, say, squall};
+use super::desk::{TempDir, run_cli, run_squall};
 use super::office::catalogue;
 use serde_json::Value;
 use squall_engine::plan::Plan;
@@ -9,15 +9,20 @@ use squall_engine::run::Ending;
 use squall_engine::subject::Subject;
 
 /// Shrinks a run of the `office` protocol and returns the repro's path and contents.
-fn shrunk(folder: &Folder, arguments: &str) -> (String, Value) {
-    let path = folder.path().join("small.json").display().to_string();
-    let said = squall(&format!("shrink {arguments} --out {path}"));
-    assert_eq!((said.exit, said.err), (0, format!("repro written to {path}\n")), "{}", said.out);
+fn shrink_to_repro(dir: &TempDir, arguments: &str) -> (String, Value) {
+    let path = dir.path().join("small.json").display().to_string();
+    let output = run_squall(&format!("shrink {arguments} --out {path}"));
+    assert_eq!(
+        (output.exit, output.err),
+        (0, format!("repro written to {path}\n")),
+        "{}",
+        output.out
+    );
     let text = std::fs::read_to_string(&path).expect("the repro was written");
     (path, serde_json::from_str(&text).expect("valid JSON"))
 }
 
-fn signature(subject: &dyn Subject, plan: &Plan) -> String {
+fn violation_signature(subject: &dyn Subject, plan: &Plan) -> String {
     match subject.run(plan, None).expect("a valid plan").outcome.ending {
         Ending::Violated(violation) => violation.signature(),
         Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => "none".to_string(),
@@ -25,58 +30,62 @@ fn signature(subject: &dyn Subject, plan: &Plan) -> String {
 }
 
 #[test]
-fn a_shrunk_repro_fails_in_the_same_way_and_needs_every_fault_and_operation() {
-    let folder = Folder::new("shrink");
-    let (path, repro) = shrunk(&folder, "office/bugs/stale --seed 4");
-    let again = squall(&format!("run {path}"));
-    assert_eq!((again.exit, again.err.as_str()), (0, ""), "{}", again.out);
-    assert!(again.out.contains("VIOLATED as expected: linearizable"), "{}", again.out);
+fn shrunk_repro_is_minimal_and_keeps_signature() {
+    let dir = TempDir::new("shrink");
+    let (path, repro) = shrink_to_repro(&dir, "office/bugs/stale --seed 4");
+    let rerun = run_squall(&format!("run {path}"));
+    assert_eq!((rerun.exit, rerun.err.as_str()), (0, ""), "{}", rerun.out);
+    assert!(rerun.out.contains("VIOLATED as expected: linearizable"), "{}", rerun.out);
     let catalogue = catalogue();
     let subject = catalogue.subject("office").expect("protocol exists");
     let plan: Plan = serde_json::from_value(repro["plan"].clone()).expect("a plan");
-    let wanted = repro["signature"].as_str().expect("a signature");
-    assert_eq!(signature(subject, &plan), wanted);
+    let expected = repro["signature"].as_str().expect("a signature");
+    assert_eq!(violation_signature(subject, &plan), expected);
     let lists = plan.operations.clone().expect("explicit operations");
     let count: usize = lists.iter().map(Vec::len).sum();
     assert!((2..=3).contains(&count), "{lists:?}");
     for (client, list) in lists.iter().enumerate() {
         for index in 0..list.len() {
-            let mut less = plan.clone();
-            less.operations.as_mut().expect("explicit operations")[client].remove(index);
-            assert_ne!(signature(subject, &less), wanted, "without {client} {index}");
+            let mut reduced = plan.clone();
+            reduced.operations.as_mut().expect("explicit operations")[client].remove(index);
+            assert_ne!(
+                violation_signature(subject, &reduced),
+                expected,
+                "without {client} {index}"
+            );
         }
     }
     for index in 0..plan.faults.len() {
-        let mut less = plan.clone();
-        less.faults.remove(index);
-        assert_ne!(signature(subject, &less), wanted, "without {index}");
+        let mut reduced = plan.clone();
+        reduced.faults.remove(index);
+        assert_ne!(violation_signature(subject, &reduced), expected, "without {index}");
     }
 }
 
 #[test]
-fn faults_that_do_nothing_for_it_are_left_out() {
-    let folder = Folder::new("shrink-storm");
+fn shrinking_removes_irrelevant_faults() {
+    let dir = TempDir::new("shrink-storm");
     let set = "--set scenario.expect.violated=linearizable --set config.bug=stale";
-    let (_, repro) = shrunk(&folder, &format!("office/storm --seed 4 {set}"));
+    let (_, repro) = shrink_to_repro(&dir, &format!("office/storm --seed 4 {set}"));
     assert_eq!(repro["plan"]["faults"], serde_json::json!([]));
     assert_eq!(repro["origin"]["scenario"], "office/storm");
     assert_eq!(repro["origin"]["sets"].as_array().map(Vec::len), Some(2));
 }
 
 #[test]
-fn shrinking_says_what_it_came_to_and_what_to_do_next() {
-    let folder = Folder::new("shrink-words");
-    let path = folder.path().join("small.json").display().to_string();
-    let said = squall(&format!("shrink office/bugs/stale --seed 4 --out {path}"));
-    assert!(said.out.starts_with("seed 4 · office/bugs/stale · "), "{}", said.out);
-    for word in ["SHRUNK linearizable/", "before        after", "operations", "fingerprint "] {
-        assert!(said.out.contains(word), "{word}: {}", said.out);
+fn shrink_prints_summary_and_follow_up_commands() {
+    let dir = TempDir::new("shrink-words");
+    let path = dir.path().join("small.json").display().to_string();
+    let output = run_squall(&format!("shrink office/bugs/stale --seed 4 --out {path}"));
+    assert!(output.out.starts_with("seed 4 · office/bugs/stale · "), "{}", output.out);
+    for expected in ["SHRUNK linearizable/", "before        after", "operations", "fingerprint "] {
+        assert!(output.out.contains(expected), "{expected}: {}", output.out);
     }
     let commands = format!(
         "again   squall run {path}\nwatch   squall replay {path}\nwhy     squall explain {path}\n"
     );
-    assert!(said.out.ends_with(&commands), "{}", said.out);
-    let json = squall(&format!("shrink {path} --json --out {path}"));
+    assert!(output.out.ends_with(&commands), "{}", output.out);
+    let json = run_squall(&format!("shrink {path} --json --out {path}"));
     let value: Value = serde_json::from_str(&json.out).expect("a single JSON object");
     assert_eq!((&value["kind"], &value["version"]), (&"shrink".into(), &1.into()));
     assert_eq!(value["before"]["operations"], value["after"]["operations"]);
@@ -84,10 +93,10 @@ fn shrinking_says_what_it_came_to_and_what_to_do_next() {
 }
 
 #[test]
-fn what_cannot_be_shrunk_is_told_in_a_line() {
+fn shrink_rejects_invalid_input_with_one_line_error() {
     let check = |arguments: &str, want: &str| {
-        let said = squall(arguments);
-        assert_eq!((said.exit, said.err.trim_end()), (2, want), "{}", said.out);
+        let output = run_squall(arguments);
+        assert_eq!((output.exit, output.err.trim_end()), (2, want), "{}", output.out);
     };
     check(
         "shrink office/quiet --seed 4",
@@ -109,58 +118,60 @@ fn what_cannot_be_shrunk_is_told_in_a_line() {
     );
     check(
         "shrink ./none.json --seed 4",
-        "squall: ./none.json is a repro, which already fixes the run: leave out --seed",
+        "squall: ./none.json is a repro, which already determines the run: omit --seed",
     );
 }
 
 /// Exceeding a bound by one write is a different failure from exceeding it by many writes.
 #[test]
-fn a_count_that_was_far_too_high_stays_so() {
-    let folder = Folder::new("shrink-count");
+fn shrinking_preserves_magnitude_of_bound_violation() {
+    let dir = TempDir::new("shrink-count");
     let run = "office/quiet --seed 4 --set measures.writes.max=3";
-    let ran: Value = serde_json::from_str(&squall(&format!("run {run} --json")).out).expect("JSON");
-    let before = ran["measures"]["writes"]["count"].as_u64().expect("a count");
+    let result: Value =
+        serde_json::from_str(&run_squall(&format!("run {run} --json")).out).expect("JSON");
+    let before = result["measures"]["writes"]["count"].as_u64().expect("a count");
     assert!(before >= 8, "{before}");
-    let (_, repro) = shrunk(&folder, run);
-    let sentence = repro["sentence"].as_str().expect("a violation message");
-    let after = sentence.strip_prefix("writes is ").and_then(|told| told.split(';').next());
+    let (_, repro) = shrink_to_repro(&dir, run);
+    let message = repro["sentence"].as_str().expect("a violation message");
+    let after = message.strip_prefix("writes is ").and_then(|rest| rest.split(';').next());
     let after: u64 = after.expect("a count").parse().expect("a number");
-    assert!(after * 2 > before && after <= before, "{sentence}; before, it was {before}");
-    assert!(sentence.ends_with("; it must be at most 3"), "{sentence}");
+    assert!(after * 2 > before && after <= before, "{message}; before, it was {before}");
+    assert!(message.ends_with("; it must be at most 3"), "{message}");
     assert_eq!(repro["plan"]["measures"]["writes"]["max"], 3);
 }
 
 /// Returns the output of `shrink --json` for a run of a built-in protocol.
-fn shipped(folder: &Folder, run: &str) -> Value {
-    let path = folder.path().join("small.json");
+fn shrink_builtin(dir: &TempDir, run: &str) -> Value {
+    let path = dir.path().join("small.json");
     let command = format!("shrink {run} --json --out {}", path.display());
-    serde_json::from_str(&say(&squall_scenarios::catalogue(), &command).out).expect("JSON")
+    serde_json::from_str(&run_cli(&squall_scenarios::catalogue(), &command).out).expect("JSON")
 }
 
 /// This bug is rare. It needs a read just before the first fault, two seconds before the violation.
 #[test]
-fn a_rare_bug_among_thousands_of_operations_is_left_with_a_few() {
-    let told = shipped(&Folder::new("shrink-rare"), "raft/bugs/count-stale-acks --seed 4");
-    let operations = |when: &str| told[when]["operations"].as_u64().expect("a number");
-    assert!(operations("before") > 3_000 && operations("after") <= 5, "{told}");
-    assert_eq!(told["complete"], true);
+fn rare_bug_shrinks_from_thousands_of_operations_to_five() {
+    let result =
+        shrink_builtin(&TempDir::new("shrink-rare"), "raft/bugs/count-stale-acks --seed 4");
+    let operations = |when: &str| result[when]["operations"].as_u64().expect("a number");
+    assert!(operations("before") > 3_000 && operations("after") <= 5, "{result}");
+    assert_eq!(result["complete"], true);
 }
 
 #[test]
-fn a_pinned_run_shrinks_as_its_seed_does_unless_it_was_edited() {
-    let folder = Folder::new("shrink-pinned");
+fn pinned_run_shrinks_like_original_seed_unless_edited() {
+    let dir = TempDir::new("shrink-pinned");
     let run = "raft/bugs/no-fsync-before-ack --seed 3";
-    let path = folder.path().join("pinned.json").display().to_string();
-    say(&squall_scenarios::catalogue(), &format!("run {run} --pin {path}"));
-    let of_seed = shipped(&folder, run);
-    assert_eq!(shipped(&folder, &path), of_seed);
+    let path = dir.path().join("pinned.json").display().to_string();
+    run_cli(&squall_scenarios::catalogue(), &format!("run {run} --pin {path}"));
+    let from_seed = shrink_builtin(&dir, run);
+    assert_eq!(shrink_builtin(&dir, &path), from_seed);
 
     let text = std::fs::read_to_string(&path).expect("repro was written");
     let mut edited: Value = serde_json::from_str(&text).expect("valid JSON");
     for fault in edited["plan"]["faults"].as_array_mut().expect("a list") {
         fault["name"] = format!("mine-{}", fault["name"].as_str().expect("a name")).into();
     }
-    shipped(&folder, &folder.with("edited.json", edited.to_string()));
-    let small = std::fs::read_to_string(folder.path().join("small.json")).expect("file was written");
+    shrink_builtin(&dir, &dir.write_file("edited.json", edited.to_string()));
+    let small = std::fs::read_to_string(dir.path().join("small.json")).expect("file was written");
     assert!(small.contains("\"mine-"), "{small}");
 }

@@ -1,11 +1,11 @@
 //! Tests of trace files, which are written either completely or not at all.
 
-use super::desk::{Folder, squall};
+use super::desk::{TempDir, run_squall};
 use squall_engine::trace::Line;
 use std::process::Command;
 
 /// Decompresses a trace file and parses its lines.
-fn lines(path: &str) -> Vec<Line> {
+fn read_trace(path: &str) -> Vec<Line> {
     let unpacked = Command::new("gzip").args(["-dc", path]).output().expect("gzip is installed");
     let text = String::from_utf8(unpacked.stdout).expect("a trace is UTF-8");
     let read = |line: &str| serde_json::from_str(line).expect("a valid trace line");
@@ -13,13 +13,13 @@ fn lines(path: &str) -> Vec<Line> {
 }
 
 #[test]
-fn a_trace_has_header_events_views_history_and_outcome() {
-    let folder = Folder::new("trace");
-    let path = folder.path().join("run.trace").display().to_string();
-    let said = squall(&format!("run office/storm --seed 4 --trace {path}"));
-    assert_eq!((said.exit, said.err), (0, format!("trace written to {path}\n")));
-    assert_eq!(folder.names(), ["run.trace"]);
-    let lines = lines(&path);
+fn trace_contains_header_events_views_history_and_outcome() {
+    let dir = TempDir::new("trace");
+    let path = dir.path().join("run.trace").display().to_string();
+    let output = run_squall(&format!("run office/storm --seed 4 --trace {path}"));
+    assert_eq!((output.exit, output.err), (0, format!("trace written to {path}\n")));
+    assert_eq!(dir.file_names(), ["run.trace"]);
+    let lines = read_trace(&path);
     assert!(matches!(&lines[0], Line::Header(header) if header.nodes == ["n1", "n2", "n3"]));
     assert!(matches!(lines.last(), Some(Line::Outcome(_))));
     let events = lines.iter().filter(|line| matches!(line, Line::Event(_))).count() as u64;
@@ -30,12 +30,12 @@ fn a_trace_has_header_events_views_history_and_outcome() {
 }
 
 #[test]
-fn reading_along_changes_no_digest() {
-    let folder = Folder::new("read-along");
-    let path = folder.path().join("run.trace").display().to_string();
+fn tracing_does_not_change_digest() {
+    let dir = TempDir::new("read-along");
+    let path = dir.path().join("run.trace").display().to_string();
     let digest = |options: &str| {
-        let said = squall(&format!("run office/storm --seed 9 {options}")).out;
-        said.split("digest ").nth(1).map(str::to_string)
+        let stdout = run_squall(&format!("run office/storm --seed 9 {options}")).out;
+        stdout.split("digest ").nth(1).map(str::to_string)
     };
     let plain = digest("");
     assert!(plain.is_some());
@@ -44,17 +44,17 @@ fn reading_along_changes_no_digest() {
 }
 
 #[test]
-fn a_trace_that_cannot_be_written_leaves_nothing_behind() {
-    let folder = Folder::new("no-trace");
-    let missing = folder.path().join("missing/run.trace").display().to_string();
-    let said = squall(&format!("run office/quiet --seed 4 --trace {missing}"));
-    let want = format!("squall: cannot write {missing}: no such folder\n");
-    assert_eq!((said.exit, said.out.as_str(), said.err), (2, "", want));
-    let here = folder.path().display();
-    let said = squall(&format!("run office/quiet --seed 4 --trace {here}"));
+fn failed_trace_write_leaves_no_files() {
+    let dir = TempDir::new("no-trace");
+    let missing = dir.path().join("missing/run.trace").display().to_string();
+    let output = run_squall(&format!("run office/quiet --seed 4 --trace {missing}"));
+    let want = format!("squall: cannot write {missing}: no such directory\n");
+    assert_eq!((output.exit, output.out.as_str(), output.err), (2, "", want));
+    let dir_path = dir.path().display();
+    let output = run_squall(&format!("run office/quiet --seed 4 --trace {dir_path}"));
     assert_eq!(
-        (said.exit, said.err),
-        (2, format!("squall: cannot write {here}: it is a folder\n"))
+        (output.exit, output.err),
+        (2, format!("squall: cannot write {dir_path}: it is a folder\n"))
     );
-    assert_eq!(folder.names(), Vec::<String>::new());
+    assert_eq!(dir.file_names(), Vec::<String>::new());
 }

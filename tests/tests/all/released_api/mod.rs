@@ -7,4 +7,5 @@ mod check;
 mod engine;
 mod explore;
 mod front_ends;
+mod methods;
 mod protocols;

@@ -3,7 +3,7 @@
 //! A new dependency between crates must be allowed in this file before it can be merged.
 
 use serde_json::Value;
-use squall_tests::workspace::{cargo_prints, read};
+use squall_tests::workspace::{cargo_stdout, read};
 use std::collections::BTreeMap;
 
 /// The workspace crates that each crate may depend on. A name in parentheses is the feature that
@@ -19,74 +19,80 @@ const ALLOWED: [(&str, &[&str]); 7] = [
 ];
 
 /// The crates that a protocol may depend on. Some protocols build on the Raft and SWIM crates.
-const PROTOCOL: &[&str] = &["squall", "squall-shared", "squall-raft", "squall-swim"];
+const ALLOWED_FOR_PROTOCOLS: &[&str] = &["squall", "squall-shared", "squall-raft", "squall-swim"];
 
 /// The crates that may depend on any other crate: the protocol registry and the tests.
-const FREE: [&str; 2] = ["squall-protocols", "squall-tests"];
+const UNRESTRICTED: [&str; 2] = ["squall-protocols", "squall-tests"];
 
 /// Maps each crate to its workspace dependencies, including the features that enable them.
-fn edges() -> BTreeMap<String, Vec<String>> {
-    let printed = cargo_prints(&["metadata", "--no-deps", "--format-version", "1", "--locked"]);
+fn dependency_graph() -> BTreeMap<String, Vec<String>> {
+    let printed = cargo_stdout(&["metadata", "--no-deps", "--format-version", "1", "--locked"]);
     let metadata: Value = serde_json::from_str(&printed).expect("cargo prints JSON");
     let packages = metadata["packages"].as_array().expect("a list of packages");
-    packages.iter().map(|package| (text(&package["name"]), own_dependencies(package))).collect()
+    packages
+        .iter()
+        .map(|package| (json_string(&package["name"]), workspace_dependencies(package)))
+        .collect()
 }
 
-fn own_dependencies(package: &Value) -> Vec<String> {
+fn workspace_dependencies(package: &Value) -> Vec<String> {
     let dependencies = package["dependencies"].as_array().expect("a list of dependencies");
     let own = dependencies.iter().filter(|dependency| {
-        let counts =
-            dependency["kind"].is_null() || FREE.contains(&text(&package["name"]).as_str());
+        let counts = dependency["kind"].is_null()
+            || UNRESTRICTED.contains(&json_string(&package["name"]).as_str());
         counts && dependency["path"].is_string()
     });
-    let mut names: Vec<String> = own.map(|dependency| named(package, dependency)).collect();
+    let mut names: Vec<String> =
+        own.map(|dependency| dependency_label(package, dependency)).collect();
     names.sort();
     names
 }
 
 /// Returns a dependency's name, followed by the feature that enables it if it is optional.
-fn named(package: &Value, dependency: &Value) -> String {
-    let name = text(&dependency["name"]);
+fn dependency_label(package: &Value, dependency: &Value) -> String {
+    let name = json_string(&dependency["name"]);
     if dependency["optional"] != Value::Bool(true) {
         return name;
     }
-    let brings = Value::String(format!("dep:{name}"));
+    let feature_entry = Value::String(format!("dep:{name}"));
     let features = package["features"].as_object().expect("features are a table");
     let feature = features
         .iter()
-        .find(|(_, list)| list.as_array().is_some_and(|list| list.contains(&brings)));
+        .find(|(_, list)| list.as_array().is_some_and(|list| list.contains(&feature_entry)));
     format!("{name} ({})", feature.map_or("no feature", |(feature, _)| feature))
 }
 
-fn text(value: &Value) -> String {
+fn json_string(value: &Value) -> String {
     value.as_str().expect("a string").to_string()
 }
 
 #[test]
-fn no_crate_stands_on_one_that_it_may_not() {
+fn crates_use_only_allowed_dependencies() {
     let allowed: BTreeMap<&str, &[&str]> = ALLOWED.into_iter().collect();
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     for (name, dependencies) in
-        edges().into_iter().filter(|(name, _)| !FREE.contains(&name.as_str()))
+        dependency_graph().into_iter().filter(|(name, _)| !UNRESTRICTED.contains(&name.as_str()))
     {
-        let may = allowed.get(name.as_str()).copied().unwrap_or(PROTOCOL);
-        let over = dependencies.iter().filter(|dependency| !may.contains(&dependency.as_str()));
-        wrong.extend(over.map(|dependency| format!("{name} → {dependency}")));
+        let permitted = allowed.get(name.as_str()).copied().unwrap_or(ALLOWED_FOR_PROTOCOLS);
+        let forbidden =
+            dependencies.iter().filter(|dependency| !permitted.contains(&dependency.as_str()));
+        violations.extend(forbidden.map(|dependency| format!("{name} → {dependency}")));
     }
-    assert_eq!(wrong, Vec::<String>::new());
+    assert_eq!(violations, Vec::<String>::new());
 }
 
 #[test]
-fn the_page_lists_the_edges_that_are_there() {
+fn architecture_doc_matches_dependency_graph() {
     let page = read("ARCHITECTURE.md");
     let (_, list) = page.split_once("```dependencies\n").expect("a dependency list");
     let (list, _) = list.split_once("```").expect("a closing code fence");
-    let told: BTreeMap<String, Vec<String>> = list.lines().map(told_edge).collect();
-    assert_eq!(told, edges());
+    let documented: BTreeMap<String, Vec<String>> =
+        list.lines().map(parse_dependency_line).collect();
+    assert_eq!(documented, dependency_graph());
 }
 
 /// Parses a line of the dependency list in ARCHITECTURE.md, such as `engine → check`.
-fn told_edge(line: &str) -> (String, Vec<String>) {
+fn parse_dependency_line(line: &str) -> (String, Vec<String>) {
     let (name, dependencies) = line.split_once('→').expect("an arrow in each line");
     let names = dependencies.split(',').map(|name| name.trim().to_string());
     let mut names: Vec<String> = names.filter(|name| !name.is_empty()).collect();
@@ -95,11 +101,11 @@ fn told_edge(line: &str) -> (String, Vec<String>) {
 }
 
 #[test]
-fn every_dependency_has_its_reason() {
+fn every_external_dependency_has_justifying_comment() {
     let manifest = read("Cargo.toml");
     let (_, table) = manifest.split_once("[workspace.dependencies]\n").expect("a dependency table");
     let (table, _) = table.split_once("\n[").expect("another table follows");
     let lines = table.lines().filter(|line| !line.is_empty() && !line.contains("path ="));
-    let bare: Vec<&str> = lines.filter(|line| !line.contains("# ")).collect();
-    assert_eq!(bare, Vec::<&str>::new());
+    let uncommented: Vec<&str> = lines.filter(|line| !line.contains("# ")).collect();
+    assert_eq!(uncommented, Vec::<&str>::new());
 }

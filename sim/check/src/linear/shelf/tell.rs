@@ -2,147 +2,162 @@
 //!
 //! The evidence window contains every step on the values involved in the conflict.
 
-use super::{Pattern, ShelfClash};
+use super::{ConflictKind, ContainerConflict};
 use crate::history::Process;
-use crate::linear::part::Part;
-use crate::linear::source::Record;
-use crate::model::{Shelf, Transfer};
-use crate::sentence::Sentence;
+use crate::linear::part::Partition;
+use crate::linear::source::OperationTiming;
+use crate::model::{RemovalOrder, Transfer};
+use crate::sentence::MessageTemplate;
 use crate::verdict::{Evidence, OperationIndex};
 
 /// The maximum number of values listed in a description.
-const NAMED_MAX: usize = 4;
+const MAX_LISTED_VALUES: usize = 4;
 
 /// The maximum number of steps in the evidence window. Larger conflicts show only their last step.
-const SHOWN_MAX: usize = 32;
+const MAX_WINDOW_STEPS: usize = 32;
 
-struct Scene<'d, 's> {
-    part: &'d Part<'s>,
-    clash: &'d ShelfClash,
+struct ConflictFormatter<'d, 's> {
+    partition: &'d Partition<'s>,
+    conflict: &'d ContainerConflict,
 }
 
 /// Builds the evidence for a conflict.
-pub(in crate::linear) fn diagnose(part: &Part<'_>, clash: &ShelfClash) -> Evidence {
-    let scene = Scene { part, clash };
+pub(in crate::linear) fn diagnose(
+    partition: &Partition<'_>,
+    conflict: &ContainerConflict,
+) -> Evidence {
+    let formatter = ConflictFormatter { partition, conflict };
     // For a value that was taken too often, the conflict lists the takes before the puts.
-    let ends = match clash.pattern {
-        Pattern::Twice => &clash.steps[..=clash.steps.len() / 2],
-        _ => &clash.steps[..],
+    let ends = match conflict.kind {
+        ConflictKind::TakenTwice => &conflict.steps[..=conflict.steps.len() / 2],
+        _ => &conflict.steps[..],
     };
-    let ends = ends.iter().copied().filter(|&step| scene.record(step).completed.is_some());
-    let returned = |step: &u32| part.steps[*step as usize].returned;
+    let ends = ends.iter().copied().filter(|&step| formatter.timing(step).completed.is_some());
+    let returned = |step: &u32| partition.steps[*step as usize].returned;
     let last = ends.max_by_key(returned).expect("a conflict includes a completed step");
-    let mut window = clash.steps.clone();
-    if window.len() > SHOWN_MAX {
+    let mut window = conflict.steps.clone();
+    if window.len() > MAX_WINDOW_STEPS {
         window = vec![last];
     }
     window.sort_unstable();
     window.dedup();
-    let (reason, sentence) = scene.tell(last);
+    let (reason, description) = formatter.describe_conflict(last);
     Evidence {
         reason,
-        part: part.name.clone(),
-        window: part.indices(&window),
-        unexplained: OperationIndex(part.steps[last as usize].index),
+        part: partition.name.clone(),
+        window: partition.history_indices(&window),
+        unexplained: OperationIndex(partition.steps[last as usize].index),
         contradicted_by: None,
         links: Vec::new(),
         refusals: Vec::new(),
         cut_short: false,
-        sentence: Sentence::new(sentence),
+        sentence: MessageTemplate::new(description),
     }
 }
 
-impl Scene<'_, '_> {
-    fn record(&self, step: u32) -> Record {
-        self.part.source.record(self.part.steps[step as usize].index)
+impl ConflictFormatter<'_, '_> {
+    fn timing(&self, step: u32) -> OperationTiming {
+        self.partition.source.timing(self.partition.steps[step as usize].index)
     }
 
-    fn who(&self, step: u32) -> Process {
-        self.record(step).process
+    fn process_of(&self, step: u32) -> Process {
+        self.timing(step).process
     }
 
-    fn began(&self, step: u32) -> String {
-        self.record(step).began()
+    fn format_start(&self, step: u32) -> String {
+        self.timing(step).format_start()
     }
 
-    fn ended(&self, step: u32) -> String {
-        self.record(step).ended()
+    fn format_end(&self, step: u32) -> String {
+        self.timing(step).format_end()
     }
 
     /// Formats the values that `steps` put or take, truncating a long list.
-    fn listed(&self, steps: &[u32]) -> String {
-        let transfer = |&step: &u32| self.part.source.transfer(&self.part.steps[step as usize]);
+    fn format_values(&self, steps: &[u32]) -> String {
+        let transfer =
+            |&step: &u32| self.partition.source.transfer(&self.partition.steps[step as usize]);
         let mut values: Vec<u64> = Vec::new();
         for value in steps.iter().filter_map(transfer).filter_map(Transfer::value) {
             if !values.contains(&value) {
                 values.push(value);
             }
         }
-        let more = if values.len() > NAMED_MAX { " and others" } else { "" };
-        let named: Vec<String> = values.iter().take(NAMED_MAX).map(u64::to_string).collect();
+        let more = if values.len() > MAX_LISTED_VALUES { " and others" } else { "" };
+        let named: Vec<String> =
+            values.iter().take(MAX_LISTED_VALUES).map(u64::to_string).collect();
         format!("{}{more}", named.join(" and "))
     }
 
     /// Formats a clause stating that one of the values of `steps` was present throughout.
-    fn in_the_way(&self, steps: &[u32]) -> String {
-        let listed = self.listed(steps);
-        let one = if listed.contains(' ') { "one of " } else { "" };
-        format!("although {one}{listed} was present throughout")
+    fn describe_blocking_values(&self, steps: &[u32]) -> String {
+        let values = self.format_values(steps);
+        let one = if values.contains(' ') { "one of " } else { "" };
+        format!("although {one}{values} was present throughout")
     }
 
     /// Returns the reason code and the description of the conflict. `last` is the step that
     /// completes last.
-    fn tell(&self, last: u32) -> (&'static str, String) {
-        let steps = &self.clash.steps;
-        let (first, listed) = (steps[0], self.listed(steps));
-        let who = self.who(first);
-        match self.clash.pattern {
-            Pattern::Unwritten => {
-                let sentence = format!("{who} took {listed}, but it was never inserted.");
-                ("unwritten-value", sentence)
+    fn describe_conflict(&self, last: u32) -> (&'static str, String) {
+        let steps = &self.conflict.steps;
+        let (first, values) = (steps[0], self.format_values(steps));
+        let process = self.process_of(first);
+        match self.conflict.kind {
+            ConflictKind::NeverPut => {
+                let description = format!("{process} took {values}, but it was never inserted.");
+                ("unwritten-value", description)
             }
-            Pattern::Early => {
-                let (taker, took) = (self.who(steps[1]), self.ended(steps[1]));
-                let put = self.began(first);
-                let sentence = format!(
-                    "{taker} had taken {listed} by {took}, but its put began only at {put}."
+            ConflictKind::TakenBeforePut => {
+                let (taker, took) = (self.process_of(steps[1]), self.format_end(steps[1]));
+                let put = self.format_start(first);
+                let description = format!(
+                    "{taker} had taken {values} by {took}, but its put began only at {put}."
                 );
-                ("taken-before-put", sentence)
+                ("taken-before-put", description)
             }
-            Pattern::Twice => {
-                let (puts, ended) = (steps.len() / 2, self.ended(last));
-                let sentence = match puts {
-                    0 | 1 => format!("{who} and {} both took {listed}.", self.who(steps[1])),
+            ConflictKind::TakenTwice => {
+                let (puts, ended) = (steps.len() / 2, self.format_end(last));
+                let description = match puts {
+                    0 | 1 => {
+                        format!("{process} and {} both took {values}.", self.process_of(steps[1]))
+                    }
                     _ => format!(
-                        "{listed} had been taken {} times by {ended}, but inserted only {puts} times.",
+                        "{values} had been taken {} times by {ended}, but inserted only {puts} \
+                         times.",
                         puts + 1
                     ),
                 };
-                ("taken-twice", sentence)
+                ("taken-twice", description)
             }
-            Pattern::Missed => {
-                let (from, to) = (self.began(first), self.ended(first));
-                let why = self.in_the_way(&steps[1..]);
-                ("missed-value", format!("{who} found nothing between {from} and {to}, {why}."))
+            ConflictKind::MissedValue => {
+                let (from, to) = (self.format_start(first), self.format_end(first));
+                let why = self.describe_blocking_values(&steps[1..]);
+                ("missed-value", format!("{process} found nothing between {from} and {to}, {why}."))
             }
-            Pattern::Disorder if self.part.source.shelf() == Some(Shelf::Greatest) => {
-                let (take, value) = (steps[1], self.listed(&steps[..1]));
-                let begins = |step: &u32| self.part.steps[*step as usize].called;
-                let from = self.began(if begins(&first) > begins(&take) { first } else { take });
-                let (who, to, why) =
-                    (self.who(take), self.ended(take), self.in_the_way(&steps[2..]));
-                ("out-of-turn", format!("{who} took {value} between {from} and {to}, {why}."))
+            ConflictKind::WrongOrder
+                if self.partition.source.removal_order() == Some(RemovalOrder::Greatest) =>
+            {
+                let (take, value) = (steps[1], self.format_values(&steps[..1]));
+                let begins = |step: &u32| self.partition.steps[*step as usize].called;
+                let from =
+                    self.format_start(if begins(&first) > begins(&take) { first } else { take });
+                let (process, to, why) = (
+                    self.process_of(take),
+                    self.format_end(take),
+                    self.describe_blocking_values(&steps[2..]),
+                );
+                ("out-of-turn", format!("{process} took {value} between {from} and {to}, {why}."))
             }
-            Pattern::Disorder => {
-                let turn = match self.part.source.shelf() {
-                    Some(Shelf::Stack) => "last in, first out",
+            ConflictKind::WrongOrder => {
+                let discipline = match self.partition.source.removal_order() {
+                    Some(RemovalOrder::Stack) => "last in, first out",
                     _ => "first in, first out",
                 };
-                let (who, end) = (self.who(last), self.ended(last));
-                let sentence = format!(
-                    "the puts and takes of {listed} cannot be ordered {turn}; the last of them is {who}'s operation that ended at {end}."
+                let (process, end) = (self.process_of(last), self.format_end(last));
+                let description = format!(
+                    "the puts and takes of {values} cannot be ordered {discipline}; the last of \
+                     them is {process}'s operation that ended at {end}."
                 );
-                ("out-of-turn", sentence)
+                ("out-of-turn", description)
             }
         }
     }

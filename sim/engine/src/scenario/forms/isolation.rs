@@ -39,21 +39,21 @@ impl Serialize for Isolation {
 
 impl<'de> Deserialize<'de> for Isolation {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Isolation, D::Error> {
-        struct Word;
-        impl Visitor<'_> for Word {
+        struct IsolationVisitor;
+        impl Visitor<'_> for IsolationVisitor {
             type Value = Isolation;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("the name of an isolation level")
             }
-            fn visit_str<E: Error>(self, word: &str) -> Result<Isolation, E> {
-                match (word, Level::named(word)) {
+            fn visit_str<E: Error>(self, name: &str) -> Result<Isolation, E> {
+                match (name, Level::from_name(name)) {
                     ("none", _) => Ok(Isolation::None),
                     (_, Some(level)) => Ok(Isolation::At(level)),
-                    (_, None) => Err(E::unknown_variant(word, &NAMES)),
+                    (_, None) => Err(E::unknown_variant(name, &NAMES)),
                 }
             }
         }
-        deserializer.deserialize_str(Word)
+        deserializer.deserialize_str(IsolationVisitor)
     }
 }
 

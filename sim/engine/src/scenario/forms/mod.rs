@@ -28,7 +28,7 @@ pub(crate) fn exactly_one<T, E: Error>(found: Vec<T>, names: &str) -> Result<T, 
 }
 
 /// Adds a constraint to a table's schema that exactly one of `keys` is present.
-pub(crate) fn one_of_keys(schema: &mut Schema, keys: &[&str]) {
+pub(crate) fn require_one_of_keys(schema: &mut Schema, keys: &[&str]) {
     let required = |key: &&str| serde_json::json!({ "required": [key] });
     let alternatives: Vec<_> = keys.iter().map(required).collect();
     schema.insert("oneOf".to_string(), alternatives.into());
@@ -36,8 +36,8 @@ pub(crate) fn one_of_keys(schema: &mut Schema, keys: &[&str]) {
 
 impl<'de> Deserialize<'de> for Nodes {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Nodes, D::Error> {
-        struct Forms;
-        impl<'de> Visitor<'de> for Forms {
+        struct NodesVisitor;
+        impl<'de> Visitor<'de> for NodesVisitor {
             type Value = Nodes;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a number of nodes, or a table with a number for each kind")
@@ -52,7 +52,7 @@ impl<'de> Deserialize<'de> for Nodes {
                 Deserialize::deserialize(MapAccessDeserializer::new(map)).map(Nodes::Kinds)
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(NodesVisitor)
     }
 }
 
@@ -73,8 +73,8 @@ impl JsonSchema for Nodes {
 
 impl<'de> Deserialize<'de> for Zones {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Zones, D::Error> {
-        struct Forms;
-        impl<'de> Visitor<'de> for Forms {
+        struct ZonesVisitor;
+        impl<'de> Visitor<'de> for ZonesVisitor {
             type Value = Zones;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a list of names, or a table with the members of each zone")
@@ -86,7 +86,7 @@ impl<'de> Deserialize<'de> for Zones {
                 Deserialize::deserialize(MapAccessDeserializer::new(map)).map(Zones::Named)
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(ZonesVisitor)
     }
 }
 

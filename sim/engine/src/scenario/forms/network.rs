@@ -1,6 +1,6 @@
 //! Deserializers and JSON schemas for the latency, reordering and bandwidth of links.
 
-use super::{exactly_one, one_of_keys};
+use super::{exactly_one, require_one_of_keys};
 use crate::scenario::tables::{Bandwidth, Latency, Reordering};
 use crate::units::{Bytes, DataRate, Ratio, Span, SpanRange};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -44,8 +44,8 @@ struct Exponential {
 
 impl<'de> Deserialize<'de> for Latency {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Latency, D::Error> {
-        struct Forms;
-        impl<'de> Visitor<'de> for Forms {
+        struct LatencyVisitor;
+        impl<'de> Visitor<'de> for LatencyVisitor {
             type Value = Latency;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a duration, a range or a table such as { exponential = { mean = … } }")
@@ -64,17 +64,17 @@ impl<'de> Deserialize<'de> for Latency {
                 let uniform = table.uniform.map(Latency::Uniform);
                 let exponential =
                     table.exponential.map(|table| Latency::Exponential { mean: table.mean });
-                let log_normal = table.log_normal.map(log_normal).transpose()?;
+                let log_normal = table.log_normal.map(validate_log_normal).transpose()?;
                 let found = [constant, uniform, exponential, log_normal];
                 let found = found.into_iter().flatten().collect();
                 exactly_one(found, "`constant`, `uniform`, `exponential` and `log_normal`")
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(LatencyVisitor)
     }
 }
 
-fn log_normal<E: Error>(LogNormal { median, p99 }: LogNormal) -> Result<Latency, E> {
+fn validate_log_normal<E: Error>(LogNormal { median, p99 }: LogNormal) -> Result<Latency, E> {
     if Span::ZERO < median && median <= p99 {
         return Ok(Latency::LogNormal { median, p99 });
     }
@@ -86,13 +86,13 @@ impl JsonSchema for Latency {
         "Latency".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let bare = generator.subschema_for::<SpanRange>();
+        let shorthand = generator.subschema_for::<SpanRange>();
         let mut table = LatencyTable::json_schema(generator);
         let keys = ["constant", "uniform", "exponential", "log_normal"];
-        one_of_keys(&mut table, &keys);
+        require_one_of_keys(&mut table, &keys);
         json_schema!({
             "description": "A one-way latency: a constant duration, or a uniform range.",
-            "anyOf": [bare, table]
+            "anyOf": [shorthand, table]
         })
     }
 }
@@ -109,8 +109,8 @@ struct ReorderingTable {
 
 impl<'de> Deserialize<'de> for Reordering {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Reordering, D::Error> {
-        struct Forms;
-        impl<'de> Visitor<'de> for Forms {
+        struct ReorderingVisitor;
+        impl<'de> Visitor<'de> for ReorderingVisitor {
             type Value = Reordering;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a ratio such as \"1%\", or a table with `share` and `by`")
@@ -125,7 +125,7 @@ impl<'de> Deserialize<'de> for Reordering {
                 Ok(Reordering { share: table.share, by })
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(ReorderingVisitor)
     }
 }
 
@@ -134,11 +134,11 @@ impl JsonSchema for Reordering {
         "Reordering".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let bare = generator.subschema_for::<Ratio>();
+        let shorthand = generator.subschema_for::<Ratio>();
         let table = ReorderingTable::json_schema(generator);
         json_schema!({
             "description": "Delays some messages so that later ones overtake them.",
-            "anyOf": [bare, table]
+            "anyOf": [shorthand, table]
         })
     }
 }
@@ -155,8 +155,8 @@ struct BandwidthTable {
 
 impl<'de> Deserialize<'de> for Bandwidth {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Bandwidth, D::Error> {
-        struct Forms;
-        impl<'de> Visitor<'de> for Forms {
+        struct BandwidthVisitor;
+        impl<'de> Visitor<'de> for BandwidthVisitor {
             type Value = Bandwidth;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("a rate of data such as \"10MB/s\", or a table with `rate` and `queue`")
@@ -171,7 +171,7 @@ impl<'de> Deserialize<'de> for Bandwidth {
                 Ok(Bandwidth { rate: table.rate, queue })
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(BandwidthVisitor)
     }
 }
 
@@ -180,11 +180,11 @@ impl JsonSchema for Bandwidth {
         "Bandwidth".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let bare = generator.subschema_for::<DataRate>();
+        let shorthand = generator.subschema_for::<DataRate>();
         let table = BandwidthTable::json_schema(generator);
         json_schema!({
             "description": "The data rate of a link and the size of its queue.",
-            "anyOf": [bare, table]
+            "anyOf": [shorthand, table]
         })
     }
 }

@@ -15,7 +15,10 @@ pub use network::{
     Bandwidth, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,
 };
 pub use time_limit::TimeLimit;
-pub(crate) use time_limit::is_on;
+
+#[doc(hidden)]
+pub use crate::compat::scenario_tables::*;
+pub(crate) use time_limit::is_enabled;
 
 use super::bound::Bound;
 use super::budget::Budget;
@@ -34,7 +37,7 @@ pub struct Scenario {
     /// The format version, which must be 1.
     pub format: u32,
     /// The protocol, the length of the run, and the violation to expect.
-    pub scenario: Heading,
+    pub scenario: ScenarioHeader,
     /// The nodes and the clients.
     pub cluster: Cluster,
     /// Latency, loss, bandwidth and other properties of links.
@@ -72,7 +75,7 @@ pub struct Scenario {
 /// `[scenario]`: the description, protocol and duration of the scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Heading {
+pub struct ScenarioHeader {
     /// A one-sentence summary, printed by `squall list` and `squall describe`.
     #[serde(default)]
     pub about: String,
@@ -142,7 +145,7 @@ impl Cluster {
     }
 }
 
-fn one() -> u8 {
+fn default_first_node() -> u8 {
     1
 }
 
@@ -390,7 +393,7 @@ pub struct RoleBounds {
 impl RoleBounds {
     /// Returns true if `count` is within the bounds.
     #[must_use]
-    pub fn hold(&self, count: u32) -> bool {
+    pub fn contains(&self, count: u32) -> bool {
         self.min.is_none_or(|min| count >= min) && self.max.is_none_or(|max| count <= max)
     }
 }
@@ -485,7 +488,7 @@ pub struct Bounds {
     /// Check and print the measure separately for each node or each node kind. Kinds without any
     /// data are omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub by: Option<By>,
+    pub by: Option<GroupBy>,
     /// Print the measure without checking it.
     pub report: bool,
 }
@@ -493,7 +496,7 @@ pub struct Bounds {
 /// The grouping by which a measure is checked and printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum By {
+pub enum GroupBy {
     /// One group per node.
     Node,
     /// One group per node kind.

@@ -1,6 +1,6 @@
 //! Types for the `[network]` table, which configures latency, loss and other link behaviour.
 
-use crate::scenario::fault::{Ends, Target};
+use crate::scenario::fault::{LinkEndpoints, Target};
 use crate::units::{Bytes, DataRate, NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -131,9 +131,9 @@ pub struct Link {
 impl Link {
     /// Returns the endpoints of the link.
     #[must_use]
-    pub fn ends(&self) -> Ends<'_> {
+    pub fn ends(&self) -> LinkEndpoints<'_> {
         let between = self.between.as_deref();
-        Ends { between, from: self.from.as_ref(), to: self.to.as_ref() }
+        LinkEndpoints { between, from: self.from.as_ref(), to: self.to.as_ref() }
     }
 }
 

@@ -33,20 +33,22 @@ impl TimeLimit {
     }
 
     /// Replaces `On` with an explicit limit, so that the value no longer depends on the workload.
-    pub(crate) fn resolved(self, workload: &Workload) -> TimeLimit {
+    pub(crate) fn resolve_default(self, workload: &Workload) -> TimeLimit {
         self.span(workload).map_or(TimeLimit::Off, TimeLimit::Within)
     }
 }
 
 /// Returns true if the check is enabled. An unset check is disabled.
-pub(crate) fn is_on(limit: Option<TimeLimit>) -> bool {
+pub(crate) fn is_enabled(limit: Option<TimeLimit>) -> bool {
     limit.is_some_and(|limit| limit != TimeLimit::Off)
 }
 
 impl Checks {
     /// Returns true if a run may continue beyond `scenario.duration`.
-    pub(crate) fn extend_the_run(&self) -> bool {
-        is_on(self.final_reads) || is_on(self.recovers_within) || self.wait_for_ready == Some(true)
+    pub(crate) fn may_extend_run(&self) -> bool {
+        is_enabled(self.final_reads)
+            || is_enabled(self.recovers_within)
+            || self.wait_for_ready == Some(true)
     }
 }
 
@@ -62,8 +64,8 @@ impl Serialize for TimeLimit {
 
 impl<'de> Deserialize<'de> for TimeLimit {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TimeLimit, D::Error> {
-        struct Forms;
-        impl Visitor<'_> for Forms {
+        struct TimeLimitVisitor;
+        impl Visitor<'_> for TimeLimitVisitor {
             type Value = TimeLimit;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("true, false, or a duration such as \"30s\"")
@@ -76,7 +78,7 @@ impl<'de> Deserialize<'de> for TimeLimit {
                 Ok(TimeLimit::Within(limit.get()))
             }
         }
-        deserializer.deserialize_any(Forms)
+        deserializer.deserialize_any(TimeLimitVisitor)
     }
 }
 

@@ -2,57 +2,63 @@
 //!
 //! A fault is rejected only if it could not be injected in any run.
 
-use super::Check;
+use super::Validator;
 use crate::ids::NodeId;
-use crate::scenario::budget::Claim;
+use crate::scenario::budget::BudgetCategory;
 use crate::scenario::error::ScenarioError;
 use crate::scenario::fault::{Fault, Target};
 use crate::scenario::tables::Nodes;
-use crate::scenario::target::Word;
+use crate::scenario::target::Selector;
 use crate::scenario::tree::steps;
 use crate::units::Span;
 
-impl Check<'_> {
-    pub(super) fn budget(&self) -> Result<(), ScenarioError> {
-        for claim in Claim::ALL {
+impl Validator<'_> {
+    pub(super) fn validate_budget(&self) -> Result<(), ScenarioError> {
+        for claim in BudgetCategory::ALL {
             let Some(Nodes::Kinds(counts)) = self.scenario.budget.limit(claim) else { continue };
             for kind in counts.keys() {
                 let known: Vec<&str> = self.roster.kinds().collect();
                 if !known.contains(&kind.as_str()) {
-                    let protocol = self.facts.protocol;
+                    let protocol = self.info.protocol;
                     let message = format!("{protocol} has no node kind `{kind}`");
                     let at = steps!["budget", claim.key(), kind];
-                    return self.unknown_key(&at, message, kind, &known);
+                    return self.unknown_key_error(&at, message, kind, &known);
                 }
             }
         }
         // A plan may contain faults that exceed the budget. The run skips and reports them.
-        if self.drawn_too {
+        if self.is_plan {
             return Ok(());
         }
-        (0..self.scenario.faults.len()).try_for_each(|index| self.fits(index))
+        (0..self.scenario.faults.len()).try_for_each(|index| self.check_fault_within_budget(index))
     }
 
     /// Checks that a fault with a fixed start time stays within the budget, counting earlier faults
     /// that are still active at that time.
-    fn fits(&self, index: usize) -> Result<(), ScenarioError> {
+    fn check_fault_within_budget(&self, index: usize) -> Result<(), ScenarioError> {
         let faults = &self.scenario.faults;
         let fault = &faults[index];
-        let Some(at) = fixed(fault) else { return Ok(()) };
-        for claim in fault.behaviour().claims() {
-            let mut nodes = self.surely(fault);
+        let Some(at) = fixed_start_time(fault) else { return Ok(()) };
+        for claim in fault.behaviour().budget_claims() {
+            let mut nodes = self.guaranteed_targets(fault);
             for (other, earlier) in faults.iter().enumerate() {
-                let begun = fixed(earlier).is_some_and(|begun| (begun, other) < (at, index));
-                let claims = earlier.behaviour().claims().contains(claim);
-                if begun && claims && (*claim == Claim::Wiped || holds(earlier, at)) {
-                    nodes.extend(self.surely(earlier));
+                let has_started = fixed_start_time(earlier)
+                    .is_some_and(|has_started| (has_started, other) < (at, index));
+                let claims = earlier.behaviour().budget_claims().contains(claim);
+                if has_started
+                    && claims
+                    && (*claim == BudgetCategory::Wiped || is_still_active(earlier, at))
+                {
+                    nodes.extend(self.guaranteed_targets(earlier));
                 }
             }
             nodes.sort();
             nodes.dedup();
-            if let Some(excess) = self.scenario.budget.excess(*claim, &nodes, false, &self.roster) {
+            if let Some(excess) =
+                self.scenario.budget.find_excess(*claim, &nodes, false, &self.roster)
+            {
                 let message = format!("`{}` exceeds the budget: {excess}", fault.name);
-                return self.wrong(&steps!["faults", index, "at"], message);
+                return self.value_error(&steps!["faults", index, "at"], message);
             }
         }
         Ok(())
@@ -60,15 +66,15 @@ impl Check<'_> {
 
     /// Returns the nodes that a fault targets in every run. For a partition, these are the isolated
     /// nodes.
-    fn surely(&self, fault: &Fault) -> Vec<NodeId> {
-        let isolated = fault.partition.as_ref().and_then(|cut| cut.isolate.as_ref());
+    fn guaranteed_targets(&self, fault: &Fault) -> Vec<NodeId> {
+        let isolated = fault.partition.as_ref().and_then(|partition| partition.isolate.as_ref());
         let target = isolated.or(fault.nodes.as_ref());
         let mut nodes = Vec::new();
-        for word in target.map_or(&[][..], Target::words) {
-            match Word::parse(word, &self.roster, &self.facts.roles) {
-                Some(Word::All) => nodes.extend(self.roster.servers()),
-                Some(Word::Name(id)) => nodes.push(id),
-                Some(Word::Kind(kind)) => {
+        for selector in target.map_or(&[][..], Target::selectors) {
+            match Selector::parse(selector, &self.roster, &self.info.roles) {
+                Some(Selector::All) => nodes.extend(self.roster.servers()),
+                Some(Selector::Name(id)) => nodes.push(id),
+                Some(Selector::Kind(kind)) => {
                     nodes.extend(self.roster.members_of(kind).into_iter().flatten())
                 }
                 _ => {}
@@ -80,15 +86,15 @@ impl Check<'_> {
 }
 
 /// Returns the start time of a fault, or `None` if the time is not fixed.
-fn fixed(fault: &Fault) -> Option<Span> {
+fn fixed_start_time(fault: &Fault) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 
 /// Returns true if a fault with a fixed start time is certain to still be active at time `at`. The
 /// fault must have started by then.
-fn holds(fault: &Fault, at: Span) -> bool {
-    let begun = fixed(fault).unwrap_or_default();
-    let for_good = fault.crash.as_ref().is_some_and(|crash| crash.for_good);
+fn is_still_active(fault: &Fault, at: Span) -> bool {
+    let start = fixed_start_time(fault).unwrap_or_default();
+    let is_permanent = fault.crash.as_ref().is_some_and(|crash| crash.for_good);
     let length = fault.restart.as_ref().map(|restart| restart.down).or(fault.length());
-    for_good || length.is_none_or(|length| begun + length.low > at)
+    is_permanent || length.is_none_or(|length| start + length.low > at)
 }

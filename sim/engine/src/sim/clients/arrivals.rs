@@ -5,15 +5,15 @@
 //! run.
 
 use super::Clients;
-use super::listed::Start;
+use super::listed::StartCondition;
 use crate::ids::Time;
 use crate::scenario::tables::{Arrivals, Phase};
-use crate::sim::What;
+use crate::sim::Scheduled;
 use crate::sim::core::Core;
 use crate::units::{Rate, Span};
 
 /// The start condition of a client's next listed operation.
-pub(super) enum NextListed {
+pub(super) enum NextListedStart {
     /// The plan does not list operations for the client.
     None,
     /// Starts at the given time, regardless of earlier operations.
@@ -24,64 +24,66 @@ pub(super) enum NextListed {
     End,
 }
 
-impl NextListed {
+impl NextListedStart {
     /// Returns the earliest time at which the operation can start.
-    pub(super) fn earliest(&self) -> Time {
+    pub(super) fn earliest_start(&self) -> Time {
         match self {
-            NextListed::At(at) | NextListed::Following(at) => *at,
-            NextListed::None | NextListed::End => Time::ZERO,
+            NextListedStart::At(at) | NextListedStart::Following(at) => *at,
+            NextListedStart::None | NextListedStart::End => Time::ZERO,
         }
     }
 }
 
 impl Clients {
-    pub(super) fn next_listed(&self, client: u32) -> NextListed {
-        let Some(list) = &self.clients[client as usize].listed else { return NextListed::None };
+    pub(super) fn next_listed_start(&self, client: u32) -> NextListedStart {
+        let Some(list) = &self.clients[client as usize].listed else {
+            return NextListedStart::None;
+        };
         match list.front() {
-            Some(Start::At(at)) => NextListed::At(*at),
-            Some(Start::Following(at)) => NextListed::Following(*at),
-            None => NextListed::End,
+            Some(StartCondition::At(at)) => NextListedStart::At(*at),
+            Some(StartCondition::Following(at)) => NextListedStart::Following(*at),
+            None => NextListedStart::End,
         }
     }
 }
 
 /// Returns the start and end time of a phase.
-fn bounds(phase: &Phase) -> [Time; 2] {
+fn phase_bounds(phase: &Phase) -> [Time; 2] {
     let begin = Time::ZERO + phase.at;
     [begin, begin + phase.lasts]
 }
 
 impl Core {
     /// Returns the arrival process that applies at the current time.
-    pub(super) fn arrivals(&self) -> Arrivals {
+    pub(super) fn current_arrival_mode(&self) -> Arrivals {
         let workload = &self.plan.workload;
         let phase = workload.phases.iter().rev().find(|phase| {
-            let [begin, end] = bounds(phase);
+            let [begin, end] = phase_bounds(phase);
             (begin..end).contains(&self.now)
         });
         phase.and_then(|phase| phase.arrivals).unwrap_or(workload.arrivals)
     }
 
     /// Returns the next time at which a phase begins or ends.
-    fn next_bound(&self) -> Option<Time> {
-        let bounds = self.plan.workload.phases.iter().flat_map(bounds);
+    fn next_phase_boundary(&self) -> Option<Time> {
+        let bounds = self.plan.workload.phases.iter().flat_map(phase_bounds);
         bounds.filter(|bound| *bound > self.now).min()
     }
 
     /// Schedules the first operation of each client.
     pub(in crate::sim) fn schedule_clients(&mut self) {
         for client in 0..self.clients.count() as u32 {
-            match self.clients.next_listed(client) {
-                NextListed::None => self.begin_phase(client),
-                NextListed::At(at) => self.arrive_at(client, at),
-                NextListed::Following(at) => self.begin_at(client, 0, at),
-                NextListed::End => {}
+            match self.clients.next_listed_start(client) {
+                NextListedStart::None => self.begin_phase(client),
+                NextListedStart::At(at) => self.schedule_arrival(client, at),
+                NextListedStart::Following(at) => self.schedule_operation(client, 0, at),
+                NextListedStart::End => {}
             }
         }
     }
 
-    pub(super) fn arrive_at(&mut self, client: u32, at: Time) {
-        self.schedule(at, What::Arrival { client });
+    pub(super) fn schedule_arrival(&mut self, client: u32, at: Time) {
+        self.schedule(at, Scheduled::Arrival { client });
     }
 
     /// Restarts a client's arrivals at a phase boundary or at the start of the run. Poisson
@@ -89,72 +91,77 @@ impl Core {
     /// start immediately, staggered by client.
     pub(in crate::sim) fn begin_phase(&mut self, client: u32) {
         self.clients.clients[client as usize].deferred = false;
-        match self.arrivals() {
+        match self.current_arrival_mode() {
             Arrivals::Closed => {
                 let lane = self.clients.lane(client, 0);
-                if lane.ongoing.is_none() && lane.begins == 0 {
-                    self.begin_at(client, 0, self.now);
+                if lane.pending.is_none() && lane.start_entry == 0 {
+                    self.schedule_operation(client, 0, self.now);
                 }
             }
-            Arrivals::Even(rate) => self.arrive_after(client, rate.gap() * u64::from(client)),
+            Arrivals::Even(rate) => {
+                self.schedule_arrival_after(client, rate.mean_interval() * u64::from(client))
+            }
             Arrivals::Poisson(rate) => {
-                let gap = self.poisson_gap(client, rate);
-                self.arrive_after(client, gap);
+                let gap = self.sample_poisson_gap(client, rate);
+                self.schedule_arrival_after(client, gap);
             }
         }
-        if let Some(bound) = self.next_bound() {
-            self.schedule(bound, What::Phase { client });
+        if let Some(bound) = self.next_phase_boundary() {
+            self.schedule(bound, Scheduled::Phase { client });
         }
     }
 
-    fn poisson_gap(&mut self, client: u32, rate: Rate) -> Span {
-        let mean = rate.gap() * self.clients.count() as u64;
+    fn sample_poisson_gap(&mut self, client: u32, rate: Rate) -> Span {
+        let mean = rate.mean_interval() * self.clients.count() as u64;
         self.clients.clients[client as usize].stream.exponential(mean)
     }
 
     /// Schedules an arrival after `gap`, unless the phase or the run ends first.
-    fn arrive_after(&mut self, client: u32, gap: Span) {
+    fn schedule_arrival_after(&mut self, client: u32, gap: Span) {
         let at = self.now + gap;
         let end = Time::ZERO + self.plan.scenario.duration;
-        let bound = self.next_bound().map_or(end, |bound| bound.min(end));
+        let bound = self.next_phase_boundary().map_or(end, |bound| bound.min(end));
         if at < bound {
-            self.arrive_at(client, at);
+            self.schedule_arrival(client, at);
         }
     }
 
     /// Returns the lane on which to invoke an arriving open-loop or listed operation. Returns
     /// `None` if the operation is deferred or reserved for the calm.
-    pub(in crate::sim) fn arrival(&mut self, client: u32) -> Option<u32> {
-        if self.keeps_operation(client) {
-            self.arrive_at(client, self.storm_end());
+    pub(in crate::sim) fn admit_arrival(&mut self, client: u32) -> Option<u32> {
+        if self.must_wait_for_calm(client) {
+            self.schedule_arrival(client, self.storm_end());
             return None;
         }
         let state = &mut self.clients.clients[client as usize];
-        if self.plan.workload.one_at_a_time && state.lanes.iter().any(|lane| lane.ongoing.is_some())
+        if self.plan.workload.one_at_a_time && state.lanes.iter().any(|lane| lane.pending.is_some())
         {
             state.deferred = true;
             return None;
         }
         let lanes = &state.lanes;
-        let free = lanes.iter().position(|lane| lane.ongoing.is_none() && lane.begins == 0);
+        let free = lanes.iter().position(|lane| lane.pending.is_none() && lane.start_entry == 0);
         Some(free.unwrap_or(lanes.len()) as u32)
     }
 
     /// Marks the operation at `index` in the history as an open-loop arrival, and schedules the
     /// client's next arrival.
-    pub(in crate::sim) fn arrived(&mut self, client: u32, place: usize) {
-        self.clients.calls[place].arrived = true;
+    pub(in crate::sim) fn record_arrival(&mut self, client: u32, index: usize) {
+        self.clients.calls[index].is_open_loop = true;
         if self.clients.clients[client as usize].listed.is_some() {
             return;
         }
-        match self.arrivals() {
+        match self.current_arrival_mode() {
             Arrivals::Closed => {}
             Arrivals::Even(rate) => {
-                self.arrive_after(client, rate.gap() * self.clients.count() as u64);
+                self.schedule_arrival_after(
+                    client,
+                    rate.mean_interval() * self.clients.count() as u64,
+                );
             }
             Arrivals::Poisson(rate) => {
-                let gap = self.poisson_gap(client, rate);
-                self.arrive_after(client, gap);
+                let gap = self.sample_poisson_gap(client, rate);
+                self.schedule_arrival_after(client, gap);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Client support for extending a run beyond its planned duration.
 
-use super::{Clients, Ended};
+use super::{Clients, OperationOutcome};
 use crate::event::EventKind;
 use crate::ids::{EventId, NodeId};
 use crate::sim::core::Core;
@@ -13,18 +13,18 @@ impl Clients {
 
     /// Returns the number of operations that the workload invoked. Final reads and probes follow
     /// them in the history.
-    pub(in crate::sim) fn workload_calls(&self) -> usize {
+    pub(in crate::sim) fn workload_call_count(&self) -> usize {
         self.workload_calls.unwrap_or(self.calls.len())
     }
 
     /// Returns true if the client has an operation in flight.
     pub(in crate::sim) fn is_busy(&self, client: usize) -> bool {
-        self.clients[client].lanes.iter().any(|lane| lane.ongoing.is_some())
+        self.clients[client].lanes.iter().any(|lane| lane.pending.is_some())
     }
 
     /// Clears the client's preferred node, so that it chooses a node again for its next operation.
-    pub(in crate::sim) fn forget_node(&mut self, client: usize) {
-        self.clients[client].last = None;
+    pub(in crate::sim) fn clear_preferred_node(&mut self, client: usize) {
+        self.clients[client].preferred_node = None;
     }
 }
 
@@ -33,10 +33,10 @@ impl Core {
     pub(in crate::sim) fn abandon_operations(&mut self) {
         for client in 0..self.clients.count() as u32 {
             for lane in 0..self.clients.clients[client as usize].lanes.len() as u32 {
-                if self.clients.lane(client, lane).ongoing.is_some() {
+                if self.clients.lane(client, lane).pending.is_some() {
                     let id = Some(NodeId::client(client));
                     let event = self.emit(id, EventKind::TimedOut, EventId::BEGINNING, lane, None);
-                    self.end_operation(client, lane, Ended::GivenUp, event);
+                    self.end_operation(client, lane, OperationOutcome::Abandoned, event);
                 }
             }
         }

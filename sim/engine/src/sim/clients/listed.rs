@@ -5,7 +5,7 @@ use super::Clients;
 use crate::decider::Decider;
 use crate::ids::Time;
 use crate::plan::{Plan, PlannedOperation};
-use crate::sim::clients::arrivals::NextListed;
+use crate::sim::clients::arrivals::NextListedStart;
 use crate::sim::core::Core;
 use crate::stream::StreamKind;
 use serde_json::Value;
@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 
 /// The start condition of a listed operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Start {
+pub(super) enum StartCondition {
     /// Starts at the given time, regardless of earlier operations.
     At(Time),
     /// Starts when the previous operation has ended, but not before the given time.
@@ -22,11 +22,11 @@ pub(super) enum Start {
 
 /// Returns the start conditions of a client's operations, or `None` if the plan does not list
 /// operations.
-pub(super) fn starts(plan: &Plan, index: usize) -> Option<VecDeque<Start>> {
+pub(super) fn start_conditions(plan: &Plan, index: usize) -> Option<VecDeque<StartCondition>> {
     let list = plan.operations.as_ref()?.get(index).map_or(&[][..], Vec::as_slice);
     let start = |planned: &PlannedOperation| match (planned.at, planned.not_before) {
-        (Some(at), _) => Start::At(Time::ZERO + at),
-        (None, earliest) => Start::Following(Time::ZERO + earliest.unwrap_or_default()),
+        (Some(at), _) => StartCondition::At(Time::ZERO + at),
+        (None, earliest) => StartCondition::Following(Time::ZERO + earliest.unwrap_or_default()),
     };
     Some(list.iter().map(start).collect())
 }
@@ -34,45 +34,45 @@ pub(super) fn starts(plan: &Plan, index: usize) -> Option<VecDeque<Start>> {
 impl Clients {
     /// Returns each client's operations so far, in plan format. `serialize` returns the operation
     /// at a given history index.
-    pub(super) fn listed_calls(
+    pub(super) fn planned_operations(
         &self,
-        value: &dyn Fn(usize) -> Value,
+        serialize: &dyn Fn(usize) -> Value,
     ) -> Vec<Vec<PlannedOperation>> {
         let mut lists = vec![Vec::new(); self.count()];
-        for (place, call) in self.calls[..self.workload_calls()].iter().enumerate() {
+        for (index, call) in self.calls[..self.workload_call_count()].iter().enumerate() {
             let began = call.called_at.since(Time::ZERO);
             lists[call.process.client as usize - 1].push(PlannedOperation {
-                at: call.arrived.then_some(began),
-                not_before: (!call.arrived).then_some(began),
-                operation: value(place),
+                at: call.is_open_loop.then_some(began),
+                not_before: (!call.is_open_loop).then_some(began),
+                operation: serialize(index),
             });
         }
-        crate::plan::trim(&mut lists);
+        crate::plan::trim_trailing_empty(&mut lists);
         lists
     }
 
     /// Returns one message for each client that has listed operations that were never invoked.
-    pub(in crate::sim) fn not_called(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
+    pub(in crate::sim) fn describe_unstarted_operations(&self) -> Vec<String> {
+        let mut messages = Vec::new();
         for (index, client) in self.clients.iter().enumerate() {
             let name = index + 1;
             match client.listed.as_ref().map_or(0, VecDeque::len) {
                 0 => {}
-                1 => sentences.push(format!("1 operation of c{name} did not begin")),
-                count => sentences.push(format!("{count} operations of c{name} did not begin")),
+                1 => messages.push(format!("1 operation of c{name} did not begin")),
+                count => messages.push(format!("{count} operations of c{name} did not begin")),
             }
         }
-        sentences
+        messages
     }
 }
 
 impl Core {
     /// Discards the listed operations and generates all remaining operations from new random
     /// streams.
-    pub(in crate::sim) fn draw_operations_anew(&mut self, decider: &mut dyn Decider) {
+    pub(in crate::sim) fn reseed_operations(&mut self, decider: &mut dyn Decider) {
         let clients = 0..self.clients.count() as u32;
-        let next: Vec<NextListed> =
-            clients.clone().map(|client| self.clients.next_listed(client)).collect();
+        let next: Vec<NextListedStart> =
+            clients.clone().map(|client| self.clients.next_listed_start(client)).collect();
         for client in &mut self.clients.clients {
             client.stream = decider.stream(StreamKind::Workload, client.stream_id);
             client.listed = None;
@@ -81,8 +81,8 @@ impl Core {
             // A client that had no list, or that has an arrival scheduled, continues without being
             // restarted.
             match next {
-                NextListed::None | NextListed::At(_) => {}
-                NextListed::Following(_) | NextListed::End => self.begin_phase(client),
+                NextListedStart::None | NextListedStart::At(_) => {}
+                NextListedStart::Following(_) | NextListedStart::End => self.begin_phase(client),
             }
         }
     }

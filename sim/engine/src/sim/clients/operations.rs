@@ -1,17 +1,17 @@
 //! The protocol-specific part of the clients. Each operation is generated or taken from the plan's
 //! list, sent as a message, and completed by a response.
 
-use super::{Ended, Source, Woken};
+use super::{NextOperation, OperationOutcome, WakeResult};
 use crate::decider::Decider;
 use crate::event::EventKind;
 use crate::host::Host;
 use crate::ids::{EventId, NodeId};
 use crate::node::Node;
 use crate::plan::{Plan, PlannedOperation};
-use crate::protocol::{Cluster, Ending, Protocol, Reply, RequestOf};
-use crate::pulse::Outside;
+use crate::protocol::{Cluster, Protocol, Reply, ReplyStatus, RequestOf};
+use crate::pulse::Callback;
 use crate::sim::Sim;
-use squall_check::{Completion, Draws, Generate, History, Model, Operation, Process};
+use squall_check::{Completion, Generate, History, Model, Operation, OperationSource, Process};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ pub(in crate::sim) type AnswerOf<P> = <<P as Protocol>::Model as Model>::Answer;
 
 /// Number of recent operations that are searched for a client's earlier responses. The limit keeps
 /// the cost of generating an operation independent of the length of the run.
-const RECENT: usize = 1000;
+const HISTORY_LOOKBACK: usize = 1000;
 
 /// The history of a run and the listed operations that are still to be invoked.
 pub(in crate::sim) struct Operations<P: Protocol> {
@@ -45,49 +45,49 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Handles a queue entry of a lane that has become due.
     pub(in crate::sim) fn wake_lane(&mut self, client: u32, lane: u32, entry: u64) {
         match self.core.wake_lane(client, lane, entry, &mut self.decider) {
-            Woken::Nothing => {}
-            Woken::Calls => {
-                self.call(client, lane);
+            WakeResult::Nothing => {}
+            WakeResult::Invoke => {
+                self.invoke_next_operation(client, lane);
             }
-            Woken::Asks(event) => self.ask(client, lane, None, event),
+            WakeResult::Resend(event) => self.send_request(client, lane, None, event),
         }
     }
 
     /// Handles the arrival of an open-loop operation or of a listed operation with a fixed start
     /// time.
-    pub(in crate::sim) fn arrival(&mut self, client: u32) {
-        let Some(lane) = self.core.arrival(client) else { return };
-        let place = self.operations.history.operations.len();
-        if self.call(client, lane) {
-            self.core.arrived(client, place);
+    pub(in crate::sim) fn handle_arrival(&mut self, client: u32) {
+        let Some(lane) = self.core.admit_arrival(client) else { return };
+        let index = self.operations.history.operations.len();
+        if self.invoke_next_operation(client, lane) {
+            self.core.record_arrival(client, index);
         }
     }
 
     /// Invokes a client's next operation on the given lane. Returns false if the client has none
     /// left.
-    fn call(&mut self, client: u32, lane: u32) -> bool {
+    fn invoke_next_operation(&mut self, client: u32, lane: u32) -> bool {
         let id = NodeId::client(client);
         self.core.running = Some(id);
         let next = self.next_operation(client);
         self.core.running = None;
         let Some((operation, kind)) = next else { return false };
-        self.issue(client, lane, operation);
+        self.issue_operation(client, lane, operation);
         if let Some(kind) = kind {
             self.core.count_call(kind);
         }
-        self.core.follow_list(client, lane);
+        self.core.schedule_next_listed(client, lane);
         true
     }
 
     /// Adds an operation to the history and sends it. Returns the invocation event.
-    pub(in crate::sim) fn issue(
+    pub(in crate::sim) fn issue_operation(
         &mut self,
         client: u32,
         lane: u32,
         operation: OperationOf<P>,
     ) -> EventId {
         let id = NodeId::client(client);
-        let text = self.core.text(|| operation.to_string().into_boxed_str());
+        let text = self.core.format_if_enabled(|| operation.to_string().into_boxed_str());
         let event =
             self.core.emit(Some(id), EventKind::Invoke, EventId::BEGINNING, &operation, text);
         self.operations.history.operations.push(Operation {
@@ -97,105 +97,120 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             completion: Completion::Unknown,
         });
         self.core.begin_operation(client, lane, event);
-        self.ask(client, lane, None, event);
+        self.send_request(client, lane, None, event);
         event
     }
 
     /// Returns the client's next operation and, if it was generated, the index of its kind.
     fn next_operation(&mut self, client: u32) -> Option<(OperationOf<P>, Option<usize>)> {
         match self.core.next_operation(client, P::Model::KINDS) {
-            Source::Nowhere => None,
-            Source::List => Some((self.operations.listed[client as usize].pop_front()?, None)),
-            Source::Draw(kind) => {
+            NextOperation::Exhausted => None,
+            NextOperation::Listed => {
+                Some((self.operations.listed[client as usize].pop_front()?, None))
+            }
+            NextOperation::Generate(kind) => {
                 let keys = self.core.plan.workload.keys;
-                let (stream, index) = self.core.clients.next_draw(client);
-                let mut word = || stream.word();
-                let mut draws = Draws { word: &mut word, client: client + 1, index, keys };
-                let before = self.operations.history.operations.iter().rev().take(RECENT);
-                let own = before.filter(|one| one.process.client == client + 1);
-                let answers = own.filter_map(Operation::answer);
-                let drawn = P::Model::generate_after(kind, &mut draws, answers);
+                let (stream, index) = self.core.clients.begin_generating(client);
+                let mut next_random = || stream.next_u32();
+                let mut source =
+                    OperationSource { word: &mut next_random, client: client + 1, index, keys };
+                let before = self.operations.history.operations.iter().rev().take(HISTORY_LOOKBACK);
+                let own = before.filter(|entry| entry.process.client == client + 1);
+                let responses = own.filter_map(Operation::answer);
+                let generated = P::Model::generate_after(kind, &mut source, responses);
                 let history = &self.operations.history;
-                Some((P::adapt_operation(&self.config, drawn, client + 1, history), Some(kind)))
+                Some((P::adapt_operation(&self.config, generated, client + 1, history), Some(kind)))
             }
         }
     }
 
     /// Sends a request for the lane's in-flight operation, either to the redirect target or to the
     /// node that the protocol chooses.
-    fn ask(&mut self, client: u32, lane: u32, referred: Option<NodeId>, event: EventId) {
+    fn send_request(
+        &mut self,
+        client: u32,
+        lane: u32,
+        redirected_to: Option<NodeId>,
+        event: EventId,
+    ) {
         let id = NodeId::client(client);
-        let question = self.core.question(client, lane, referred);
-        let operation = self.operations.history.operations[question.place].operation.clone();
-        let request = RequestOf::new(question.process, question.number, operation);
+        let params = self.core.prepare_request(client, lane, redirected_to);
+        let operation = self.operations.history.operations[params.index].operation.clone();
+        let request = RequestOf::new(params.process, params.number, operation);
         self.core.running = Some(id);
         let cluster = Cluster {
             membership: &self.core.membership,
             present: self.storm.members(),
             decider: RefCell::new(&mut self.decider),
-            stream_id: question.stream_id,
-            attempt: question.attempt,
-            drawn: Cell::new(0),
-            last: question.last,
-            wall_clock: question.wall_clock,
-            stamped: Cell::new(question.stamped),
+            stream_id: params.stream_id,
+            attempt: params.attempt,
+            random_count: Cell::new(0),
+            last: params.preferred_node,
+            wall_clock: params.wall_clock,
+            last_timestamp: Cell::new(params.last_timestamp),
         };
-        self.core.enters(Outside::Ask);
+        self.core.enter_callback(Callback::Ask);
         let (chosen, message) = P::ask_with(&self.config, request, &cluster);
-        self.core.leaves();
-        let stamped = cluster.stamped.get();
+        self.core.exit_callback();
+        let last_timestamp = cluster.last_timestamp.get();
         self.core.running = None;
-        let to = referred.unwrap_or(chosen);
-        self.core.clients.note_asked(client, to, stamped);
+        let to = redirected_to.unwrap_or(chosen);
+        self.core.clients.record_request(client, to, last_timestamp);
         self.core.stats.sent_by_clients += 1;
-        self.post(id, to, message, event);
-        self.core.wake_at(client, lane, question.deadline);
+        self.send_message(id, to, message, event);
+        self.core.schedule_wake(client, lane, params.deadline);
     }
 
     /// Delivers a message to a client.
     pub(in crate::sim) fn deliver_to_client(&mut self, envelope: u32) {
         let message = self.take_message(envelope);
         let (from, to) = (message.from, message.to);
-        let event = self.deliver_event(&message);
+        let event = self.emit_delivery(&message);
         self.core.running = Some(to);
-        let unheard = self.core.is_unheard().then(|| P::Node::kind(&message.message).into_owned());
-        self.core.enters(Outside::Ask);
+        let unrecognised_kind = self
+            .core
+            .no_response_recognised()
+            .then(|| P::Node::kind(&message.message).into_owned());
+        self.core.enter_callback(Callback::Ask);
         let reply = P::answer(message.message);
-        self.core.leaves();
+        self.core.exit_callback();
         self.core.running = None;
-        match (reply, unheard) {
+        match (reply, unrecognised_kind) {
             (Some(reply), _) => {
-                self.core.understood();
-                self.take_reply(from, to, reply, event);
+                self.core.count_recognised_response();
+                self.handle_reply(from, to, reply, event);
             }
-            (None, Some(kind)) => self.core.not_understood((from, to), kind, event),
+            (None, Some(kind)) => self.core.warn_unrecognised_response((from, to), kind, event),
             (None, None) => {}
         }
     }
 
     /// Applies a reply to the matching in-flight operation, if there is one.
-    fn take_reply(&mut self, from: NodeId, to: NodeId, reply: Reply<P::Model>, event: EventId) {
-        let Some(lane) = self.core.clients.awaits(to, reply.process, reply.number) else { return };
+    fn handle_reply(&mut self, from: NodeId, to: NodeId, reply: Reply<P::Model>, event: EventId) {
+        let Some(lane) = self.core.clients.lane_for_reply(to, reply.process, reply.number) else {
+            return;
+        };
         let client = to.index() as u32;
         let at = event.0;
-        match reply.ending {
-            Ending::Ok(answer) => {
-                let place = self.core.end_operation(client, lane, Ended::Ok(from), event);
-                let operation = &mut self.operations.history.operations[place];
-                self.core.count_success(place, P::Model::read_only(&operation.operation, &answer));
+        match reply.status {
+            ReplyStatus::Ok(answer) => {
+                let index =
+                    self.core.end_operation(client, lane, OperationOutcome::Ok(from), event);
+                let operation = &mut self.operations.history.operations[index];
+                self.core.count_success(index, P::Model::read_only(&operation.operation, &answer));
                 operation.completion = Completion::Ok { at, answer };
             }
-            Ending::Failed => {
-                let place = self.core.end_operation(client, lane, Ended::Failed, event);
-                let operation = &mut self.operations.history.operations[place];
+            ReplyStatus::Failed => {
+                let index = self.core.end_operation(client, lane, OperationOutcome::Failed, event);
+                let operation = &mut self.operations.history.operations[index];
                 operation.completion = Completion::Failed { at };
             }
-            Ending::Unknown => {
-                self.core.end_operation(client, lane, Ended::Unknown, event);
+            ReplyStatus::Unknown => {
+                self.core.end_operation(client, lane, OperationOutcome::Unknown, event);
             }
-            Ending::Redirect(node) => {
-                if let Some((node, event)) = self.core.refer(client, lane, node, from) {
-                    self.ask(client, lane, Some(node), event);
+            ReplyStatus::Redirect(node) => {
+                if let Some((node, event)) = self.core.handle_redirect(client, lane, node, from) {
+                    self.send_request(client, lane, Some(node), event);
                 }
             }
         }
@@ -216,8 +231,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     #[must_use]
     pub fn issued_operations(&self) -> Vec<Vec<PlannedOperation>> {
         let operations = &self.operations.history.operations;
-        self.core.clients.listed_calls(&|place| {
-            let value = serde_json::to_value(&operations[place].operation);
+        self.core.clients.planned_operations(&|index| {
+            let value = serde_json::to_value(&operations[index].operation);
             value.expect("an operation can be serialized")
         })
     }

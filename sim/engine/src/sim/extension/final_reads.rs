@@ -1,25 +1,25 @@
 //! `checks.final_reads`: reads back all written data at the end of a run, so that lost writes
 //! appear in the history.
 
-use super::Observe;
-use super::retries::{Batch, TimedOut};
+use super::StepObserver;
+use super::retries::{Batch, BatchTimeout};
 use crate::decider::Decider;
 use crate::host::Host;
-use crate::monitor::Breach;
+use crate::monitor::PropertyFailure;
 use crate::protocol::Protocol;
 use crate::scenario::facts::FINAL_READS;
 use crate::sim::clients::OperationOf;
 use crate::sim::core::Core;
-use crate::sim::progress::hash;
+use crate::sim::progress::stable_hash;
 use crate::sim::{Progress, Sim};
 use crate::units::Span;
 use squall_check::{Completion, Generate};
 use std::collections::BTreeMap;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    pub(super) fn read_finally(&mut self, limit: Span, observe: Observe<'_, Self>) {
-        let reads = self.final_reads();
-        if reads.is_empty() || !self.may_go_on() {
+    pub(super) fn run_final_reads(&mut self, limit: Span, observe: StepObserver<'_, Self>) {
+        let reads = self.collect_final_reads();
+        if reads.is_empty() || !self.can_continue() {
             return;
         }
         // A correct queue returns no more values than there were operations.
@@ -28,24 +28,24 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             label: "final read",
             tasks: reads.len(),
             operation: &|task, _, _| reads[task].clone(),
-            repeats: &mut |answer| {
-                let repeats = repeats_left > 0 && P::Model::repeats_final_read(answer);
+            should_repeat: &mut |response| {
+                let repeats = repeats_left > 0 && P::Model::repeats_final_read(response);
                 repeats_left -= usize::from(repeats);
                 repeats
             },
-            limit,
+            timeout: limit,
         };
         if let Some(timed_out) = self.run_batch(batch, observe) {
             let example = reads[timed_out.tasks[0]].to_string();
-            self.core.final_reads_failed(&timed_out, reads.len(), &example, limit);
-        } else if self.may_go_on() {
+            self.core.report_failed_final_reads(&timed_out, reads.len(), &example, limit);
+        } else if self.can_continue() {
             self.core.extension.final_reads = Some(Progress::Held(reads.len() as u64));
         }
     }
 
     /// Returns the distinct reads that cover all operations that may have taken effect, in history
     /// order.
-    fn final_reads(&self) -> Vec<OperationOf<P>> {
+    fn collect_final_reads(&self) -> Vec<OperationOf<P>> {
         let mut reads: Vec<OperationOf<P>> = Vec::new();
         let mut by_hash: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
         for entry in &self.operations.history.operations {
@@ -53,7 +53,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 continue;
             }
             for read in P::Model::final_reads(&entry.operation) {
-                let indices = by_hash.entry(hash(&read)).or_default();
+                let indices = by_hash.entry(stable_hash(&read)).or_default();
                 if indices.iter().all(|index| reads[*index] != read) {
                     indices.push(reads.len());
                     reads.push(read);
@@ -65,18 +65,25 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 }
 
 impl Core {
-    fn final_reads_failed(&mut self, failed: &TimedOut, total: usize, example: &str, limit: Span) {
-        let sentence = format!(
-            "{} of {total} final reads did not succeed within {limit} (for example `{example}`), so lost writes would go unnoticed{}",
+    fn report_failed_final_reads(
+        &mut self,
+        failed: &BatchTimeout,
+        total: usize,
+        example: &str,
+        limit: Span,
+    ) {
+        let message = format!(
+            "{} of {total} final reads did not succeed within {limit} (for example `{example}`), \
+             so lost writes would go unnoticed{}",
             failed.tasks.len(),
-            self.lost_nodes()
+            self.format_lost_nodes()
         );
         if failed.is_excused {
-            return self.warn("final-reads-unanswered", sentence);
+            return self.warn("final-reads-unanswered", message);
         }
         self.extension.final_reads = Some(Progress::Failed);
-        let sentence = format!("{sentence}; set `checks.final_reads` to a longer limit or to false");
-        let breach = Breach::new("unanswered", sentence).witnessed(failed.witness);
-        self.fail_extension(FINAL_READS.name, breach);
+        let message = format!("{message}; set `checks.final_reads` to a longer limit or to false");
+        let failure = PropertyFailure::new("unanswered", message).with_witnesses(failed.witness);
+        self.set_extension_failure(FINAL_READS.name, failure);
     }
 }

@@ -11,12 +11,12 @@ mod recovery;
 mod retries;
 
 use super::core::Core;
-use super::stats::{Ledger, Stats};
-use super::{Progress, Sim, Standing, Violation};
+use super::stats::{Stats, StatsAggregator};
+use super::{Progress, PropertyStatus, Sim, Violation};
 use crate::decider::Decider;
 use crate::host::Host;
 use crate::ids::{NodeId, Time};
-use crate::monitor::{Breach, Form};
+use crate::monitor::{PropertyFailure, PropertyKind};
 use crate::protocol::Protocol;
 use crate::scenario::facts::FINAL_READS;
 
@@ -25,7 +25,7 @@ use crate::scenario::facts::FINAL_READS;
 pub(super) struct Extension {
     active: bool,
     /// The statistics at the planned end of the run. The extension updates scratch copies instead.
-    frozen: Option<Box<(Stats, Ledger)>>,
+    frozen: Option<Box<(Stats, StatsAggregator)>>,
     /// The result of the final reads, if there were any.
     final_reads: Option<Progress>,
     /// A failure that is reported only if the history has no violation, since a violation is more
@@ -34,7 +34,7 @@ pub(super) struct Extension {
 }
 
 /// A callback that runs after every step to forward the step's events.
-type Observe<'a, S> = &'a mut dyn FnMut(&mut S);
+type StepObserver<'a, S> = &'a mut dyn FnMut(&mut S);
 
 impl Extension {
     /// Returns true if the run has continued beyond its planned duration.
@@ -42,16 +42,20 @@ impl Extension {
         self.active
     }
 
-    pub(super) fn standing(&self) -> Option<Standing> {
+    pub(super) fn final_reads_status(&self) -> Option<PropertyStatus> {
         let progress = self.final_reads?;
-        Some(Standing { name: FINAL_READS.name.to_string(), form: Form::Always, progress })
+        Some(PropertyStatus {
+            name: FINAL_READS.name.to_string(),
+            form: PropertyKind::Always,
+            progress,
+        })
     }
 }
 
 impl Core {
     fn begin_extension(&mut self) {
         self.now = Time::ZERO + self.plan.scenario.duration;
-        let scratch = Ledger::new(&self.plan, &self.roster, &self.stats, &self.declared);
+        let scratch = StatsAggregator::new(&self.plan, &self.roster, &self.stats, &self.declared);
         let ledger = std::mem::replace(&mut self.ledger, scratch);
         self.extension.frozen = Some(Box::new((self.stats.clone(), ledger)));
         self.extension.active = true;
@@ -67,21 +71,21 @@ impl Core {
     }
 
     /// Reports a failure of the final reads or of recovery, unless a violation is already recorded.
-    pub(super) fn judge_extension(&mut self) {
+    pub(super) fn report_extension_failure(&mut self) {
         if self.violation.is_none() {
             self.violation = self.extension.failure.take();
         }
     }
 
     /// Stores a failure for [`Core::report_extension_failure`], replacing any earlier failure.
-    fn fail_extension(&mut self, property: &str, breach: Breach) {
+    fn set_extension_failure(&mut self, property: &str, failure: PropertyFailure) {
         self.extension.failure = Some(Violation {
             property: property.to_string(),
-            reason: breach.reason.to_string(),
-            sentence: breach.sentence,
-            event: self.last,
+            reason: failure.reason.to_string(),
+            sentence: failure.sentence,
+            event: self.last_event,
             at: self.now,
-            witnesses: breach.witnesses,
+            witnesses: failure.witnesses,
         });
     }
 
@@ -89,20 +93,20 @@ impl Core {
     /// is expected to be available in that case.
     fn has_lost_quorum(&self) -> bool {
         (0..self.roster.kinds().count()).any(|kind| {
-            let lost = self.roster.members(kind).filter(|node| self.is_lost(*node));
+            let lost = self.roster.members(kind).filter(|node| self.is_permanently_down(*node));
             let lost = lost.filter(|node| !self.roster.is_client_program(*node)).count();
             lost > 0 && 2 * lost >= self.roster.members(kind).len()
         })
     }
 
-    fn is_lost(&self, node: NodeId) -> bool {
+    fn is_permanently_down(&self, node: NodeId) -> bool {
         self.nodes.get(node.index()).is_some_and(|state| state.lost)
     }
 
     /// Returns a message suffix such as `; permanently down: n1, n2`, or an empty string if no node
     /// is permanently down.
-    fn lost_nodes(&self) -> String {
-        let lost = self.roster.nodes().filter(|node| self.is_lost(*node));
+    fn format_lost_nodes(&self) -> String {
+        let lost = self.roster.nodes().filter(|node| self.is_permanently_down(*node));
         let names: Vec<String> = lost.map(|node| self.roster.name(node)).collect();
         if names.is_empty() {
             return String::new();
@@ -114,9 +118,9 @@ impl Core {
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Continues a run past its planned end if any of its checks require that.
     #[cold]
-    pub(crate) fn extend(&mut self, observe: Observe<'_, Self>) {
+    pub(crate) fn extend_run(&mut self, observe: StepObserver<'_, Self>) {
         let plan = &self.core.plan;
-        if !plan.checks.extend_the_run() {
+        if !plan.checks.may_extend_run() {
             return;
         }
         let final_reads = plan.checks.final_reads.and_then(|limit| limit.span(&plan.workload));
@@ -124,8 +128,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
         // A node that never becomes ready explains a lack of progress, so the readiness failure is
         // reported instead.
-        self.judge_calm();
-        if !self.core.may_go_on() && self.starting_nodes().is_empty() {
+        self.check_calm();
+        if !self.core.can_continue() && self.starting_nodes().is_empty() {
             return;
         }
         let no_progress = self.core.violation.take();
@@ -140,7 +144,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Some(limit) = final_reads.max(recovery) else { return };
         self.finish_operations(limit, observe);
         if let Some(limit) = final_reads {
-            self.read_finally(limit, observe);
+            self.run_final_reads(limit, observe);
         }
         // Probes run after the final reads, because a probe could overwrite and hide a lost write.
         if let Some(limit) = recovery {
@@ -150,7 +154,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Runs one step if one is due by `until`. Otherwise advances the time to `until` and returns
     /// false.
-    fn step_or_wait(&mut self, until: Time, observe: Observe<'_, Self>) -> bool {
+    fn step_or_wait(&mut self, until: Time, observe: StepObserver<'_, Self>) -> bool {
         let stepped = self.advance(until);
         if stepped {
             observe(self);

@@ -1,7 +1,7 @@
 //! `checks.wait_for_ready`: keeps a run going while a node is still starting. Time during which
 //! faults are active does not count against a node's readiness limit.
 
-use super::Observe;
+use super::StepObserver;
 use crate::decider::Decider;
 use crate::host::Host;
 use crate::ids::{NodeId, Time};
@@ -10,13 +10,16 @@ use crate::sim::Sim;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Updates each node's fault clock after faults have started or ended.
-    pub(in crate::sim) fn track_faults(&mut self) {
+    pub(in crate::sim) fn update_fault_clocks(&mut self) {
         if self.core.plan.checks.wait_for_ready != Some(true) {
             return;
         }
-        let in_force = self.storm.any_in_force() || self.core.has_lost_quorum();
+        let faults_active = self.storm.has_active_faults() || self.core.has_lost_quorum();
         let now = self.core.now;
-        self.core.nodes.iter_mut().for_each(|node| node.seat.faults.set(in_force, now));
+        self.core
+            .nodes
+            .iter_mut()
+            .for_each(|node| node.env.fault_clock.set_running(faults_active, now));
     }
 
     /// Returns the nodes that the run must wait for, each with its current boot number.
@@ -29,14 +32,15 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// Runs until every node is ready or a node exceeds its readiness limit.
-    pub(super) fn wait_for_ready(&mut self, observe: Observe<'_, Self>) {
+    pub(super) fn wait_for_ready(&mut self, observe: StepObserver<'_, Self>) {
         let mut starting = self.starting_nodes();
         if !starting.is_empty() && self.core.has_lost_quorum() {
             let name = self.core.roster.name(starting[0].0);
-            let sentence = format!("{name} was not ready at the end{}", self.core.lost_nodes());
-            return self.core.warn("readiness-unchecked", sentence);
+            let message =
+                format!("{name} was not ready at the end{}", self.core.format_lost_nodes());
+            return self.core.warn("readiness-unchecked", message);
         }
-        while !starting.is_empty() && self.may_go_on() && self.step_or_wait(Time::MAX, observe) {
+        while !starting.is_empty() && self.can_continue() && self.step_or_wait(Time::MAX, observe) {
             // A node that keeps failing and restarting is waited for only once.
             starting
                 .retain(|(node, boot)| self.is_starting(*node) && self.boot_number(*node) == *boot);

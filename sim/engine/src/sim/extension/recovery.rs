@@ -4,17 +4,17 @@
 //! The workload usually demonstrates recovery during the calm. If the calm was too short or the
 //! workload had already ended, probe operations are issued instead.
 
-use super::Observe;
+use super::StepObserver;
 use super::retries::Batch;
 use crate::decider::Decider;
 use crate::host::Host;
 use crate::ids::{EventId, Time};
-use crate::monitor::Breach;
-use crate::processes::Probes;
+use crate::monitor::PropertyFailure;
+use crate::processes::RecoveryProbes;
 use crate::protocol::Protocol;
 use crate::scenario::tables::Consistency;
 use crate::sim::Sim;
-use crate::sim::clients::Call;
+use crate::sim::clients::CallRecord;
 use crate::sim::core::Core;
 use crate::units::Span;
 use squall_check::Generate;
@@ -29,11 +29,11 @@ const FAILURES_MIN: usize = 5;
 
 /// The first value that probes use. It is larger than any value that a workload generates, and fits
 /// in an `i32`.
-const VALUES_FROM: u64 = 1_000_000_000;
+const FIRST_PROBE_VALUE: u64 = 1_000_000_000;
 
 /// A summary of the history for one class of operations.
 #[derive(Default)]
-struct Class {
+struct OperationClassSummary {
     /// History index of the operation that probes imitate: the last successful operation, or the
     /// last operation if none succeeded.
     template: usize,
@@ -46,8 +46,14 @@ struct Class {
     failures: Vec<usize>,
 }
 
-impl Class {
-    fn add(&mut self, index: usize, succeeded: bool, after_faults: bool, is_workload: bool) {
+impl OperationClassSummary {
+    fn record_operation(
+        &mut self,
+        index: usize,
+        succeeded: bool,
+        after_faults: bool,
+        is_workload: bool,
+    ) {
         if succeeded || !self.ever_succeeded {
             self.template = index;
         }
@@ -63,7 +69,11 @@ impl Class {
 
     /// Returns the first failed operation if the workload kept failing for `limit` and never
     /// succeeded.
-    fn kept_failing<'c>(&self, calls: &'c [Call], limit: Span) -> Option<&'c Call> {
+    fn sustained_failure<'c>(
+        &self,
+        calls: &'c [CallRecord],
+        limit: Span,
+    ) -> Option<&'c CallRecord> {
         if self.workload_succeeded || self.failures.len() < FAILURES_MIN {
             return None;
         }
@@ -73,28 +83,28 @@ impl Class {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    pub(super) fn check_recovery(&mut self, limit: Span, observe: Observe<'_, Self>) {
+    pub(super) fn check_recovery(&mut self, limit: Span, observe: StepObserver<'_, Self>) {
         let Some(probes) = P::PROCESSES.and_then(|processes| processes.probes) else { return };
-        let since = self.faults_ended();
+        let since = self.fault_free_since();
         let calm_limit = self.core.plan.checks.progress_within.map_or(limit, |it| it.min(limit));
         // The workload's clients may have been stuck on a permanently failed node. Probes try other
         // nodes.
         let any_lost = self.core.nodes.iter().any(|node| node.lost);
-        for (name, class) in self.classes(&probes, since) {
-            if !self.may_go_on() {
+        for (name, class) in self.summarise_classes(&probes, since) {
+            if !self.can_continue() {
                 return;
             }
-            let kept_failing = class.kept_failing(self.core.clients.calls(), calm_limit);
-            let outage = if let (Some(first), false) = (kept_failing, any_lost) {
-                let sentence = format!("all {} failed or timed out", class.failures.len());
-                Some(Outage { sentence, witness: Some(first.called), is_excused: false })
+            let first_failure = class.sustained_failure(self.core.clients.calls(), calm_limit);
+            let outage = if let (Some(first), false) = (first_failure, any_lost) {
+                let message = format!("all {} failed or timed out", class.failures.len());
+                Some(Outage { message, witness: Some(first.called), is_warning: false })
             } else if class.workload_succeeded || class.final_read_succeeded {
                 None
             } else {
-                self.probe(&probes, class.template, limit, observe)
+                self.probe_recovery(&probes, class.template, limit, observe)
             };
             if let Some(outage) = outage {
-                self.core.not_recovered((name, &class), since, outage, (probes.last_error)());
+                self.core.report_outage((name, &class), since, outage, (probes.last_error)());
                 if self.core.extension.failure.as_ref().is_some_and(|it| it.property == SERVES) {
                     return;
                 }
@@ -103,22 +113,31 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// Returns the start of the calm or the end of the last fault, whichever is later.
-    fn faults_ended(&self) -> Time {
+    fn fault_free_since(&self) -> Time {
         let has_calm = self.core.plan.scenario.calm > Span::ZERO;
         let calm = if has_calm { self.core.storm_end() } else { Time::ZERO };
-        let faults = self.storm.strikes().iter().filter(|fault| fault.skipped.is_none());
+        let faults = self.storm.injections().iter().filter(|fault| fault.skipped.is_none());
         faults.map(|fault| fault.until.unwrap_or(fault.at)).fold(calm, Time::max)
     }
 
-    fn classes(&self, probes: &Probes<P>, since: Time) -> BTreeMap<&'static str, Class> {
-        let workload = self.core.clients.workload_calls();
-        let mut classes: BTreeMap<&'static str, Class> = BTreeMap::new();
+    fn summarise_classes(
+        &self,
+        probes: &RecoveryProbes<P>,
+        since: Time,
+    ) -> BTreeMap<&'static str, OperationClassSummary> {
+        let workload = self.core.clients.workload_call_count();
+        let mut classes: BTreeMap<&'static str, OperationClassSummary> = BTreeMap::new();
         let entries = self.operations.history.operations.iter().zip(self.core.clients.calls());
         for (index, (entry, call)) in entries.enumerate() {
             let (name, is_workload) = ((probes.class)(&entry.operation), index < workload);
             if is_workload || classes.contains_key(name) {
                 let (succeeded, after_faults) = (entry.answer().is_some(), call.called_at >= since);
-                classes.entry(name).or_default().add(index, succeeded, after_faults, is_workload);
+                classes.entry(name).or_default().record_operation(
+                    index,
+                    succeeded,
+                    after_faults,
+                    is_workload,
+                );
             }
         }
         classes
@@ -126,67 +145,67 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Issues operations modelled on the one at history index `template` until one succeeds.
     /// Returns the outage if none does.
-    fn probe(
+    fn probe_recovery(
         &mut self,
-        probes: &Probes<P>,
+        probes: &RecoveryProbes<P>,
         template: usize,
         limit: Span,
-        observe: Observe<'_, Self>,
+        observe: StepObserver<'_, Self>,
     ) -> Option<Outage> {
         let template = self.operations.history.operations[template].operation.clone();
         // Convergence is checked on the reads that follow the last write, so another write would
         // hide those reads.
         let converges = self.core.plan.checks.consistency == Some(Consistency::Convergent);
         if converges && !P::Model::final_reads(&template).is_empty() {
-            let sentence = "no probe is sent after the reads that `convergent` checks".to_string();
-            return Some(Outage { sentence, witness: None, is_excused: true });
+            let message = "no probe is sent after the reads that `convergent` checks".to_string();
+            return Some(Outage { message, witness: None, is_warning: true });
         }
         let batch = Batch::<P> {
             label: "recovery probe",
             tasks: 1,
             operation: &|_, client, index| {
-                (probes.probe)(&template, client, VALUES_FROM + index as u64)
+                (probes.probe)(&template, client, FIRST_PROBE_VALUE + index as u64)
             },
-            repeats: &mut |_| false,
-            limit,
+            should_repeat: &mut |_| false,
+            timeout: limit,
         };
         let timed_out = self.run_batch(batch, observe)?;
-        let sentence = format!("clients retried for {limit} at the end of the run");
-        Some(Outage { sentence, witness: timed_out.witness, is_excused: timed_out.is_excused })
+        let message = format!("clients retried for {limit} at the end of the run");
+        Some(Outage { message, witness: timed_out.witness, is_warning: timed_out.is_excused })
     }
 }
 
 /// The evidence that a class of operations did not recover.
 struct Outage {
-    sentence: String,
+    message: String,
     witness: Option<EventId>,
     /// Whether the outage is reported as a warning rather than a violation.
-    is_excused: bool,
+    is_warning: bool,
 }
 
 impl Core {
-    fn not_recovered(
+    fn report_outage(
         &mut self,
-        (name, class): (&str, &Class),
+        (name, class): (&str, &OperationClassSummary),
         since: Time,
         outage: Outage,
         error: Option<String>,
     ) {
-        let sentence = format!(
+        let message = format!(
             "no {name} succeeded after the faults, from {since} ms on: {}{}{}",
-            outage.sentence,
+            outage.message,
             error.map(|error| format!("; the last error: {error}")).unwrap_or_default(),
-            self.lost_nodes()
+            self.format_lost_nodes()
         );
-        if outage.is_excused {
-            return self.warn("recovery-unchecked", sentence);
+        if outage.is_warning {
+            return self.warn("recovery-unchecked", message);
         }
         self.watch.mark_failed(SERVES);
-        let sentence = format!("{sentence}; `checks.recovers_within = false` turns this check off");
+        let message = format!("{message}; `checks.recovers_within = false` turns this check off");
         // Distinct reason codes prevent shrinking from turning one failure into the other by
         // removing the faults.
         let reason = if class.ever_succeeded { "not-recovered" } else { "never-served" };
-        let breach = Breach::new(reason, sentence).witnessed(outage.witness);
-        self.fail_extension(SERVES, breach);
+        let failure = PropertyFailure::new(reason, message).with_witnesses(outage.witness);
+        self.set_extension_failure(SERVES, failure);
     }
 }

@@ -3,7 +3,7 @@
 //! Each client has at most one operation in flight. A failed operation is retried by the next
 //! client, because a client may be pinned to a node that is down.
 
-use super::Observe;
+use super::StepObserver;
 use crate::decider::Decider;
 use crate::host::Host;
 use crate::ids::{EventId, Time};
@@ -27,13 +27,13 @@ pub(super) struct Batch<'a, P: Protocol> {
     /// in the history.
     pub(super) operation: &'a dyn Fn(usize, u32, usize) -> OperationOf<P>,
     /// Returns true if a task that succeeded with the given result must be issued again.
-    pub(super) repeats: &'a mut dyn FnMut(&AnswerOf<P>) -> bool,
+    pub(super) should_repeat: &'a mut dyn FnMut(&AnswerOf<P>) -> bool,
     /// Timeout, measured from the last success so that it need not grow with the number of tasks.
-    pub(super) limit: Span,
+    pub(super) timeout: Span,
 }
 
 /// The result of a batch that timed out.
-pub(super) struct TimedOut {
+pub(super) struct BatchTimeout {
     /// The tasks that never succeeded, in ascending order.
     pub(super) tasks: Vec<usize>,
     /// The first operation that was issued after the last success.
@@ -51,17 +51,17 @@ struct Worker {
 }
 
 /// Assigns tasks to clients in round-robin order.
-struct Pool {
+struct ClientPool {
     pending: VecDeque<usize>,
     workers: Vec<Worker>,
     /// Index of the client to try first for the next task.
     next: usize,
 }
 
-impl Pool {
-    fn new(tasks: usize, clients: usize) -> Pool {
+impl ClientPool {
+    fn new(tasks: usize, clients: usize) -> ClientPool {
         let idle = Worker { busy: None, not_before: Time::ZERO, backoff: BACKOFF_MIN };
-        Pool { pending: (0..tasks).collect(), workers: vec![idle; clients], next: 0 }
+        ClientPool { pending: (0..tasks).collect(), workers: vec![idle; clients], next: 0 }
     }
 
     /// Assigns the next pending task to an idle client and returns both, or `None` if either is
@@ -80,12 +80,12 @@ impl Pool {
         Some((client as u32, task))
     }
 
-    fn succeeded(&mut self, client: usize) {
+    fn record_success(&mut self, client: usize) {
         self.workers[client].busy = None;
         self.workers[client].backoff = BACKOFF_MIN;
     }
 
-    fn failed(&mut self, client: usize, now: Time) {
+    fn record_failure(&mut self, client: usize, now: Time) {
         let worker = &mut self.workers[client];
         self.pending.extend(worker.busy.take().map(|(task, _)| task));
         worker.not_before = now + worker.backoff;
@@ -93,13 +93,13 @@ impl Pool {
     }
 
     /// Returns the earliest time at which a currently idle client can take a pending task.
-    fn next_assignment(&self) -> Option<Time> {
+    fn next_assignment_time(&self) -> Option<Time> {
         self.pending.front()?;
         let idle = self.workers.iter().filter(|worker| worker.busy.is_none());
         idle.map(|worker| worker.not_before).min()
     }
 
-    fn unfinished(&self) -> impl Iterator<Item = usize> {
+    fn unfinished_tasks(&self) -> impl Iterator<Item = usize> {
         let busy = self.workers.iter().filter_map(|worker| Some(worker.busy?.0));
         busy.chain(self.pending.iter().copied())
     }
@@ -107,9 +107,9 @@ impl Pool {
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Waits for in-flight operations to finish, and abandons any that take longer than `limit`.
-    pub(super) fn finish_operations(&mut self, limit: Span, observe: Observe<'_, Self>) {
+    pub(super) fn finish_operations(&mut self, limit: Span, observe: StepObserver<'_, Self>) {
         let deadline = self.core.now + limit;
-        while self.outstanding() > 0 && self.may_go_on() {
+        while self.outstanding() > 0 && self.can_continue() {
             if !self.step_or_wait(deadline, observe) {
                 self.core.abandon_operations();
                 observe(self);
@@ -121,47 +121,49 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub(super) fn run_batch(
         &mut self,
         batch: Batch<'_, P>,
-        observe: Observe<'_, Self>,
-    ) -> Option<TimedOut> {
-        let mut pool = Pool::new(batch.tasks, self.core.clients.count());
-        let mut deadline = self.core.now + batch.limit;
-        let (mut witness, mut asked_live_node) = (None, false);
-        while self.may_go_on() && pool.unfinished().next().is_some() {
+        observe: StepObserver<'_, Self>,
+    ) -> Option<BatchTimeout> {
+        let mut pool = ClientPool::new(batch.tasks, self.core.clients.count());
+        let mut deadline = self.core.now + batch.timeout;
+        let (mut witness, mut contacted_live_node) = (None, false);
+        while self.can_continue() && pool.unfinished_tasks().next().is_some() {
             if self.core.now >= deadline {
-                let mut tasks: Vec<usize> = pool.unfinished().collect();
+                let mut tasks: Vec<usize> = pool.unfinished_tasks().collect();
                 tasks.sort_unstable();
                 self.core.abandon_operations();
                 observe(self);
-                let is_excused = self.core.has_lost_quorum() || !asked_live_node;
-                return Some(TimedOut { tasks, witness, is_excused });
+                let is_excused = self.core.has_lost_quorum() || !contacted_live_node;
+                return Some(BatchTimeout { tasks, witness, is_excused });
             }
             let index = self.operations.history.operations.len();
             if let Some((client, task)) = pool.assign(self.core.now, index) {
-                let event = self.issue(client, 0, (batch.operation)(task, client + 1, index));
+                let event =
+                    self.issue_operation(client, 0, (batch.operation)(task, client + 1, index));
                 self.core.annotate(event, batch.label);
                 observe(self);
                 witness.get_or_insert(event);
-                let asked = self.core.clients.last_asked(client as usize);
-                asked_live_node |= asked.is_none_or(|node| !self.core.is_lost(node));
+                let target = self.core.clients.last_contacted_node(client as usize);
+                contacted_live_node |=
+                    target.is_none_or(|node| !self.core.is_permanently_down(node));
                 continue;
             }
-            let until = pool.next_assignment().map_or(deadline, |at| at.min(deadline));
+            let until = pool.next_assignment_time().map_or(deadline, |at| at.min(deadline));
             self.step_or_wait(until, observe);
             for client in 0..pool.workers.len() {
                 let Some((task, index)) = pool.workers[client].busy else { continue };
                 if self.core.clients.is_busy(client) {
                     continue;
                 }
-                let Some(answer) = self.operations.history.operations[index].answer() else {
-                    self.core.clients.forget_node(client);
-                    pool.failed(client, self.core.now);
+                let Some(result) = self.operations.history.operations[index].answer() else {
+                    self.core.clients.clear_preferred_node(client);
+                    pool.record_failure(client, self.core.now);
                     continue;
                 };
-                pool.succeeded(client);
-                if (batch.repeats)(answer) {
+                pool.record_success(client);
+                if (batch.should_repeat)(result) {
                     pool.pending.push_back(task);
                 }
-                (deadline, witness) = (self.core.now + batch.limit, None);
+                (deadline, witness) = (self.core.now + batch.timeout, None);
             }
         }
         None

@@ -7,9 +7,9 @@
 
 mod wheel;
 
-use super::What;
+use super::Scheduled;
 use crate::ids::Time;
-use crate::reused::{Reused, reusable};
+use crate::reused::{PooledVec, reusable};
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use wheel::Wheel;
@@ -19,7 +19,7 @@ use wheel::Wheel;
 pub(super) struct Entry {
     pub(super) at: Time,
     pub(super) sequence: u64,
-    pub(super) what: What,
+    pub(super) action: Scheduled,
 }
 
 reusable!(Entry);
@@ -56,38 +56,38 @@ impl Eq for Entry {}
 
 /// An entry is inserted into the sorted list only if fewer than this many entries are due before
 /// it, because insertion shifts them all.
-const DEPTH: usize = 24;
+const MAX_INSERT_DEPTH: usize = 24;
 /// Queue length up to which the queue is faster without a wheel.
-const CROWD: usize = 32;
+const WHEEL_THRESHOLD: usize = 32;
 /// Number of pushes to the wheel or heap after which the wheel's size is re-evaluated.
-const LOOK: u32 = 1024;
+const TUNE_INTERVAL: u32 = 1024;
 /// The allowed range for the wheel's bucket count.
 const BUCKETS: std::ops::RangeInclusive<usize> = 16..=256;
 
 /// The imminent entries, sorted in descending order so that the next entry is last.
 #[derive(Debug, Default)]
-struct Near(Reused<Entry>);
+struct NearList(PooledVec<Entry>);
 
-impl Near {
+impl NearList {
     /// Inserts an entry, or returns false if too many entries are due before it.
     #[inline(always)]
     fn insert(&mut self, entry: Entry) -> bool {
         let before = |other: &Entry| other.key() < entry.key();
-        let mut place = self.0.len();
+        let mut index = self.0.len();
         if !self.0.last().is_some_and(before) {
             self.0.push(entry);
             return true;
         }
-        if place >= DEPTH && before(&self.0[place - DEPTH]) {
+        if index >= MAX_INSERT_DEPTH && before(&self.0[index - MAX_INSERT_DEPTH]) {
             return false;
         }
         self.0.push(entry);
         let list = self.0.as_mut_slice();
-        while place > 0 && before(&list[place - 1]) {
-            list[place] = list[place - 1];
-            place -= 1;
+        while index > 0 && before(&list[index - 1]) {
+            list[index] = list[index - 1];
+            index -= 1;
         }
-        list[place] = entry;
+        list[index] = entry;
         true
     }
 }
@@ -95,21 +95,21 @@ impl Near {
 /// A priority queue of scheduled entries, ordered by time and then by sequence number.
 #[derive(Debug)]
 pub(super) struct Queue {
-    near: Near,
+    near: NearList,
     wheel: Wheel,
     heap: BinaryHeap<Reverse<Entry>>,
     /// Number of pushes to the wheel or heap since the wheel was last tuned. The next field is the
     /// sum of their delays, in nanoseconds.
     pushes: u32,
-    ahead: u64,
+    total_delay: u64,
     /// Number of tuning passes since the wheel was built.
-    looks: u32,
+    tunings: u32,
 }
 
 impl Queue {
     pub(super) fn new() -> Queue {
-        let (near, wheel, heap) = (Near::default(), Wheel::off(), BinaryHeap::new());
-        Queue { near, wheel, heap, pushes: 0, ahead: 0, looks: 0 }
+        let (near, wheel, heap) = (NearList::default(), Wheel::disabled(), BinaryHeap::new());
+        Queue { near, wheel, heap, pushes: 0, total_delay: 0, tunings: 0 }
     }
 
     fn len(&self) -> usize {
@@ -118,24 +118,24 @@ impl Queue {
 
     /// Schedules an action. `now` is the time of the last entry that was popped.
     #[inline(always)]
-    pub(super) fn push(&mut self, now: Time, at: Time, sequence: u64, what: What) {
-        if at < self.wheel.start() && self.near.insert(Entry { at, sequence, what }) {
+    pub(super) fn push(&mut self, now: Time, at: Time, sequence: u64, action: Scheduled) {
+        if at < self.wheel.start() && self.near.insert(Entry { at, sequence, action }) {
             return;
         }
-        if !self.wheel.push(Entry { at, sequence, what }) {
-            self.push_far(now, Entry { at, sequence, what });
+        if !self.wheel.push(Entry { at, sequence, action }) {
+            self.push_to_heap(now, Entry { at, sequence, action });
         }
         self.pushes += 1;
-        self.ahead = self.ahead.saturating_add(at.as_nanos() - now.as_nanos());
-        if self.pushes >= LOOK {
-            self.look(now);
+        self.total_delay = self.total_delay.saturating_add(at.as_nanos() - now.as_nanos());
+        if self.pushes >= TUNE_INTERVAL {
+            self.tune_wheel(now);
         }
     }
 
     #[inline(never)]
-    fn push_far(&mut self, now: Time, entry: Entry) {
+    fn push_to_heap(&mut self, now: Time, entry: Entry) {
         self.heap.push(Reverse(entry));
-        self.wheel.follow(now);
+        self.wheel.advance_if_empty(now);
     }
 
     /// Returns the entry selected by [`Queue::next_at`] or [`Queue::move_to_front`]. It is returned
@@ -159,26 +159,26 @@ impl Queue {
             Some(near) if self.heap.peek().is_none_or(|far| near.key() <= far.0.key()) => {
                 Some(near.at)
             }
-            Some(_) | None => self.fetch(),
+            Some(_) | None => self.refill_near_list(),
         }
     }
 
     /// Moves the next entry from the wheel or the heap into the list, and returns its time.
     #[inline(never)]
-    fn fetch(&mut self) -> Option<Time> {
+    fn refill_near_list(&mut self) -> Option<Time> {
         let Queue { near, wheel, heap, .. } = self;
         // Advancing the wheel too early would force every entry scheduled before its new start into
         // the heap.
         let early = heap.peek().is_some_and(|far| far.0.at < wheel.start());
         if near.0.is_empty() && wheel.len() > 0 && !early {
-            wheel.turn(&mut near.0);
+            wheel.drain_next_bucket(&mut near.0);
         }
         if let Some(&Reverse(far)) = heap.peek()
             && near.0.last().is_none_or(|near| far < *near)
         {
             heap.pop();
             near.0.push(far);
-            wheel.follow(far.at);
+            wheel.advance_if_empty(far.at);
         }
         near.0.last().map(|entry| entry.at)
     }
@@ -186,8 +186,8 @@ impl Queue {
     /// Returns an action that is likely to be popped soon. The result is only a hint for
     /// prefetching.
     #[inline]
-    pub(super) fn soon(&self) -> Option<What> {
-        self.near.0.get(self.near.0.len().wrapping_sub(3)).map(|entry| entry.what)
+    pub(super) fn prefetch_hint(&self) -> Option<Scheduled> {
+        self.near.0.get(self.near.0.len().wrapping_sub(3)).map(|entry| entry.action)
     }
 
     /// Returns all entries in execution order.
@@ -200,7 +200,7 @@ impl Queue {
 
     /// Moves the entry with the given sequence number to the front and returns its time. The caller
     /// must pop that entry before pushing another. This rebuilds the whole queue.
-    pub(super) fn bring_forward(&mut self, sequence: u64) -> Option<Time> {
+    pub(super) fn move_to_front(&mut self, sequence: u64) -> Option<Time> {
         let mut entries = self.entries();
         let entry = entries.remove(entries.iter().position(|entry| entry.sequence == sequence)?);
         *self = Queue::new();
@@ -211,29 +211,29 @@ impl Queue {
     /// Enables or disables the wheel, and rebuilds it if its size no longer suits the load. The
     /// target is one bucket per 64 entries and a horizon of four times the mean delay.
     #[cold]
-    fn look(&mut self, now: Time) {
-        let ahead = self.ahead / u64::from(self.pushes);
-        (self.pushes, self.ahead) = (0, 0);
-        self.looks = self.looks.saturating_add(1);
+    fn tune_wheel(&mut self, now: Time) {
+        let mean_delay = self.total_delay / u64::from(self.pushes);
+        (self.pushes, self.total_delay) = (0, 0);
+        self.tunings = self.tunings.saturating_add(1);
         let (len, (buckets_now, shift_now)) = (self.len(), self.wheel.size());
-        if len <= CROWD {
-            return self.change_wheel(Wheel::off());
+        if len <= WHEEL_THRESHOLD {
+            return self.replace_wheel(Wheel::disabled());
         }
         let buckets = (len / 64).next_power_of_two().clamp(*BUCKETS.start(), *BUCKETS.end());
-        let width = (ahead.saturating_mul(4) / buckets as u64).max(1);
+        let width = (mean_delay.saturating_mul(4) / buckets as u64).max(1);
         let shift = width.ilog2().min(48);
-        let fits = shift_now.abs_diff(shift) <= 1
+        let size_is_suitable = shift_now.abs_diff(shift) <= 1
             && buckets <= buckets_now * 2
             && buckets * 8 >= buckets_now;
-        let rested = self.looks as usize * LOOK as usize >= len;
-        if buckets_now == 0 || (!fits && rested) {
-            self.change_wheel(Wheel::new(now, buckets, shift));
+        let rebuild_is_amortised = self.tunings as usize * TUNE_INTERVAL as usize >= len;
+        if buckets_now == 0 || (!size_is_suitable && rebuild_is_amortised) {
+            self.replace_wheel(Wheel::new(now, buckets, shift));
         }
     }
 
-    fn change_wheel(&mut self, wheel: Wheel) {
+    fn replace_wheel(&mut self, wheel: Wheel) {
         let old = std::mem::replace(&mut self.wheel, wheel);
-        self.looks = 0;
+        self.tunings = 0;
         for entry in self.near.0.drain(..).chain(old.entries()) {
             if !self.wheel.push(entry) {
                 self.heap.push(Reverse(entry));
@@ -249,21 +249,26 @@ mod tests {
     use std::collections::BTreeSet;
 
     /// A queue paired with a reference implementation, for differential testing.
-    struct Both {
+    struct CheckedQueue {
         queue: Queue,
         reference: BTreeSet<(Time, u64)>,
         now: Time,
         sequence: u64,
     }
 
-    impl Both {
-        fn new(now: Time) -> Both {
-            Both { queue: Queue::new(), reference: BTreeSet::new(), now, sequence: 0 }
+    impl CheckedQueue {
+        fn new(now: Time) -> CheckedQueue {
+            CheckedQueue { queue: Queue::new(), reference: BTreeSet::new(), now, sequence: 0 }
         }
 
         fn push(&mut self, after: u64) {
             let at = Time::from_nanos(self.now.as_nanos().saturating_add(after));
-            self.queue.push(self.now, at, self.sequence, What::Role { rule: self.sequence as u32 });
+            self.queue.push(
+                self.now,
+                at,
+                self.sequence,
+                Scheduled::RoleCheck { rule: self.sequence as u32 },
+            );
             self.reference.insert((at, self.sequence));
             self.sequence += 1;
         }
@@ -279,8 +284,8 @@ mod tests {
             let Some((at, sequence)) = self.reference.pop_first() else { return };
             let first = *self.queue.first();
             assert_eq!(
-                (first.sequence, first.what),
-                (sequence, What::Role { rule: sequence as u32 })
+                (first.sequence, first.action),
+                (sequence, Scheduled::RoleCheck { rule: sequence as u32 })
             );
             self.queue.pop();
             self.now = at;
@@ -293,33 +298,36 @@ mod tests {
         /// order. Each phase uses a different range of delays, and either grows or drains the
         /// queue.
         #[test]
-        fn entries_leave_in_order_of_instant_and_sequence(
+        fn entries_pop_in_time_then_sequence_order(
             phases in proptest::collection::vec((0u64..40, 2u64..9), 1..20),
             begin in prop_oneof![3 => Just(0), 1 => Just(u64::MAX - (1 << 30))],
-            mut word in any::<u64>(),
+            mut random in any::<u64>(),
         ) {
-            let mut both = Both::new(Time::from_nanos(begin));
+            let mut checked = CheckedQueue::new(Time::from_nanos(begin));
             for (spread, pushes) in phases {
                 for _ in 0..3000 {
-                    word = word.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
-                    match (word >> 50) % 12 {
-                        11 => both.peek(),
-                        step if step < pushes => both.push((word >> 8) % (1 << spread)),
-                        _ => both.pop(),
+                    random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(99);
+                    match (random >> 50) % 12 {
+                        11 => checked.peek(),
+                        step if step < pushes => checked.push((random >> 8) % (1 << spread)),
+                        _ => checked.pop(),
                     }
                 }
-                let entries = both.queue.entries().into_iter().map(|it| (it.at, it.sequence));
-                prop_assert!(entries.eq(both.reference.iter().copied()));
-                prop_assert_eq!(both.queue.len(), both.reference.len());
+                let entries = checked.queue.entries().into_iter().map(|it| (it.at, it.sequence));
+                prop_assert!(entries.eq(checked.reference.iter().copied()));
+                prop_assert_eq!(checked.queue.len(), checked.reference.len());
             }
-            (0..=both.reference.len()).for_each(|_| both.pop());
+            (0..=checked.reference.len()).for_each(|_| checked.pop());
         }
     }
 
     #[test]
-    fn the_list_stays_short_whatever_is_scheduled_for_one_instant() {
-        let mut both = Both::new(Time::ZERO);
-        (0..10_000).for_each(|_| both.push(0));
-        assert!(both.queue.near.0.len() <= DEPTH, "the remaining entries belong in the heap");
+    fn near_list_stays_short_with_many_simultaneous_entries() {
+        let mut checked = CheckedQueue::new(Time::ZERO);
+        (0..10_000).for_each(|_| checked.push(0));
+        assert!(
+            checked.queue.near.0.len() <= MAX_INSERT_DEPTH,
+            "the remaining entries belong in the heap"
+        );
     }
 }

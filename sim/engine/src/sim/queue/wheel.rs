@@ -4,18 +4,18 @@
 use super::Entry;
 use crate::ids::Time;
 use crate::prefetch::prefetch;
-use crate::reused::Reused;
+use crate::reused::PooledVec;
 use std::cmp::Reverse;
 
 /// Insertion sort is used if no time slice of a bucket has more than this many entries.
-const FEW: u32 = 16;
+const INSERTION_SORT_MAX: u32 = 16;
 
 /// A timing wheel of queue entries.
 #[derive(Debug)]
 pub(super) struct Wheel {
     /// Empty buckets hold no allocation, so that only a few vectors are recycled and they stay in
     /// cache.
-    buckets: Vec<Option<Reused<Entry>>>,
+    buckets: Vec<Option<PooledVec<Entry>>>,
     /// Each bucket is 2^shift nanoseconds wide.
     shift: u32,
     /// Start time of the first bucket.
@@ -27,15 +27,16 @@ pub(super) struct Wheel {
 
 impl Wheel {
     /// Returns a wheel that rejects every entry.
-    pub(super) fn off() -> Wheel {
+    pub(super) fn disabled() -> Wheel {
         Wheel { buckets: Vec::new(), shift: 0, start: Time::MAX, len: 0, counts: Vec::new() }
     }
 
     /// Creates an empty wheel with buckets of 2^shift nanoseconds. `buckets` must be a power of
     /// two.
     pub(super) fn new(now: Time, buckets: usize, shift: u32) -> Wheel {
-        let mut wheel = Wheel { buckets: vec![None; buckets], shift, start: now, ..Wheel::off() };
-        wheel.follow(now);
+        let mut wheel =
+            Wheel { buckets: vec![None; buckets], shift, start: now, ..Wheel::disabled() };
+        wheel.advance_if_empty(now);
         wheel
     }
 
@@ -56,9 +57,9 @@ impl Wheel {
     }
 
     #[inline]
-    fn bucket(&mut self, at: Time) -> &mut Option<Reused<Entry>> {
-        let place = (at.as_nanos() >> self.shift) as usize & (self.buckets.len() - 1);
-        &mut self.buckets[place]
+    fn bucket(&mut self, at: Time) -> &mut Option<PooledVec<Entry>> {
+        let index = (at.as_nanos() >> self.shift) as usize & (self.buckets.len() - 1);
+        &mut self.buckets[index]
     }
 
     /// Moves the start of the wheel to the bucket after the one that contains `at`.
@@ -68,7 +69,7 @@ impl Wheel {
 
     /// Advances an empty wheel past `now`. This is needed because the horizon otherwise moves only
     /// when a bucket is drained.
-    pub(super) fn follow(&mut self, now: Time) {
+    pub(super) fn advance_if_empty(&mut self, now: Time) {
         if self.len == 0 && self.start <= now {
             self.start_after(now);
         }
@@ -84,10 +85,10 @@ impl Wheel {
         if ahead >> self.shift >= self.buckets.len() as u64 || entry.at == Time::MAX {
             return false;
         }
-        let bucket = self.bucket(entry.at).get_or_insert_with(list);
+        let bucket = self.bucket(entry.at).get_or_insert_with(new_bucket);
         bucket.push(entry);
-        if let Some(soon) = bucket.spare_capacity_mut().get(2) {
-            prefetch(soon);
+        if let Some(next_slot) = bucket.spare_capacity_mut().get(2) {
+            prefetch(next_slot);
         }
         self.len += 1;
         true
@@ -95,7 +96,7 @@ impl Wheel {
 
     /// Drains the first non-empty bucket into `sorted`, in descending order. The wheel must not be
     /// empty, and `sorted` must be empty.
-    pub(super) fn turn(&mut self, sorted: &mut Vec<Entry>) {
+    pub(super) fn drain_next_bucket(&mut self, sorted: &mut Vec<Entry>) {
         let bucket = loop {
             let bucket = self.bucket(self.start).take();
             self.start_after(self.start);
@@ -105,20 +106,20 @@ impl Wheel {
         };
         self.len -= bucket.len();
         sorted.extend_from_slice(&bucket);
-        if self.spread(&bucket, sorted) > FEW {
+        if self.counting_sort(&bucket, sorted) > INSERTION_SORT_MAX {
             return sorted.sort_by_key(|entry| Reverse(entry.key()));
         }
-        for mut place in 1..sorted.len() {
-            while place > 0 && sorted[place - 1] < sorted[place] {
-                sorted.swap(place - 1, place);
-                place -= 1;
+        for mut index in 1..sorted.len() {
+            while index > 0 && sorted[index - 1] < sorted[index] {
+                sorted.swap(index - 1, index);
+                index -= 1;
             }
         }
     }
 
     /// Approximately sorts a bucket in descending order with a counting sort on time slices.
     /// Returns the number of entries in the fullest slice.
-    fn spread(&mut self, bucket: &[Entry], sorted: &mut [Entry]) -> u32 {
+    fn counting_sort(&mut self, bucket: &[Entry], sorted: &mut [Entry]) -> u32 {
         let bits = (bucket.len().ilog2() + 2).min(self.shift);
         let shift = self.shift - bits;
         self.counts.clear();
@@ -149,6 +150,6 @@ impl Wheel {
 }
 
 #[cold]
-fn list() -> Reused<Entry> {
-    Reused::default()
+fn new_bucket() -> PooledVec<Entry> {
+    PooledVec::default()
 }

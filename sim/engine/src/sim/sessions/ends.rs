@@ -13,44 +13,44 @@ use std::collections::{BTreeMap, VecDeque};
 /// The sessions between all pairs of participants that have communicated.
 #[derive(Debug)]
 pub(in crate::sim) struct Sessions<M> {
-    pub(super) table: Table,
-    pub(super) ends: Vec<End<M>>,
+    pub(super) config: Table,
+    pub(super) endpoints: Vec<Endpoint<M>>,
     /// Endpoint index for each (owner, peer) pair.
-    known: BTreeMap<(NodeId, NodeId), u32>,
-    pub(super) flights: Slab<Flight<M>>,
+    by_pair: BTreeMap<(NodeId, NodeId), u32>,
+    pub(super) packets: Slab<Packet<M>>,
     /// For each node, the endpoints that hold undelivered segments because the node's inbox was
     /// full.
-    pub(super) pushed_back: BTreeMap<NodeId, VecDeque<u32>>,
+    pub(super) backpressured: BTreeMap<NodeId, VecDeque<u32>>,
 }
 
 /// One participant's side of the connection to a peer.
 #[derive(Debug)]
-pub(super) struct End<M> {
-    pub(super) own: NodeId,
+pub(super) struct Endpoint<M> {
+    pub(super) owner: NodeId,
     pub(super) peer: NodeId,
     /// Index of the peer's endpoint.
-    pub(super) mate: u32,
+    pub(super) peer_endpoint: u32,
     /// Number of the current session, starting at 1, or 0 if there is none.
     pub(super) session: u64,
     /// The highest session number that this endpoint has used.
     pub(super) latest: u64,
     /// Whether anything has been received from the peer in this session.
-    pub(super) heard: bool,
+    pub(super) established: bool,
     /// Number of sessions that have ended but have not yet been reported to the owning node.
-    pub(super) untold: u32,
+    pub(super) unreported_closes: u32,
     /// Segments that were sent but not yet acknowledged. The next field is the sequence number of
     /// the first.
     pub(super) unacknowledged: VecDeque<Segment<M>>,
-    pub(super) first: u64,
+    pub(super) first_unacknowledged: u64,
     /// Start of the session timeout: when the oldest segment began waiting, or when the peer last
     /// reported a full inbox.
-    pub(super) since: Time,
+    pub(super) waiting_since: Time,
     /// The current retransmission timeout. The next field is the time at which it expires.
-    pub(super) wait: Span,
+    pub(super) retransmit_timeout: Span,
     pub(super) due: Time,
     /// Time and sequence number of this endpoint's single timer entry in the event queue. An
     /// acknowledgement does not cancel the entry.
-    pub(super) alarm: Option<(Time, u64)>,
+    pub(super) timer: Option<(Time, u64)>,
     /// Sequence number of the next segment to deliver. The next field holds the segments that have
     /// arrived, each with its corrupted replacement, if any.
     pub(super) expected: u64,
@@ -62,7 +62,7 @@ pub(super) struct End<M> {
 pub(super) struct Segment<M> {
     /// The message, or `None` once it has been delivered.
     pub(super) message: Option<M>,
-    pub(super) words: [u32; 4],
+    pub(super) random: [u32; 4],
     pub(super) attempts: u64,
     pub(super) sent_by: EventId,
     pub(super) sent_at: Time,
@@ -70,18 +70,18 @@ pub(super) struct Segment<M> {
 
 /// A packet in flight between two endpoints.
 #[derive(Debug)]
-pub(super) struct Flight<M> {
+pub(super) struct Packet<M> {
     /// Index of the destination endpoint.
     pub(super) to: u32,
     pub(super) session: u64,
-    pub(super) load: Load<M>,
+    pub(super) payload: Payload<M>,
 }
 
 #[derive(Debug)]
-pub(super) enum Load<M> {
+pub(super) enum Payload<M> {
     /// The sender's segment with sequence number `number`. `replaced` holds the corrupted message,
     /// if any.
-    Segment { number: u64, words: [u32; 4], replaced: Option<M> },
+    Segment { number: u64, random: [u32; 4], replaced: Option<M> },
     /// Acknowledges all segments before `next`. If `full` is set, later segments are waiting for
     /// inbox space.
     Acknowledgement { next: u64, full: bool },
@@ -90,104 +90,106 @@ pub(super) enum Load<M> {
 }
 
 impl<M> Sessions<M> {
-    pub(in crate::sim) fn new(table: Table) -> Sessions<M> {
+    pub(in crate::sim) fn new(config: Table) -> Sessions<M> {
         Sessions {
-            table,
-            ends: Vec::new(),
-            known: BTreeMap::new(),
-            flights: Slab::new(),
-            pushed_back: BTreeMap::new(),
+            config,
+            endpoints: Vec::new(),
+            by_pair: BTreeMap::new(),
+            packets: Slab::new(),
+            backpressured: BTreeMap::new(),
         }
     }
 
     /// Returns the index of `owner`'s endpoint for `peer`, creating both endpoints on first use.
-    pub(super) fn end(&mut self, own: NodeId, peer: NodeId) -> u32 {
-        if let Some(end) = self.known.get(&(own, peer)) {
-            return *end;
+    pub(super) fn get_or_create_endpoint(&mut self, owner: NodeId, peer: NodeId) -> u32 {
+        if let Some(endpoint) = self.by_pair.get(&(owner, peer)) {
+            return *endpoint;
         }
-        let at = self.ends.len() as u32;
-        self.ends.push(End::new(own, peer, at + 1));
-        self.ends.push(End::new(peer, own, at));
-        self.known.insert((own, peer), at);
-        self.known.insert((peer, own), at + 1);
+        let at = self.endpoints.len() as u32;
+        self.endpoints.push(Endpoint::new(owner, peer, at + 1));
+        self.endpoints.push(Endpoint::new(peer, owner, at));
+        self.by_pair.insert((owner, peer), at);
+        self.by_pair.insert((peer, owner), at + 1);
         at
     }
 
     /// Returns the indices of all of a participant's endpoints.
-    pub(super) fn ends_of(&self, own: NodeId) -> Vec<u32> {
-        let from = (own, NodeId::node(0));
-        let own_only = self.known.range(from..).take_while(|((other, _), _)| *other == own);
-        own_only.map(|(_, end)| *end).collect()
+    pub(super) fn endpoints_of(&self, owner: NodeId) -> Vec<u32> {
+        let from = (owner, NodeId::node(0));
+        let own_only = self.by_pair.range(from..).take_while(|((other, _), _)| *other == owner);
+        own_only.map(|(_, endpoint)| *endpoint).collect()
     }
 
     /// Returns true if the queue entry `entry` will trigger a retransmission from a node's
     /// endpoint.
-    pub(in crate::sim) fn resends(&self, end: u32, entry: u64) -> bool {
-        let end = &self.ends[end as usize];
-        let awake = end.alarm.is_some_and(|(_, alarm)| alarm == entry);
-        awake && !end.unacknowledged.is_empty() && !end.own.is_client()
+    pub(in crate::sim) fn will_retransmit(&self, endpoint: u32, entry: u64) -> bool {
+        let endpoint = &self.endpoints[endpoint as usize];
+        let is_current = endpoint.timer.is_some_and(|(_, sequence)| sequence == entry);
+        is_current && !endpoint.unacknowledged.is_empty() && !endpoint.owner.is_client()
     }
 
     /// Returns the sender and destination of a packet.
-    pub(in crate::sim) fn passage(&self, flight: u32) -> (NodeId, NodeId) {
-        let end = &self.ends[self.flights.get(flight).to as usize];
-        (end.peer, end.own)
+    pub(in crate::sim) fn packet_link(&self, packet: u32) -> (NodeId, NodeId) {
+        let endpoint = &self.endpoints[self.packets.get(packet).to as usize];
+        (endpoint.peer, endpoint.owner)
     }
 
     /// Opens a session on an endpoint. Joins the peer's current session if this endpoint has not
     /// been in it yet, and otherwise starts a new one.
-    pub(super) fn open(&mut self, end: u32) {
-        let mate = self.ends[end as usize].mate;
-        let (own, other) = (self.ends[end as usize].latest, &self.ends[mate as usize]);
-        let new = own.max(other.latest) + 1;
-        let session = if other.session > own { other.session } else { new };
-        let wait = self.table.retransmit;
-        self.ends[end as usize].enter(session, wait);
+    pub(super) fn open_session(&mut self, endpoint: u32) {
+        let peer_endpoint = self.endpoints[endpoint as usize].peer_endpoint;
+        let (own_latest, other) =
+            (self.endpoints[endpoint as usize].latest, &self.endpoints[peer_endpoint as usize]);
+        let new = own_latest.max(other.latest) + 1;
+        let session = if other.session > own_latest { other.session } else { new };
+        let retransmit_timeout = self.config.retransmit;
+        self.endpoints[endpoint as usize].enter_session(session, retransmit_timeout);
     }
 }
 
-impl<M> End<M> {
-    fn new(own: NodeId, peer: NodeId, mate: u32) -> End<M> {
-        End {
-            own,
+impl<M> Endpoint<M> {
+    fn new(owner: NodeId, peer: NodeId, peer_endpoint: u32) -> Endpoint<M> {
+        Endpoint {
+            owner,
             peer,
-            mate,
+            peer_endpoint,
             session: 0,
             latest: 0,
-            heard: false,
-            untold: 0,
+            established: false,
+            unreported_closes: 0,
             unacknowledged: VecDeque::new(),
-            first: 0,
-            since: Time::ZERO,
-            wait: Span::ZERO,
+            first_unacknowledged: 0,
+            waiting_since: Time::ZERO,
+            retransmit_timeout: Span::ZERO,
             due: Time::ZERO,
-            alarm: None,
+            timer: None,
             expected: 0,
             arrived: BTreeMap::new(),
         }
     }
 
     /// Enters a session with empty buffers.
-    pub(super) fn enter(&mut self, session: u64, wait: Span) {
-        self.leave();
-        (self.session, self.latest, self.wait) = (session, session, wait);
+    pub(super) fn enter_session(&mut self, session: u64, retransmit_timeout: Span) {
+        self.leave_session();
+        (self.session, self.latest, self.retransmit_timeout) =
+            (session, session, retransmit_timeout);
     }
 
     /// Leaves the current session and discards all buffered segments.
-    pub(super) fn leave(&mut self) {
-        (self.session, self.heard) = (0, false);
-        (self.first, self.expected) = (0, 0);
+    pub(super) fn leave_session(&mut self) {
+        (self.session, self.established) = (0, false);
+        (self.first_unacknowledged, self.expected) = (0, 0);
         self.unacknowledged.clear();
         self.arrived.clear();
     }
 
     /// Returns true if the endpoint has sent a segment in the current session.
     pub(super) fn has_sent(&self) -> bool {
-        self.first > 0 || !self.unacknowledged.is_empty()
+        self.first_unacknowledged > 0 || !self.unacknowledged.is_empty()
     }
 
     /// Returns the number of sent messages that have not been delivered.
-    pub(super) fn undelivered(&self) -> u64 {
+    pub(super) fn undelivered_count(&self) -> u64 {
         self.unacknowledged.iter().filter(|segment| segment.message.is_some()).count() as u64
     }
 }
@@ -197,16 +199,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_kept_for_a_pair_until_one_speaks_to_the_other() {
+    fn endpoints_are_created_on_first_use() {
         let [first, second, third] = [0, 1, 2].map(NodeId::node);
         let mut sessions: Sessions<()> = Sessions::new(Table::default());
-        assert_eq!(sessions.ends.capacity(), 0);
-        let end = sessions.end(first, second);
-        assert_eq!(sessions.ends.len(), 2);
-        let other = sessions.end(second, first);
-        assert_eq!(sessions.ends[other as usize].mate, end);
-        assert_eq!(sessions.ends.len(), 2, "the peer's endpoint already exists");
-        assert!(sessions.ends_of(third).is_empty());
-        assert_eq!(sessions.ends_of(first), [end]);
+        assert_eq!(sessions.endpoints.capacity(), 0);
+        let endpoint = sessions.get_or_create_endpoint(first, second);
+        assert_eq!(sessions.endpoints.len(), 2);
+        let other = sessions.get_or_create_endpoint(second, first);
+        assert_eq!(sessions.endpoints[other as usize].peer_endpoint, endpoint);
+        assert_eq!(sessions.endpoints.len(), 2, "the peer's endpoint already exists");
+        assert!(sessions.endpoints_of(third).is_empty());
+        assert_eq!(sessions.endpoints_of(first), [endpoint]);
     }
 }

@@ -8,22 +8,22 @@ mod ends;
 
 pub(super) use ends::Sessions;
 
-use super::nodes::Waiting;
-use super::{Overflow, Sim, Travelling, What};
+use super::nodes::QueuedInput;
+use super::{InFlight, Overflow, Scheduled, Sim};
 use crate::decider::Decider;
 use crate::event::EventKind;
 use crate::host::{Host, Input, MessageOf};
 use crate::ids::{EventId, NodeId, Time};
-use crate::network::{Envelope, Loss, Passage};
+use crate::network::{Envelope, Loss, Transit};
 use crate::node::Session;
 use crate::protocol::{Links, Protocol};
-use crate::stream::hashed;
-use ends::{Flight, Load, Segment};
+use crate::stream::philox_hash;
+use ends::{Packet, Payload, Segment};
 
 /// Salts for deriving the random values of a message's retransmissions and of its acknowledgement
 /// or reset.
-const AGAIN: u64 = 0x6167_6169_6e00_0000;
-const ANSWER: u64 = 0x616e_7377_6572_0000;
+const RETRANSMIT_SALT: u64 = 0x6167_6169_6e00_0000;
+const REPLY_SALT: u64 = 0x616e_7377_6572_0000;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Whether the protocol uses sessions. If it does not, the code in this module is never
@@ -32,319 +32,356 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Sends a message in the session with its destination. `random` holds the message's random
     /// values.
-    pub(super) fn post_in_session(
+    pub(super) fn send_in_session(
         &mut self,
         (from, to): (NodeId, NodeId),
         message: MessageOf<P>,
-        words: [u32; 4],
+        random: [u32; 4],
         event: EventId,
     ) {
-        let end = self.sessions.end(from, to);
-        if self.sessions.ends[end as usize].untold > 0 {
+        let endpoint = self.sessions.get_or_create_endpoint(from, to);
+        if self.sessions.endpoints[endpoint as usize].unreported_closes > 0 {
             // The message belongs to a session that has ended, although the node has not been
             // notified yet.
-            return self.lose(from, (from, to), Loss::Reset, event, &message);
+            return self.record_lost_message(from, (from, to), Loss::Reset, event, &message);
         }
-        if self.sessions.ends[end as usize].session == 0 {
-            self.sessions.open(end);
+        if self.sessions.endpoints[endpoint as usize].session == 0 {
+            self.sessions.open_session(endpoint);
         }
         let now = self.core.now;
-        let state = &mut self.sessions.ends[end as usize];
-        if state.unacknowledged.len() as u64 >= u64::from(self.sessions.table.buffer) {
-            self.lose(from, (from, to), Loss::Overflow, event, &message);
-            return self.end_session(end, event);
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        if state.unacknowledged.len() as u64 >= u64::from(self.sessions.config.buffer) {
+            self.record_lost_message(from, (from, to), Loss::Overflow, event, &message);
+            return self.end_session(endpoint, event);
         }
-        let first = state.unacknowledged.is_empty();
-        if first {
-            state.since = now;
+        let was_empty = state.unacknowledged.is_empty();
+        if was_empty {
+            state.waiting_since = now;
         }
-        let number = state.first + state.unacknowledged.len() as u64;
+        let number = state.first_unacknowledged + state.unacknowledged.len() as u64;
         let message = Some(message);
         let (sent_by, sent_at) = (event, now);
-        state.unacknowledged.push_back(Segment { message, words, attempts: 0, sent_by, sent_at });
-        self.transmit(end, number);
-        if first {
-            self.wait_for_acknowledgement(end);
+        state.unacknowledged.push_back(Segment { message, random, attempts: 0, sent_by, sent_at });
+        self.transmit_segment(endpoint, number);
+        if was_empty {
+            self.restart_retransmit_timer(endpoint);
         }
     }
 
     /// Transmits or retransmits a segment.
-    fn transmit(&mut self, end: u32, number: u64) {
-        let state = &mut self.sessions.ends[end as usize];
-        let segment = &mut state.unacknowledged[(number - state.first) as usize];
-        let words = match segment.attempts {
-            0 => segment.words,
-            attempts => hashed(segment.words, AGAIN ^ attempts),
+    fn transmit_segment(&mut self, endpoint: u32, number: u64) {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        let segment = &mut state.unacknowledged[(number - state.first_unacknowledged) as usize];
+        let random = match segment.attempts {
+            0 => segment.random,
+            attempts => philox_hash(segment.random, RETRANSMIT_SALT ^ attempts),
         };
         segment.attempts += 1;
         let (first_time, sent_by) = (segment.attempts == 1, segment.sent_by);
-        let (to, session) = (state.mate, state.session);
+        let (to, session) = (state.peer_endpoint, state.session);
         let Some(message) = &segment.message else {
             // The segment was already delivered, but the sender cannot know that until it is
             // acknowledged.
-            let passage = Passage { from: state.own, to: state.peer };
-            let course = self.core.network.course(passage, self.core.now, words, || 0);
-            let load = Load::Segment { number, words, replaced: None };
-            return course.arrival.map_or((), |at| self.fly(Flight { to, session, load }, at));
+            let link = Transit { from: state.owner, to: state.peer };
+            let outcome = self.core.network.transmit(link, self.core.now, random, || 0);
+            let payload = Payload::Segment { number, random, replaced: None };
+            return outcome
+                .arrival
+                .map_or((), |at| self.schedule_packet(Packet { to, session, payload }, at));
         };
-        let (from, peer, message) = (state.own, state.peer, message.clone());
+        let (from, peer, message) = (state.owner, state.peer, message.clone());
         let envelope = Envelope { from, to: peer, at: self.core.now, message: &message };
-        let mut fate = self.fate(envelope, words);
+        let mut decision = self.decide_delivery(envelope, random);
         if first_time {
-            self.settle((from, peer), &message, sent_by, &mut fate);
+            self.apply_plan_override((from, peer), &message, sent_by, &mut decision);
         }
-        if let Some(after) = fate.copy {
-            let load = Load::Segment { number, words, replaced: None };
-            self.fly(Flight { to, session, load }, after);
+        if let Some(after) = decision.copy {
+            let payload = Payload::Segment { number, random, replaced: None };
+            self.schedule_packet(Packet { to, session, payload }, after);
         }
-        if let Ok(after) = fate.arrival {
-            let load = Load::Segment { number, words, replaced: fate.replace };
-            self.fly(Flight { to, session, load }, after);
+        if let Ok(after) = decision.arrival {
+            let payload = Payload::Segment { number, random, replaced: decision.replace };
+            self.schedule_packet(Packet { to, session, payload }, after);
         }
     }
 
     /// Sends an acknowledgement or reset in reply to the segment whose random values are `random`.
-    fn answer(&mut self, end: u32, session: u64, words: [u32; 4], load: Load<MessageOf<P>>) {
-        let state = &self.sessions.ends[end as usize];
-        let (to, passage) = (state.mate, Passage { from: state.own, to: state.peer });
-        let course = self.core.network.course(passage, self.core.now, hashed(words, ANSWER), || 0);
-        match course.arrival {
-            Ok(after) if !course.corrupted => self.fly(Flight { to, session, load }, after),
+    fn send_control_packet(
+        &mut self,
+        endpoint: u32,
+        session: u64,
+        random: [u32; 4],
+        payload: Payload<MessageOf<P>>,
+    ) {
+        let state = &self.sessions.endpoints[endpoint as usize];
+        let (to, link) = (state.peer_endpoint, Transit { from: state.owner, to: state.peer });
+        let outcome =
+            self.core.network.transmit(link, self.core.now, philox_hash(random, REPLY_SALT), || 0);
+        match outcome.arrival {
+            Ok(after) if !outcome.corrupted => {
+                self.schedule_packet(Packet { to, session, payload }, after)
+            }
             _ => {}
         }
     }
 
-    fn fly(&mut self, flight: Flight<MessageOf<P>>, after: u64) {
-        if self.sessions.flights.len() >= self.core.plan.limits.in_flight {
+    fn schedule_packet(&mut self, packet: Packet<MessageOf<P>>, after: u64) {
+        if self.sessions.packets.len() >= self.core.plan.limits.in_flight {
             self.core.overflow = self.core.overflow.or(Some(Overflow::InFlight));
             return;
         }
-        let flight = self.sessions.flights.insert(|| flight);
+        let packet = self.sessions.packets.insert(|| packet);
         let at = Time::from_nanos(self.core.now.as_nanos().saturating_add(after));
-        self.core.schedule(at, What::Flight { flight });
+        self.core.schedule(at, Scheduled::Packet { packet });
     }
 
     /// Handles the arrival of a packet at its destination endpoint.
-    pub(super) fn land(&mut self, flight: u32) {
-        let Flight { to: end, session, load } = self.sessions.flights.remove(flight);
-        let state = &self.sessions.ends[end as usize];
-        match load {
-            Load::Segment { number, words, replaced } => {
-                let sender = &self.sessions.ends[state.mate as usize];
-                let up = state.own.is_client() || self.core.nodes[state.own.index()].up;
-                if sender.session == session && up && self.contact(end, session, words) {
-                    let state = &mut self.sessions.ends[end as usize];
+    pub(super) fn receive_packet(&mut self, packet: u32) {
+        let Packet { to: endpoint, session, payload } = self.sessions.packets.remove(packet);
+        let state = &self.sessions.endpoints[endpoint as usize];
+        match payload {
+            Payload::Segment { number, random, replaced } => {
+                let sender = &self.sessions.endpoints[state.peer_endpoint as usize];
+                let up = state.owner.is_client() || self.core.nodes[state.owner.index()].up;
+                if sender.session == session && up && self.accept_session(endpoint, session, random)
+                {
+                    let state = &mut self.sessions.endpoints[endpoint as usize];
                     if number >= state.expected {
                         state.arrived.entry(number).or_insert(replaced);
                     }
-                    self.hand_on(end, words);
+                    self.deliver_segments(endpoint, random);
                 }
             }
-            Load::Acknowledgement { next, full } if state.session == session => {
-                self.acknowledged(end, next, full);
+            Payload::Acknowledgement { next, full } if state.session == session => {
+                self.handle_acknowledgement(endpoint, next, full);
             }
-            Load::Reset if state.session == session => self.end_session(end, EventId::BEGINNING),
-            Load::Acknowledgement { .. } | Load::Reset => {}
+            Payload::Reset if state.session == session => {
+                self.end_session(endpoint, EventId::BEGINNING)
+            }
+            Payload::Acknowledgement { .. } | Payload::Reset => {}
         }
     }
 
     /// Returns true if the endpoint accepts a segment of `session`. A segment of an old session
     /// gets a reset, and a segment of a newer session ends the current one.
-    fn contact(&mut self, end: u32, session: u64, words: [u32; 4]) -> bool {
-        let state = &self.sessions.ends[end as usize];
+    fn accept_session(&mut self, endpoint: u32, session: u64, random: [u32; 4]) -> bool {
+        let state = &self.sessions.endpoints[endpoint as usize];
         if state.session != session && state.latest >= session {
-            self.answer(end, session, words, Load::Reset);
+            self.send_control_packet(endpoint, session, random, Payload::Reset);
             return false;
         }
         if state.session != session {
             if state.session != 0 {
-                self.end_session(end, EventId::BEGINNING);
+                self.end_session(endpoint, EventId::BEGINNING);
             }
-            let wait = self.sessions.table.retransmit;
-            self.sessions.ends[end as usize].enter(session, wait);
+            let retransmit_timeout = self.sessions.config.retransmit;
+            self.sessions.endpoints[endpoint as usize].enter_session(session, retransmit_timeout);
         }
-        self.hear(end);
+        self.mark_established(endpoint);
         true
     }
 
     /// Marks the session as established, and notifies the endpoint's owner the first time.
-    fn hear(&mut self, end: u32) {
-        let state = &mut self.sessions.ends[end as usize];
-        if !std::mem::replace(&mut state.heard, true) {
-            let (own, peer) = (state.own, state.peer);
-            self.announce_session(own, peer, Session::Up, EventId::BEGINNING);
+    fn mark_established(&mut self, endpoint: u32) {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        if !std::mem::replace(&mut state.established, true) {
+            let (owner, peer) = (state.owner, state.peer);
+            self.notify_session_change(owner, peer, Session::Up, EventId::BEGINNING);
         }
     }
 
     /// Delivers received segments in order while the destination's inbox has space, then sends a
     /// cumulative acknowledgement.
-    fn hand_on(&mut self, end: u32, words: [u32; 4]) {
-        let session = self.sessions.ends[end as usize].session;
+    fn deliver_segments(&mut self, endpoint: u32, random: [u32; 4]) {
+        let session = self.sessions.endpoints[endpoint as usize].session;
         let full = loop {
-            let state = &mut self.sessions.ends[end as usize];
+            let state = &mut self.sessions.endpoints[endpoint as usize];
             // Delivering a message may end the session.
             if state.session != session || session == 0 {
                 return;
             }
-            let (own, number) = (state.own, state.expected);
+            let (owner, number) = (state.owner, state.expected);
             if !state.arrived.contains_key(&number) {
                 break false;
             }
-            if !own.is_client() && self.inbox_is_full(own.index()) {
-                let waiting = self.sessions.pushed_back.entry(own).or_default();
-                if !waiting.contains(&end) {
-                    waiting.push_back(end);
+            if !owner.is_client() && self.inbox_is_full(owner.index()) {
+                let waiting = self.sessions.backpressured.entry(owner).or_default();
+                if !waiting.contains(&endpoint) {
+                    waiting.push_back(endpoint);
                 }
                 break true;
             }
-            if !self.hand_on_one(end, number) {
+            if !self.deliver_segment(endpoint, number) {
                 return;
             }
         };
-        let next = self.sessions.ends[end as usize].expected;
-        self.answer(end, session, words, Load::Acknowledgement { next, full });
+        let next = self.sessions.endpoints[endpoint as usize].expected;
+        self.send_control_packet(
+            endpoint,
+            session,
+            random,
+            Payload::Acknowledgement { next, full },
+        );
     }
 
     /// Delivers one segment. Returns false if its sender has left the session.
-    fn hand_on_one(&mut self, end: u32, number: u64) -> bool {
-        let state = &mut self.sessions.ends[end as usize];
-        let (from, to, mate) = (state.peer, state.own, state.mate as usize);
+    fn deliver_segment(&mut self, endpoint: u32, number: u64) -> bool {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        let (from, to, peer_endpoint) = (state.peer, state.owner, state.peer_endpoint as usize);
         let replaced = state.arrived.remove(&number).flatten();
         let session = state.session;
-        let sender = &mut self.sessions.ends[mate];
-        let at = number.checked_sub(sender.first).filter(|_| sender.session == session);
+        let sender = &mut self.sessions.endpoints[peer_endpoint];
+        let at =
+            number.checked_sub(sender.first_unacknowledged).filter(|_| sender.session == session);
         let segment = at.and_then(|at| sender.unacknowledged.get_mut(at as usize));
         let Some(segment) = segment else { return false };
         let message = segment.message.take().expect("a segment is delivered only once");
         let (sent_by, sent_at) = (segment.sent_by, segment.sent_at);
-        self.sessions.ends[end as usize].expected += 1;
+        self.sessions.endpoints[endpoint as usize].expected += 1;
         let message = replaced.unwrap_or(message);
-        let envelope = Travelling { from, to, sent_by, sent_at, message };
+        let envelope = InFlight { from, to, sent_by, sent_at, message };
         let envelope = self.messages.insert(|| envelope);
-        self.arrive(envelope, to);
+        self.on_message_arrival(envelope, to);
         true
     }
 
     fn inbox_is_full(&self, node: usize) -> bool {
         let state = &self.core.nodes[node];
-        state.must_wait() && state.waiting_messages >= self.core.plan.limits.inbox
+        state.must_queue_input() && state.queued_messages >= self.core.plan.limits.inbox
     }
 
     /// Resumes delivery on sessions that were blocked because the node's inbox was full.
-    pub(super) fn pull(&mut self, node: usize) {
-        let own = NodeId::node(node as u32);
+    pub(super) fn resume_blocked_sessions(&mut self, node: usize) {
+        let owner = NodeId::node(node as u32);
         while !self.inbox_is_full(node) {
-            let waiting = self.sessions.pushed_back.get_mut(&own);
-            let Some(end) = waiting.and_then(|waiting| waiting.pop_front()) else { return };
-            let mate = self.sessions.ends[end as usize].mate as usize;
-            let words = self.sessions.ends[mate].unacknowledged.front().map(|first| first.words);
-            self.hand_on(end, words.unwrap_or_default());
+            let waiting = self.sessions.backpressured.get_mut(&owner);
+            let Some(endpoint) = waiting.and_then(|waiting| waiting.pop_front()) else { return };
+            let peer_endpoint = self.sessions.endpoints[endpoint as usize].peer_endpoint as usize;
+            let random = self.sessions.endpoints[peer_endpoint]
+                .unacknowledged
+                .front()
+                .map(|first| first.random);
+            self.deliver_segments(endpoint, random.unwrap_or_default());
         }
     }
 
-    fn acknowledged(&mut self, end: u32, next: u64, full: bool) {
-        self.hear(end);
+    fn handle_acknowledgement(&mut self, endpoint: u32, next: u64, full: bool) {
+        self.mark_established(endpoint);
         let now = self.core.now;
-        let state = &mut self.sessions.ends[end as usize];
-        let known = next.saturating_sub(state.first).min(state.unacknowledged.len() as u64);
-        state.unacknowledged.drain(..known as usize);
-        state.first += known;
-        if known > 0 || full {
-            state.since = now;
-            state.wait = self.sessions.table.retransmit;
-            self.wait_for_acknowledgement(end);
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        let newly_acknowledged =
+            next.saturating_sub(state.first_unacknowledged).min(state.unacknowledged.len() as u64);
+        state.unacknowledged.drain(..newly_acknowledged as usize);
+        state.first_unacknowledged += newly_acknowledged;
+        if newly_acknowledged > 0 || full {
+            state.waiting_since = now;
+            state.retransmit_timeout = self.sessions.config.retransmit;
+            self.restart_retransmit_timer(endpoint);
         }
     }
 
     /// Sets the endpoint's timer for the next retransmission or the session timeout, whichever
     /// comes first.
-    fn wait_for_acknowledgement(&mut self, end: u32) {
-        let state = &mut self.sessions.ends[end as usize];
-        let give_up = state.since + self.sessions.table.session_timeout;
-        let due = (self.core.now + state.wait).min(give_up);
+    fn restart_retransmit_timer(&mut self, endpoint: u32) {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        let timeout_at = state.waiting_since + self.sessions.config.session_timeout;
+        let due = (self.core.now + state.retransmit_timeout).min(timeout_at);
         state.due = due;
-        let late = state.alarm.is_none_or(|(at, _)| at > due);
+        let late = state.timer.is_none_or(|(at, _)| at > due);
         if late && !state.unacknowledged.is_empty() {
-            self.set_alarm(end);
+            self.schedule_retransmit_timer(endpoint);
         }
     }
 
-    fn set_alarm(&mut self, end: u32) {
-        let due = self.sessions.ends[end as usize].due;
-        let entry = self.core.schedule(due, What::Resend { end });
-        self.sessions.ends[end as usize].alarm = Some((due, entry));
+    fn schedule_retransmit_timer(&mut self, endpoint: u32) {
+        let due = self.sessions.endpoints[endpoint as usize].due;
+        let entry = self.core.schedule(due, Scheduled::Retransmit { endpoint });
+        self.sessions.endpoints[endpoint as usize].timer = Some((due, entry));
     }
 
     /// Handles an endpoint's timer. If no acknowledgement arrived in time, retransmits all
     /// unacknowledged segments and doubles the timeout, or ends the session if it has timed out.
-    pub(super) fn resend(&mut self, end: u32, entry: u64) {
-        let (now, limit) = (self.core.now, self.sessions.table.session_timeout);
-        let state = &mut self.sessions.ends[end as usize];
-        if state.alarm.take_if(|(_, alarm)| *alarm == entry).is_none() {
+    pub(super) fn on_retransmit_timer(&mut self, endpoint: u32, entry: u64) {
+        let (now, limit) = (self.core.now, self.sessions.config.session_timeout);
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        if state.timer.take_if(|(_, sequence)| *sequence == entry).is_none() {
             return;
         }
         let Some(oldest) = state.unacknowledged.front() else { return };
         if state.due > now {
-            return self.set_alarm(end);
+            return self.schedule_retransmit_timer(endpoint);
         }
         let cause = oldest.sent_by;
-        if now.since(state.since) >= limit {
-            return self.end_session(end, cause);
+        if now.since(state.waiting_since) >= limit {
+            return self.end_session(endpoint, cause);
         }
-        state.wait = (state.wait * 2).min(limit);
-        let (own, peer) = (state.own, state.peer);
-        let (first, count) = (state.first, state.unacknowledged.len() as u64);
-        let text = self.core.watched.then(|| {
+        state.retransmit_timeout = (state.retransmit_timeout * 2).min(limit);
+        let (owner, peer) = (state.owner, state.peer);
+        let (first, count) = (state.first_unacknowledged, state.unacknowledged.len() as u64);
+        let text = self.core.text_enabled.then(|| {
             let peer = self.core.roster.name(peer);
             format!("sends {count} to {peer} again").into_boxed_str()
         });
-        self.core.emit(Some(own), EventKind::Resend { to: peer }, cause, (peer.raw(), count), text);
-        (first..first + count).for_each(|number| self.transmit(end, number));
-        self.wait_for_acknowledgement(end);
+        self.core.emit(
+            Some(owner),
+            EventKind::Resend { to: peer },
+            cause,
+            (peer.raw(), count),
+            text,
+        );
+        (first..first + count).for_each(|number| self.transmit_segment(endpoint, number));
+        self.restart_retransmit_timer(endpoint);
     }
 
     /// Ends an endpoint's session, discards its buffered segments and notifies its owner.
-    fn end_session(&mut self, end: u32, cause: EventId) {
-        let state = &mut self.sessions.ends[end as usize];
-        self.core.stats.lost += state.undelivered();
-        let (own, peer, has_sent) = (state.own, state.peer, state.has_sent());
-        state.leave();
-        if !own.is_client() {
-            if !has_sent && self.forgets_session(own, peer) {
+    fn end_session(&mut self, endpoint: u32, cause: EventId) {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        self.core.stats.lost += state.undelivered_count();
+        let (owner, peer, has_sent) = (state.owner, state.peer, state.has_sent());
+        state.leave_session();
+        if !owner.is_client() {
+            if !has_sent && self.cancel_session_up_notification(owner, peer) {
                 return;
             }
-            self.sessions.ends[end as usize].untold += 1;
+            self.sessions.endpoints[endpoint as usize].unreported_closes += 1;
         }
-        self.announce_session(own, peer, Session::Down, cause);
+        self.notify_session_change(owner, peer, Session::Down, cause);
     }
 
     /// Removes the session-up notification from a node's inbox if it is the last queued input from
     /// `peer`, and returns true if it did. The node then never learns of the ended session. This
     /// bounds a stalled node's inbox, however often peers reconnect.
-    fn forgets_session(&mut self, own: NodeId, peer: NodeId) -> bool {
-        let inbox = &self.core.nodes[own.index()].inbox;
+    fn cancel_session_up_notification(&mut self, owner: NodeId, peer: NodeId) -> bool {
+        let inbox = &self.core.nodes[owner.index()].inbox;
         let last = inbox.iter().rposition(|waiting| match waiting {
-            Waiting::Message { envelope } => self.messages.get(*envelope).from == peer,
-            Waiting::Session { peer: other, .. } => *other == peer,
-            Waiting::Timer { .. } | Waiting::Synced(_) => false,
+            QueuedInput::Message { envelope } => self.messages.get(*envelope).from == peer,
+            QueuedInput::Session { peer: other, .. } => *other == peer,
+            QueuedInput::Timer { .. } | QueuedInput::Synced(_) => false,
         });
-        let up =
-            |place: &usize| matches!(inbox[*place], Waiting::Session { session: Session::Up, .. });
-        let Some(place) = last.filter(up) else { return false };
-        let state = &mut self.core.nodes[own.index()];
-        state.inbox.remove(place);
-        state.look_at_leisure();
+        let up = |index: &usize| {
+            matches!(inbox[*index], QueuedInput::Session { session: Session::Up, .. })
+        };
+        let Some(index) = last.filter(up) else { return false };
+        let state = &mut self.core.nodes[owner.index()];
+        state.inbox.remove(index);
+        state.update_fast_path();
         true
     }
 
     /// Notifies a participant that a session went up or down. A node is notified through its inbox,
     /// and a client immediately.
-    fn announce_session(&mut self, own: NodeId, peer: NodeId, session: Session, cause: EventId) {
-        if own.is_client() {
-            self.session_event(own, peer, session, cause);
+    fn notify_session_change(
+        &mut self,
+        owner: NodeId,
+        peer: NodeId,
+        session: Session,
+        cause: EventId,
+    ) {
+        if owner.is_client() {
+            self.emit_session_event(owner, peer, session, cause);
             return;
         }
-        self.core.await_node(own.index(), Waiting::Session { peer, session, cause });
+        self.core.enqueue_input(owner.index(), QueuedInput::Session { peer, session, cause });
     }
 
     /// Runs a node's handler for a session that went up or down.
@@ -355,46 +392,46 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         session: Session,
         cause: EventId,
     ) {
-        let own = NodeId::node(node as u32);
+        let owner = NodeId::node(node as u32);
         if session == Session::Down {
-            let end = self.sessions.end(own, peer);
-            let state = &mut self.sessions.ends[end as usize];
-            state.untold = state.untold.saturating_sub(1);
+            let endpoint = self.sessions.get_or_create_endpoint(owner, peer);
+            let state = &mut self.sessions.endpoints[endpoint as usize];
+            state.unreported_closes = state.unreported_closes.saturating_sub(1);
         }
-        if self.core.progress.records() {
-            self.note_turn(own, "gets a session event", false);
+        if self.core.progress.is_recording() {
+            self.record_action(owner, "gets a session event", false);
         }
-        let event = self.session_event(own, peer, session, cause);
-        self.handle(node, Input::Session { peer, session }, event);
+        let event = self.emit_session_event(owner, peer, session, cause);
+        self.handle_input(node, Input::Session { peer, session }, event);
         let state = &mut self.core.nodes[node];
         if session == Session::Up && state.up {
-            state.seat.met.insert(peer);
+            state.env.session_peers.insert(peer);
         }
     }
 
-    fn session_event(
+    fn emit_session_event(
         &mut self,
-        own: NodeId,
+        owner: NodeId,
         peer: NodeId,
         session: Session,
         cause: EventId,
     ) -> EventId {
-        let text = self.core.watched.then(|| {
+        let text = self.core.text_enabled.then(|| {
             let up = if session == Session::Up { "up" } else { "down" };
             format!("session with {} is {up}", self.core.roster.name(peer)).into_boxed_str()
         });
         let kind = EventKind::Session { peer, session };
-        self.core.emit(Some(own), kind, cause, (peer.raw(), session), text)
+        self.core.emit(Some(owner), kind, cause, (peer.raw(), session), text)
     }
 
     /// Discards all sessions of a crashed node.
-    pub(super) fn forget_sessions(&mut self, node: NodeId) {
-        for end in self.sessions.ends_of(node) {
-            let state = &mut self.sessions.ends[end as usize];
-            self.core.stats.lost += state.undelivered();
-            state.leave();
-            state.untold = 0;
+    pub(super) fn discard_sessions(&mut self, node: NodeId) {
+        for endpoint in self.sessions.endpoints_of(node) {
+            let state = &mut self.sessions.endpoints[endpoint as usize];
+            self.core.stats.lost += state.undelivered_count();
+            state.leave_session();
+            state.unreported_closes = 0;
         }
-        self.sessions.pushed_back.remove(&node);
+        self.sessions.backpressured.remove(&node);
     }
 }

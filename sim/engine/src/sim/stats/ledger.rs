@@ -1,57 +1,57 @@
 //! Takes snapshots of a run's counters at predetermined times: at the end of each window and phase,
 //! and when a bound starts to apply. Between snapshots, counting costs a single addition.
 
-use super::over_time::Windowed;
-use super::phases::Phases;
-use super::windows::{Window, Windows};
-use super::{Made, Stats, Sums};
-use crate::derived::{Derived, Formula, Quantity, built_in};
+use super::over_time::TimeSeriesBuilder;
+use super::phases::PhaseRecorder;
+use super::windows::{BoundWindow, BoundWindows};
+use super::{DerivedValue, Stats, Totals};
+use crate::derived::{DerivedMeasure, Formula, Quantity, built_in_measures};
 use crate::ids::{NodeId, Time};
 use crate::misuse::blame_protocol;
 use crate::plan::Plan;
-use crate::protocol::{Declared, Measure};
+use crate::protocol::{Measure, ProtocolConstants};
 use crate::scenario::roster::Roster;
 
 /// Aggregates a run's statistics by time window, by phase and by bound.
 #[derive(Debug)]
-pub(crate) struct Ledger {
-    windows: Windows,
-    phases: Phases,
-    windowed: Windowed,
+pub(crate) struct StatsAggregator {
+    windows: BoundWindows,
+    phases: PhaseRecorder,
+    time_series: TimeSeriesBuilder,
     /// The latest snapshot. Its allocation is reused.
-    sums: Sums,
+    totals: Totals,
     /// Time of the next snapshot.
     next: Time,
     declared: &'static [Measure],
-    derived: Vec<Derived>,
+    derived: Vec<DerivedMeasure>,
     /// Number of initial cluster members.
     nodes: u32,
 }
 
-impl Ledger {
+impl StatsAggregator {
     pub(in crate::sim) fn new(
         plan: &Plan,
         roster: &Roster,
         stats: &Stats,
-        &Declared { measures: declared, derived, .. }: &Declared,
-    ) -> Ledger {
-        let sums = Sums::of(stats);
-        let own = |name: &str| derived.iter().any(|one| one.name == name);
-        let rest = built_in(plan.cluster.clients > 0).filter(|built_in| {
-            !own(built_in.name) && declared.iter().all(|one| one.name != built_in.name)
+        &ProtocolConstants { measures: declared, derived, .. }: &ProtocolConstants,
+    ) -> StatsAggregator {
+        let totals = Totals::from_stats(stats);
+        let own = |name: &str| derived.iter().any(|measure| measure.name == name);
+        let rest = built_in_measures(plan.cluster.clients > 0).filter(|built_in| {
+            !own(built_in.name) && declared.iter().all(|measure| measure.name != built_in.name)
         });
-        let mut ledger = Ledger {
-            windows: Windows::new(plan),
-            phases: Phases::new(plan, &sums),
-            windowed: Windowed::new(plan.scenario.duration, stats, &sums),
-            sums,
+        let mut aggregator = StatsAggregator {
+            windows: BoundWindows::new(plan),
+            phases: PhaseRecorder::new(plan, &totals),
+            time_series: TimeSeriesBuilder::new(plan.scenario.duration, stats, &totals),
+            totals,
             next: Time::ZERO,
             declared,
             derived: derived.iter().copied().chain(rest).collect(),
-            nodes: roster.founder_count(),
+            nodes: roster.initial_member_count(),
         };
-        ledger.write_down(Time::ZERO, stats);
-        ledger
+        aggregator.take_snapshot(Time::ZERO, stats);
+        aggregator
     }
 
     /// Returns true if a snapshot must be taken before the next event runs.
@@ -62,50 +62,50 @@ impl Ledger {
 
     /// Takes a snapshot, and opens or closes the windows and phases that are due.
     #[cold]
-    pub(in crate::sim) fn write_down(&mut self, now: Time, stats: &Stats) {
-        self.sums.write(stats);
-        self.windows.open_at(now, &self.sums);
-        self.phases.turn(now, &self.sums);
-        self.windowed.turn(now, &self.sums);
-        self.look_ahead();
+    pub(in crate::sim) fn take_snapshot(&mut self, now: Time, stats: &Stats) {
+        self.totals.update_from(stats);
+        self.windows.open_due_windows(now, &self.totals);
+        self.phases.advance_to(now, &self.totals);
+        self.time_series.advance_to(now, &self.totals);
+        self.update_next_snapshot_time();
     }
 
-    fn look_ahead(&mut self) {
-        let next = [self.windows.next(), self.phases.next(), self.windowed.next];
+    fn update_next_snapshot_time(&mut self) {
+        let next = [self.windows.next_opening(), self.phases.next_start(), self.time_series.next];
         self.next = next.into_iter().flatten().min().unwrap_or(Time::MAX);
     }
 
     /// Schedules the opening of the bound windows that start after `fault` ends.
-    pub(in crate::sim) fn ended(&mut self, fault: &str, now: Time) {
-        self.windows.ended(fault, now);
-        self.look_ahead();
+    pub(in crate::sim) fn on_fault_ended(&mut self, fault: &str, now: Time) {
+        self.windows.on_fault_ended(fault, now);
+        self.update_next_snapshot_time();
     }
 
-    pub(in crate::sim) fn count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
-        self.windows.count(node, measure, by);
+    pub(in crate::sim) fn record_count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
+        self.windows.record_count(node, measure, by);
     }
 
     /// Records a sample of the declared measure at `index`.
-    pub(in crate::sim) fn sample(&mut self, node: Option<NodeId>, index: usize, value: u64) {
-        self.windows.sample(node, self.declared[index].name, value);
-        self.windowed.sample(index, value);
+    pub(in crate::sim) fn record_sample(&mut self, node: Option<NodeId>, index: usize, value: u64) {
+        self.windows.record_sample(node, self.declared[index].name, value);
+        self.time_series.sample(index, value);
         if let Some(phase) = self.phases.current() {
             phase.samples[index].add(value);
         }
     }
 
     /// Records the latency of a successful operation.
-    pub(in crate::sim) fn latency(&mut self, nanos: u64) {
-        self.windows.sample(None, "latency", nanos);
-        self.windowed.latency(nanos);
+    pub(in crate::sim) fn record_latency(&mut self, nanos: u64) {
+        self.windows.record_sample(None, "latency", nanos);
+        self.time_series.record_latency(nanos);
         if let Some(phase) = self.phases.current() {
             phase.latency.add(nanos);
         }
     }
 
     /// Returns the window over which a measure's bound is checked.
-    pub(crate) fn window(&self, measure: &str) -> Option<&Window> {
-        self.windows.of(measure)
+    pub(crate) fn window(&self, measure: &str) -> Option<&BoundWindow> {
+        self.windows.for_measure(measure)
     }
 
     /// Returns the formula of a derived measure, or `None` if the measure is not derived.
@@ -115,21 +115,32 @@ impl Ledger {
 
     /// Returns the totals since a measure's window opened and the opening time, or `None` if it has
     /// not opened.
-    pub(crate) fn since_open(&self, measure: &str, stats: &Stats) -> Option<(Sums, Time)> {
-        let window = self.windows.of(measure)?;
+    pub(crate) fn totals_since_window_opened(
+        &self,
+        measure: &str,
+        stats: &Stats,
+    ) -> Option<(Totals, Time)> {
+        let window = self.windows.for_measure(measure)?;
         let base = window.base.as_ref()?;
-        let mut sums = Sums::of(stats);
-        sums.take_away(base);
-        Some((sums, window.opens.unwrap_or(Time::ZERO)))
+        let mut totals = Totals::from_stats(stats);
+        totals.subtract(base);
+        Some((totals, window.opens.unwrap_or(Time::ZERO)))
     }
 
     /// Evaluates a derived measure's formula on the totals of a time interval.
-    pub(crate) fn value(&self, formula: Formula, sums: &Sums, part: [Time; 2]) -> Option<Quantity> {
-        let [from, until] = part;
+    pub(crate) fn evaluate_formula(
+        &self,
+        formula: Formula,
+        totals: &Totals,
+        interval: [Time; 2],
+    ) -> Option<Quantity> {
+        let [from, until] = interval;
         let count = |name: &str| {
-            let found = sums.named(name, self.declared);
+            let found = totals.count_by_name(name, self.declared);
             found.unwrap_or_else(|| {
-                blame_protocol(|| panic!("a derived measure uses `{name}`, which is not a known counter"))
+                blame_protocol(|| {
+                    panic!("a derived measure uses `{name}`, which is not a known counter")
+                })
             })
         };
         formula.value(count, until.since(from), self.nodes)
@@ -137,38 +148,41 @@ impl Ledger {
 
     /// Returns the final statistics of a run that ended at `end`, including derived measures,
     /// phases and time series.
-    pub(in crate::sim) fn balance(
+    pub(in crate::sim) fn finish_stats(
         &mut self,
         (stats, plan, roster): (&Stats, &Plan, &Roster),
         end: Time,
     ) -> Stats {
-        let sums = Sums::of(stats);
-        let over_time = self.windowed.finish(end, &sums);
-        let judged = |measure: &Derived| {
-            let (sums, opens) = self.since_open(measure.name, stats)?;
-            self.value(measure.formula, &sums, [opens, end.max(opens)])
+        let totals = Totals::from_stats(stats);
+        let over_time = self.time_series.finish(end, &totals);
+        let value_in_window = |measure: &DerivedMeasure| {
+            let (totals, opens) = self.totals_since_window_opened(measure.name, stats)?;
+            self.evaluate_formula(measure.formula, &totals, [opens, end.max(opens)])
         };
-        let made = |measure: &Derived| Made {
+        let derived_value = |measure: &DerivedMeasure| DerivedValue {
             name: measure.name.to_string(),
-            whole: self.value(measure.formula, &sums, [Time::ZERO, end]),
-            judged: judged(measure),
+            whole: self.evaluate_formula(measure.formula, &totals, [Time::ZERO, end]),
+            judged: value_in_window(measure),
             asked: plan.measures.contains_key(measure.name),
         };
-        let mut phases = self.phases.finished(end, &sums);
+        let mut phases = self.phases.final_stats(end, &totals);
         for phase in &mut phases {
-            let part = [phase.from, phase.until];
-            let value = |measure: &Derived| self.value(measure.formula, &phase.sums, part);
+            let interval = [phase.from, phase.until];
+            let value = |measure: &DerivedMeasure| {
+                self.evaluate_formula(measure.formula, &phase.sums, interval)
+            };
             phase.derived = self.derived.iter().map(value).collect();
         }
         let mut all = Stats {
-            derived: self.derived.iter().map(made).collect(),
+            derived: self.derived.iter().map(derived_value).collect(),
             phases,
             over_time,
             ..stats.clone()
         };
         for reported in &mut all.measures {
-            let window = self.windows.of(&reported.name).filter(|window| window.by.is_some());
-            reported.by = window.map(|window| window.parts(roster)).unwrap_or_default();
+            let window =
+                self.windows.for_measure(&reported.name).filter(|window| window.by.is_some());
+            reported.by = window.map(|window| window.breakdown(roster)).unwrap_or_default();
         }
         all
     }

@@ -8,10 +8,10 @@ mod phases;
 mod sums;
 mod windows;
 
-pub(crate) use ledger::Ledger;
-pub use over_time::{Brief, OverTime, Track};
-pub use phases::{InPhase, PhaseStats};
-pub use sums::Sums;
+pub(crate) use ledger::StatsAggregator;
+pub use over_time::{MeasureSeries, SampleSummary, TimeSeries};
+pub use phases::{PhaseStats, PhaseValue};
+pub use sums::Totals;
 pub use windows::Tally;
 
 use crate::derived::Quantity;
@@ -54,17 +54,17 @@ pub struct Stats {
     /// Latency of successful operations, in nanoseconds of simulated time.
     pub latency: Distribution,
     /// The counts and samples that nodes and monitors reported, one entry per declared measure.
-    pub measures: Vec<Reported>,
+    pub measures: Vec<MeasureStats>,
     /// The values of derived measures. Empty until the run ends.
     #[serde(default)]
-    pub derived: Vec<Made>,
+    pub derived: Vec<DerivedValue>,
     /// Statistics for each of the `[[workload.phases]]`. Empty until the run ends, or if there are
     /// no phases.
     #[serde(default)]
     pub phases: Vec<PhaseStats>,
     /// Statistics over equal-length time windows. Empty until the run ends.
     #[serde(default)]
-    pub over_time: OverTime,
+    pub over_time: TimeSeries,
     /// Counts of generated operations, indexed by the model's operation kind. Operations listed
     /// explicitly in the plan have no kind and are not counted here.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -91,7 +91,7 @@ pub struct KindStats {
 
 /// The count and samples reported for one of the protocol's measures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reported {
+pub struct MeasureStats {
     /// The measure's name.
     pub name: String,
     /// Whether the samples are durations in nanoseconds.
@@ -108,7 +108,7 @@ pub struct Reported {
 
 /// The value of a measure that is derived from counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Made {
+pub struct DerivedValue {
     /// The measure's name.
     pub name: String,
     /// The value over the whole run, or `None` if the denominator was zero.
@@ -121,18 +121,18 @@ pub struct Made {
 
 impl Stats {
     pub(super) fn new(measures: &[Measure]) -> Stats {
-        let reported = |measure: &Measure| Reported {
+        let measure_stats = |measure: &Measure| MeasureStats {
             name: measure.name.to_string(),
             time: measure.unit == Unit::Span,
             count: 0,
             samples: Distribution::default(),
             by: Vec::new(),
         };
-        Stats { measures: measures.iter().map(reported).collect(), ..Stats::default() }
+        Stats { measures: measures.iter().map(measure_stats).collect(), ..Stats::default() }
     }
 
     /// Returns the counts for the operation kind at `index`, creating them if needed.
-    pub(super) fn kind(&mut self, index: usize) -> &mut KindStats {
+    pub(super) fn kind_stats_mut(&mut self, index: usize) -> &mut KindStats {
         if self.kinds.len() <= index {
             self.kinds.resize(index + 1, KindStats::default());
         }
@@ -141,19 +141,19 @@ impl Stats {
 
     /// Adds `by` to a measure's count.
     pub(super) fn count(&mut self, measure: &str, by: u64) {
-        let index = self.index(measure);
+        let index = self.measure_index(measure);
         self.measures[index].count += by;
     }
 
     /// Records a sample and returns the index of its measure.
     pub(super) fn sample(&mut self, measure: &str, value: u64) -> usize {
-        let index = self.index(measure);
+        let index = self.measure_index(measure);
         self.measures[index].samples.add(value);
         index
     }
 
-    fn index(&self, measure: &str) -> usize {
-        let found = self.measures.iter().position(|reported| reported.name == measure);
+    fn measure_index(&self, measure: &str) -> usize {
+        let found = self.measures.iter().position(|measure_stats| measure_stats.name == measure);
         found.unwrap_or_else(|| {
             blame_protocol(|| panic!("the protocol does not declare `{measure}` in MEASURES"))
         })

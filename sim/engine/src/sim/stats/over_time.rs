@@ -2,7 +2,7 @@
 //!
 //! Invariant: there are at most 100 windows, and their storage is allocated up front.
 
-use super::{Stats, Sums};
+use super::{Stats, Totals};
 use crate::ids::Time;
 use crate::measure::Distribution;
 use crate::units::Span;
@@ -13,7 +13,7 @@ const WINDOWS: u64 = 100;
 
 /// Time series of a run's statistics, with one element per window.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OverTime {
+pub struct TimeSeries {
     /// The length of each window. The last window may be shorter.
     pub window: Span,
     /// Number of operations that clients invoked in each window.
@@ -34,26 +34,26 @@ pub struct OverTime {
     /// nanoseconds.
     pub latency: Vec<[u64; 4]>,
     /// One time series per declared measure.
-    pub measures: Vec<Track>,
+    pub measures: Vec<MeasureSeries>,
 }
 
-impl OverTime {
-    fn pass(&mut self) {
-        let OverTime { window: _, called, ok, good, failed, unknown, retries, sent, .. } = self;
+impl TimeSeries {
+    fn push_empty_window(&mut self) {
+        let TimeSeries { window: _, called, ok, good, failed, unknown, retries, sent, .. } = self;
         for counts in [called, ok, good, failed, unknown, retries, sent] {
             counts.push(0);
         }
         self.latency.push([0; 4]);
-        for track in &mut self.measures {
-            track.counts.push(0);
-            track.samples.push(Brief::default());
+        for series in &mut self.measures {
+            series.counts.push(0);
+            series.samples.push(SampleSummary::default());
         }
     }
 }
 
 /// The time series of one declared measure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Track {
+pub struct MeasureSeries {
     /// The measure's name.
     pub name: String,
     /// Whether the samples are durations in nanoseconds.
@@ -61,12 +61,12 @@ pub struct Track {
     /// The count in each window.
     pub counts: Vec<u64>,
     /// A summary of the samples in each window.
-    pub samples: Vec<Brief>,
+    pub samples: Vec<SampleSummary>,
 }
 
 /// The count, sum and maximum of a set of samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Brief {
+pub struct SampleSummary {
     /// The number of samples.
     pub count: u64,
     /// The sum of the samples.
@@ -75,7 +75,7 @@ pub struct Brief {
     pub max: u64,
 }
 
-impl Brief {
+impl SampleSummary {
     fn add(&mut self, sample: u64) {
         self.count += 1;
         self.sum = self.sum.saturating_add(sample);
@@ -85,52 +85,52 @@ impl Brief {
 
 /// Builds the time series while a run is in progress.
 #[derive(Debug)]
-pub(super) struct Windowed {
-    done: OverTime,
+pub(super) struct TimeSeriesBuilder {
+    done: TimeSeries,
     end: Time,
     /// End time of the current window, or `None` if it is the last window.
     pub(super) next: Option<Time>,
     /// The totals at the start of the current window.
-    began: Sums,
+    start_totals: Totals,
     latency: Distribution,
-    samples: Vec<Brief>,
+    samples: Vec<SampleSummary>,
 }
 
-impl Windowed {
-    pub(super) fn new(duration: Span, stats: &Stats, sums: &Sums) -> Windowed {
+impl TimeSeriesBuilder {
+    pub(super) fn new(duration: Span, stats: &Stats, totals: &Totals) -> TimeSeriesBuilder {
         let window = Span::nanos(duration.as_nanos().div_ceil(WINDOWS).max(1));
-        let room = || Vec::with_capacity(WINDOWS as usize);
-        let track = |measure: &super::Reported| Track {
+        let preallocated = || Vec::with_capacity(WINDOWS as usize);
+        let series = |measure: &super::MeasureStats| MeasureSeries {
             name: measure.name.clone(),
             time: measure.time,
-            counts: room(),
+            counts: preallocated(),
             samples: Vec::with_capacity(WINDOWS as usize),
         };
-        let done = OverTime {
+        let done = TimeSeries {
             window,
-            called: room(),
-            ok: room(),
-            good: room(),
-            failed: room(),
-            unknown: room(),
-            retries: room(),
-            sent: room(),
+            called: preallocated(),
+            ok: preallocated(),
+            good: preallocated(),
+            failed: preallocated(),
+            unknown: preallocated(),
+            retries: preallocated(),
+            sent: preallocated(),
             latency: Vec::with_capacity(WINDOWS as usize),
-            measures: stats.measures.iter().map(track).collect(),
+            measures: stats.measures.iter().map(series).collect(),
         };
-        let mut windowed = Windowed {
+        let mut builder = TimeSeriesBuilder {
             done,
             end: Time::ZERO + duration,
             next: None,
-            began: sums.clone(),
+            start_totals: totals.clone(),
             latency: Distribution::default(),
-            samples: vec![Brief::default(); sums.counts.len()],
+            samples: vec![SampleSummary::default(); totals.counts.len()],
         };
-        windowed.next = windowed.end_of_next();
-        windowed
+        builder.next = builder.current_window_end();
+        builder
     }
 
-    pub(super) fn latency(&mut self, nanos: u64) {
+    pub(super) fn record_latency(&mut self, nanos: u64) {
         self.latency.add(nanos);
     }
 
@@ -139,49 +139,49 @@ impl Windowed {
     }
 
     /// Closes every window that ends at or before `now`.
-    pub(super) fn turn(&mut self, now: Time, sums: &Sums) {
+    pub(super) fn advance_to(&mut self, now: Time, totals: &Totals) {
         if self.next.is_some_and(|end| end <= now) {
-            self.end(sums);
-            self.next = self.end_of_next();
+            self.close_window(totals);
+            self.next = self.current_window_end();
         }
         // Any further windows that have elapsed are empty.
         while self.next.is_some_and(|end| end <= now) {
-            self.done.pass();
-            self.next = self.end_of_next();
+            self.done.push_empty_window();
+            self.next = self.current_window_end();
         }
     }
 
     /// Returns the end time of the current window, or `None` if it lasts until the end of the run.
-    fn end_of_next(&self) -> Option<Time> {
+    fn current_window_end(&self) -> Option<Time> {
         let after = self.done.window * (self.done.sent.len() as u64 + 1);
         Some(Time::ZERO + after).filter(|end| *end < self.end)
     }
 
-    fn end(&mut self, sums: &Sums) {
-        let Windowed { done, began, .. } = self;
-        done.called.push(sums.called - began.called);
-        done.ok.push(sums.ok - began.ok);
-        done.good.push(sums.good - began.good);
-        done.failed.push(sums.failed - began.failed);
-        done.unknown.push(sums.unknown - began.unknown);
-        done.retries.push(sums.retries - began.retries);
-        done.sent.push(sums.sent - began.sent);
+    fn close_window(&mut self, totals: &Totals) {
+        let TimeSeriesBuilder { done, start_totals, .. } = self;
+        done.called.push(totals.called - start_totals.called);
+        done.ok.push(totals.ok - start_totals.ok);
+        done.good.push(totals.good - start_totals.good);
+        done.failed.push(totals.failed - start_totals.failed);
+        done.unknown.push(totals.unknown - start_totals.unknown);
+        done.retries.push(totals.retries - start_totals.retries);
+        done.sent.push(totals.sent - start_totals.sent);
         let latency = std::mem::take(&mut self.latency);
         let quantile = |per_mille| latency.quantile(per_mille).unwrap_or(0);
         done.latency.push([latency.count(), quantile(500), quantile(990), quantile(1000)]);
-        let counts = sums.counts.iter().zip(&began.counts).zip(&mut self.samples);
-        for (track, ((now, before), brief)) in done.measures.iter_mut().zip(counts) {
-            track.counts.push(now - before);
-            track.samples.push(std::mem::take(brief));
+        let counts = totals.counts.iter().zip(&start_totals.counts).zip(&mut self.samples);
+        for (series, ((now, before), summary)) in done.measures.iter_mut().zip(counts) {
+            series.counts.push(now - before);
+            series.samples.push(std::mem::take(summary));
         }
-        sums.copy_to(began);
+        totals.copy_to(start_totals);
     }
 
     /// Closes the current window at the end of the run and returns the time series.
-    pub(super) fn finish(&mut self, end: Time, sums: &Sums) -> OverTime {
-        let begun = Time::ZERO + self.done.window * self.done.sent.len() as u64;
-        if begun < end {
-            self.end(sums);
+    pub(super) fn finish(&mut self, end: Time, totals: &Totals) -> TimeSeries {
+        let window_start = Time::ZERO + self.done.window * self.done.sent.len() as u64;
+        if window_start < end {
+            self.close_window(totals);
         }
         self.next = None;
         std::mem::take(&mut self.done)

@@ -4,7 +4,7 @@
 //! Invariant: the intervals are contiguous, and an operation is attributed to the interval in which
 //! it ends.
 
-use super::Sums;
+use super::Totals;
 use crate::ids::Time;
 use crate::measure::Distribution;
 use crate::plan::Plan;
@@ -20,39 +20,39 @@ pub struct PhaseStats {
     /// The end time of the phase.
     pub until: Time,
     /// The counts accumulated during the phase.
-    pub sums: Sums,
+    pub sums: Totals,
     /// Latency of the operations that succeeded during the phase, in nanoseconds.
     pub latency: Distribution,
     /// The samples recorded during the phase, one distribution per declared measure.
     pub samples: Vec<Distribution>,
     /// The values of derived measures, in the order of [`Stats::derived`](super::Stats::derived).
-    pub derived: Vec<InPhase>,
+    pub derived: Vec<PhaseValue>,
 }
 
 /// The value of a derived measure in one phase, or `None` if the denominator was zero.
-pub type InPhase = Option<crate::derived::Quantity>;
+pub type PhaseValue = Option<crate::derived::Quantity>;
 
 /// Collects per-phase statistics while a run is in progress.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Phases {
-    parts: Vec<PhaseStats>,
+pub(super) struct PhaseRecorder {
+    intervals: Vec<PhaseStats>,
     /// Number of intervals that have started.
-    begun: usize,
+    started: usize,
 }
 
-impl Phases {
-    pub(super) fn new(plan: &Plan, sums: &Sums) -> Phases {
+impl PhaseRecorder {
+    pub(super) fn new(plan: &Plan, totals: &Totals) -> PhaseRecorder {
         let end = Time::ZERO + plan.scenario.duration;
-        let mut parts: Vec<PhaseStats> = Vec::new();
-        let mut part = |name: String, from: Time, until: Time| {
+        let mut intervals: Vec<PhaseStats> = Vec::new();
+        let mut add_interval = |name: String, from: Time, until: Time| {
             if from < until {
-                parts.push(PhaseStats {
+                intervals.push(PhaseStats {
                     name,
                     from,
                     until,
-                    sums: sums.clone(),
+                    sums: totals.clone(),
                     latency: Distribution::default(),
-                    samples: vec![Distribution::default(); sums.counts.len()],
+                    samples: vec![Distribution::default(); totals.counts.len()],
                     derived: Vec::new(),
                 });
             }
@@ -61,54 +61,54 @@ impl Phases {
         for phase in &plan.workload.phases {
             let (from, until) = (Time::ZERO + phase.at, Time::ZERO + phase.at + phase.lasts);
             match last {
-                None => part(format!("before {}", phase.name), Time::ZERO, from),
-                Some((name, ended)) => part(format!("after {name}"), ended, from),
+                None => add_interval(format!("before {}", phase.name), Time::ZERO, from),
+                Some((name, ended)) => add_interval(format!("after {name}"), ended, from),
             }
-            part(phase.name.clone(), from, until);
+            add_interval(phase.name.clone(), from, until);
             last = Some((&phase.name, until));
         }
         if let Some((name, ended)) = last {
-            part(format!("after {name}"), ended, end);
+            add_interval(format!("after {name}"), ended, end);
         }
-        Phases { parts, begun: 0 }
+        PhaseRecorder { intervals, started: 0 }
     }
 
     /// Returns the start time of the next interval.
-    pub(super) fn next(&self) -> Option<Time> {
-        self.parts.get(self.begun).map(|part| part.from)
+    pub(super) fn next_start(&self) -> Option<Time> {
+        self.intervals.get(self.started).map(|interval| interval.from)
     }
 
     /// Starts every interval that is due by `now`, closing the previous one.
-    pub(super) fn turn(&mut self, now: Time, sums: &Sums) {
-        while self.next().is_some_and(|from| from <= now) {
-            self.end(sums);
-            sums.copy_to(&mut self.parts[self.begun].sums);
-            self.begun += 1;
+    pub(super) fn advance_to(&mut self, now: Time, totals: &Totals) {
+        while self.next_start().is_some_and(|from| from <= now) {
+            self.close_current(totals);
+            totals.copy_to(&mut self.intervals[self.started].sums);
+            self.started += 1;
         }
     }
 
     /// Closes the current interval by replacing its starting totals with the counts accumulated
     /// since then.
-    fn end(&mut self, sums: &Sums) {
-        if let Some(part) = self.current() {
-            let began = part.sums.clone();
-            sums.copy_to(&mut part.sums);
-            part.sums.take_away(&began);
+    fn close_current(&mut self, totals: &Totals) {
+        if let Some(interval) = self.current() {
+            let start_totals = interval.sums.clone();
+            totals.copy_to(&mut interval.sums);
+            interval.sums.subtract(&start_totals);
         }
     }
 
     pub(super) fn current(&mut self) -> Option<&mut PhaseStats> {
-        self.parts[..self.begun].last_mut()
+        self.intervals[..self.started].last_mut()
     }
 
     /// Returns the statistics of every interval that started, for a run that ended at `end`.
-    pub(super) fn finished(&self, end: Time, sums: &Sums) -> Vec<PhaseStats> {
+    pub(super) fn final_stats(&self, end: Time, totals: &Totals) -> Vec<PhaseStats> {
         let mut finished = self.clone();
-        finished.end(sums);
-        finished.parts.truncate(finished.begun);
-        if let Some(part) = finished.parts.last_mut() {
-            part.until = end.max(part.from);
+        finished.close_current(totals);
+        finished.intervals.truncate(finished.started);
+        if let Some(interval) = finished.intervals.last_mut() {
+            interval.until = end.max(interval.from);
         }
-        finished.parts
+        finished.intervals
     }
 }

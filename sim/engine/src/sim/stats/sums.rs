@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// Counter values up to a point in time, or over an interval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sums {
+pub struct Totals {
     /// Number of operations that clients invoked.
     pub called: u64,
     /// Number of operations that took effect.
@@ -28,15 +28,15 @@ pub struct Sums {
     pub counts: Vec<u64>,
 }
 
-impl Sums {
-    pub(super) fn of(stats: &Stats) -> Sums {
-        let mut sums = Sums { counts: vec![0; stats.measures.len()], ..Sums::default() };
-        sums.write(stats);
-        sums
+impl Totals {
+    pub(super) fn from_stats(stats: &Stats) -> Totals {
+        let mut totals = Totals { counts: vec![0; stats.measures.len()], ..Totals::default() };
+        totals.update_from(stats);
+        totals
     }
 
     /// Overwrites the totals with the current counter values.
-    pub(super) fn write(&mut self, stats: &Stats) {
+    pub(super) fn update_from(&mut self, stats: &Stats) {
         (self.called, self.retries) = (stats.called, stats.retries);
         (self.ok, self.good) = (stats.ok, stats.good);
         (self.failed, self.unknown) = (stats.failed, stats.unknown);
@@ -47,16 +47,16 @@ impl Sums {
     }
 
     /// Copies the totals into `other`, reusing its allocation.
-    pub(super) fn copy_to(&self, other: &mut Sums) {
-        let room = std::mem::take(&mut other.counts);
-        *other = Sums { counts: room, ..*self };
+    pub(super) fn copy_to(&self, other: &mut Totals) {
+        let buffer = std::mem::take(&mut other.counts);
+        *other = Totals { counts: buffer, ..*self };
         other.counts.clear();
         other.counts.extend_from_slice(&self.counts);
     }
 
     /// Subtracts an earlier snapshot, leaving the counts accumulated since that snapshot.
-    pub(super) fn take_away(&mut self, before: &Sums) {
-        let Sums { called, ok, good, failed, unknown, retries, sent, counts } = self;
+    pub(super) fn subtract(&mut self, before: &Totals) {
+        let Totals { called, ok, good, failed, unknown, retries, sent, counts } = self;
         let mine = [called, ok, good, failed, unknown, retries, sent];
         let theirs = [
             before.called,
@@ -73,7 +73,7 @@ impl Sums {
     }
 
     /// Returns the declared or built-in counter with the given name.
-    pub(crate) fn named(&self, name: &str, measures: &[Measure]) -> Option<u64> {
+    pub(crate) fn count_by_name(&self, name: &str, measures: &[Measure]) -> Option<u64> {
         if let Some(index) = measures.iter().position(|measure| measure.name == name) {
             return Some(self.counts[index]);
         }
@@ -97,8 +97,8 @@ mod tests {
     #[test]
     fn every_built_in_count_has_a_value() {
         for (name, _) in COUNTS {
-            assert_eq!(Sums::default().named(name, &[]), Some(0), "{name}");
+            assert_eq!(Totals::default().count_by_name(name, &[]), Some(0), "{name}");
         }
-        assert_eq!(Sums::default().named("else", &[]), None);
+        assert_eq!(Totals::default().count_by_name("else", &[]), None);
     }
 }

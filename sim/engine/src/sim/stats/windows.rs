@@ -3,12 +3,12 @@
 //!
 //! Invariant: a window records nothing until it opens.
 
-use super::Sums;
+use super::Totals;
 use crate::ids::{NodeId, Time};
 use crate::measure::Distribution;
 use crate::plan::Plan;
 use crate::scenario::roster::Roster;
-use crate::scenario::tables::{Bounds, By};
+use crate::scenario::tables::{Bounds, GroupBy};
 use crate::units::Span;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -24,25 +24,25 @@ pub struct Tally {
 
 /// The interval of a run over which one measure's bound is checked.
 #[derive(Clone, Debug)]
-pub(crate) struct Window {
+pub(crate) struct BoundWindow {
     measure: String,
     /// The phase or fault whose end opens the window, and the delay before it opens. If `None`, the
     /// window is open from the start.
     after: Option<(String, Span)>,
     pub(crate) opens: Option<Time>,
     /// The totals at the time the window opened, or `None` if it has not opened yet.
-    pub(super) base: Option<Sums>,
+    pub(super) base: Option<Totals>,
     pub(crate) samples: Distribution,
-    pub(crate) by: Option<By>,
+    pub(crate) by: Option<GroupBy>,
     nodes: BTreeMap<NodeId, Tally>,
 }
 
 /// One window for each measure listed in the plan, sorted by measure name.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Windows(Vec<Window>);
+pub(crate) struct BoundWindows(Vec<BoundWindow>);
 
-impl Windows {
-    pub(super) fn new(plan: &Plan) -> Windows {
+impl BoundWindows {
+    pub(super) fn new(plan: &Plan) -> BoundWindows {
         let phase_end = |name: &str| {
             let phase = plan.workload.phases.iter().find(|phase| phase.name == name)?;
             Some(Time::ZERO + phase.at + phase.lasts)
@@ -53,7 +53,7 @@ impl Windows {
                 None => Some(Time::ZERO),
                 Some(name) => phase_end(name).map(|end| end + within),
             };
-            Window {
+            BoundWindow {
                 measure: measure.clone(),
                 after: bounds.after.clone().map(|name| (name, within)),
                 opens,
@@ -63,11 +63,11 @@ impl Windows {
                 nodes: BTreeMap::new(),
             }
         };
-        Windows(plan.measures.iter().map(window).collect())
+        BoundWindows(plan.measures.iter().map(window).collect())
     }
 
     /// Sets the opening time of the windows that start after `fault` ends.
-    pub(super) fn ended(&mut self, fault: &str, now: Time) {
+    pub(super) fn on_fault_ended(&mut self, fault: &str, now: Time) {
         for window in &mut self.0 {
             if let Some((_, within)) = window.after.as_ref().filter(|(name, _)| name == fault) {
                 window.opens = Some(now + *within);
@@ -76,72 +76,75 @@ impl Windows {
     }
 
     /// Returns the earliest known opening time of the windows that are not open yet.
-    pub(super) fn next(&self) -> Option<Time> {
+    pub(super) fn next_opening(&self) -> Option<Time> {
         self.0.iter().filter(|window| window.base.is_none()).filter_map(|window| window.opens).min()
     }
 
     /// Opens every window that is due by `now`.
-    pub(super) fn open_at(&mut self, now: Time, sums: &Sums) {
+    pub(super) fn open_due_windows(&mut self, now: Time, totals: &Totals) {
         for window in &mut self.0 {
             if window.base.is_none() && window.opens.is_some_and(|opens| opens <= now) {
-                window.base = Some(sums.clone());
+                window.base = Some(totals.clone());
             }
         }
     }
 
-    pub(super) fn count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
+    pub(super) fn record_count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
         let Some(node) = node else { return };
-        let parted = |window: &&mut Window| window.by.is_some();
-        self.open(measure).filter(parted).for_each(|window| window.of_node(node).count += by);
+        let has_breakdown = |window: &&mut BoundWindow| window.by.is_some();
+        self.open_windows_mut(measure)
+            .filter(has_breakdown)
+            .for_each(|window| window.node_tally_mut(node).count += by);
     }
 
-    pub(super) fn sample(&mut self, node: Option<NodeId>, measure: &str, value: u64) {
-        for window in self.open(measure) {
+    pub(super) fn record_sample(&mut self, node: Option<NodeId>, measure: &str, value: u64) {
+        for window in self.open_windows_mut(measure) {
             window.samples.add(value);
             if let Some(node) = node.filter(|_| window.by.is_some()) {
-                window.of_node(node).samples.add(value);
+                window.node_tally_mut(node).samples.add(value);
             }
         }
     }
 
-    fn open(&mut self, measure: &str) -> impl Iterator<Item = &mut Window> {
-        let open = move |window: &&mut Window| window.measure == measure && window.base.is_some();
-        self.0.iter_mut().filter(open)
+    fn open_windows_mut(&mut self, measure: &str) -> impl Iterator<Item = &mut BoundWindow> {
+        let is_open =
+            move |window: &&mut BoundWindow| window.measure == measure && window.base.is_some();
+        self.0.iter_mut().filter(is_open)
     }
 
     /// Returns the window over which a measure's bound is checked.
-    pub(crate) fn of(&self, measure: &str) -> Option<&Window> {
+    pub(crate) fn for_measure(&self, measure: &str) -> Option<&BoundWindow> {
         self.0.iter().find(|window| window.measure == measure)
     }
 }
 
-impl Window {
-    fn of_node(&mut self, node: NodeId) -> &mut Tally {
+impl BoundWindow {
+    fn node_tally_mut(&mut self, node: NodeId) -> &mut Tally {
         self.nodes.entry(node).or_default()
     }
 
     /// Returns the tallies per node or per node kind. Includes every node of a kind if any node of
     /// that kind reported a value.
-    pub(crate) fn parts(&self, roster: &Roster) -> Vec<(String, Tally)> {
+    pub(crate) fn breakdown(&self, roster: &Roster) -> Vec<(String, Tally)> {
         let kinds: Vec<Option<usize>> = self.nodes.keys().map(|id| roster.kind_of(*id)).collect();
         let nodes = roster.nodes().filter(|id| kinds.contains(&roster.kind_of(*id)));
-        let mut parts: Vec<(String, Tally)> = Vec::new();
+        let mut breakdown: Vec<(String, Tally)> = Vec::new();
         for id in nodes {
             let tally = self.nodes.get(&id).cloned().unwrap_or_default();
             let kind = roster.kind_of(id).and_then(|kind| roster.kinds().nth(kind));
             let name = match (self.by, kind) {
-                (Some(By::Kind), Some(kind)) => kind.to_string(),
-                (Some(By::Kind), None) => "nodes".to_string(),
-                (Some(By::Node) | None, _) => roster.name(id),
+                (Some(GroupBy::Kind), Some(kind)) => kind.to_string(),
+                (Some(GroupBy::Kind), None) => "nodes".to_string(),
+                (Some(GroupBy::Node) | None, _) => roster.name(id),
             };
-            match parts.last_mut().filter(|(last, _)| *last == name) {
+            match breakdown.last_mut().filter(|(last, _)| *last == name) {
                 Some((_, sum)) => {
                     sum.count += tally.count;
                     sum.samples.merge(&tally.samples);
                 }
-                None => parts.push((name, tally)),
+                None => breakdown.push((name, tally)),
             }
         }
-        parts
+        breakdown
     }
 }

@@ -1,10 +1,10 @@
 //! Tests of node crashes, restarts and pauses.
 
-use super::{check, expect};
+use super::{assert_transcript, expect};
 
 #[test]
-fn a_crash_drops_memory() {
-    check(
+fn crash_discards_memory() {
+    assert_transcript(
         r#"n1 start: let 5; note x
            n1 restart: note x
            fault { name = "die", at = "2ms", nodes = "n1", crash = { down = "1ms" } }"#,
@@ -19,8 +19,8 @@ fn a_crash_drops_memory() {
 }
 
 #[test]
-fn a_crash_drops_timers() {
-    check(
+fn crash_cancels_timers() {
+    assert_transcript(
         r#"n1 start: set t 5ms; set u 3ms
            n1 restart: set u 1ms
            fault { name = "die", at = "2ms", nodes = "n1", crash = { down = "1ms" } }"#,
@@ -35,8 +35,8 @@ fn a_crash_drops_timers() {
 }
 
 #[test]
-fn a_crash_drops_the_inbox() {
-    check(
+fn crash_discards_inbox() {
+    assert_transcript(
         r#"n1 start: work 5ms
            n2 start: send n1 a; send n1 b
            fault { name = "die", at = "2ms", nodes = "n1", crash = { down = "1ms" } }"#,
@@ -50,9 +50,9 @@ fn a_crash_drops_the_inbox() {
 }
 
 #[test]
-fn a_crash_drops_what_the_storm_chooses_of_the_unsynced_writes() {
+fn crash_applies_unsynced_write_policy() {
     let files = |unsynced: &str| {
-        super::only(
+        super::filter_transcript(
             &format!(
                 r#"n1 start: append f a; sync; append f b; append f c
                    n1 restart: note read f
@@ -69,10 +69,10 @@ fn a_crash_drops_what_the_storm_chooses_of_the_unsynced_writes() {
 }
 
 #[test]
-fn a_crash_is_placed_at_a_step() {
+fn crash_can_be_scheduled_at_given_step() {
     // Only sends and disk effects count as steps, and a broadcast counts as a single step. Timers
     // and marks do not count.
-    check(
+    assert_transcript(
         r#"n1 start: all a; set t 9ms; mark m1; append f x; send n2 c; send n2 d
            n1 restart: note read f
            fault { name = "die", step = 3, nodes = "n1",
@@ -90,8 +90,8 @@ fn a_crash_is_placed_at_a_step() {
 }
 
 #[test]
-fn a_sync_is_a_step_and_a_crash_before_it_leaves_nothing_durable() {
-    check(
+fn crash_before_sync_step_loses_writes() {
+    assert_transcript(
         r#"n1 start: append f x; sync; send n2 a
            n1 restart: note read f
            fault { name = "die", step = 2, nodes = "n1",
@@ -103,7 +103,7 @@ fn a_sync_is_a_step_and_a_crash_before_it_leaves_nothing_durable() {
             2 n1 restarts none
         "#]],
     );
-    check(
+    assert_transcript(
         r#"n1 start: append f x; sync; send n2 a
            n1 restart: note read f
            fault { name = "die", step = 3, nodes = "n1",
@@ -119,8 +119,8 @@ fn a_sync_is_a_step_and_a_crash_before_it_leaves_nothing_durable() {
 }
 
 #[test]
-fn two_effects_at_one_instant_have_a_point_between_them() {
-    check(
+fn crash_can_occur_between_simultaneous_effects() {
+    assert_transcript(
         r#"n1 start: work 1ms; send n2 a; send n2 b
            fault { name = "die", step = 2, nodes = "n1", crash = {} }"#,
         expect![[r#"
@@ -133,9 +133,9 @@ fn two_effects_at_one_instant_have_a_point_between_them() {
 }
 
 #[test]
-fn steps_are_counted_on_over_restarts_and_a_dropped_effect_is_none() {
+fn step_count_survives_restart_and_excludes_dropped_effects() {
     // Steps 1 and 2 happen before the crash, and steps 3 and 4 after the restart.
-    check(
+    assert_transcript(
         r#"n1 start: send n2 a; send n2 b; send n2 never
            n1 restart: send n2 c; send n2 d; send n2 never
            fault { name = "die", step = 3, nodes = "n1", crash = { down = "1ms" } }
@@ -156,8 +156,8 @@ fn steps_are_counted_on_over_restarts_and_a_dropped_effect_is_none() {
 }
 
 #[test]
-fn a_pause_is_placed_at_a_step() {
-    check(
+fn pause_can_be_scheduled_at_given_step() {
+    assert_transcript(
         r#"n1 start: send n2 a; send n2 b; send n2 c
            fault { name = "hang", step = 2, for = "5ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
@@ -172,7 +172,7 @@ fn a_pause_is_placed_at_a_step() {
             6 n2 gets c from n1
         "#]],
     );
-    check(
+    assert_transcript(
         r#"n1 start: work 1ms; send n2 a; send n2 b; work 1ms; send n2 c
            fault { name = "hang", step = 2, for = "5ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
@@ -191,8 +191,8 @@ fn a_pause_is_placed_at_a_step() {
 }
 
 #[test]
-fn a_restart_boots_a_fresh_node_from_its_disk() {
-    check(
+fn restart_boots_fresh_node_from_disk() {
+    assert_transcript(
         r#"n1 start: let 7; slot 7; log 1; log 2; sync; log 3
            n1 restart: note x; note slot; note log; note files
            fault { name = "die", at = "5ms", nodes = "n1",
@@ -209,8 +209,8 @@ fn a_restart_boots_a_fresh_node_from_its_disk() {
 }
 
 #[test]
-fn a_pause_keeps_memory() {
-    check(
+fn pause_preserves_memory() {
+    assert_transcript(
         r#"n1 start: let 7; set t 5ms
            n1 timer t: note x
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
@@ -225,8 +225,8 @@ fn a_pause_keeps_memory() {
 }
 
 #[test]
-fn on_resume_clocks_have_moved_on() {
-    check(
+fn clock_advances_during_pause() {
+    assert_transcript(
         r#"n1 start: set t 1ms
            n1 timer t: note now; set u 20ms
            n1 timer u: note now
@@ -243,8 +243,8 @@ fn on_resume_clocks_have_moved_on() {
 }
 
 #[test]
-fn on_resume_due_timers_fire_late() {
-    check(
+fn overdue_timers_fire_on_resume() {
+    assert_transcript(
         r#"n1 start: set t 5ms; set u 3ms; set v 30ms
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
@@ -260,8 +260,8 @@ fn on_resume_due_timers_fire_late() {
 }
 
 #[test]
-fn on_resume_the_inbox_is_full() {
-    check(
+fn inbox_overflows_during_pause() {
+    assert_transcript(
         r#"set limits.inbox=2
            n2 start: work 2ms; send n1 a; send n1 b; send n1 c
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
@@ -281,8 +281,8 @@ fn on_resume_the_inbox_is_full() {
 }
 
 #[test]
-fn a_paused_node_boots_when_it_goes_on() {
-    check(
+fn node_paused_before_boot_starts_on_resume() {
+    assert_transcript(
         r#"n1 start: note now
            fault { name = "hang", at = "0s", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
@@ -296,8 +296,8 @@ fn a_paused_node_boots_when_it_goes_on() {
 }
 
 #[test]
-fn a_crash_ends_a_pause() {
-    check(
+fn crash_ends_pause() {
+    assert_transcript(
         r#"n1 start: set t 5ms
            n1 restart: set t 1ms
            fault { name = "hang", at = "2ms", for = "50ms", nodes = "n1", pause = {} }

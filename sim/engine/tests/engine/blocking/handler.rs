@@ -1,10 +1,10 @@
 //! Tests that a handler behaves like a blocking thread in simulated time.
 
-use super::{check, expect, only, run};
+use super::{assert_transcript, expect, filter_transcript, run};
 
 #[test]
-fn a_handler_runs_at_once_and_its_effects_carry_offsets() {
-    check(
+fn work_delays_subsequent_effects_of_handler() {
+    assert_transcript(
         "n1 start: send n2 a; work 2ms; send n2 b; work 3ms; send n2 c",
         expect![[r#"
         1 n2 gets a from n1
@@ -17,8 +17,8 @@ fn a_handler_runs_at_once_and_its_effects_carry_offsets() {
 }
 
 #[test]
-fn what_is_sent_after_a_sync_of_2_ms_leaves_2_ms_later() {
-    check(
+fn blocking_sync_delays_subsequent_send() {
+    assert_transcript(
         "set disk.sync=2ms
          n1 start: append f x; sync; send n2 a",
         expect![[r#"
@@ -30,9 +30,9 @@ fn what_is_sent_after_a_sync_of_2_ms_leaves_2_ms_later() {
 }
 
 #[test]
-fn effects_at_offset_0_are_performed_when_the_handler_returns() {
+fn immediate_effects_apply_when_handler_returns() {
     // Immediate effects are part of the handler's event and do not get separate events.
-    check(
+    assert_transcript(
         "n1 start: mark m1; send n2 a; append f x; set t 1ms; send n3 b",
         expect![[r#"
         0 n1 starts m1
@@ -44,8 +44,8 @@ fn effects_at_offset_0_are_performed_when_the_handler_returns() {
 }
 
 #[test]
-fn later_effects_are_performed_one_by_one_each_by_an_event_of_its_own() {
-    check(
+fn each_delayed_effect_gets_separate_event() {
+    assert_transcript(
         "n1 start: work 1ms; mark m1; send n2 a; append f x; set t 4ms; cancel u; count 1",
         expect![[r#"
             1 n1 m1
@@ -61,10 +61,10 @@ fn later_effects_are_performed_one_by_one_each_by_an_event_of_its_own() {
 }
 
 #[test]
-fn a_late_send_is_performed_under_the_links_of_its_instant() {
+fn delayed_send_uses_link_state_at_send_time() {
     // The partition starts after the handler has run but before the second send, and ends before
     // the third send.
-    check(
+    assert_transcript(
         r#"n1 start: send n2 a; work 5ms; send n2 b; work 5ms; send n2 c
            fault { name = "cut", at = "2ms", for = "6ms", partition = { isolate = "n2" } }"#,
         expect![[r#"
@@ -80,9 +80,9 @@ fn a_late_send_is_performed_under_the_links_of_its_instant() {
 }
 
 #[test]
-fn a_late_send_is_performed_under_the_faults_of_its_instant() {
+fn delayed_send_is_lost_if_receiver_has_crashed() {
     // n2 is up when the handler runs, but down when the message arrives.
-    check(
+    assert_transcript(
         r#"n1 start: work 5ms; send n2 b
            fault { name = "die", at = "2ms", nodes = "n2", crash = { down = "10ms" } }"#,
         expect![[r#"
@@ -97,8 +97,8 @@ fn a_late_send_is_performed_under_the_faults_of_its_instant() {
 }
 
 #[test]
-fn a_crash_drops_effects_not_yet_performed() {
-    check(
+fn crash_discards_pending_effects() {
+    assert_transcript(
         r#"n1 start: append f a; work 5ms; append f b; send n2 x; set t 1ms; mark bad
            n1 restart: note read f
            fault { name = "die", at = "2ms", nodes = "n1",
@@ -113,8 +113,8 @@ fn a_crash_drops_effects_not_yet_performed() {
 }
 
 #[test]
-fn a_pause_shifts_effects_not_yet_performed_by_its_length() {
-    check(
+fn pause_delays_pending_effects() {
+    assert_transcript(
         r#"n1 start: work 5ms; send n2 a; work 1ms; send n2 b
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
@@ -131,8 +131,8 @@ fn a_pause_shifts_effects_not_yet_performed_by_its_length() {
 }
 
 #[test]
-fn a_pause_shifts_the_end_of_the_busy_time_by_its_length() {
-    check(
+fn pause_extends_busy_period() {
+    assert_transcript(
         r#"n1 start: work 5ms
            n2 start: send n1 a
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
@@ -148,8 +148,8 @@ fn a_pause_shifts_the_end_of_the_busy_time_by_its_length() {
 }
 
 #[test]
-fn a_pause_shifts_the_instant_from_which_a_timer_counts() {
-    check(
+fn pause_delays_start_of_pending_timer() {
+    assert_transcript(
         r#"n1 start: work 5ms; set t 3ms
            fault { name = "hang", at = "2ms", for = "100ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
@@ -164,8 +164,8 @@ fn a_pause_shifts_the_instant_from_which_a_timer_counts() {
 }
 
 #[test]
-fn now_and_wall_clock_include_the_offset() {
-    check(
+fn now_and_wall_clock_include_handler_work_time() {
+    assert_transcript(
         "n1 start: note now; note wall; work 2ms; note now; note wall",
         expect![[r#"
         0 n1 starts now 0s · wall 0s
@@ -176,23 +176,24 @@ fn now_and_wall_clock_include_the_offset() {
 }
 
 #[test]
-fn random_does_not_depend_on_the_offset() {
-    let busy = only("n1 start: work 2ms; note random; work 1ms; note random", "random");
-    let words = |text: &str| {
-        let words = text.split_whitespace().skip_while(|word| *word != "random");
-        words.filter(|word| word.parse::<u32>().is_ok_and(|word| word > 1000)).count()
+fn random_values_do_not_depend_on_work_time() {
+    let with_work =
+        filter_transcript("n1 start: work 2ms; note random; work 1ms; note random", "random");
+    let count_values = |text: &str| {
+        let tokens = text.split_whitespace().skip_while(|token| *token != "random");
+        tokens.filter(|token| token.parse::<u32>().is_ok_and(|token| token > 1000)).count()
     };
-    assert_eq!(words(&busy.replace('\n', " ")), 2, "{busy}");
-    let mut drawn = busy.lines().map(|line| line.split_whitespace().last().map(String::from));
-    let quick = run("n1 start: note random; note random").transcript;
-    for word in [drawn.next(), drawn.next()].into_iter().flatten().flatten() {
-        assert!(quick.contains(&word), "{word} is not in {quick}");
+    assert_eq!(count_values(&with_work.replace('\n', " ")), 2, "{with_work}");
+    let mut values = with_work.lines().map(|line| line.split_whitespace().last().map(String::from));
+    let without_work = run("n1 start: note random; note random").transcript;
+    for value in [values.next(), values.next()].into_iter().flatten().flatten() {
+        assert!(without_work.contains(&value), "{value} is not in {without_work}");
     }
 }
 
 #[test]
-fn a_timer_counts_from_the_offset_at_which_it_was_set() {
-    check(
+fn timer_set_after_work_starts_after_work() {
+    assert_transcript(
         "n1 start: set t 5ms; work 2ms; set u 5ms",
         expect![[r#"
         2 n1 sets timer "u"
@@ -203,9 +204,9 @@ fn a_timer_counts_from_the_offset_at_which_it_was_set() {
 }
 
 #[test]
-fn while_a_node_is_busy_messages_timers_and_completions_wait_in_order_of_arrival() {
+fn busy_node_queues_inputs_in_arrival_order() {
     // The sync completes at 1 ms, a message arrives at 2 ms, and the timer expires at 3 ms.
-    check(
+    assert_transcript(
         "n1 start: append f x; begin; set t 3ms; work 5ms
          n2 start: work 1ms; send n1 a
          n1 synced: note first
@@ -214,7 +215,7 @@ fn while_a_node_is_busy_messages_timers_and_completions_wait_in_order_of_arrival
         expect![[r#"
             1 n2 sends a to n1
             5 n1 is idle
-            5 n1 is told of its sync first
+            5 n1 completes a sync first
             5 n1 gets a · second from n2
             5 n1 timer "t" · third
         "#]],
@@ -222,8 +223,8 @@ fn while_a_node_is_busy_messages_timers_and_completions_wait_in_order_of_arrival
 }
 
 #[test]
-fn a_delivery_is_an_event_when_its_handler_starts() {
-    check(
+fn delivery_event_is_recorded_when_handler_starts() {
+    assert_transcript(
         "n1 start: work 5ms
          n1 a: work 2ms
          n2 start: send n1 a; send n1 b",
@@ -237,8 +238,8 @@ fn a_delivery_is_an_event_when_its_handler_starts() {
 }
 
 #[test]
-fn an_arrival_is_an_event_only_when_it_is_refused() {
-    check(
+fn arrival_emits_event_only_if_message_is_dropped() {
+    assert_transcript(
         "set limits.inbox=1
          n1 start: work 5ms
          n2 start: send n1 a; send n1 b",
@@ -251,8 +252,8 @@ fn an_arrival_is_an_event_only_when_it_is_refused() {
 }
 
 #[test]
-fn a_full_inbox_drops_datagrams_but_neither_timers_nor_completions() {
-    check(
+fn full_inbox_drops_only_datagrams() {
+    assert_transcript(
         "set limits.inbox=1
          n1 start: append f x; set t 2ms; begin; begin; work 5ms
          n2 start: send n1 a; send n1 b; work 3ms; send n1 c",
@@ -261,17 +262,17 @@ fn a_full_inbox_drops_datagrams_but_neither_timers_nor_completions() {
             3 n2 sends c to n1
             4 n1 c from n2 to n1 lost: inbox is full
             5 n1 is idle
-            5 n1 is told of its sync
+            5 n1 completes a sync
             5 n1 gets a from n2
             5 n1 timer "t"
-            5 n1 is told of its sync
+            5 n1 completes a sync
         "#]],
     );
 }
 
 #[test]
-fn a_message_leaves_room_in_the_inbox_when_its_handler_starts() {
-    check(
+fn inbox_slot_is_freed_when_handler_starts() {
+    assert_transcript(
         "set limits.inbox=1
          n1 start: work 5ms
          n1 a: work 5ms
@@ -289,10 +290,10 @@ fn a_message_leaves_room_in_the_inbox_when_its_handler_starts() {
 }
 
 #[test]
-fn what_arrives_at_the_instant_at_which_a_node_comes_to_rest_waits_its_turn() {
+fn new_message_does_not_overtake_queued_message() {
     // Message `b` arrives at 5 ms, just as n1 becomes idle, but must still be handled after the
     // queued message `a`.
-    check(
+    assert_transcript(
         "n1 start: work 5ms
          n2 start: send n1 a; work 4ms; send n1 b",
         expect![[r#"
@@ -305,8 +306,8 @@ fn what_arrives_at_the_instant_at_which_a_node_comes_to_rest_waits_its_turn() {
 }
 
 #[test]
-fn a_handler_without_effects_is_busy_while_it_works() {
-    check(
+fn work_without_effects_keeps_node_busy() {
+    assert_transcript(
         "n1 start: set t 1ms
          n1 timer t: work 2ms
          n2 start: work 1ms; send n1 a",
@@ -320,17 +321,17 @@ fn a_handler_without_effects_is_busy_while_it_works() {
 }
 
 #[test]
-fn a_note_is_an_effect_whether_or_not_somebody_reads_it() {
+fn notes_affect_digest_equally_with_and_without_observer() {
     let script = "n1 start: work 1ms; note here; work 1ms; send n2 a";
-    let watched = run(script).outcome.digest;
-    let unwatched = super::unwatched(script);
-    assert_eq!(watched, unwatched);
+    let observed = run(script).outcome.digest;
+    let unobserved = super::unobserved_digest(script);
+    assert_eq!(observed, unobserved);
 }
 
 #[test]
-fn a_slow_processor_is_slow_no_longer_than_its_fault_lasts() {
+fn cpu_slowdown_can_end_during_handler() {
     // The fault lasts 5 ms into the handler, during which 0.5 ms of work gets done.
-    check(
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: work 10ms; send n2 a; work 1ms; send n2 b
            fault { name = "slow", at = "5ms", for = "10ms", nodes = "n1",

@@ -4,15 +4,16 @@ use super::run;
 use expect_test::{Expect, expect};
 
 #[track_caller]
-fn check_seen(script: &str, want: Expect) {
-    let seen: String = run(script).seen.iter().map(|line| format!("{line}\n")).collect();
-    want.assert_eq(&seen);
+fn assert_monitor_observations(script: &str, expected: Expect) {
+    let observations: String =
+        run(script).observations.iter().map(|line| format!("{line}\n")).collect();
+    expected.assert_eq(&observations);
 }
 
 #[test]
-fn monitors_see_memory_only_at_rest() {
+fn monitors_observe_memory_only_when_node_is_idle() {
     // The handler sets `x` to 1 immediately, but monitors cannot observe the value until 2 ms.
-    check_seen(
+    assert_monitor_observations(
         "set cluster.nodes=2
          n1 start: let 1; work 2ms
          n2 start: work 1ms",
@@ -24,9 +25,9 @@ fn monitors_see_memory_only_at_rest() {
 }
 
 #[test]
-fn a_node_is_busy_from_the_start_of_a_handler_until_its_last_effect_is_performed() {
+fn node_is_busy_until_last_effect_is_performed() {
     // The node already counts as busy at the first mark, although no delayed effect is queued yet.
-    check_seen(
+    assert_monitor_observations(
         "set cluster.nodes=1
          n1 start: let 1; mark m1; send n1 a; mark m2
          n1 a: let 2; mark m3; work 1ms; mark m1",
@@ -42,8 +43,8 @@ fn a_node_is_busy_from_the_start_of_a_handler_until_its_last_effect_is_performed
 }
 
 #[test]
-fn if_it_crashes_while_busy_the_new_state_never_existed() {
-    check_seen(
+fn state_of_crashed_handler_is_never_observed() {
+    assert_monitor_observations(
         r#"set cluster.nodes=1
            n1 start: let 1; set t 1ms
            n1 timer t: let 2; work 5ms
@@ -58,10 +59,10 @@ fn if_it_crashes_while_busy_the_new_state_never_existed() {
 }
 
 #[test]
-fn the_disk_is_visible_as_it_is_at_that_instant() {
+fn monitors_observe_current_disk_state() {
     // Writes that the handler has staged for later are not visible yet, and synced writes are
     // durable.
-    check_seen(
+    assert_monitor_observations(
         "set cluster.nodes=2
          n1 start: append f a; mark m1; sync; mark m2; append f b; work 1ms; append f c
          n2 start: work 500us; mark m3",
@@ -76,8 +77,8 @@ fn the_disk_is_visible_as_it_is_at_that_instant() {
 }
 
 #[test]
-fn a_claim_in_the_middle_is_an_effect_with_an_offset() {
-    check_seen(
+fn marks_and_claims_are_delayed_by_preceding_work() {
+    assert_monitor_observations(
         "set cluster.nodes=1
          n1 start: work 1ms; mark m1; work 1ms; mark m2",
         expect![[r#"
@@ -86,16 +87,16 @@ fn a_claim_in_the_middle_is_an_effect_with_an_offset() {
             2 n1 rests: 0 | written - durable -
         "#]],
     );
-    let ran = run("n1 start: work 3ms; claim c1 true; claim c2 false; mark bad");
+    let result = run("n1 start: work 3ms; claim c1 true; claim c2 false; mark bad");
     assert_eq!(
-        ran.transcript.lines().last(),
-        Some("violated c2/claim at #4: n1 says that it does not hold")
+        result.transcript.lines().last(),
+        Some("violated c2/claim at #4: n1 reported that the property does not hold")
     );
-    assert_eq!(ran.outcome.simulated.as_nanos(), 3_000_000);
+    assert_eq!(result.outcome.simulated.as_nanos(), 3_000_000);
 }
 
 #[test]
-fn a_crash_drops_the_marks_that_come_after_it() {
+fn crash_discards_pending_marks() {
     let script = r#"n1 start: work 1ms; mark m1; work 9ms; mark bad
                     fault { name = "die", at = "5ms", nodes = "n1", crash = {} }"#;
     assert!(!run(script).transcript.contains("violated"));

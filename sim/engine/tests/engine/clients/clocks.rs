@@ -4,7 +4,7 @@ use crate::support::plan;
 use squall_check::{Register, RegisterAnswer};
 use squall_engine::clock::WALL_EPOCH;
 use squall_engine::ids::{NodeId, WallTime};
-use squall_engine::monitor::{Breach, Properties};
+use squall_engine::monitor::{Properties, PropertyFailure};
 use squall_engine::node::{Context, Node};
 use squall_engine::plan::PlannedOperation;
 use squall_engine::protocol::{Boot, Cluster, Protocol, Reply, Request};
@@ -13,9 +13,9 @@ use squall_engine::units::Span;
 
 /// A node that records the clock readings and timestamps that clients send.
 #[derive(Default)]
-struct Listener(Vec<String>);
+struct TimestampRecorder(Vec<String>);
 
-struct Clocks;
+struct ClientClockProtocol;
 
 #[derive(Clone, Debug, Hash)]
 enum Message {
@@ -23,28 +23,28 @@ enum Message {
     Tell(Reply<Register>),
 }
 
-impl Node for Listener {
+impl Node for TimestampRecorder {
     type Message = Message;
     type Timer = ();
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         let Message::Ask(request, clock, stamps) = message else { return };
-        let shown = |time: WallTime| time.since(WALL_EPOCH).to_string();
-        self.0.push(format!("{} {}", shown(clock), stamps.map(shown).join(" ")));
+        let format_time = |time: WallTime| time.since(WALL_EPOCH).to_string();
+        self.0.push(format!("{} {}", format_time(clock), stamps.map(format_time).join(" ")));
         cx.send(from, Message::Tell(request.reply(RegisterAnswer::Ok)));
     }
 
     fn on_timer(&mut self, _: &mut Context<'_, Self>, (): ()) {}
 }
 
-impl Protocol for Clocks {
+impl Protocol for ClientClockProtocol {
     const NAME: &'static str = "clocks";
     type Config = ();
-    type Node = Listener;
+    type Node = TimestampRecorder;
     type Model = Register;
 
-    fn node((): &(), _: Boot) -> Listener {
-        Listener::default()
+    fn node((): &(), _: Boot) -> TimestampRecorder {
+        TimestampRecorder::default()
     }
 
     fn ask(request: Request<Register>, cluster: &Cluster<'_>) -> (NodeId, Message) {
@@ -60,15 +60,20 @@ impl Protocol for Clocks {
     }
 
     fn properties((): &()) -> Properties<Self> {
-        Properties::<Self>::none().always_at_end("silent", "Always fails, reporting the recorded times.", |world, _| {
-            let heard = world.node(NodeId::node(0)).map_or(String::new(), |node| node.0.join(", "));
-            Err(Breach::new("heard", heard))
-        })
+        Properties::<Self>::none().always_at_end(
+            "silent",
+            "Always fails, reporting the recorded times.",
+            |world, _| {
+                let received =
+                    world.node(NodeId::node(0)).map_or(String::new(), |node| node.0.join(", "));
+                Err(PropertyFailure::new("heard", received))
+            },
+        )
     }
 }
 
 #[test]
-fn a_client_has_clocks_of_its_own_that_faults_set_wrong() {
+fn clock_faults_skew_individual_client_clocks() {
     let text = "
         [scenario]
         duration = '1s'
@@ -85,14 +90,14 @@ fn a_client_has_clocks_of_its_own_that_faults_set_wrong() {
         at = '300ms'
         nodes = ['c1']
         clock = { drift = '100%' }";
-    let (mut plan, config) = plan::<Clocks>(text, 1);
+    let (mut plan, config) = plan::<ClientClockProtocol>(text, 1);
     let at = |millis| PlannedOperation {
         at: Some(Span::millis(millis)),
         not_before: None,
         operation: serde_json::json!({ "write": millis }),
     };
     plan.operations = Some(vec![[100, 200, 300, 400].map(at).to_vec(), vec![at(450)]]);
-    let Ending::Violated(violation) = run_plan::<Clocks>(&plan, config).ending else {
+    let Ending::Violated(violation) = run_plan::<ClientClockProtocol>(&plan, config).ending else {
         panic!("expected a violation, because the property always fails");
     };
     // Each entry has one operation's clock reading and two timestamps. A client's timestamps

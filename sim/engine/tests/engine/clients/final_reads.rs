@@ -6,10 +6,10 @@ use squall_engine::ids::{NodeId, Time};
 use squall_engine::node::{Context, Node};
 use squall_engine::plan::Plan;
 use squall_engine::protocol::{Boot, Cluster, Protocol, Reply, Request, Service};
-use squall_engine::run::{Ending, Outcome, Unwatched, run, run_plan};
+use squall_engine::run::{Ending, NullObserver, Outcome, run, run_plan};
 use squall_engine::scenario::Document;
 use squall_engine::sim::Sim;
-use squall_engine::subject::{Of, Planner};
+use squall_engine::subject::{Planner, ProtocolSubject};
 use squall_engine::units::Span;
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
@@ -17,7 +17,7 @@ use std::marker::PhantomData;
 
 /// A service whose state is held only in the first node's memory. With `config.mute`, the node
 /// stops responding after a restart.
-struct Volatile<M>(PhantomData<M>);
+struct VolatileService<M>(PhantomData<M>);
 
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -51,13 +51,13 @@ impl<M: Serve + Clone + Debug> Node for Server<M> {
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message<M>) {
         if let (Message::Request(request), false) = (message, self.mute) {
-            let answer = M::serve(&mut self.state, request.operation());
-            cx.send(from, Message::Reply(request.reply(answer)));
+            let response = M::serve(&mut self.state, request.operation());
+            cx.send(from, Message::Reply(request.reply(response)));
         }
     }
 }
 
-impl<M: Serve + Service + Clone + Debug> Protocol for Volatile<M> {
+impl<M: Serve + Service + Clone + Debug> Protocol for VolatileService<M> {
     const NAME: &'static str = "volatile";
     type Config = Config;
     type Node = Server<M>;
@@ -79,7 +79,7 @@ impl<M: Serve + Service + Clone + Debug> Protocol for Volatile<M> {
 const CRASH: &str = "faults = [{ at = '1500ms', nodes = 'n1', crash = { down = '100ms' } }]";
 
 /// Returns a 2 s scenario whose workload is six operations of the given kind.
-fn scenario(kind: &str, final_reads: &str, rest: &str) -> String {
+fn build_scenario(kind: &str, final_reads: &str, rest: &str) -> String {
     format!(
         "{rest}
         [scenario]\nduration = '2s'\ncalm = '0s'
@@ -89,12 +89,12 @@ fn scenario(kind: &str, final_reads: &str, rest: &str) -> String {
     )
 }
 
-fn outcome<M: Serve + Service + Clone + Debug>(scenario: &str) -> Outcome {
-    let (plan, config) = plan::<Volatile<M>>(scenario, 1);
-    run_plan::<Volatile<M>>(&plan, config)
+fn run_scenario<M: Serve + Service + Clone + Debug>(scenario: &str) -> Outcome {
+    let (plan, config) = plan::<VolatileService<M>>(scenario, 1);
+    run_plan::<VolatileService<M>>(&plan, config)
 }
 
-fn violated(outcome: &Outcome) -> Option<&str> {
+fn violated_property(outcome: &Outcome) -> Option<&str> {
     match &outcome.ending {
         Ending::Violated(violation) => Some(&violation.property),
         Ending::Passed => None,
@@ -103,58 +103,71 @@ fn violated(outcome: &Outcome) -> Option<&str> {
 }
 
 #[test]
-fn final_reads_find_writes_that_nothing_else_reads() {
-    assert_eq!(violated(&outcome::<Kv>(&scenario("write", "false", CRASH))), None);
-    assert_eq!(violated(&outcome::<Kv>(&scenario("write", "true", CRASH))), Some("linearizable"));
-    assert_eq!(violated(&outcome::<Kv>(&scenario("write", "true", ""))), None);
+fn final_reads_detect_lost_writes() {
+    assert_eq!(
+        violated_property(&run_scenario::<Kv>(&build_scenario("write", "false", CRASH))),
+        None
+    );
+    assert_eq!(
+        violated_property(&run_scenario::<Kv>(&build_scenario("write", "true", CRASH))),
+        Some("linearizable")
+    );
+    assert_eq!(violated_property(&run_scenario::<Kv>(&build_scenario("write", "true", ""))), None);
 }
 
 #[test]
-fn final_reads_are_not_in_the_statistics() {
-    let [with, without] = ["true", "false"].map(|on| outcome::<Kv>(&scenario("write", on, "")));
+fn final_reads_are_excluded_from_statistics() {
+    let [with, without] =
+        ["true", "false"].map(|on| run_scenario::<Kv>(&build_scenario("write", on, "")));
     assert_eq!(with.stats, without.stats);
     assert!(with.simulated > without.simulated);
 }
 
 #[test]
-fn final_reads_drain_a_queue() {
-    let (plan, config) = plan::<Volatile<Queue>>(&scenario("put", "true", ""), 1);
-    let mut sim = Sim::<Volatile<Queue>>::new(plan, config);
-    assert_eq!(run(&mut sim, &mut Unwatched).ending, Ending::Passed);
-    assert_eq!(sim.history().answered(), 6 + 6 + 1);
+fn final_reads_drain_queue() {
+    let (plan, config) = plan::<VolatileService<Queue>>(&build_scenario("put", "true", ""), 1);
+    let mut sim = Sim::<VolatileService<Queue>>::new(plan, config);
+    assert_eq!(run(&mut sim, &mut NullObserver).ending, Ending::Passed);
+    assert_eq!(sim.history().completed_count(), 6 + 6 + 1);
 }
 
 #[test]
-fn final_reads_fail_when_their_time_is_up() {
-    let outcome =
-        outcome::<Kv>(&scenario("write", "'5s'", &format!("config.mute = true\n{CRASH}")));
-    assert_eq!(violated(&outcome), Some("final-reads"));
+fn final_reads_fail_on_timeout() {
+    let outcome = run_scenario::<Kv>(&build_scenario(
+        "write",
+        "'5s'",
+        &format!("config.mute = true\n{CRASH}"),
+    ));
+    assert_eq!(violated_property(&outcome), Some("final-reads"));
     assert_eq!(outcome.simulated, Time::ZERO + Span::secs(7));
 }
 
 #[test]
-fn faults_end_before_the_final_reads() {
+fn faults_end_before_final_reads() {
     for fault in ["pause = {}", "pause = {}, for = '1h'"] {
         let faults = format!("faults = [{{ at = '1s', nodes = 'n1', {fault} }}]");
-        assert_eq!(violated(&outcome::<Kv>(&scenario("write", "true", &faults))), None);
+        assert_eq!(
+            violated_property(&run_scenario::<Kv>(&build_scenario("write", "true", &faults))),
+            None
+        );
     }
 }
 
 #[test]
-fn pinned_plan_with_listed_operations_has_the_same_final_reads() {
-    let (plan, config) = plan::<Volatile<Kv>>(&scenario("write", "true", CRASH), 1);
-    let mut sim = Sim::<Volatile<Kv>>::new(plan.clone(), config.clone());
-    let first = run(&mut sim, &mut Unwatched);
+fn pinned_plan_reproduces_final_reads() {
+    let (plan, config) = plan::<VolatileService<Kv>>(&build_scenario("write", "true", CRASH), 1);
+    let mut sim = Sim::<VolatileService<Kv>>::new(plan.clone(), config.clone());
+    let first = run(&mut sim, &mut NullObserver);
     let operations = sim.issued_operations();
     assert_eq!(operations.iter().flatten().count(), 6);
     let pinned = Plan { operations: Some(operations), ..plan.pinned(sim.pinned_faults().to_vec()) };
     let stored = serde_json::from_value(serde_json::to_value(pinned).unwrap()).unwrap();
-    let second = run_plan::<Volatile<Kv>>(&stored, config);
+    let second = run_plan::<VolatileService<Kv>>(&stored, config);
     assert_eq!((first.digest, first.ending), (second.digest, second.ending));
 }
 
 #[test]
-fn unsupported_checks_are_refused() {
+fn unsupported_checks_are_rejected() {
     const { assert!(!Lock::FINAL_READS) };
     for (check, expected) in [
         ("final_reads = true", "s.toml:5:15: the model of volatile has no final reads"),
@@ -165,7 +178,9 @@ fn unsupported_checks_are_refused() {
     ] {
         let text = format!("[cluster]\nnodes = 1\nclients = 1\n[checks]\n{check}");
         let document = Document::parse_in_test("s.toml", &text, "volatile").expect("valid TOML");
-        let error = Planner::new(const { &Of::<Volatile<Lock>>::new() }, document).err();
+        let error =
+            Planner::new(const { &ProtocolSubject::<VolatileService<Lock>>::new() }, document)
+                .err();
         let error = error.expect("the scenario is rejected").to_string();
         assert!(error.contains(expected), "{error}");
     }

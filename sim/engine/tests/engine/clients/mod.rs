@@ -6,7 +6,7 @@ mod clocks;
 mod final_reads;
 mod granted;
 
-use crate::script::{Ran, plan, run_plan};
+use crate::script::{ScriptRun, plan, run_plan};
 use expect_test::{Expect, expect};
 use squall_check::{Completion, History, RegisterAnswer, RegisterOp};
 use squall_engine::plan::{Plan, PlannedOperation};
@@ -14,62 +14,63 @@ use squall_engine::units::Span;
 
 /// Builds a plan with one list of `(time in ms, value)` writes per client. A write without a time
 /// starts when the previous write has completed.
-fn listed(script: &str, lists: &[&[(Option<u64>, u64)]]) -> Plan {
+fn plan_with_writes(script: &str, lists: &[&[(Option<u64>, u64)]]) -> Plan {
     let script = format!("set cluster.clients={}\n{script}", lists.len());
     let mut plan = plan(&script, 1);
-    let one = |(at, value): &(Option<u64>, u64)| PlannedOperation {
+    let planned_write = |(at, value): &(Option<u64>, u64)| PlannedOperation {
         at: at.map(Span::millis),
         not_before: None,
         operation: serde_json::json!({ "write": value }),
     };
-    plan.operations = Some(lists.iter().map(|list| list.iter().map(one).collect()).collect());
+    plan.operations =
+        Some(lists.iter().map(|list| list.iter().map(planned_write).collect()).collect());
     plan
 }
 
 #[track_caller]
-fn check_listed(script: &str, lists: &[&[(Option<u64>, u64)]], want: Expect) {
-    let Ran { transcript, history, .. } = run_plan(listed(script, lists));
-    let text: Vec<String> = history.operations.iter().map(told).collect();
-    want.assert_eq(&format!("{transcript}{}\n", text.join(", ")));
+fn assert_client_transcript(script: &str, lists: &[&[(Option<u64>, u64)]], expected: Expect) {
+    let ScriptRun { transcript, history, .. } = run_plan(plan_with_writes(script, lists));
+    let text: Vec<String> = history.operations.iter().map(format_operation).collect();
+    expected.assert_eq(&format!("{transcript}{}\n", text.join(", ")));
 }
 
-fn told(operation: &squall_check::Operation<RegisterOp, RegisterAnswer>) -> String {
-    let ended = match &operation.completion {
+fn format_operation(operation: &squall_check::Operation<RegisterOp, RegisterAnswer>) -> String {
+    let completion = match &operation.completion {
         Completion::Ok { at, answer } => format!("{answer} #{at}"),
         Completion::Failed { at } => format!("failed #{at}"),
         Completion::Unknown => "unknown".to_string(),
     };
-    format!("{} {} #{} {ended}", operation.process, operation.operation, operation.invoked)
+    format!("{} {} #{} {completion}", operation.process, operation.operation, operation.invoked)
 }
 
 /// Returns the positions of all invocations, and the sorted positions of all invocations and
 /// completions.
-fn positions<O, A>(history: &History<O, A>) -> (Vec<u64>, Vec<u64>) {
-    let invoked: Vec<u64> = history.operations.iter().map(|one| one.invoked).collect();
-    let ended = history.operations.iter().filter_map(|one| match one.completion {
+fn history_positions<O, A>(history: &History<O, A>) -> (Vec<u64>, Vec<u64>) {
+    let invoked: Vec<u64> = history.operations.iter().map(|operation| operation.invoked).collect();
+    let completed = history.operations.iter().filter_map(|operation| match operation.completion {
         Completion::Ok { at, .. } | Completion::Failed { at } => {
-            assert!(at > one.invoked, "an operation must complete after its invocation");
+            assert!(at > operation.invoked, "an operation must complete after its invocation");
             Some(at)
         }
         Completion::Unknown => None,
     });
-    let mut all: Vec<u64> = invoked.iter().copied().chain(ended).collect();
+    let mut all: Vec<u64> = invoked.iter().copied().chain(completed).collect();
     all.sort();
     (invoked, all)
 }
 
 #[test]
-fn positions_of_a_history_increase_strictly() {
-    let ran = crate::laws::recorded(crate::laws::busy(5));
-    let (invoked, all) = positions(&ran.history);
+fn history_positions_are_strictly_increasing() {
+    let result = crate::laws::run_recorded(crate::laws::busy_plan(5));
+    let (invoked, all) = history_positions(&result.history);
     assert!(invoked.len() > 50);
-    assert!(invoked.is_sorted_by(|one, next| one < next), "{invoked:?}");
-    assert!(all.is_sorted_by(|one, next| one < next), "{all:?}");
+    assert!(invoked.is_sorted_by(|previous, next| previous < next), "{invoked:?}");
+    assert!(all.is_sorted_by(|previous, next| previous < next), "{all:?}");
 }
 
 #[test]
-fn an_answer_ends_an_operation_and_the_next_one_begins() {
-    check_listed(
+fn response_completes_operation_and_starts_next() {
+    assert_client_transcript(
         "* ask: reply",
         &[&[(None, 1), (None, 2)]],
         expect![[r#"
@@ -85,8 +86,8 @@ fn an_answer_ends_an_operation_and_the_next_one_begins() {
 }
 
 #[test]
-fn an_operation_fails_or_ends_unknown_when_it_is_told_so() {
-    check_listed(
+fn response_can_mark_operation_failed_or_unknown() {
+    assert_client_transcript(
         "n1 ask: fail",
         &[&[(None, 1)]],
         expect![[r#"
@@ -96,7 +97,7 @@ fn an_operation_fails_or_ends_unknown_when_it_is_told_so() {
         c1 Write 1 #4 failed #6
     "#]],
     );
-    check_listed(
+    assert_client_transcript(
         "n1 ask: unknown",
         &[&[(None, 1)]],
         expect![[r#"
@@ -109,8 +110,8 @@ fn an_operation_fails_or_ends_unknown_when_it_is_told_so() {
 }
 
 #[test]
-fn an_operation_whose_answer_never_comes_is_unknown_and_the_next_one_begins() {
-    check_listed(
+fn timeout_marks_operation_unknown_and_starts_next() {
+    assert_client_transcript(
         "set workload.timeout=20ms",
         &[&[(None, 1), (None, 2)]],
         expect![[r#"
@@ -126,10 +127,10 @@ fn an_operation_whose_answer_never_comes_is_unknown_and_the_next_one_begins() {
 }
 
 #[test]
-fn a_referral_is_followed_at_once_and_remembered() {
+fn client_follows_and_remembers_redirect() {
     // The scripted protocol sends a write of the value 1000 to `Cluster::last`, which shows whether
     // the client remembered the redirect.
-    check_listed(
+    assert_client_transcript(
         "n1 ask: refer n2
          n2 ask: reply",
         &[&[(None, 1), (None, 1000)]],
@@ -149,8 +150,8 @@ fn a_referral_is_followed_at_once_and_remembered() {
 }
 
 #[test]
-fn a_referral_to_nobody_asks_again_after_a_while() {
-    check_listed(
+fn redirect_without_target_retries_after_backoff() {
+    assert_client_transcript(
         "set workload.timeout=25ms
          set workload.retry={ attempts = 1, backoff = \"10ms..20ms\" }
          n1 ask: refer",
@@ -172,19 +173,19 @@ fn a_referral_to_nobody_asks_again_after_a_while() {
 }
 
 #[test]
-fn referrals_in_a_circle_end_with_the_attempt() {
+fn redirect_loop_ends_at_timeout() {
     let script = "set workload.timeout=500ms
                   n1 ask: refer n2
                   n2 ask: refer n1";
-    let ran = run_plan(listed(script, &[&[(None, 1)]]));
-    let asked = ran.transcript.matches("gets ask").count();
-    assert_eq!(asked, 17, "{}", ran.transcript);
-    assert!(ran.transcript.contains("500 c1 times out"));
+    let result = run_plan(plan_with_writes(script, &[&[(None, 1)]]));
+    let requests = result.transcript.matches("gets ask").count();
+    assert_eq!(requests, 17, "{}", result.transcript);
+    assert!(result.transcript.contains("500 c1 times out"));
 }
 
 #[test]
-fn a_late_answer_to_an_earlier_attempt_counts() {
-    check_listed(
+fn late_response_to_earlier_attempt_completes_operation() {
+    assert_client_transcript(
         "set workload.timeout=10ms
          set workload.retry={ attempts = 3, backoff = \"1ms..2ms\" }
          n1 ask: work 12ms; reply",
@@ -205,8 +206,8 @@ fn a_late_answer_to_an_earlier_attempt_counts() {
 }
 
 #[test]
-fn an_answer_to_an_operation_that_has_ended_is_nothing() {
-    check_listed(
+fn response_to_timed_out_operation_is_ignored() {
+    assert_client_transcript(
         "set workload.timeout=10ms
          n1 ask: work 15ms; reply first",
         &[&[(None, 1), (None, 2)]],
@@ -227,33 +228,33 @@ fn an_answer_to_an_operation_that_has_ended_is_nothing() {
 }
 
 #[test]
-fn retries_wait_at_most_a_doubling_time_and_all_of_it_is_drawn() {
+fn retries_use_exponential_backoff_with_full_jitter() {
     let script = "set workload.timeout=10ms
                   set workload.retry={ attempts = 4, backoff = \"8ms..12ms\" }";
     let mut waits = [Vec::new(), Vec::new(), Vec::new()];
     for seed in 0..200 {
-        let mut plan = listed(script, &[&[(None, 1)]]);
+        let mut plan = plan_with_writes(script, &[&[(None, 1)]]);
         plan.seed = seed;
         let transcript = run_plan(plan).transcript;
-        let instants = |words: &str| -> Vec<f64> {
-            let lines = transcript.lines().filter(|line| line.contains(words));
+        let times_of = |pattern: &str| -> Vec<f64> {
+            let lines = transcript.lines().filter(|line| line.contains(pattern));
             lines.filter_map(|line| line.split(' ').next()?.parse().ok()).collect()
         };
-        let (outs, again) = (instants("times out"), instants("asks again"));
-        assert_eq!((outs.len(), again.len()), (4, 3), "{transcript}");
-        let pairs = waits.iter_mut().zip(outs.iter().zip(&again));
-        pairs.for_each(|(waits, (out, again))| waits.push(again - out));
+        let (timeouts, retries) = (times_of("times out"), times_of("asks again"));
+        assert_eq!((timeouts.len(), retries.len()), (4, 3), "{transcript}");
+        let pairs = waits.iter_mut().zip(timeouts.iter().zip(&retries));
+        pairs.for_each(|(waits, (timeout, retry))| waits.push(retry - timeout));
     }
-    for (waits, most) in waits.iter().zip([8.0, 12.0, 12.0]) {
+    for (waits, max_wait) in waits.iter().zip([8.0, 12.0, 12.0]) {
         let mean = waits.iter().sum::<f64>() / 200.0;
-        assert!(waits.iter().all(|wait| (0.0..=most + 0.001).contains(wait)), "{waits:?}");
-        assert!((mean / most - 0.5).abs() < 0.11, "mean wait {mean} of {most}");
+        assert!(waits.iter().all(|wait| (0.0..=max_wait + 0.001).contains(wait)), "{waits:?}");
+        assert!((mean / max_wait - 0.5).abs() < 0.11, "mean wait {mean} of {max_wait}");
     }
 }
 
 #[test]
-fn a_listed_operation_comes_at_its_instant_whatever_the_one_before_it_does() {
-    check_listed(
+fn timed_operation_does_not_wait_for_previous_operation() {
+    assert_client_transcript(
         "* ask: work 30ms; reply",
         &[&[(Some(10), 1), (Some(20), 2)]],
         expect![[r#"
@@ -271,8 +272,8 @@ fn a_listed_operation_comes_at_its_instant_whatever_the_one_before_it_does() {
 }
 
 #[test]
-fn a_listed_operation_without_instant_comes_when_the_one_before_it_has_ended() {
-    check_listed(
+fn untimed_operation_starts_after_previous_completes() {
+    assert_client_transcript(
         "* ask: reply",
         &[&[(Some(10), 1), (None, 2), (Some(50), 3), (None, 4)]],
         expect![[r#"
@@ -294,8 +295,8 @@ fn a_listed_operation_without_instant_comes_when_the_one_before_it_has_ended() {
 }
 
 #[test]
-fn a_listed_operation_does_not_come_when_the_timeout_of_one_before_would_have_been() {
-    check_listed(
+fn stale_timeout_does_not_start_next_operation_early() {
+    assert_client_transcript(
         "set workload.timeout=20ms
          * ask: reply",
         &[&[(None, 1), (Some(60), 2)]],
@@ -312,8 +313,8 @@ fn a_listed_operation_does_not_come_when_the_timeout_of_one_before_would_have_be
 }
 
 #[test]
-fn operations_in_flight_at_once_are_processes_of_their_own() {
-    check_listed(
+fn concurrent_operations_get_separate_process_ids() {
+    assert_client_transcript(
         "* ask: work 5ms; reply",
         &[&[(Some(1), 1), (Some(2), 2), (Some(20), 3)]],
         expect![[r#"

@@ -5,12 +5,12 @@ mod replay;
 mod survival;
 mod trouble;
 
-use crate::script::{check, run};
+use crate::script::{assert_transcript, run};
 use expect_test::expect;
 
 /// Runs `effects` on n1, crashes the node at 5 ms with the given `unsynced` policy, and returns the
 /// contents of `files` and the directory listing after the restart.
-fn left(unsynced: &str, effects: &str, files: &[&str]) -> String {
+fn files_after_crash(unsynced: &str, effects: &str, files: &[&str]) -> String {
     let notes: Vec<String> = files.iter().map(|file| format!("note read {file}")).collect();
     let script = format!(
         r#"n1 start: {effects}
@@ -25,27 +25,29 @@ fn left(unsynced: &str, effects: &str, files: &[&str]) -> String {
 }
 
 #[test]
-fn a_sync_makes_everything_before_it_durable_and_nothing_after_it() {
-    let files = left("drop", "append f a; append g b; sync; append f c", &["f", "g"]);
+fn sync_persists_only_preceding_writes() {
+    let files = files_after_crash("drop", "append f a; append g b; sync; append f c", &["f", "g"]);
     assert_eq!(files, r#"a · b · ["f", "g"]"#);
 }
 
 #[test]
-fn a_sync_of_one_file_makes_that_file_durable_alone() {
-    let files = left("drop", "append f a; append g b; sync f; append f c", &["f", "g"]);
+fn file_sync_does_not_persist_other_files() {
+    let files =
+        files_after_crash("drop", "append f a; append g b; sync f; append f c", &["f", "g"]);
     assert_eq!(files, r#"a · none · ["f"]"#);
 }
 
 #[test]
-fn a_sync_of_a_renamed_file_makes_what_it_held_durable() {
-    let files = left("drop", "append tmp new; rename tmp f; sync f", &["f", "tmp"]);
+fn syncing_renamed_file_persists_its_contents() {
+    let files = files_after_crash("drop", "append tmp new; rename tmp f; sync f", &["f", "tmp"]);
     assert_eq!(files, r#"new · none · ["f"]"#);
-    let files = left("drop", "append f old; append tmp new; rename tmp f; sync f", &["f"]);
+    let files =
+        files_after_crash("drop", "append f old; append tmp new; rename tmp f; sync f", &["f"]);
     assert_eq!(files, r#"new · ["f"]"#);
 }
 
 #[test]
-fn a_sync_under_the_name_of_a_slot_syncs_its_copies() {
+fn syncing_slot_by_name_persists_its_value() {
     let script = r#"n1 start: slot 1; sync slot; slot 2
                     n1 restart: note slot
                     fault { name = "die", at = "5ms", nodes = "n1",
@@ -54,14 +56,14 @@ fn a_sync_under_the_name_of_a_slot_syncs_its_copies() {
 }
 
 #[test]
-fn what_is_done_to_a_renamed_file_survives_only_after_the_renaming() {
+fn write_after_rename_survives_only_if_rename_does() {
     for seed in 0..200 {
         let script = r#"n1 start: append f old; append tmp new; rename tmp f; append f er
                         n1 restart: note read f; note read tmp
                         fault { name = "die", at = "5ms", nodes = "n1",
                         + crash = { down = "1ms" } }"#;
-        let ran = crate::script::run_plan(crate::script::plan(script, seed));
-        let line = ran.transcript.lines().find_map(|line| line.strip_prefix("6 n1 restarts "));
+        let result = crate::script::run_plan(crate::script::plan(script, seed));
+        let line = result.transcript.lines().find_map(|line| line.strip_prefix("6 n1 restarts "));
         let legal =
             ["none · none", "none · new", "new · none", "newer · none", "old · none", "old · new"];
         assert!(legal.contains(&line.unwrap_or_default()), "seed {seed}: {line:?}");
@@ -69,38 +71,39 @@ fn what_is_done_to_a_renamed_file_survives_only_after_the_renaming() {
 }
 
 #[test]
-fn rename_remove_and_truncate_are_durable_after_a_sync_and_not_before() {
-    let made = "append f abc; append g d; sync";
+fn rename_remove_and_truncate_are_durable_only_after_sync() {
+    let setup = "append f abc; append g d; sync";
     let changes = "rename f h; truncate g 3; append new x; remove new";
-    let durable = left("drop", &format!("{made}; {changes}; sync"), &["h", "g"]);
+    let durable = files_after_crash("drop", &format!("{setup}; {changes}; sync"), &["h", "g"]);
     assert_eq!(durable, "abc · d␀␀ · [\"g\", \"h\"]");
-    let lost = left("drop", &format!("{made}; {changes}"), &["f", "g"]);
+    let lost = files_after_crash("drop", &format!("{setup}; {changes}"), &["f", "g"]);
     assert_eq!(lost, r#"abc · d · ["f", "g"]"#);
-    let kept = left("keep", &format!("{made}; {changes}"), &["h", "g"]);
+    let kept = files_after_crash("keep", &format!("{setup}; {changes}"), &["h", "g"]);
     assert_eq!(kept, "abc · d␀␀ · [\"g\", \"h\"]");
 }
 
 #[test]
-fn a_torn_write_ends_at_a_sector() {
+fn torn_write_ends_at_sector_boundary() {
     let lengths: Vec<usize> = (0..40)
         .map(|seed| {
             let script = r#"n1 start: fill f 100; sync; fill f 2000
                             n1 restart: note read f
                             fault { name = "die", at = "5ms", nodes = "n1",
                             + crash = { down = "1ms", unsynced = "tear" } }"#;
-            let ran = crate::script::run_plan(crate::script::plan(script, seed));
-            let line = ran.transcript.lines().find_map(|line| line.strip_prefix("6 n1 restarts "));
+            let result = crate::script::run_plan(crate::script::plan(script, seed));
+            let line =
+                result.transcript.lines().find_map(|line| line.strip_prefix("6 n1 restarts "));
             line.expect("the node restarts").len()
         })
         .collect();
     assert!(lengths.iter().all(|length| length % 512 == 0 && *length < 2100), "{lengths:?}");
-    let kinds: std::collections::BTreeSet<&usize> = lengths.iter().collect();
-    assert_eq!(kinds.len(), 4, "512, 1024, 1536 and 2048: {kinds:?}");
+    let distinct_lengths: std::collections::BTreeSet<&usize> = lengths.iter().collect();
+    assert_eq!(distinct_lengths.len(), 4, "512, 1024, 1536 and 2048: {distinct_lengths:?}");
 }
 
 #[test]
-fn reads_inside_a_handler_see_its_own_staged_writes() {
-    check(
+fn handler_reads_its_own_staged_writes() {
+    assert_transcript(
         "n1 start: append f a; note read f; write f 1 z; note read f; rename f g; note files",
         expect![[r#"
             0 n1 starts a · az · ["g"]
@@ -109,20 +112,20 @@ fn reads_inside_a_handler_see_its_own_staged_writes() {
 }
 
 #[test]
-fn asynchronous_syncs_cover_what_was_issued_before_them_and_complete_in_order() {
-    check(
+fn async_syncs_persist_earlier_writes_and_complete_in_order() {
+    assert_transcript(
         "set disk.sync=1ms..5ms
          n1 start: append f a; begin; append f b; begin; begin
          n1 synced 1: note one
          n1 synced 2: note two
          n1 synced 3: note three",
         expect![[r#"
-            1.581 n1 is told of its sync one
-            3.011 n1 is told of its sync two
-            4.472 n1 is told of its sync three
+            1.581 n1 completes a sync one
+            3.011 n1 completes a sync two
+            4.472 n1 completes a sync three
         "#]],
     );
-    for (at, want) in [("500us", "none"), ("1500us", "a"), ("2500us", "ab"), ("3500us", "ab")] {
+    for (at, expected) in [("500us", "none"), ("1500us", "a"), ("2500us", "ab"), ("3500us", "ab")] {
         let script = format!(
             r#"n1 start: append f a; begin; append f b; begin; append f c
                n1 restart: note read f
@@ -130,27 +133,27 @@ fn asynchronous_syncs_cover_what_was_issued_before_them_and_complete_in_order() 
                + crash = {{ down = "1ms", unsynced = "drop" }} }}"#
         );
         let transcript = run(&script).transcript;
-        assert!(transcript.ends_with(&format!("n1 restarts {want}\n")), "{at}: {transcript}");
+        assert!(transcript.ends_with(&format!("n1 restarts {expected}\n")), "{at}: {transcript}");
     }
 }
 
 #[test]
-fn a_blocking_sync_waits_for_those_before_it() {
-    check(
+fn blocking_sync_waits_for_earlier_syncs() {
+    assert_transcript(
         "n1 start: append f a; begin; begin; sync; send n2 a",
         expect![[r#"
         3 n1 synced
         3 n1 sends a to n2
-        3 n1 is told of its sync
-        3 n1 is told of its sync
+        3 n1 completes a sync
+        3 n1 completes a sync
         4 n2 gets a from n1
     "#]],
     );
 }
 
 #[test]
-fn a_blocking_sync_waits_for_those_before_it_over_a_pause() {
-    check(
+fn blocking_sync_waits_for_earlier_syncs_after_pause() {
+    assert_transcript(
         r#"n1 start: work 3ms; begin
            n1 b: sync; note mine
            n2 start: send n1 b
@@ -164,14 +167,14 @@ fn a_blocking_sync_waits_for_those_before_it_over_a_pause() {
             13 n1 gets b from n2
             15 n1 synced
             15 n1 mine
-            15 n1 is told of its sync
+            15 n1 completes a sync
         "#]],
     );
 }
 
 #[test]
-fn a_crash_forgets_syncs_under_way_and_nobody_is_told_of_them() {
-    check(
+fn crash_cancels_pending_syncs_without_notification() {
+    assert_transcript(
         r#"set disk.sync=4ms
            n1 start: append f a; begin
            n1 restart: begin
@@ -181,14 +184,14 @@ fn a_crash_forgets_syncs_under_way_and_nobody_is_told_of_them() {
             2 n1 crashes
             3 - die ends
             3 n1 restarts
-            7 n1 is told of its sync
+            7 n1 completes a sync
         "#]],
     );
 }
 
 #[test]
-fn a_log_whose_file_was_changed_by_hand_is_read_anew() {
-    check(
+fn log_is_reloaded_after_direct_file_modification() {
+    assert_transcript(
         "n1 start: log 1; log 2; truncate log 0; log 3; note log; append log junk; log 4; note log",
         expect![[r#"
             0 n1 starts log [3] · log [3, 4]

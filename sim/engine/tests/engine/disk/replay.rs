@@ -15,9 +15,9 @@ thread_local! {
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Values(Vec<u64>);
+struct ReplayedValues(Vec<u64>);
 
-impl Replay for Values {
+impl Replay for ReplayedValues {
     type Record = u64;
 
     fn apply(&mut self, value: u64) {
@@ -46,7 +46,8 @@ impl Node for Journal {
     type Timer = Never;
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        self.recovered = cx.disk().log("log").try_replay(Values::default()).ok().map(|it| it.0);
+        self.recovered =
+            cx.disk().log("log").try_replay(ReplayedValues::default()).ok().map(|it| it.0);
         assert_eq!(self.recovered, cx.disk().log("log").try_read().ok());
     }
 
@@ -56,7 +57,7 @@ impl Node for Journal {
             Command::Truncate(length) => cx.disk().log::<u64>("log").truncate(length),
             Command::Sync => cx.disk().sync(),
             Command::ReplayOnto(first) => {
-                self.recovered = Some(cx.disk().log("log").replay(Values(vec![first])).0);
+                self.recovered = Some(cx.disk().log("log").replay(ReplayedValues(vec![first])).0);
             }
             Command::Corrupt => cx.disk().write("log", 16, &[0x55]),
         }
@@ -82,41 +83,41 @@ impl Protocol for Journal {
     }
 }
 
-fn journal() -> Harness<Journal> {
+fn new_harness() -> Harness<Journal> {
     APPLIED.set(0);
     Harness::new((), Nodes::Count(2), NodeId::node(0), 1)
 }
 
 /// Delivers the commands, crashes the node and returns the records that it recovers.
-fn recovered_after(node: &mut Harness<Journal>, commands: &[Command]) -> Option<Vec<u64>> {
+fn crash_and_recover(node: &mut Harness<Journal>, commands: &[Command]) -> Option<Vec<u64>> {
     commands.iter().for_each(|command| node.deliver(NodeId::node(1), command.clone()));
     node.crash(Unsynced::Drop);
     node.node().expect("the node has restarted").recovered.clone()
 }
 
 #[test]
-fn replay_applies_each_record_once_over_restarts() {
+fn replay_applies_each_record_once_across_restarts() {
     use Command::{Append, Sync};
-    let node = &mut journal();
-    assert_eq!(recovered_after(node, &[Append(1), Append(2), Sync]), Some(vec![1, 2]));
-    assert_eq!(recovered_after(node, &[Append(3), Sync, Append(4)]), Some(vec![1, 2, 3]));
-    assert_eq!(recovered_after(node, &[Append(5), Sync]), Some(vec![1, 2, 3, 5]));
+    let node = &mut new_harness();
+    assert_eq!(crash_and_recover(node, &[Append(1), Append(2), Sync]), Some(vec![1, 2]));
+    assert_eq!(crash_and_recover(node, &[Append(3), Sync, Append(4)]), Some(vec![1, 2, 3]));
+    assert_eq!(crash_and_recover(node, &[Append(5), Sync]), Some(vec![1, 2, 3, 5]));
     assert_eq!(APPLIED.get(), 4);
 }
 
 #[test]
-fn replay_notices_that_old_records_have_changed() {
+fn replay_detects_modified_records() {
     use Command::{Append, Corrupt, Sync, Truncate};
-    let node = &mut journal();
-    assert_eq!(recovered_after(node, &[Append(1), Append(2), Sync]), Some(vec![1, 2]));
-    assert_eq!(recovered_after(node, &[Truncate(1), Append(7), Sync]), Some(vec![1, 7]));
-    assert_eq!(recovered_after(node, &[Corrupt, Sync]), None);
+    let node = &mut new_harness();
+    assert_eq!(crash_and_recover(node, &[Append(1), Append(2), Sync]), Some(vec![1, 2]));
+    assert_eq!(crash_and_recover(node, &[Truncate(1), Append(7), Sync]), Some(vec![1, 7]));
+    assert_eq!(crash_and_recover(node, &[Corrupt, Sync]), None);
 }
 
 #[test]
-fn replay_starts_from_the_state_that_it_is_given() {
-    let node = &mut journal();
-    assert_eq!(recovered_after(node, &[Command::Append(1), Command::Sync]), Some(vec![1]));
+fn replay_starts_from_given_state() {
+    let node = &mut new_harness();
+    assert_eq!(crash_and_recover(node, &[Command::Append(1), Command::Sync]), Some(vec![1]));
     node.deliver(NodeId::node(1), Command::ReplayOnto(9));
     assert_eq!(node.node().expect("the node is up").recovered, Some(vec![9, 1]));
 }

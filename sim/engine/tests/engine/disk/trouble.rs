@@ -1,12 +1,12 @@
 //! Tests of disk faults: the errors that a node receives, the data that it reads, and the data that
 //! survives a crash.
 
-use crate::script::{check, plan, run, run_plan};
+use crate::script::{assert_transcript, plan, run, run_plan};
 use expect_test::expect;
 
 #[test]
-fn a_node_that_halts_ends_its_process_and_is_started_again() {
-    check(
+fn halted_node_crashes_and_restarts() {
+    assert_transcript(
         r#"set scenario.duration=2500ms
            n1 start: append f x; send n2 a; work 5ms; send n2 b; halt; send n2 c
            n1 restart: note read f
@@ -29,8 +29,8 @@ fn a_node_that_halts_ends_its_process_and_is_started_again() {
 }
 
 #[test]
-fn writes_fail_and_change_nothing_and_who_does_not_ask_halts() {
-    check(
+fn failed_write_has_no_effect_and_halts_if_unhandled() {
+    assert_transcript(
         r#"set scenario.duration=1200ms
            n1 start: append f x; append g y; sync; set t 10ms
            n1 timer t: try append f z; try truncate f; try rename f h; try remove g; try log 1;
@@ -51,8 +51,8 @@ fn writes_fail_and_change_nothing_and_who_does_not_ask_halts() {
 }
 
 #[test]
-fn a_full_disk_takes_what_does_not_grow_and_is_empty_in_the_calm() {
-    check(
+fn full_disk_rejects_file_growth_until_calm() {
+    assert_transcript(
         r#"set scenario.calm=500ms
            n1 start: append f abc; set t 10ms; set u 600ms
            n1 timer t: try append f z; write f 0 xyz; try truncate f; try append f a; note read f
@@ -69,8 +69,8 @@ fn a_full_disk_takes_what_does_not_grow_and_is_empty_in_the_calm() {
 }
 
 #[test]
-fn a_sync_that_fails_loses_what_it_covered_though_it_can_still_be_read() {
-    check(
+fn writes_of_failed_sync_are_readable_but_not_durable() {
+    assert_transcript(
         r#"n1 start: append f a; sync; set t 10ms
            n1 timer t: append f b; append g c; try sync g; try sync; append f d; note read f; set u 20ms
            n1 timer u: sync
@@ -99,7 +99,7 @@ fn a_sync_that_fails_loses_what_it_covered_though_it_can_still_be_read() {
             51 n1 restarts a␀d · ["f"]
         "#]],
     );
-    check(
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: append f b; begin
            n1 not synced: halt
@@ -107,15 +107,15 @@ fn a_sync_that_fails_loses_what_it_covered_though_it_can_still_be_read() {
         expect![[r#"
             5 + bad disk n1
             10 n1 timer "t"
-            11 n1 is told of its sync its disk fails · halts: as the script says
+            11 n1 completes a sync its disk fails · halts: as the script says
             11 n1 crashes
         "#]],
     );
 }
 
 #[test]
-fn a_sync_that_lies_is_found_out_by_a_crash() {
-    check(
+fn lying_sync_loses_data_on_crash() {
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: append f a; sync; begin
            n1 synced: note read f
@@ -128,7 +128,7 @@ fn a_sync_that_lies_is_found_out_by_a_crash() {
             10 n1 timer "t"
             11 n1 believes to have synced
             11 n1 begins to sync
-            12 n1 is told of its sync a
+            12 n1 completes a sync a
             15 - lie ends
             50 + die crash n1
             50 n1 crashes
@@ -139,8 +139,8 @@ fn a_sync_that_lies_is_found_out_by_a_crash() {
 }
 
 #[test]
-fn a_phantom_write_is_read_until_the_process_is_gone() {
-    check(
+fn phantom_write_is_readable_until_crash() {
+    assert_transcript(
         r#"n1 start: append f a; log 1; sync; set t 10ms
            n1 timer t: append f b; log 2; sync; note read f; note log; set u 20ms
            n1 timer u: log 4; sync
@@ -169,8 +169,8 @@ fn a_phantom_write_is_read_until_the_process_is_gone() {
 }
 
 #[test]
-fn reads_fail_or_see_another_sector() {
-    check(
+fn read_faults_return_errors_or_wrong_sector() {
+    assert_transcript(
         r#"set scenario.duration=1200ms
            n1 start: fill f 600; slot 4; log 3; sync; set t 10ms; set u 30ms
            n1 timer t: try read f; try slot; try log; read_it
@@ -199,8 +199,8 @@ fn reads_fail_or_see_another_sector() {
 }
 
 #[test]
-fn a_misdirected_write_leaves_the_right_place_as_it_was() {
-    let left = |seed| {
+fn misdirected_write_leaves_intended_sector_unchanged() {
+    let run_with_seed = |seed| {
         let script = r#"n1 start: fill f 2000; append g old; sync; set t 10ms
            n1 timer t: write g 0 new; sync; note read g
            n1 restart: note read g; try read f
@@ -210,32 +210,32 @@ fn a_misdirected_write_leaves_the_right_place_as_it_was() {
         run_plan(plan(script, seed)).transcript
     };
     for seed in 0..20 {
-        let transcript = left(seed);
+        let transcript = run_with_seed(seed);
         assert!(transcript.contains("12 n1 new"), "{transcript}");
         assert!(transcript.contains("restarts old"), "{transcript}");
     }
 }
 
 #[test]
-fn rot_is_found_wherever_it_strikes_a_log_or_a_slot() {
-    let told = |what: &str, seed| {
+fn bit_rot_is_detected_in_logs_and_slots() {
+    let run_with_rot = |writes: &str, seed| {
         let script = format!(
-            "n1 start: {what}; set t 10ms
+            "n1 start: {writes}; set t 10ms
              n1 timer t: try log; try slot
              fault {{ name = \"rot\", at = \"5ms\", nodes = \"n1\", disk = {{ rot = 1 }} }}"
         );
         run_plan(plan(&script, seed)).transcript
     };
     for seed in 0..40 {
-        let log = told("log 1; log 2; log 4; log 5; sync", seed);
+        let log = run_with_rot("log 1; log 2; log 4; log 5; sync", seed);
         assert!(log.contains("log Err(Corrupt)"), "{log}");
-        let slot = told("slot 1; sync; slot 2; sync", seed);
+        let slot = run_with_rot("slot 1; sync; slot 2; sync", seed);
         assert!(slot.contains("slot Err(Corrupt)"), "{slot}");
     }
 }
 
 #[test]
-fn who_appends_to_a_log_that_has_rotted_does_not_begin_it_anew() {
+fn appending_to_corrupt_log_does_not_reset_it() {
     let script = "n1 start: log 1; log 2; sync; set t 10ms
          n1 timer t: log 3; sync
          n1 restart: try log
@@ -248,8 +248,8 @@ fn who_appends_to_a_log_that_has_rotted_does_not_begin_it_anew() {
 }
 
 #[test]
-fn latency_and_stalls_make_syncs_longer() {
-    check(
+fn latency_and_stalls_slow_down_syncs() {
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: append f x; sync; set t 5ms
            fault { name = "late", at = "5ms", for = "20ms", nodes = "n1",
@@ -279,7 +279,7 @@ fn latency_and_stalls_make_syncs_longer() {
 }
 
 #[test]
-fn a_crash_may_keep_the_file_changed_last_alone() {
+fn reordering_crash_persists_only_last_modified_file() {
     let script = r#"n1 start: append f a; append g b; append f c; append h d
            n1 restart: note files
            fault { name = "die", at = "5ms", nodes = "n1",
@@ -288,7 +288,7 @@ fn a_crash_may_keep_the_file_changed_last_alone() {
 }
 
 #[test]
-fn drawn_troubles_halt_nodes_and_end() {
+fn chaos_disk_faults_halt_nodes_only_before_calm() {
     let script = "set scenario.duration=9s\nset scenario.calm=3s
         set chaos.disk={ every = \"300ms\", for = \"50ms..900ms\", ways = [
         + { write_error = \"20%\" }, { full = true }, { read_error = \"50%\" },
@@ -297,16 +297,16 @@ fn drawn_troubles_halt_nodes_and_end() {
         * restart: set t 10ms; note slot
         * timer t: set t 10ms; append f x; log 1; slot 3; sync";
     for seed in 0..5 {
-        let ran = run_plan(plan(script, seed));
-        assert!(ran.transcript.contains("halts"), "{}", ran.transcript);
-        let calm = ran.transcript.split_once(" calm\n").expect("the run has a calm phase").1;
+        let result = run_plan(plan(script, seed));
+        assert!(result.transcript.contains("halts"), "{}", result.transcript);
+        let calm = result.transcript.split_once(" calm\n").expect("the run has a calm phase").1;
         assert!(!calm.contains("halts"), "{calm}");
         assert!(!calm.contains("slot None"), "{calm}");
     }
 }
 
 #[test]
-fn a_slot_keeps_its_durable_value_over_a_sync_that_fails() {
+fn slot_retains_durable_value_after_failed_sync() {
     let transcript = run(r#"n1 start: slot 1; sync; set t 10ms; set u 30ms
            n1 timer t: slot 2; try sync
            n1 timer u: slot 3
@@ -322,11 +322,11 @@ fn a_slot_keeps_its_durable_value_over_a_sync_that_fails() {
 
 /// Fails an asynchronous sync, runs `commands` before the node is notified of the failure, and
 /// returns the log after the restart.
-fn log_after(until_told: &str) -> String {
+fn log_after_failed_sync(commands: &str) -> String {
     let script = format!(
         "n1 start: log 1; sync; set t 10ms; set u 11ms
          n1 timer t: log 2; begin
-         n1 timer u: {until_told}
+         n1 timer u: {commands}
          n1 not synced: halt
          n1 restart: note log
          set disk.sync=3ms
@@ -334,26 +334,26 @@ fn log_after(until_told: &str) -> String {
          fault {{ name = \"bad\", at = \"12ms\", for = \"1500us\", nodes = \"n1\",
          + disk = {{ sync_error = \"100%\" }} }}"
     );
-    let ran = run(&script).transcript;
-    let restarts = ran.split_once("restarts ").unwrap_or_else(|| panic!("{ran}")).1;
+    let transcript = run(&script).transcript;
+    let restarts = transcript.split_once("restarts ").unwrap_or_else(|| panic!("{transcript}")).1;
     restarts.lines().next().unwrap_or_default().to_string()
 }
 
 #[test]
-fn what_follows_a_sync_that_fails_is_lost_with_it_until_its_node_is_told() {
+fn writes_are_lost_until_sync_failure_is_reported() {
     let first = "log [1]";
-    assert_eq!(log_after("log 3"), first);
-    assert_eq!(log_after("log 3; sync"), first);
-    assert_eq!(log_after("log 3; try sync; log 4; try sync"), first);
-    assert_eq!(log_after("log 3; begin; work 9ms; log 4; begin"), first);
+    assert_eq!(log_after_failed_sync("log 3"), first);
+    assert_eq!(log_after_failed_sync("log 3; sync"), first);
+    assert_eq!(log_after_failed_sync("log 3; try sync; log 4; try sync"), first);
+    assert_eq!(log_after_failed_sync("log 3; begin; work 9ms; log 4; begin"), first);
     let crash = "fault { name = \"die\", at = \"20ms\", nodes = \"n1\", \
                  crash = { down = \"1ms\", unsynced = \"keep\" } }";
-    assert_eq!(log_after(&format!("log 3; work 9ms\n{crash}")), first);
+    assert_eq!(log_after_failed_sync(&format!("log 3; work 9ms\n{crash}")), first);
 }
 
 /// Injects `disk_fault` into a verified disk, crashes the node at `crash_at` and returns the
 /// transcript.
-fn verified(trouble: &str, crash: &str) -> String {
+fn run_with_verified_disk(disk_fault: &str, crash_at: &str) -> String {
     let script = format!(
         "set disk.verified=true
          n1 start: log 1; slot 1; sync; set t 10ms; set u 30ms
@@ -361,27 +361,27 @@ fn verified(trouble: &str, crash: &str) -> String {
          n1 timer u: log 3; sync
          n1 restart: try log; try slot; try log 4
          fault {{ name = \"bad\", at = \"5ms\", for = \"10ms\", nodes = \"n1\",
-         + disk = {{ {trouble} }} }}
-         fault {{ name = \"die\", at = \"{crash}\", nodes = \"n1\",
+         + disk = {{ {disk_fault} }} }}
+         fault {{ name = \"die\", at = \"{crash_at}\", nodes = \"n1\",
          + crash = {{ down = \"1ms\", unsynced = \"drop\" }} }}"
     );
     run(&script).transcript
 }
 
 #[test]
-fn a_verified_disk_that_forgot_is_not_read_after_a_crash() {
-    let refused = "restarts log Err(Corrupt) · slot Err(Corrupt) · log Err(Corrupt)";
-    for trouble in ["lie = \"100%\"", "phantom = \"100%\"", "miswrite = \"100%\""] {
-        let transcript = verified(trouble, "20ms");
-        assert!(transcript.contains(refused), "{transcript}");
+fn verified_disk_reports_lost_writes_as_corruption() {
+    let corrupt = "restarts log Err(Corrupt) · slot Err(Corrupt) · log Err(Corrupt)";
+    for disk_fault in ["lie = \"100%\"", "phantom = \"100%\"", "miswrite = \"100%\""] {
+        let transcript = run_with_verified_disk(disk_fault, "20ms");
+        assert!(transcript.contains(corrupt), "{transcript}");
     }
-    let transcript = verified("lie = \"100%\"", "50ms");
+    let transcript = run_with_verified_disk("lie = \"100%\"", "50ms");
     assert!(transcript.contains("restarts log Ok(3) · slot Ok(Some(2))"), "{transcript}");
 }
 
 #[test]
-fn a_verified_disk_refuses_a_read_that_sees_another_sector_and_no_later_one() {
-    check(
+fn verified_disk_fails_only_misdirected_reads() {
+    assert_transcript(
         r#"set disk.verified=true
            n1 start: slot 4; log 3; sync; set t 10ms; set u 20ms
            n1 timer t: try slot; try log
@@ -401,8 +401,8 @@ fn a_verified_disk_refuses_a_read_that_sees_another_sector_and_no_later_one() {
 }
 
 #[test]
-fn a_fault_of_a_disk_ends_within_a_handler_as_well() {
-    check(
+fn disk_fault_can_end_during_handler() {
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: append f a; sync; append f b; sync; work 1ms; sync; send n2 x
            fault { name = "hung", at = "5ms", for = "10ms", nodes = "n1",
@@ -419,7 +419,7 @@ fn a_fault_of_a_disk_ends_within_a_handler_as_well() {
             45 n2 gets x from n1
         "#]],
     );
-    check(
+    assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: try append f a; try sync; work 10ms; try append f b; try sync
            fault { name = "bad", at = "5ms", for = "10ms", nodes = "n1",
@@ -439,8 +439,8 @@ fn a_fault_of_a_disk_ends_within_a_handler_as_well() {
 }
 
 #[test]
-fn a_backup_brings_back_what_was_durable_when_it_was_made() {
-    check(
+fn backup_restores_data_durable_at_backup_time() {
+    assert_transcript(
         r#"set disk.sync=1ms
            n1 start: append f a; sync; set t 10ms
            n1 timer t: append f b; sync; set u 10ms

@@ -1,12 +1,12 @@
 //! Generates random scenario files from the rules in `grammar.txt`.
 
-use squall_check::Words;
+use squall_check::SplitMix64;
 use squall_engine::scenario::fault::{Fault, Shape};
 use squall_engine::scenario::tables::Chaos;
 use std::collections::BTreeMap;
 
 /// If a rule has extreme alternatives, they are used with a probability of 1 in `EXTREME_ODDS`.
-const EXTREME: u32 = 16;
+const EXTREME_ODDS: u32 = 16;
 
 /// Handlers that make the nodes change roles, write, sync, send messages, and respond to clients
 /// and the operator.
@@ -24,7 +24,10 @@ const HANDLERS: &str = r#"
 /// Returns the keys of `[chaos]` that name a fault kind.
 pub fn chaos_kinds() -> Vec<String> {
     let schema = schemars::schema_for!(Chaos);
-    let keys = schema.get("properties").and_then(|keys| keys.as_object()).expect("the schema has properties");
+    let keys = schema
+        .get("properties")
+        .and_then(|keys| keys.as_object())
+        .expect("the schema has properties");
     keys.keys().filter(|key| *key != "swarm").cloned().collect()
 }
 
@@ -51,9 +54,10 @@ impl Grammar {
             rules.entry(name).or_default().extend(body.split('|').map(|it| it.trim().to_string()));
         }
         // Partitions have the most variants, so they get extra weight.
-        let more = ["partition"; 4];
-        let faults = Fault::KINDS.iter().chain(&more).map(|kind| format!("<faults.{kind}>"));
-        let chaos = chaos_kinds().into_iter().chain(more.map(String::from));
+        let extra_weight = ["partition"; 4];
+        let faults =
+            Fault::KINDS.iter().chain(&extra_weight).map(|kind| format!("<faults.{kind}>"));
+        let chaos = chaos_kinds().into_iter().chain(extra_weight.map(String::from));
         let chaos = chaos.map(|kind| format!("chaos.{kind} = {{ <chaos.{kind}> }}"));
         rules.insert("lines".into(), vec![lines.join("\n")]);
         rules.insert("fault".into(), faults.collect());
@@ -64,85 +68,100 @@ impl Grammar {
 
     /// Generates a scenario with one setting or fault per line. If `two_kinds` is true, the cluster
     /// has nodes of the kinds `n` and `m`.
-    pub fn scenario(&self, seed: u64, kinds: bool) -> String {
-        let mut draw = Draw { grammar: self, words: Words::new(seed), local: BTreeMap::new() };
-        let calm = draw.pick(&["0s", "0s", "100ms", "100ms", "1ns"]);
+    pub fn generate_scenario(&self, seed: u64, two_kinds: bool) -> String {
+        let mut generator = ScenarioGenerator {
+            grammar: self,
+            rng: SplitMix64::new(seed),
+            local_rules: BTreeMap::new(),
+        };
+        let calm = generator.pick(&["0s", "0s", "100ms", "100ms", "1ns"]);
         let mut text = format!(
             "format = 1\n\
              scenario = {{ protocol = \"script\", duration = \"300ms\", calm = \"{calm}\" }}\n\
              limits = {{ events = 2000, check = 10000 }}\n\
              checks.always = []\nchecks.eventually = []\n"
         );
-        text += &draw.cluster(kinds);
-        text += &draw.expand("<lines>\n");
-        let chaos: BTreeMap<String, String> = (0..draw.words.below(4))
-            .map(|_| draw.expand("<chaos>\n"))
+        text += &generator.generate_cluster(two_kinds);
+        text += &generator.expand("<lines>\n");
+        let chaos: BTreeMap<String, String> = (0..generator.rng.below(4))
+            .map(|_| generator.expand("<chaos>\n"))
             .map(|line| (line.split(' ').take(1).collect(), line))
             .collect();
         text.extend(chaos.into_values());
-        text += &draw.faults();
-        let lines = text.lines().filter(|line| !line.is_empty()).map(without_stray_commas);
+        text += &generator.generate_faults();
+        let lines = text.lines().filter(|line| !line.is_empty()).map(remove_stray_commas);
         lines.collect::<Vec<String>>().join("\n") + HANDLERS
     }
 }
 
-struct Draw<'g> {
+struct ScenarioGenerator<'g> {
     grammar: &'g Grammar,
-    words: Words,
+    rng: SplitMix64,
     /// Rules that depend on the generated cluster and on earlier faults.
-    local: BTreeMap<&'static str, Vec<String>>,
+    local_rules: BTreeMap<&'static str, Vec<String>>,
 }
 
-impl Draw<'_> {
+impl ScenarioGenerator<'_> {
     fn pick<T: Clone>(&mut self, items: &[T]) -> T {
-        items[self.words.below(items.len() as u32) as usize].clone()
+        items[self.rng.below(items.len() as u32) as usize].clone()
     }
 
-    fn define<T: ToString>(&mut self, rule: &'static str, all: impl IntoIterator<Item = T>) {
-        self.local.insert(rule, all.into_iter().map(|one| one.to_string()).collect());
+    fn define_rule<T: ToString>(
+        &mut self,
+        rule: &'static str,
+        alternatives: impl IntoIterator<Item = T>,
+    ) {
+        self.local_rules.insert(
+            rule,
+            alternatives.into_iter().map(|alternative| alternative.to_string()).collect(),
+        );
     }
 
     fn expand(&mut self, template: &str) -> String {
         let Some((before, rest)) = template.split_once('<') else { return template.to_string() };
         let (name, after) = rest.split_once('>').expect("a rule's name ends with `>`");
         let expansion = match name.strip_prefix('?') {
-            Some(_) if self.words.below(3) > 0 => String::new(),
-            optional => self.rule(optional.unwrap_or(name)),
+            Some(_) if self.rng.below(3) > 0 => String::new(),
+            optional => self.expand_rule(optional.unwrap_or(name)),
         };
         format!("{before}{expansion}{}", self.expand(after))
     }
 
-    fn rule(&mut self, name: &str) -> String {
+    fn expand_rule(&mut self, name: &str) -> String {
         let rules = &self.grammar.0;
         let alternatives = match rules.get(&format!("{name}!")) {
-            Some(extreme) if self.words.below(EXTREME) == 0 => Some(extreme),
-            _ => rules.get(name).or(self.local.get(name)),
+            Some(extreme) if self.rng.below(EXTREME_ODDS) == 0 => Some(extreme),
+            _ => rules.get(name).or(self.local_rules.get(name)),
         };
         let alternatives = alternatives.unwrap_or_else(|| panic!("grammar.txt has no `{name}`"));
-        let template = alternatives[self.words.below(alternatives.len() as u32) as usize].clone();
+        let template = alternatives[self.rng.below(alternatives.len() as u32) as usize].clone();
         self.expand(&template)
     }
 
-    fn cluster(&mut self, kinds: bool) -> String {
-        let founders = self.pick(&[1, 1, 2, 2, 3, 3, 3, 4, 5, 5, 7, 12]);
+    fn generate_cluster(&mut self, two_kinds: bool) -> String {
+        let initial_nodes = self.pick(&[1, 1, 2, 2, 3, 3, 3, 4, 5, 5, 7, 12]);
         let clients = self.pick(&[0, 1, 2]);
         let extra = self.pick(&[0, 0, 1, 2]);
         let quoted =
             |stem: &'static str, count| (1..=count).map(move |it| format!("\"{stem}{it}\""));
-        let mut nodes: Vec<String> = quoted("n", founders).collect();
+        let mut nodes: Vec<String> = quoted("n", initial_nodes).collect();
         let mut sets = vec!["\"all\""];
         let mut text = format!("cluster.clients = {clients}\n");
-        if kinds {
-            text += &format!("cluster.nodes = {{ n = {founders}, m = {extra} }}\n");
+        if two_kinds {
+            text += &format!("cluster.nodes = {{ n = {initial_nodes}, m = {extra} }}\n");
             nodes.extend(quoted("m", extra));
             sets.extend(["\"n\"", "\"m\""]);
-            self.define("budget", ["<limit>", "{ n = <limit>, m = <limit> }", "{ m = <limit> }"]);
+            self.define_rule(
+                "budget",
+                ["<limit>", "{ n = <limit>, m = <limit> }", "{ m = <limit> }"],
+            );
         } else {
-            text += &format!("cluster.nodes = {founders}\ncluster.spares = {extra}\n");
-            nodes = quoted("n", founders + extra).collect();
-            self.define("budget", ["<limit>"]);
+            text += &format!("cluster.nodes = {initial_nodes}\ncluster.spares = {extra}\n");
+            nodes = quoted("n", initial_nodes + extra).collect();
+            self.define_rule("budget", ["<limit>"]);
         }
-        let zones = &["\"a\"", "\"b\"", "\"z\""][..self.pick(&[0, 0, 1, 2, 3, 3]).min(founders)];
+        let zones =
+            &["\"a\"", "\"b\"", "\"z\""][..self.pick(&[0, 0, 1, 2, 3, 3]).min(initial_nodes)];
         if zones.len() == 2 {
             let (first, rest) = (&nodes[0], nodes[1..].join(", "));
             text += &format!("cluster.zones = {{ a = [{first}], b = [{rest}] }}\n");
@@ -150,25 +169,25 @@ impl Draw<'_> {
             text += &format!("cluster.zones = [{}]\n", zones.join(", "));
         }
         sets.extend(zones);
-        self.define("set", sets);
-        self.define("size", [nodes.len()]);
-        self.define("last", nodes.last());
-        self.define("client", quoted("c", clients).chain(["<node>".to_string()]));
-        self.define("node", nodes);
+        self.define_rule("set", sets);
+        self.define_rule("size", [nodes.len()]);
+        self.define_rule("last", nodes.last());
+        self.define_rule("client", quoted("c", clients).chain(["<node>".to_string()]));
+        self.define_rule("node", nodes);
         text
     }
 
-    fn faults(&mut self) -> String {
+    fn generate_faults(&mut self) -> String {
         let mut text = String::from("faults = [\n");
         let (mut bound, mut later) = (Vec::new(), vec!["at = <time>".to_string()]);
-        for number in 0..self.words.below(4) {
-            let is_triggered = self.words.below(4) == 0;
-            let (start, own) =
+        for number in 0..self.rng.below(4) {
+            let is_triggered = self.rng.below(4) == 0;
+            let (start, own_target) =
                 if is_triggered { ("<triggered>", "\"it\"") } else { ("<start>", "<node>") };
-            self.define("context", bound.iter().map(String::as_str).chain([own]));
-            self.define("later", &later);
+            self.define_rule("context", bound.iter().map(String::as_str).chain([own_target]));
+            self.define_rule("later", &later);
             let mut fault = self.expand(&format!("name = \"f{number}\", {start}, <fault>"));
-            if self.words.below(4) == 0 {
+            if self.rng.below(4) == 0 {
                 fault += &format!(", bind = \"b{number}\"");
                 bound.push(format!("\"$b{number}\""));
             }
@@ -180,7 +199,7 @@ impl Draw<'_> {
 }
 
 /// Removes the commas that empty expansions leave in inline tables.
-fn without_stray_commas(line: &str) -> String {
+fn remove_stray_commas(line: &str) -> String {
     let mut line = line.to_string();
     while line.contains(", ,") {
         line = line.replace(", ,", ",");

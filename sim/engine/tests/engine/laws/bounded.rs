@@ -1,84 +1,85 @@
 //! Tests of law 6 in `ARCHITECTURE.md`: all resources are bounded, and every run reports how it
 //! ended.
 
-use crate::script::{plan, run, run_streamed, sim};
+use crate::script::{new_sim, plan, run, run_over_streams};
 use squall_engine::run::Ending;
 
-fn stopped(script: &str) -> (String, u64) {
-    let ran = run(script);
-    match ran.outcome.ending {
-        Ending::OutOfSteps(words) => (words, ran.outcome.events),
+fn run_until_limit(script: &str) -> (String, u64) {
+    let result = run(script);
+    match result.outcome.ending {
+        Ending::OutOfSteps(reason) => (reason, result.outcome.events),
         other => panic!("expected the run to hit a limit, found {other:?}"),
     }
 }
 
 #[test]
-fn a_node_that_sends_for_ever_inside_one_handler_is_named() {
-    let (words, events) = stopped("set limits.effects=500\nn2 start: forever");
-    assert_eq!(words, "one handler of n2 said more than 500 effects");
+fn endless_send_loop_hits_effect_limit() {
+    let (reason, events) = run_until_limit("set limits.effects=500\nn2 start: forever");
+    assert_eq!(reason, "one handler of n2 produced more than 500 effects");
     assert_eq!(events, 2);
 }
 
 #[test]
-fn a_node_that_works_for_ever_inside_one_handler_is_named() {
-    let (words, _) = stopped("set limits.effects=500\nn2 start: toil");
-    assert_eq!(words, "one handler of n2 said more than 500 effects");
+fn endless_work_loop_hits_effect_limit() {
+    let (reason, _) = run_until_limit("set limits.effects=500\nn2 start: toil");
+    assert_eq!(reason, "one handler of n2 produced more than 500 effects");
 }
 
 #[test]
-fn two_nodes_that_multiply_messages_end_at_the_limit_of_messages_in_flight() {
+fn message_amplification_hits_in_flight_limit() {
     let script = "set limits.in_flight=300
                   n1 start: send n2 a
                   * a: send n1 a; send n2 a; send n3 a";
-    let (words, _) = stopped(script);
-    assert_eq!(words, "more than 300 messages were in flight");
+    let (reason, _) = run_until_limit(script);
+    assert_eq!(reason, "more than 300 messages were in flight");
     // The queue stays bounded even if the caller keeps stepping past the limit.
-    let (mut on, _) = sim(crate::script::plan(script, 1));
-    (0..2000).for_each(|_| drop(on.step().to_vec()));
-    assert!(on.pending().len() < 700, "{}", on.pending().len());
+    let (mut stepped, _) = new_sim(crate::script::plan(script, 1));
+    (0..2000).for_each(|_| drop(stepped.step().to_vec()));
+    assert!(stepped.pending().len() < 700, "{}", stepped.pending().len());
 }
 
 #[test]
-fn a_storm_of_events_at_one_instant_ends_at_the_limit_of_events() {
-    let (words, events) = stopped(
+fn zero_latency_message_loop_hits_event_limit() {
+    let (reason, events) = run_until_limit(
         "set limits.events=5000
          set network.latency=0s
          n1 start: send n2 a
          n1 a: send n2 a
          n2 a: send n1 a",
     );
-    assert_eq!((words.as_str(), events), ("5000 events, the limit, were reached", 5000));
+    assert_eq!((reason.as_str(), events), ("5000 events, the limit, were reached", 5000));
 }
 
 #[test]
-fn a_handler_that_loses_many_messages_ends_at_the_limit_of_events() {
-    let (_, events) = stopped("set limits.events=100\nn1 start: times 5000 send n9 a");
+fn lost_messages_count_towards_event_limit() {
+    let (_, events) = run_until_limit("set limits.events=100\nn1 start: times 5000 send n9 a");
     assert_eq!(events, 100);
 }
 
 #[test]
-fn a_timer_that_is_always_due_ends_at_the_limit_of_events() {
-    let (_, events) = stopped("set limits.events=700\nn1 start: set t 0s\nn1 timer t: set t 0s");
+fn zero_delay_timer_loop_hits_event_limit() {
+    let (_, events) =
+        run_until_limit("set limits.events=700\nn1 start: set t 0s\nn1 timer t: set t 0s");
     assert_eq!(events, 700);
 }
 
 #[test]
-fn an_inbox_that_fills_drops_and_the_run_goes_on() {
-    let ran = run("set limits.inbox=10
+fn full_inbox_drops_messages_without_ending_run() {
+    let result = run("set limits.inbox=10
                    n1 start: work 500ms
                    n2 start: times 100 send n1 a");
-    assert_eq!(ran.outcome.ending, Ending::Passed);
-    assert_eq!((ran.outcome.stats.delivered, ran.outcome.stats.lost), (10, 90));
+    assert_eq!(result.outcome.ending, Ending::Passed);
+    assert_eq!((result.outcome.stats.delivered, result.outcome.stats.lost), (10, 90));
 }
 
 /// Returns the number of session notifications that the paused node n1 receives when n2 crashes
 /// `crashes` times and sends a message after each restart.
-fn told_of_sessions(crashes: u64) -> usize {
+fn count_session_notifications(crashes: u64) -> usize {
     let crash = |number: u64| {
         let at = 20 + 20 * number;
         format!("fault {{ at = \"{at}ms\", nodes = \"n2\", crash = {{ down = \"5ms\" }} }}\n")
     };
-    let ran = run_streamed(plan(
+    let result = run_over_streams(plan(
         &format!(
             "set limits.inbox=1
              n2 start: send n1 a
@@ -89,19 +90,19 @@ fn told_of_sessions(crashes: u64) -> usize {
         ),
         1,
     ));
-    ran.transcript.matches("n1 session with n2").count()
+    result.transcript.matches("n1 session with n2").count()
 }
 
 #[test]
-fn sessions_that_come_and_go_do_not_pile_up_at_a_node_that_stands_still() {
-    let few = told_of_sessions(3);
+fn session_notifications_do_not_accumulate_at_paused_node() {
+    let few = count_session_notifications(3);
     assert!(few > 1, "the node is notified of the latest session");
-    assert_eq!(told_of_sessions(30), few);
+    assert_eq!(count_session_notifications(30), few);
 }
 
 #[test]
-fn a_timer_armed_again_on_every_message_adds_no_queue_entry() {
-    let (mut sim, _) = sim(crate::script::plan(
+fn resetting_timer_does_not_grow_event_queue() {
+    let (mut sim, _) = new_sim(crate::script::plan(
         "n1 start: set t 50ms; times 200 set t 60ms
          n1 a: set t 70ms
          n2 start: times 200 send n1 a",
@@ -112,20 +113,20 @@ fn a_timer_armed_again_on_every_message_adds_no_queue_entry() {
 }
 
 #[test]
-fn nothing_happens_after_the_end_of_the_run() {
+fn no_events_occur_after_run_ends() {
     // The stale queue entry of a reset timer is due just before the end of the run and must not
     // produce an event.
-    let ran = run("n1 start: set t 999ms; work 1ms; set t 999500us; set u 1001ms");
-    assert_eq!(ran.transcript, "1 n1 sets timer \"t\"\n1 n1 sets timer \"u\"\n");
-    let (mut sim, _) = sim(crate::script::plan("n1 start: set t 5ms; set t 9ms", 1));
+    let result = run("n1 start: set t 999ms; work 1ms; set t 999500us; set u 1001ms");
+    assert_eq!(result.transcript, "1 n1 sets timer \"t\"\n1 n1 sets timer \"u\"\n");
+    let (mut sim, _) = new_sim(crate::script::plan("n1 start: set t 5ms; set t 9ms", 1));
     sim.run_until(squall_engine::ids::Time::from_nanos(7_000_000));
     assert_eq!(sim.last_event().0, 3);
 }
 
 #[test]
-fn timeouts_of_operations_that_have_ended_do_not_pile_up() {
+fn timeouts_of_completed_operations_do_not_accumulate() {
     let script = "set cluster.clients=1\nset scenario.duration=10s\n* ask: reply";
-    let (mut sim, _) = sim(crate::script::plan(script, 1));
+    let (mut sim, _) = new_sim(crate::script::plan(script, 1));
     sim.run_until(squall_engine::ids::Time::from_nanos(3_000_000_000));
     assert!(sim.stats().ok > 1000);
     assert!(sim.pending().len() < 5, "{:?}", sim.pending());

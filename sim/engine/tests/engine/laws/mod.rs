@@ -6,13 +6,13 @@ mod pinned;
 mod pure;
 mod streams;
 
-use crate::script::{Ran, plan, run_plan, sim};
+use crate::script::{ScriptRun, new_sim, plan, run_plan};
 use squall_engine::digest::Digest;
 use squall_engine::plan::Plan;
-use squall_engine::run::{Unwatched, run};
+use squall_engine::run::{NullObserver, run};
 
 /// Returns a proptest configuration with a fixed seed, so that every machine runs the same cases.
-pub fn cases(cases: u32) -> proptest::test_runner::Config {
+pub fn fixed_seed_config(cases: u32) -> proptest::test_runner::Config {
     proptest::test_runner::Config {
         cases,
         failure_persistence: None,
@@ -23,7 +23,7 @@ pub fn cases(cases: u32) -> proptest::test_runner::Config {
 
 /// A script that exercises most features. Nodes send, write, sync and work under message loss,
 /// clock drift and random faults, and clients receive late responses or none at all.
-pub const BUSY: &str = r#"
+pub const BUSY_SCRIPT: &str = r#"
     set scenario.duration=1s
     set scenario.calm=200ms
     set cluster.nodes=4
@@ -71,14 +71,14 @@ pub const BUSY: &str = r#"
 "#;
 
 /// Runs the plan without an observer and returns the digest.
-pub fn digest(plan: Plan) -> Digest {
-    run(&mut sim(plan).0, &mut Unwatched).digest
+pub fn unobserved_digest(plan: Plan) -> Digest {
+    run(&mut new_sim(plan).0, &mut NullObserver).digest
 }
 
-pub fn busy(seed: u64) -> Plan {
-    plan(BUSY, seed)
+pub fn busy_plan(seed: u64) -> Plan {
+    plan(BUSY_SCRIPT, seed)
 }
 
-pub fn recorded(plan: Plan) -> Ran {
+pub fn run_recorded(plan: Plan) -> ScriptRun {
     run_plan(plan)
 }

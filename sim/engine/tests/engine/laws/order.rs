@@ -1,12 +1,12 @@
 //! Tests of law 5 in `ARCHITECTURE.md`: simultaneous events run in the order in which they were
 //! scheduled.
 
-use crate::script::check;
+use crate::script::assert_transcript;
 use expect_test::expect;
 
 #[test]
-fn messages_that_arrive_at_one_instant_arrive_as_they_were_sent() {
-    check(
+fn simultaneous_messages_arrive_in_send_order() {
+    assert_transcript(
         "n1 start: send n3 a; send n3 b
          n2 start: send n3 c
          n3 start: send n3 own",
@@ -20,8 +20,8 @@ fn messages_that_arrive_at_one_instant_arrive_as_they_were_sent() {
 }
 
 #[test]
-fn timers_due_at_one_instant_fire_as_they_were_armed() {
-    check(
+fn simultaneous_timers_fire_in_scheduling_order() {
+    assert_transcript(
         "n1 start: set t 2ms; set u 2ms; work 1ms; set v 1ms",
         expect![[r#"
         1 n1 sets timer "v"
@@ -33,10 +33,10 @@ fn timers_due_at_one_instant_fire_as_they_were_armed() {
 }
 
 #[test]
-fn a_timer_pushed_again_keeps_the_number_of_its_arming() {
+fn requeued_timer_retains_its_sequence_number() {
     // Timer `t` gets its 10 ms deadline before `u` does, but its queue entry is reinserted after
     // the entry of `u`.
-    check(
+    assert_transcript(
         "n1 start: set t 5ms; work 1ms; set t 9ms; work 1ms; set u 8ms",
         expect![[r#"
         1 n1 sets timer "t"
@@ -48,8 +48,8 @@ fn a_timer_pushed_again_keeps_the_number_of_its_arming() {
 }
 
 #[test]
-fn a_timer_armed_for_an_earlier_instant_fires_once_and_then() {
-    check(
+fn timer_reset_to_earlier_deadline_fires_once() {
+    assert_transcript(
         "n1 start: set t 9ms; work 1ms; set t 2ms; set u 9ms",
         expect![[r#"
         1 n1 sets timer "t"
@@ -61,8 +61,8 @@ fn a_timer_armed_for_an_earlier_instant_fires_once_and_then() {
 }
 
 #[test]
-fn a_timer_armed_again_and_again_fires_once() {
-    check(
+fn repeatedly_reset_timer_fires_once() {
+    assert_transcript(
         "n1 start: set t 2ms; times 3 set t 4ms; cancel t; set t 3ms",
         expect![[r#"
         3 n1 timer "t"
@@ -71,8 +71,8 @@ fn a_timer_armed_again_and_again_fires_once() {
 }
 
 #[test]
-fn a_timer_cancelled_after_it_expired_but_before_its_handler_does_not_fire() {
-    check(
+fn expired_timer_can_be_cancelled_before_handler_runs() {
+    assert_transcript(
         "n1 start: set t 2ms; work 5ms
          n1 a: cancel t
          n2 start: send n1 a",
@@ -84,8 +84,8 @@ fn a_timer_cancelled_after_it_expired_but_before_its_handler_does_not_fire() {
 }
 
 #[test]
-fn a_timer_armed_again_after_it_expired_fires_at_its_new_instant_alone() {
-    check(
+fn timer_reset_after_expiry_fires_only_at_new_deadline() {
+    assert_transcript(
         "n1 start: set t 2ms; work 5ms
          n1 a: set t 3ms
          n2 start: send n1 a",
@@ -98,8 +98,8 @@ fn a_timer_armed_again_after_it_expired_fires_at_its_new_instant_alone() {
 }
 
 #[test]
-fn another_timer_in_the_place_of_a_cancelled_one_is_not_mistaken_for_it() {
-    check(
+fn reused_timer_slot_does_not_fire_cancelled_timer() {
+    assert_transcript(
         "n1 start: set t 2ms; work 5ms
          n1 a: cancel t; set u 0s; set t 4ms
          n2 start: send n1 a",

@@ -1,16 +1,16 @@
 //! Tests that a pinned plan, in which all fault times and targets are resolved, reproduces the
 //! original run.
 
-use super::cases;
+use super::fixed_seed_config;
 use crate::script::{self, plan};
 use proptest::prelude::*;
 use squall_engine::digest::Digest;
 use squall_engine::plan::Plan;
-use squall_engine::run::{Unwatched, run};
+use squall_engine::run::{NullObserver, run};
 
 /// A script whose faults use triggers, roles, random targets, chaining, waiting and equal start
 /// times. Many of the faults are skipped.
-const STORM: &str = r#"
+const FAULT_SCRIPT: &str = r#"
     set scenario.calm=200ms
     set cluster.nodes=5
     set cluster.clients=2
@@ -51,43 +51,47 @@ const STORM: &str = r#"
 "#;
 
 /// Runs the plan and returns the digest and the pinned plan.
-fn ran(plan: Plan) -> (Digest, Plan) {
-    let (mut sim, _) = script::sim(plan.clone());
-    let outcome = run(&mut sim, &mut Unwatched);
+fn run_and_pin(plan: Plan) -> (Digest, Plan) {
+    let (mut sim, _) = script::new_sim(plan.clone());
+    let outcome = run(&mut sim, &mut NullObserver);
     (outcome.digest, plan.pinned(sim.pinned_faults().to_vec()))
 }
 
-fn check(plan: Plan) -> Result<usize, TestCaseError> {
-    let (digest, pinned) = ran(plan);
+fn check_pinning(plan: Plan) -> Result<usize, TestCaseError> {
+    let (digest, pinned) = run_and_pin(plan);
     for fault in &pinned.faults {
         prop_assert!(fault.when.is_none() && fault.after.is_none() && fault.within.is_none());
-        let words: Vec<&str> = fault.words().collect();
-        prop_assert!(words.iter().all(|word| word.starts_with(['n', 'c'])), "{:?}", fault);
+        let selectors: Vec<&str> = fault.selectors().collect();
+        prop_assert!(
+            selectors.iter().all(|selector| selector.starts_with(['n', 'c'])),
+            "{:?}",
+            fault
+        );
     }
     // The pinned plan must survive a JSON round trip, and pinning it again must not change the run.
     let text = serde_json::to_string(&pinned).expect("a plan is serializable");
-    let read: Plan = serde_json::from_str(&text).expect("a serialized plan can be parsed");
-    prop_assert_eq!(&read, &pinned);
-    let (again, twice) = ran(read);
-    prop_assert_eq!(again, digest);
-    prop_assert_eq!(twice.faults.len(), pinned.faults.len());
-    prop_assert_eq!(ran(twice).0, digest);
+    let parsed: Plan = serde_json::from_str(&text).expect("a serialized plan can be parsed");
+    prop_assert_eq!(&parsed, &pinned);
+    let (rerun_digest, repinned) = run_and_pin(parsed);
+    prop_assert_eq!(rerun_digest, digest);
+    prop_assert_eq!(repinned.faults.len(), pinned.faults.len());
+    prop_assert_eq!(run_and_pin(repinned).0, digest);
     Ok(pinned.faults.len())
 }
 
 proptest! {
-    #![proptest_config(cases(60))]
+    #![proptest_config(fixed_seed_config(60))]
     #[test]
-    fn pinning_keeps_the_digest(seed in any::<u64>(), ties in any::<bool>()) {
+    fn pinning_preserves_digest(seed in any::<u64>(), ties in any::<bool>()) {
         // A constant latency makes many events simultaneous.
         let latency = if ties { "1ms" } else { "500us..3ms" };
-        let script = format!("{STORM}\nset network.latency={latency}");
-        let struck = check(plan(&script, seed))?;
-        prop_assert!(struck > 8, "only {} faults were injected", struck);
+        let script = format!("{FAULT_SCRIPT}\nset network.latency={latency}");
+        let injected = check_pinning(plan(&script, seed))?;
+        prop_assert!(injected > 8, "only {} faults were injected", injected);
     }
 
     #[test]
-    fn deleting_a_fault_leaves_the_draws_of_pulled_ones_alone(seed in any::<u64>()) {
+    fn removing_fault_does_not_change_triggered_faults(seed in any::<u64>()) {
         let script = r#"
             set scenario.calm=200ms
             set cluster.nodes=5
@@ -103,23 +107,23 @@ proptest! {
             fault { name = "d", when = { event = "m1", nth = 9 }, for = "1ms..9ms",
             + partition = "halves" }
         "#;
-        let strikes = |gone: &str| {
-            let mut less = plan(script, seed);
-            less.faults.retain(|fault| fault.name != gone);
-            let (_, pinned) = ran(less);
+        let injections_without = |removed: &str| {
+            let mut reduced = plan(script, seed);
+            reduced.faults.retain(|fault| fault.name != removed);
+            let (_, pinned) = run_and_pin(reduced);
             pinned.faults.into_iter().map(|fault| (fault.name.clone(), fault.nodes, fault.lasts))
                 .filter(|(name, _, _)| name == "b" || name == "d").collect::<Vec<_>>()
         };
-        prop_assert_eq!(strikes("none").len(), 2);
-        prop_assert_eq!(strikes("c"), strikes("none"));
+        prop_assert_eq!(injections_without("none").len(), 2);
+        prop_assert_eq!(injections_without("c"), injections_without("none"));
         // Crashing n1, which fires the triggers, would delay them. Crashing any other node does
         // not.
         let first = plan(script, seed);
-        let other = ran(first).1.faults.iter().any(|fault| {
-            fault.name == "a" && fault.words().any(|word| word == "n1")
+        let crashes_n1 = run_and_pin(first).1.faults.iter().any(|fault| {
+            fault.name == "a" && fault.selectors().any(|selector| selector == "n1")
         });
-        if !other {
-            prop_assert_eq!(strikes("a"), strikes("none"));
+        if !crashes_n1 {
+            prop_assert_eq!(injections_without("a"), injections_without("none"));
         }
     }
 }

@@ -1,98 +1,104 @@
 //! Tests of laws 1 and 2 in `ARCHITECTURE.md`: a run is a pure function of its plan, and observing
 //! a run does not change it.
 
-use super::{busy, cases, digest, recorded};
-use crate::script::{plan, sim};
+use super::{busy_plan, fixed_seed_config, run_recorded, unobserved_digest};
+use crate::script::{new_sim, plan};
 use proptest::prelude::*;
 use squall_engine::run::Ending;
 
 proptest! {
-    #![proptest_config(cases(12))]
+    #![proptest_config(fixed_seed_config(12))]
     #[test]
-    fn the_same_plan_runs_the_same_twice(seed in any::<u64>()) {
-        prop_assert_eq!(digest(busy(seed)), digest(busy(seed)));
+    fn same_plan_gives_same_digest(seed in any::<u64>()) {
+        prop_assert_eq!(unobserved_digest(busy_plan(seed)), unobserved_digest(busy_plan(seed)));
     }
 
     #[test]
-    fn a_run_is_the_same_in_another_thread(seed in any::<u64>()) {
-        let here = digest(busy(seed));
+    fn digest_is_independent_of_thread(seed in any::<u64>()) {
+        let here = unobserved_digest(busy_plan(seed));
         #[allow(clippy::disallowed_methods, reason = "the test shows that the thread does not affect a run")]
         let there = std::thread::spawn(move || {
-            digest(busy(seed.wrapping_add(1)));
-            digest(busy(seed))
+            unobserved_digest(busy_plan(seed.wrapping_add(1)));
+            unobserved_digest(busy_plan(seed))
         });
         prop_assert_eq!(there.join().ok(), Some(here));
     }
 
     #[test]
-    fn a_run_is_the_same_in_the_middle_of_other_runs(seed in any::<u64>()) {
-        let alone = digest(busy(seed));
-        let (mut one, _) = sim(busy(seed));
-        let (mut other, _) = sim(busy(!seed));
-        let end = one.plan().scenario.duration.as_nanos();
+    fn interleaved_runs_do_not_affect_each_other(seed in any::<u64>()) {
+        let expected = unobserved_digest(busy_plan(seed));
+        let (mut first, _) = new_sim(busy_plan(seed));
+        let (mut second, _) = new_sim(busy_plan(!seed));
+        let end = first.plan().scenario.duration.as_nanos();
         let end = squall_engine::ids::Time::from_nanos(end);
-        while !one.step_until(end).is_empty() {
-            other.step();
+        while !first.step_until(end).is_empty() {
+            second.step();
         }
-        prop_assert_eq!(one.digest(), alone);
+        prop_assert_eq!(first.digest(), expected);
     }
 
     #[test]
-    fn a_plan_read_from_its_json_runs_the_same(seed in any::<u64>()) {
-        let plan = busy(seed);
+    fn json_round_trip_of_plan_preserves_digest(seed in any::<u64>()) {
+        let plan = busy_plan(seed);
         let text = serde_json::to_string(&plan).expect("a plan is serializable");
-        let read = serde_json::from_str(&text).expect("a serialized plan can be parsed");
-        prop_assert_eq!(digest(plan), digest(read));
+        let parsed = serde_json::from_str(&text).expect("a serialized plan can be parsed");
+        prop_assert_eq!(unobserved_digest(plan), unobserved_digest(parsed));
     }
 
     #[test]
-    fn watching_changes_nothing(seed in any::<u64>()) {
-        let bare = digest(busy(seed));
-        prop_assert_eq!(recorded(busy(seed)).outcome.digest, bare);
-        let mut blind = busy(seed);
-        blind.checks.always = Some(Vec::new());
-        prop_assert_eq!(digest(blind), bare);
-        let mut judged = busy(seed);
-        judged.checks.consistency = None;
-        prop_assert_eq!(digest(judged), bare);
-        let mut hopeful = busy(seed);
-        hopeful.checks.eventually = None;
-        prop_assert_eq!(digest(hopeful), bare);
+    fn observers_and_checks_do_not_change_digest(seed in any::<u64>()) {
+        let expected = unobserved_digest(busy_plan(seed));
+        prop_assert_eq!(run_recorded(busy_plan(seed)).outcome.digest, expected);
+        let mut without_invariants = busy_plan(seed);
+        without_invariants.checks.always = Some(Vec::new());
+        prop_assert_eq!(unobserved_digest(without_invariants), expected);
+        let mut default_consistency = busy_plan(seed);
+        default_consistency.checks.consistency = None;
+        prop_assert_eq!(unobserved_digest(default_consistency), expected);
+        let mut default_liveness = busy_plan(seed);
+        default_liveness.checks.eventually = None;
+        prop_assert_eq!(unobserved_digest(default_liveness), expected);
     }
 
     #[test]
-    fn views_change_nothing(seed in any::<u64>()) {
-        let bare = digest(busy(seed));
-        let (mut looked, _) = sim(busy(seed));
-        let end = squall_engine::ids::Time::ZERO + looked.plan().scenario.duration;
-        while !looked.step_until(end).is_empty() {
+    fn reading_views_does_not_change_digest(seed in any::<u64>()) {
+        let expected = unobserved_digest(busy_plan(seed));
+        let (mut inspected, _) = new_sim(busy_plan(seed));
+        let end = squall_engine::ids::Time::ZERO + inspected.plan().scenario.duration;
+        while !inspected.step_until(end).is_empty() {
             for node in 0..4 {
-                let _ = looked.view(squall_engine::ids::NodeId::node(node));
+                let _ = inspected.view(squall_engine::ids::NodeId::node(node));
             }
-            let _ = (looked.pending(), looked.standings());
+            let _ = (inspected.pending(), inspected.property_statuses());
         }
-        prop_assert_eq!(looked.digest(), bare);
+        prop_assert_eq!(inspected.digest(), expected);
     }
 }
 
 #[test]
-fn digests_agree_up_to_the_violation_that_ends_a_run() {
-    let script = format!("{}\nn2 timer t: set t 7ms; all a; mark bad", super::BUSY);
-    let ended = recorded(plan(&script, 7)).outcome;
-    assert!(matches!(ended.ending, Ending::Violated(_)), "{:?}", ended.ending);
-    let mut blind = plan(&script, 7);
-    blind.checks.always = Some(Vec::new());
-    let (mut blind, _) = sim(blind);
-    while blind.last_event().0 < ended.events {
-        blind.step();
+fn checked_and_unchecked_runs_match_until_violation() {
+    let script = format!("{}\nn2 timer t: set t 7ms; all a; mark bad", super::BUSY_SCRIPT);
+    let violated = run_recorded(plan(&script, 7)).outcome;
+    assert!(matches!(violated.ending, Ending::Violated(_)), "{:?}", violated.ending);
+    let mut without_invariants = plan(&script, 7);
+    without_invariants.checks.always = Some(Vec::new());
+    let (mut without_invariants, _) = new_sim(without_invariants);
+    while without_invariants.last_event().0 < violated.events {
+        without_invariants.step();
     }
-    assert_eq!((blind.last_event().0, blind.digest()), (ended.events, ended.digest));
+    assert_eq!(
+        (without_invariants.last_event().0, without_invariants.digest()),
+        (violated.events, violated.digest)
+    );
 }
 
 #[test]
-fn equal_digests_mean_that_something_happened_and_differs_between_seeds() {
-    let one = recorded(busy(1)).outcome;
-    assert!(one.events > 1000 && one.stats.ok > 10 && one.stats.lost > 10, "{one:?}");
-    assert!(one.strikes.iter().any(|strike| strike.kind == "crash"));
-    assert_ne!(one.digest, digest(busy(2)));
+fn busy_plan_is_nontrivial_and_depends_on_seed() {
+    let outcome = run_recorded(busy_plan(1)).outcome;
+    assert!(
+        outcome.events > 1000 && outcome.stats.ok > 10 && outcome.stats.lost > 10,
+        "{outcome:?}"
+    );
+    assert!(outcome.strikes.iter().any(|injection| injection.kind == "crash"));
+    assert_ne!(outcome.digest, unobserved_digest(busy_plan(2)));
 }

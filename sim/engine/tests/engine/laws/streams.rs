@@ -1,14 +1,14 @@
 //! Tests of laws 3 and 4 in `ARCHITECTURE.md`: random streams are independent, and their output is
 //! identical on every platform.
 
-use super::{cases, recorded};
+use super::{fixed_seed_config, run_recorded};
 use crate::script::plan;
 use expect_test::expect;
 use proptest::prelude::*;
-use squall_engine::stream::{Stream, StreamKind, keyed_words, name_id};
+use squall_engine::stream::{Stream, StreamKind, keyed_random_values, name_id};
 use squall_engine::units::{Ratio, Span, SpanRange};
 
-const STORM: &str = r#"
+const FAULT_SCRIPT: &str = r#"
     set scenario.calm=100ms
     set cluster.nodes=5
     set cluster.spares=1
@@ -49,42 +49,42 @@ const STORM: &str = r#"
 
 /// Runs the plan and returns the name, start time, end time and targets of each injected fault,
 /// together with all partition changes.
-fn strikes(plan: squall_engine::plan::Plan) -> Vec<(String, u64, Option<u64>, String)> {
-    let ran = recorded(plan);
-    let turns = ran.transcript.lines().filter_map(|line| {
-        let (at, turn) = line.split_once(" ~ ")?;
-        Some((turn.split(' ').next()?.to_string(), 0, None, format!("{at} {turn}")))
+fn collect_injections(plan: squall_engine::plan::Plan) -> Vec<(String, u64, Option<u64>, String)> {
+    let result = run_recorded(plan);
+    let changes = result.transcript.lines().filter_map(|line| {
+        let (at, change) = line.split_once(" ~ ")?;
+        Some((change.split(' ').next()?.to_string(), 0, None, format!("{at} {change}")))
     });
-    let strikes = ran.outcome.strikes.into_iter();
-    let mut strikes: Vec<_> = strikes
-        .map(|strike| {
-            let until = strike.until.map(|until| until.as_nanos());
-            (strike.fault, strike.at.as_nanos(), until, strike.whom)
+    let injections = result.outcome.strikes.into_iter();
+    let mut injections: Vec<_> = injections
+        .map(|injection| {
+            let until = injection.until.map(|until| until.as_nanos());
+            (injection.fault, injection.at.as_nanos(), until, injection.whom)
         })
-        .chain(turns)
+        .chain(changes)
         .collect();
-    strikes.sort();
-    strikes
+    injections.sort();
+    injections
 }
 
 proptest! {
-    #![proptest_config(cases(12))]
+    #![proptest_config(fixed_seed_config(12))]
     #[test]
-    fn deleting_a_fault_leaves_the_draws_of_all_others_alone(seed in any::<u64>()) {
-        let all = strikes(plan(STORM, seed));
+    fn removing_fault_does_not_change_other_faults(seed in any::<u64>()) {
+        let all = collect_injections(plan(FAULT_SCRIPT, seed));
         prop_assert!(all.len() > 19, "expected 19 injections plus partition changes");
         // Fault `j` is excluded because it adds a node, which changes the random choice of targets.
         let deletable = "a c d e f g h i k l m n o p q r s";
-        for gone in deletable.split(' ') {
-            let mut less = plan(STORM, seed);
-            less.faults.retain(|fault| fault.name != gone);
-            let want: Vec<_> = all.iter().filter(|strike| strike.0 != gone).cloned().collect();
-            prop_assert_eq!(strikes(less), want);
+        for removed in deletable.split(' ') {
+            let mut reduced = plan(FAULT_SCRIPT, seed);
+            reduced.faults.retain(|fault| fault.name != removed);
+            let expected: Vec<_> = all.iter().filter(|injection| injection.0 != removed).cloned().collect();
+            prop_assert_eq!(collect_injections(reduced), expected);
         }
     }
 
     #[test]
-    fn adding_a_node_or_a_client_changes_no_others_first_draws(seed in any::<u64>()) {
+    fn adding_node_or_client_preserves_existing_random_streams(seed in any::<u64>()) {
         let script = |nodes, clients| format!(
             "set cluster.nodes={nodes}\nset cluster.clients={clients}
              set network.latency=1ms..10ms\nset clocks.offset=-1s..1s\nset disk.sync=1ms..9ms
@@ -92,15 +92,15 @@ proptest! {
              n2 start: note random; note wall; begin; send n1 a"
         );
         let first = |nodes, clients| -> Vec<String> {
-            let transcript = recorded(plan(&script(nodes, clients), seed)).transcript;
-            let kept = |line: &&str| {
+            let transcript = run_recorded(plan(&script(nodes, clients), seed)).transcript;
+            let is_relevant = |line: &&str| {
                 ["n1 starts", "n2 starts", "n1 is told", "n2 is told", "c1 invokes"]
-                    .iter().any(|words| line.contains(words)) || line.contains("gets a from")
+                    .iter().any(|pattern| line.contains(pattern)) || line.contains("gets a from")
             };
             // Keep only the first invocation of c1, the only client that exists in all three
             // clusters.
             let mut invoked = 0;
-            let lines = transcript.lines().filter(kept).filter(|line| {
+            let lines = transcript.lines().filter(is_relevant).filter(|line| {
                 invoked += u32::from(line.contains("invokes"));
                 !line.contains("invokes") || invoked == 1
             });
@@ -113,13 +113,13 @@ proptest! {
     }
 
     #[test]
-    fn deleting_an_operation_changes_only_what_its_senders_send_afterwards(
+    fn removing_operation_preserves_earlier_events_and_other_clients(
         seed in any::<u64>(),
-        gone in 0usize..8,
+        removed in 0usize..8,
     ) {
         let script = "set cluster.clients=2\nset network.latency=1ms..10ms\nset network.loss=10%
                       * ask: reply";
-        let whole = |seed| {
+        let full = |seed| {
             let mut plan = plan(script, seed);
             let list = |client: u64| (0..8).map(move |index| {
                 let at = Some(Span::millis(40 * index + 10 * client));
@@ -129,36 +129,36 @@ proptest! {
             plan.operations = Some(vec![list(0).collect(), list(1).collect()]);
             plan
         };
-        let mut less = whole(seed);
-        if let Some(lists) = &mut less.operations {
-            lists[1].remove(gone);
+        let mut reduced = full(seed);
+        if let Some(lists) = &mut reduced.operations {
+            lists[1].remove(removed);
         }
-        let (whole, less) = (recorded(whole(seed)).transcript, recorded(less).transcript);
+        let (full, reduced) = (run_recorded(full(seed)).transcript, run_recorded(reduced).transcript);
         let at = |line: &str| line.split(' ').next().and_then(|at| at.parse::<f64>().ok());
         let before = |text: &str| -> Vec<String> {
-            let instant = (40 * gone + 10) as f64;
-            let lines = text.lines().filter(|line| at(line).is_some_and(|at| at < instant));
+            let cutoff = (40 * removed + 10) as f64;
+            let lines = text.lines().filter(|line| at(line).is_some_and(|at| at < cutoff));
             lines.map(String::from).collect()
         };
-        prop_assert_eq!(before(&whole), before(&less));
+        prop_assert_eq!(before(&full), before(&reduced));
         let first = |text: &str| -> Vec<String> {
             let lines = text.lines().filter(|line| {
                 line.contains("c1 invokes") || line.contains("from c1")
             });
             lines.map(String::from).collect()
         };
-        prop_assert_eq!(first(&whole), first(&less));
+        prop_assert_eq!(first(&full), first(&reduced));
     }
 
     #[test]
-    fn a_message_owns_its_words_whatever_is_switched_on(seed in any::<u64>()) {
+    fn enabling_loss_does_not_change_message_latencies(seed in any::<u64>()) {
         // With loss enabled, the surviving messages must arrive at the same times as without loss.
         let script = |loss| format!(
             "set network.latency=1ms..10ms\nset network.loss={loss}
              n1 start: times 20 send n2 a"
         );
-        let all = recorded(plan(&script("0%"), seed)).transcript;
-        let some = recorded(plan(&script("30%"), seed)).transcript;
+        let all = run_recorded(plan(&script("0%"), seed)).transcript;
+        let some = run_recorded(plan(&script("30%"), seed)).transcript;
         for line in some.lines().filter(|line| line.contains("gets")) {
             prop_assert!(all.contains(line), "{} is not in\n{}", line, all);
         }
@@ -166,7 +166,7 @@ proptest! {
 }
 
 #[test]
-fn the_first_words_of_every_kind_of_stream_are_pinned() {
+fn first_values_of_each_stream_kind_match_snapshot() {
     let kinds = [
         StreamKind::Vary,
         StreamKind::Workload,
@@ -181,11 +181,11 @@ fn the_first_words_of_every_kind_of_stream_are_pinned() {
     ];
     let line = |kind: StreamKind| {
         let mut stream = Stream::named(42, kind, "n1");
-        let words: Vec<String> = (0..3).map(|_| format!("{:08x}", stream.word())).collect();
-        let keyed = keyed_words(42, kind, name_id("n1"), 7)[0];
-        format!("{kind:?} {} keyed {keyed:08x}\n", words.join(" "))
+        let values: Vec<String> = (0..3).map(|_| format!("{:08x}", stream.next_u32())).collect();
+        let keyed = keyed_random_values(42, kind, name_id("n1"), 7)[0];
+        format!("{kind:?} {} keyed {keyed:08x}\n", values.join(" "))
     };
-    let words: String = kinds.into_iter().map(line).collect();
+    let values: String = kinds.into_iter().map(line).collect();
     expect![[r#"
         Vary a6ee00a6 39f5e149 4deb732f keyed 1e17266a
         Workload 5b0f2818 3aa24349 b85d6b14 keyed f01c3c2f
@@ -198,11 +198,11 @@ fn the_first_words_of_every_kind_of_stream_are_pinned() {
         Chance 9d2b8a9a e556970e a7c163a3 keyed 08ea2254
         Client 47da388a 0ce0daa7 e4014b6b keyed 9a1e390f
     "#]]
-    .assert_eq(&words);
+    .assert_eq(&values);
 }
 
 #[test]
-fn ranges_shuffles_and_distributions_are_pinned() {
+fn ranges_shuffles_and_distributions_match_snapshot() {
     let mut stream = Stream::named(42, StreamKind::Node, "n1");
     let below: Vec<u64> = (0..6).map(|_| stream.below(100)).collect();
     let wide: Vec<u64> = (0..2).map(|_| stream.below(1 << 40)).collect();
@@ -228,9 +228,9 @@ fn ranges_shuffles_and_distributions_are_pinned() {
 }
 
 proptest! {
-    #![proptest_config(cases(64))]
+    #![proptest_config(fixed_seed_config(64))]
     #[test]
-    fn draws_stay_within_their_bounds(
+    fn random_values_stay_within_bounds(
         seed in any::<u64>(),
         bound in 1u64..=u64::MAX,
         low in any::<u64>(),
@@ -247,7 +247,7 @@ proptest! {
 }
 
 #[test]
-fn a_draw_of_few_values_is_fair() {
+fn sampling_small_range_is_uniform() {
     let mut stream = Stream::new(9, StreamKind::Node, 1);
     let mut counts = [0u32; 10];
     (0..100_000).for_each(|_| counts[stream.below(10) as usize] += 1);

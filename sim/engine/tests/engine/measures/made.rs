@@ -1,12 +1,12 @@
 //! Tests of measures derived from counters, such as rates and ratios of client operations, and of
 //! bounds on them.
 
-use crate::support::{One, plan};
+use crate::support::{SingleRegister, plan};
 use squall_engine::run::{Ending, Outcome, run_plan};
 
 /// Runs a workload of 100 operations per second that surges to 300 from 2 s to 3 s. The node is
 /// paused from 3.5 s to 5 s.
-fn ran(measures: &str) -> Outcome {
+fn run_with_measures(measures: &str) -> Outcome {
     let text = format!(
         r#"
         [scenario]
@@ -36,63 +36,65 @@ fn ran(measures: &str) -> Outcome {
         {measures}
         "#
     );
-    let (plan, config) = plan::<One>(&text, 1);
-    run_plan::<One>(&plan, config)
+    let (plan, config) = plan::<SingleRegister>(&text, 1);
+    run_plan::<SingleRegister>(&plan, config)
 }
 
-fn broken(measures: &str) -> String {
-    match ran(measures).ending {
+fn violation_message(measures: &str) -> String {
+    match run_with_measures(measures).ending {
         Ending::Violated(violation) => violation.sentence,
         other => panic!("{measures}: {other:?}"),
     }
 }
 
-fn kept(measures: &str) {
-    let outcome = ran(measures);
+fn assert_bounds_hold(measures: &str) {
+    let outcome = run_with_measures(measures);
     assert_eq!((outcome.ending, outcome.unsampled), (Ending::Passed, Vec::new()), "{measures}");
 }
 
 #[test]
-fn a_rate_is_judged_over_the_whole_run_or_from_some_time_after_a_phase_or_fault() {
+fn rate_bound_applies_to_whole_run_or_given_window() {
     // The node serves 100 operations per second for 8.5 of the 10 seconds, plus 200 extra
     // operations during the surge.
-    let whole = broken(r#"goodput = { min = "106/s" }"#);
+    let whole = violation_message(r#"goodput = { min = "106/s" }"#);
     assert_eq!(whole, "goodput is 104.6/s; it must be at least 106/s");
-    kept(r#"goodput = { min = "104/s", max = "106/s" }"#);
-    let after = broken(r#"goodput = { min = "80/s", after = "surge" }"#);
+    assert_bounds_hold(r#"goodput = { min = "104/s", max = "106/s" }"#);
+    let after = violation_message(r#"goodput = { min = "80/s", after = "surge" }"#);
     assert_eq!(after, "goodput from 3s on is 78.1/s; it must be at least 80/s");
-    kept(r#"goodput = { min = "99/s", max = "101/s", after = "stall", within = "1s" }"#);
-    kept(r#"throughput = { max = "120/s" }"#);
+    assert_bounds_hold(
+        r#"goodput = { min = "99/s", max = "101/s", after = "stall", within = "1s" }"#,
+    );
+    assert_bounds_hold(r#"throughput = { max = "120/s" }"#);
 }
 
 #[test]
-fn what_is_answered_late_is_throughput_but_not_goodput() {
-    let outcome = ran("");
+fn late_responses_count_as_throughput_but_not_goodput() {
+    let outcome = run_with_measures("");
     let stats = &outcome.stats;
     assert!(stats.ok > stats.good, "{} ok, {} good", stats.ok, stats.good);
     assert_eq!(stats.called, stats.operations());
     assert!(stats.retries > 100, "{} retries", stats.retries);
-    let sentence = broken(r#"retry-ratio = { max = "10%" }"#);
-    assert!(sentence.starts_with("retry-ratio is 1"), "{sentence}");
-    kept(r#"retry-ratio = { max = "10%", after = "stall", within = "1s" }"#);
+    let message = violation_message(r#"retry-ratio = { max = "10%" }"#);
+    assert!(message.starts_with("retry-ratio is 1"), "{message}");
+    assert_bounds_hold(r#"retry-ratio = { max = "10%", after = "stall", within = "1s" }"#);
 }
 
 #[test]
-fn a_rate_of_a_time_that_never_comes_is_told_and_not_judged() {
-    let outcome = ran(r#"goodput = { min = "1/s", after = "stall", within = "1m" }"#);
+fn rate_with_empty_window_is_reported_as_unsampled() {
+    let outcome = run_with_measures(r#"goodput = { min = "1/s", after = "stall", within = "1m" }"#);
     assert_eq!((outcome.ending, outcome.unsampled), (Ending::Passed, vec!["goodput".to_string()]));
 }
 
 #[test]
-fn a_rate_of_operations_is_not_judged_if_nobody_asks() {
+fn rate_is_unsampled_in_window_without_requests() {
     let idle = |measures: &str| {
         let text = format!(
             "[workload]\noperations = 4\n[cluster]\nnodes = 1\nclients = 2\n[[faults]]\n\
              name = \"late\"\nat = \"9s\"\nfor = \"1s\"\nnodes = \"n1\"\npause = {{}}\n\
              [measures]\n{measures}"
         );
-        let (plan, config) = plan::<One>(&text, 1);
-        run_plan::<One>(&plan, config)
+        let (plan, config) = plan::<SingleRegister>(&text, 1);
+        run_plan::<SingleRegister>(&plan, config)
     };
     let outcome = idle(r#"goodput = { min = "1/s", after = "late" }"#);
     assert_eq!((outcome.ending, outcome.unsampled), (Ending::Passed, vec!["goodput".to_string()]));
@@ -101,23 +103,23 @@ fn a_rate_of_operations_is_not_judged_if_nobody_asks() {
 }
 
 #[test]
-fn messages_are_counted_by_node_and_second() {
+fn messages_are_counted_per_node_per_second() {
     // The only node sends one response per operation.
-    let sentence = broken("messages-per-node-per-second = { max = 50 }");
-    assert!(sentence.starts_with("messages-per-node-per-second is 1"), "{sentence}");
-    kept("messages-per-node-per-second = { min = 90, max = 140 }");
+    let message = violation_message("messages-per-node-per-second = { max = 50 }");
+    assert!(message.starts_with("messages-per-node-per-second is 1"), "{message}");
+    assert_bounds_hold("messages-per-node-per-second = { min = 90, max = 140 }");
 }
 
 #[test]
-fn phases_and_windows_add_up_to_the_run() {
-    let stats = ran("").stats;
+fn phase_and_window_statistics_sum_to_run_totals() {
+    let stats = run_with_measures("").stats;
     let names: Vec<&str> = stats.phases.iter().map(|phase| phase.name.as_str()).collect();
     assert_eq!(names, ["before surge", "surge", "after surge"]);
-    let sum = |of: fn(&squall_engine::sim::Sums) -> u64| -> u64 {
-        stats.phases.iter().map(|phase| of(&phase.sums)).sum()
+    let sum = |field: fn(&squall_engine::sim::Totals) -> u64| -> u64 {
+        stats.phases.iter().map(|phase| field(&phase.sums)).sum()
     };
-    assert_eq!(sum(|sums| sums.ok), stats.ok);
-    assert_eq!(sum(|sums| sums.called), stats.called);
+    assert_eq!(sum(|totals| totals.ok), stats.ok);
+    assert_eq!(sum(|totals| totals.called), stats.called);
     let latencies: u64 = stats.phases.iter().map(|phase| phase.latency.count()).sum();
     assert_eq!(latencies, stats.ok);
     let over_time = &stats.over_time;

@@ -17,14 +17,14 @@ pub struct Locks;
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
     /// The locking strategy, which selects the planted bug.
-    pub waits: Waits,
+    pub waits: LockStrategy,
     /// Processing time per operation.
     pub work: Span,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Waits {
+pub enum LockStrategy {
     /// Both nodes acquire the first node's lock first, which is correct.
     #[default]
     InOrder,
@@ -54,70 +54,73 @@ pub enum Timer {
     Think,
 }
 
-pub struct Holder {
+pub struct LockNode {
     config: Config,
     value: u64,
-    asked: VecDeque<(NodeId, Request<Register>)>,
+    pending_requests: VecDeque<(NodeId, Request<Register>)>,
     /// The node that currently holds this node's lock.
     held_by: Option<NodeId>,
-    queue: VecDeque<NodeId>,
-    asks: bool,
+    waiters: VecDeque<NodeId>,
+    awaiting_peer_lock: bool,
 }
 
-type Cx<'a> = Context<'a, Holder>;
+type Cx<'a> = Context<'a, LockNode>;
 
-impl Holder {
-    fn other(cx: &Cx<'_>) -> NodeId {
+impl LockNode {
+    fn peer(cx: &Cx<'_>) -> NodeId {
         cx.peers().next().expect("there are two nodes")
     }
 
-    fn begin(&mut self, cx: &mut Cx<'_>) {
-        let locks = matches!(self.config.waits, Waits::InOrder | Waits::ForEver | Waits::Politely);
-        if self.asked.is_empty() || self.asks || !locks {
+    fn start_next_operation(&mut self, cx: &mut Cx<'_>) {
+        let locks = matches!(
+            self.config.waits,
+            LockStrategy::InOrder | LockStrategy::ForEver | LockStrategy::Politely
+        );
+        if self.pending_requests.is_empty() || self.awaiting_peer_lock || !locks {
             return;
         }
         let own = cx.id();
-        let in_order = self.config.waits == Waits::InOrder && own != NodeId::node(0);
+        let in_order = self.config.waits == LockStrategy::InOrder && own != NodeId::node(0);
         if !in_order && self.held_by.is_some() {
             return;
         }
         if !in_order {
             self.held_by = Some(own);
         }
-        self.asks = true;
-        cx.send(Self::other(cx), Message::Lock);
+        self.awaiting_peer_lock = true;
+        cx.send(Self::peer(cx), Message::Lock);
     }
 
-    fn finish(&mut self, cx: &mut Cx<'_>) {
-        if let Some((client, request)) = self.asked.pop_front() {
+    fn complete_operation(&mut self, cx: &mut Cx<'_>) {
+        if let Some((client, request)) = self.pending_requests.pop_front() {
             self.value += 1;
             cx.work(self.config.work);
             cx.send(client, Message::Tell(request.reply(RegisterAnswer::Ok)));
         }
-        self.asks = false;
-        cx.send(Self::other(cx), Message::Unlock);
+        self.awaiting_peer_lock = false;
+        cx.send(Self::peer(cx), Message::Unlock);
         if self.held_by == Some(cx.id()) {
             self.unlock(cx);
         }
-        self.begin(cx);
+        self.start_next_operation(cx);
     }
 
     fn unlock(&mut self, cx: &mut Cx<'_>) {
-        self.held_by = self.queue.pop_front();
+        self.held_by = self.waiters.pop_front();
         match self.held_by {
             Some(next) => cx.send(next, Message::Locked),
-            None => self.begin(cx),
+            None => self.start_next_operation(cx),
         }
     }
 }
 
-impl Node for Holder {
+impl Node for LockNode {
     type Message = Message;
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Idle, Span::millis(20));
-        if self.config.waits == Waits::Idly {
+        if self.config.waits == LockStrategy::Idly {
             cx.set_timer(Timer::Think, Span::millis(5));
         }
     }
@@ -125,39 +128,49 @@ impl Node for Holder {
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
             Message::Ask(request) => {
-                if self.asked.iter().all(|(client, other)| (*client, other) != (from, &request)) {
-                    self.asked.push_back((from, request));
+                if self
+                    .pending_requests
+                    .iter()
+                    .all(|(client, other)| (*client, other) != (from, &request))
+                {
+                    self.pending_requests.push_back((from, request));
                 }
                 match self.config.waits {
-                    Waits::Idly => {}
-                    Waits::ForTheFirst => {
+                    LockStrategy::Idly => {}
+                    LockStrategy::ForTheFirst => {
                         cx.set_timer(Timer::Idle, Span::millis(20));
-                        self.asked.make_contiguous().sort_by_key(|(client, _)| *client);
-                        if self.asked.front().is_some_and(|(who, _)| *who == NodeId::client(0)) {
-                            self.finish(cx);
+                        self.pending_requests.make_contiguous().sort_by_key(|(client, _)| *client);
+                        if self
+                            .pending_requests
+                            .front()
+                            .is_some_and(|(client, _)| *client == NodeId::client(0))
+                        {
+                            self.complete_operation(cx);
                         }
                     }
-                    Waits::InOrder | Waits::ForEver | Waits::Politely => self.begin(cx),
+                    LockStrategy::InOrder | LockStrategy::ForEver | LockStrategy::Politely => {
+                        self.start_next_operation(cx)
+                    }
                 }
             }
             Message::Lock if self.held_by.is_none() => {
                 self.held_by = Some(from);
                 cx.send(from, Message::Locked);
             }
-            Message::Lock if self.config.waits == Waits::Politely => {
+            Message::Lock if self.config.waits == LockStrategy::Politely => {
                 cx.send(from, Message::Refused)
             }
-            Message::Lock => self.queue.push_back(from),
+            Message::Lock => self.waiters.push_back(from),
             Message::Locked if self.held_by.is_none() && from != cx.id() => {
                 self.held_by = Some(cx.id());
-                self.finish(cx);
+                self.complete_operation(cx);
             }
-            Message::Locked if self.held_by == Some(cx.id()) => self.finish(cx),
-            Message::Locked => self.queue.push_front(cx.id()),
+            Message::Locked if self.held_by == Some(cx.id()) => self.complete_operation(cx),
+            Message::Locked => self.waiters.push_front(cx.id()),
             Message::Refused => {
-                self.asks = false;
+                self.awaiting_peer_lock = false;
                 self.held_by = None;
-                self.begin(cx);
+                self.start_next_operation(cx);
             }
             Message::Unlock => self.unlock(cx),
             Message::Tell(_) => {}
@@ -167,8 +180,10 @@ impl Node for Holder {
     fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
             Timer::Idle => {
-                if self.config.waits == Waits::ForTheFirst && !self.asked.is_empty() {
-                    self.finish(cx);
+                if self.config.waits == LockStrategy::ForTheFirst
+                    && !self.pending_requests.is_empty()
+                {
+                    self.complete_operation(cx);
                 }
                 cx.set_timer(Timer::Idle, Span::millis(20));
             }
@@ -192,17 +207,17 @@ impl Protocol for Locks {
     const NAME: &'static str = "locks";
     const ROLES: &'static [&'static str] = &["holder", "free"];
     type Config = Config;
-    type Node = Holder;
+    type Node = LockNode;
     type Model = Register;
 
-    fn node(config: &Config, _: Boot) -> Holder {
-        Holder {
+    fn node(config: &Config, _: Boot) -> LockNode {
+        LockNode {
             config: config.clone(),
             value: 0,
-            asked: VecDeque::new(),
+            pending_requests: VecDeque::new(),
             held_by: None,
-            queue: VecDeque::new(),
-            asks: false,
+            waiters: VecDeque::new(),
+            awaiting_peer_lock: false,
         }
     }
 

@@ -9,9 +9,9 @@ use locks::Locks;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
 use squall_engine::sim::{Progress, Violation};
-use squall_engine::subject::{Of, Planner, Subject};
+use squall_engine::subject::{Planner, ProtocolSubject, Subject};
 
-const CALM: &str = "
+const SCENARIO: &str = "
     [scenario]
     duration = '3s'
     calm = '2s'
@@ -28,30 +28,30 @@ const CALM: &str = "
     progress_within = '500ms'
 ";
 
-fn outcome(settings: &[&str], seed: u64) -> Outcome {
-    let mut document = Document::parse_in_test("locks", CALM, "locks").expect("valid TOML");
+fn run_locks(settings: &[&str], seed: u64) -> Outcome {
+    let mut document = Document::parse_in_test("locks", SCENARIO, "locks").expect("valid TOML");
     for setting in settings {
         document.set(setting).expect("the key is known");
     }
-    let subject = const { &Of::<Locks>::new() };
+    let subject = const { &ProtocolSubject::<Locks>::new() };
     let planner = Planner::new(subject, document).unwrap_or_else(|error| panic!("{error}"));
     let plan = planner.plan(seed).expect("planning succeeds");
     subject.run(&plan, None).expect("the plan is valid").outcome
 }
 
-fn violation(settings: &[&str]) -> Violation {
-    match outcome(settings, 1).ending {
+fn expect_violation(settings: &[&str]) -> Violation {
+    match run_locks(settings, 1).ending {
         Ending::Violated(violation) => violation,
         other => panic!("expected a progress violation, found {other:?}"),
     }
 }
 
 #[track_caller]
-fn check(settings: &[&str], want: Expect) {
-    let violation = violation(settings);
-    let told = format!("{}: {}\n", violation.signature(), violation.sentence);
+fn assert_violation_message(settings: &[&str], want: Expect) {
+    let violation = expect_violation(settings);
+    let message = format!("{}: {}\n", violation.signature(), violation.sentence);
     want.assert_eq(
-        &told
+        &message
             .replace(": ", ":\n")
             .replace("; ", ";\n")
             .replace("ms, ", "ms,\n")
@@ -60,24 +60,24 @@ fn check(settings: &[&str], want: Expect) {
 }
 
 #[test]
-fn who_waits_in_order_is_answered() {
+fn ordered_locking_makes_progress() {
     for seed in 0..20 {
-        let outcome = outcome(&[], seed);
+        let outcome = run_locks(&[], seed);
         assert_eq!(outcome.ending, Ending::Passed);
-        let standing = outcome.standings.last().expect("the progress check is enabled");
-        assert_eq!(standing.name, "progress");
-        assert!(matches!(standing.progress, Progress::Held(count) if count > 100), "{standing:?}");
+        let status = outcome.standings.last().expect("the progress check is enabled");
+        assert_eq!(status.name, "progress");
+        assert!(matches!(status.progress, Progress::Held(count) if count > 100), "{status:?}");
     }
 }
 
 #[test]
-fn two_that_wait_for_each_other_are_a_deadlock() {
-    check(
+fn circular_wait_is_reported_as_deadlock() {
+    assert_violation_message(
         &["config.waits=for-ever"],
         expect![[r#"
         progress/deadlock:
         the Read of c1, called at 0.000 ms,
-        had no answer by 1500.000 ms:
+        got no response by 1500.000 ms:
         no message of a node is on its way,
         and n1's timer Idle fired 88 times and sent nothing, as did one other
     "#]],
@@ -85,13 +85,13 @@ fn two_that_wait_for_each_other_are_a_deadlock() {
 }
 
 #[test]
-fn two_that_give_way_to_each_other_are_a_livelock() {
-    check(
+fn endless_mutual_retry_is_reported_as_livelock() {
+    assert_violation_message(
         &["config.waits=politely"],
         expect![[r#"
             progress/livelock:
             the Read of c1, called at 0.000 ms,
-            had no answer by 1500.000 ms:
+            got no response by 1500.000 ms:
             the cluster went round in circles, 761 times:
             a holder gets Lock (2 times);
             a holder gets Refused (2 times)
@@ -100,21 +100,21 @@ fn two_that_give_way_to_each_other_are_a_livelock() {
 }
 
 #[test]
-fn one_that_is_never_served_starves() {
-    check(
+fn unserved_client_is_reported_as_starvation() {
+    assert_violation_message(
         &["config.waits=for-the-first", "cluster.clients=3"],
         expect![[r#"
         progress/starvation:
         the Read of c3, called at 0.000 ms,
-        had no answer by 1500.000 ms,
-        while 1092 operations of c1, c2 were answered
+        got no response by 1500.000 ms,
+        while 1092 operations of c1, c2 answered
     "#]],
     );
 }
 
 #[test]
-fn one_that_is_served_too_late_is_slow() {
-    check(
+fn late_response_is_reported_as_slow() {
+    assert_violation_message(
         &["config.work=700ms", "cluster.clients=1"],
         expect![[r#"
         progress/slow:
@@ -126,61 +126,61 @@ fn one_that_is_served_too_late_is_slow() {
 }
 
 #[test]
-fn what_moves_in_no_order_is_none_of_these() {
-    check(
+fn aperiodic_traffic_without_responses_is_reported_as_stalled() {
+    assert_violation_message(
         &["config.waits=idly"],
         expect![[r#"
         progress/stalled:
         the Read of c1, called at 0.000 ms,
-        had no answer by 1500.000 ms:
-        nodes sent 116 messages meanwhile, in no order that repeats
+        got no response by 1500.000 ms:
+        nodes sent 116 messages meanwhile, with no repeating pattern
     "#]],
     );
 }
 
 #[test]
-fn what_was_not_called_long_before_the_end_is_not_judged() {
-    let crowd = |at: &str| {
+fn operations_with_deadline_after_run_end_are_ignored() {
+    let run_with_burst = |at: &str| {
         let phase = format!("{{ name = \"crowd\", at = \"{at}\", for = \"300ms\", ");
         let phases = format!("workload.phases=[{phase} arrivals = {{ even = \"1500/s\" }} }}]");
-        outcome(&["config.waits=for-ever", "workload.arrivals={ even = \"1/s\" }", &phases], 1)
+        run_locks(&["config.waits=for-ever", "workload.arrivals={ even = \"1/s\" }", &phases], 1)
     };
-    assert!(matches!(crowd("2400ms").ending, Ending::Violated(_)));
+    assert!(matches!(run_with_burst("2400ms").ending, Ending::Violated(_)));
     // Every deadline falls after the end of the run.
-    assert_eq!(crowd("2600ms").ending, Ending::Passed);
+    assert_eq!(run_with_burst("2600ms").ending, Ending::Passed);
 }
 
 #[test]
-fn a_client_that_gives_up_waits_on() {
-    let hasty = ["config.waits=for-ever", "workload.retry.attempts=1"];
-    assert_eq!(violation(&hasty).signature(), "progress/deadlock");
+fn deadlock_is_detected_when_clients_time_out() {
+    let no_retries = ["config.waits=for-ever", "workload.retry.attempts=1"];
+    assert_eq!(expect_violation(&no_retries).signature(), "progress/deadlock");
     let few = ["config.waits=for-ever", "workload.retry.attempts=1", "workload.operations=2"];
-    assert_eq!(violation(&few).signature(), "progress/deadlock");
+    assert_eq!(expect_violation(&few).signature(), "progress/deadlock");
     let open = [
         "config.waits=for-ever",
         "workload.retry.attempts=1",
         "workload.arrivals={ even = \"1500/s\" }",
     ];
-    assert_eq!(violation(&open).signature(), "progress/deadlock");
+    assert_eq!(expect_violation(&open).signature(), "progress/deadlock");
 }
 
 #[test]
-fn a_client_that_gave_up_operations_is_said_to_have_waited_over_all_of_them() {
+fn reported_wait_spans_consecutive_timed_out_operations() {
     let script = "set scenario.calm=900ms\nset cluster.clients=1\nset workload.timeout=20ms
                   set checks.progress_within=100ms\n* ask: reply
                   fault { name = \"far\", at = \"50ms\", nodes = \"all\", through_calm = true,
                   + for = \"300ms\", pause = {} }";
     let transcript = script::run(script).transcript;
-    let told = transcript.lines().last().expect("a client waited too long");
+    let last_line = transcript.lines().last().expect("a client waited too long");
     expect![[r#"
         violated progress/slow at #150:
-        c1 had no answer to any operation from 100.000 ms to 352.000 ms,
+        c1 got no response to any operation from 100.000 ms to 352.000 ms,
         152ms more than the 100ms that one may take"#]]
-    .assert_eq(&told.replace(": ", ":\n").replace(", ", ",\n"));
+    .assert_eq(&last_line.replace(": ", ":\n").replace(", ", ",\n"));
 }
 
 #[test]
-fn an_operation_that_was_lost_is_no_lack_of_progress() {
+fn lost_operation_does_not_violate_progress() {
     let script = "set scenario.calm=800ms\nset cluster.clients=2\nset network.loss=10%
                   set workload.timeout=20ms\nset checks.progress_within=200ms\n* ask: reply";
     for seed in 0..20 {
@@ -191,7 +191,7 @@ fn an_operation_that_was_lost_is_no_lack_of_progress() {
 }
 
 #[test]
-fn each_client_keeps_an_operation_for_the_calm() {
+fn each_client_reserves_one_operation_for_calm_phase() {
     let script = "set scenario.calm=500ms\nset cluster.clients=2\n* ask: reply
                   set workload.operations=5\nset checks.progress_within=100ms";
     let transcript = script::run(script).transcript;
@@ -206,40 +206,40 @@ fn each_client_keeps_an_operation_for_the_calm() {
 }
 
 #[test]
-fn asking_for_progress_changes_nothing_of_a_run() {
+fn progress_check_does_not_change_digest() {
     for waits in ["in-order", "for-ever", "politely", "for-the-first", "idly"] {
         let waits = format!("config.waits={waits}");
-        let asked = outcome(&[&waits], 3);
-        let silent = outcome(&[&waits, "checks={ consistency = \"none\" }"], 3);
-        assert_eq!(asked.digest, silent.digest);
+        let checked = run_locks(&[&waits], 3);
+        let unchecked = run_locks(&[&waits, "checks={ consistency = \"none\" }"], 3);
+        assert_eq!(checked.digest, unchecked.digest);
     }
 }
 
 #[test]
-fn progress_is_asked_for_where_there_can_be_some() {
-    let told = |settings: &[&str]| {
-        let mut document = Document::parse_in_test("locks.toml", CALM, "locks").expect("TOML");
+fn invalid_progress_settings_are_rejected() {
+    let validate = |settings: &[&str]| {
+        let mut document = Document::parse_in_test("locks.toml", SCENARIO, "locks").expect("TOML");
         settings.iter().for_each(|setting| document.set(setting).expect("the key is known"));
-        let planner = Planner::new(const { &Of::<Locks>::new() }, document);
+        let planner = Planner::new(const { &ProtocolSubject::<Locks>::new() }, document);
         planner.err().map_or("fine".to_string(), |error| error.to_string())
     };
-    let place = "locks.toml:15:";
-    assert_eq!(told(&[]), "fine");
+    let location = "locks.toml:15:";
+    assert_eq!(validate(&[]), "fine");
     assert_eq!(
-        told(&["cluster.clients=0"]),
-        format!("{place}23: there are no clients whose progress could be judged")
+        validate(&["cluster.clients=0"]),
+        format!("{location}23: there are no clients whose progress could be checked")
     );
     assert_eq!(
-        told(&["scenario.calm=500ms"]),
-        format!("{place}23: 500ms is not shorter than the calm of 500ms")
+        validate(&["scenario.calm=500ms"]),
+        format!("{location}23: 500ms is not shorter than the calm of 500ms")
     );
     assert_eq!(
-        told(&["checks.progress_within=0s"]),
+        validate(&["checks.progress_within=0s"]),
         "--set checks.progress_within: `progress_within` must be longer than 0s"
     );
     assert_eq!(
-        told(&["workload.operations=1"]),
-        "--set workload.operations: each of the 2 clients keeps one operation for the calm, and \
-         there are 1"
+        validate(&["workload.operations=1"]),
+        "--set workload.operations: each of the 2 clients reserves one operation for the calm, \
+         but `operations` is 1"
     );
 }

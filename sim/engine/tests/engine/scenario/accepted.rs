@@ -1,13 +1,13 @@
 //! Tests that minimal and fully populated scenario files parse correctly.
 
-use super::{LEAST, check_file, loaded};
+use super::{MINIMAL, assert_file_validation, parse_valid_scenario};
 use squall_engine::scenario::fault::{FaultKind, Target, Unsynced};
 use squall_engine::scenario::tables::{Arrivals, Consistency, Latency};
 use squall_engine::units::{Ratio, Span, SpanRange};
 
-/// Every table that [`LEAST`] omits. Must be appended directly to [`LEAST`], because the first keys
-/// continue its `[cluster]` table.
-pub(super) const TABLES: &str = r#"clients = 3
+/// Every table that [`MINIMAL`] omits. Must be appended directly to [`MINIMAL`], because the first
+/// keys continue its `[cluster]` table.
+pub(super) const ALL_TABLES: &str = r#"clients = 3
 zones = ["a", "b", "c"]
 
 [config]
@@ -149,14 +149,16 @@ events = 2_000_000
 "#;
 
 #[test]
-fn every_table_is_read() {
-    let scenario = loaded(&format!("{LEAST}{TABLES}"));
+fn scenario_with_every_table_parses() {
+    let scenario = parse_valid_scenario(&format!("{MINIMAL}{ALL_TABLES}"));
     let range = SpanRange::new(Span::millis(1), Span::millis(10));
     assert_eq!(scenario.network.latency, Latency::Uniform(range));
     assert_eq!(scenario.network.reordering.share, Ratio::ppm(20_000));
     let names: Vec<&str> = scenario.faults.iter().map(|fault| fault.name.as_str()).collect();
     assert_eq!(names[..5], ["cut", "crash-2", "sides", "crash-4", "pause-5"]);
-    let FaultKind::Crash(crash) = scenario.faults[1].kind() else { panic!("expected a crash fault") };
+    let FaultKind::Crash(crash) = scenario.faults[1].kind() else {
+        panic!("expected a crash fault")
+    };
     assert_eq!(crash.unsynced, Unsynced::Tear);
     assert_eq!(scenario.faults[4].nodes, Some(Target::One("random 2".to_string())));
     assert_eq!(scenario.checks.consistency, Some(Consistency::Linearizable));
@@ -165,9 +167,9 @@ fn every_table_is_read() {
 }
 
 #[test]
-fn the_least_is_read() {
-    check_file(LEAST, "fine");
-    let scenario = loaded(LEAST);
+fn minimal_scenario_parses_with_defaults() {
+    assert_file_validation(MINIMAL, "fine");
+    let scenario = parse_valid_scenario(MINIMAL);
     assert_eq!(scenario.scenario.calm, Span::ZERO);
     assert_eq!(scenario.cluster.clients, 0);
     assert_eq!(scenario.workload.arrivals, Arrivals::Closed);

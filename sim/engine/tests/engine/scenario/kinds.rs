@@ -5,11 +5,12 @@ use super::Config;
 use expect_test::{Expect, expect};
 use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::schema::{
-    FAULTS_EXAMPLE, TableDoc, config_keys, fault_keys, fault_kinds, schema, tables,
+    FAULTS_EXAMPLE, TableDoc, common_fault_key_docs, config_key_docs, fault_kind_docs, schema,
+    table_docs,
 };
 use std::fmt::Write;
 
-fn page(docs: &[TableDoc]) -> String {
+fn render_docs(docs: &[TableDoc]) -> String {
     let mut page = String::new();
     for doc in docs {
         let _ = writeln!(page, "{} — {}", doc.name, doc.about);
@@ -104,18 +105,18 @@ const KINDS: Expect = expect![[r#"
     "#]];
 
 #[test]
-fn every_kind_of_fault_is_described() {
-    let kinds = fault_kinds();
+fn every_fault_kind_is_documented() {
+    let kinds = fault_kind_docs();
     let names: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
     let mut known = Fault::KINDS.to_vec();
     known.sort();
     assert_eq!(names, known);
-    KINDS.assert_eq(&page(&kinds));
+    KINDS.assert_eq(&render_docs(&kinds));
 }
 
 #[test]
-fn every_key_of_a_fault_is_described() {
-    let doc = fault_keys();
+fn every_common_fault_key_is_documented() {
+    let doc = common_fault_key_docs();
     assert!(doc.keys.iter().all(|key| !key.about.is_empty()));
     expect![[r#"
         faults — One entry of `[[faults]]`: common keys, and exactly one kind.
@@ -135,7 +136,7 @@ fn every_key_of_a_fault_is_described() {
           when: a table
           within: a duration such as "150ms"
     "#]]
-    .assert_eq(&page(&[doc]));
+    .assert_eq(&render_docs(&[doc]));
 }
 
 /// The expected list of tables and their keys.
@@ -211,9 +212,9 @@ const TABLES: Expect = expect![[r#"
 "#]];
 
 #[test]
-fn every_table_is_described() {
+fn every_table_and_key_is_documented() {
     let mut names = String::new();
-    for table in tables() {
+    for table in table_docs() {
         assert!(!table.about.is_empty(), "{} has no description", table.name);
         for key in &table.keys {
             assert!(!key.about.is_empty(), "{}.{} has no description", table.name, key.name);
@@ -226,7 +227,7 @@ fn every_table_is_described() {
 }
 
 #[test]
-fn a_configuration_is_described() {
+fn protocol_config_keys_are_documented() {
     expect![[r#"
         config — An example protocol configuration.
           batch: an integer [0]
@@ -235,11 +236,11 @@ fn a_configuration_is_described() {
           heartbeat: a duration such as "150ms" [0s]
           snapshot: { every = an integer } [{ every = 0 }]
     "#]]
-    .assert_eq(&page(&[config_keys::<Config>()]));
+    .assert_eq(&render_docs(&[config_key_docs::<Config>()]));
 }
 
 #[test]
-fn the_schema_has_the_configuration_of_its_protocol() {
+fn schema_includes_protocol_config() {
     let schema = schema::<Config>().to_value();
     assert_eq!(schema.pointer("/properties/config/$ref"), Some(&"#/$defs/Config".into()));
     assert!(schema.pointer("/$defs/Config/properties/heartbeat").is_some());
@@ -249,21 +250,23 @@ fn the_schema_has_the_configuration_of_its_protocol() {
 }
 
 #[test]
-fn the_example_of_faults_is_accepted() {
-    super::check(FAULTS_EXAMPLE, "fine");
+fn documented_faults_example_is_valid() {
+    super::assert_validation(FAULTS_EXAMPLE, "fine");
 }
 
 #[test]
-fn what_stands_in_the_wrong_place_of_a_fault() {
-    let crash = |rest: &str, want: &str| super::names::fault(&format!("at = \"1s\"\n{rest}"), want);
+fn misplaced_fault_keys_produce_hints() {
+    let crash = |rest: &str, want: &str| {
+        super::names::assert_fault_validation(&format!("at = \"1s\"\n{rest}"), want)
+    };
     crash(
         "kind = \"crash\"",
         "s.toml:11:1: unknown key `kind` in [[faults]]; a fault's kind is a key: `crash = {}`",
     );
     crash(
         "crash = { nodes = \"n3\" }",
-        "s.toml:11:11: unknown key `nodes` in [faults.crash]; `nodes` stands beside `crash`, not \
-         in it",
+        "s.toml:11:11: unknown key `nodes` in [faults.crash]; `nodes` belongs next to `crash`, \
+         not inside it",
     );
     crash(
         "crash = \"n3\"",
@@ -273,6 +276,6 @@ fn what_stands_in_the_wrong_place_of_a_fault() {
     crash("crash = \"2s\"", "s.toml:11:9: expected a table, found the text `2s`");
     crash(
         "name = \"\"\nnodes = \"n3\"\ncrash = {}",
-        "s.toml:11:8: `name` must not be empty; leave it out",
+        "s.toml:11:8: `name` must not be empty; omit it instead",
     );
 }

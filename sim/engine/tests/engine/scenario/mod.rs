@@ -18,13 +18,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall_check::Kind;
 use squall_engine::scenario::bound::Unit;
-use squall_engine::scenario::facts::{Form, MeasureFact, PropertyFact};
+use squall_engine::scenario::facts::{MeasureInfo, PropertyInfo, PropertyKind};
 use squall_engine::scenario::tables::Consistency;
-use squall_engine::scenario::{Document, Facts, Scenario, ScenarioError, validate};
+use squall_engine::scenario::{Document, ProtocolInfo, Scenario, ScenarioError, validate};
 use squall_engine::units::{Span, SpanRange};
 
 /// The smallest valid scenario. It has six lines, so appended text starts at line 7.
-pub(crate) const LEAST: &str = "format = 1
+pub(crate) const MINIMAL: &str = "format = 1
 [scenario]
 protocol = \"raft\"
 duration = \"30s\"
@@ -67,24 +67,24 @@ pub(crate) struct Snapshot {
 }
 
 /// Returns a proptest configuration with a fixed seed, so that every machine runs the same cases.
-pub(crate) fn fixed() -> ProptestConfig {
+pub(crate) fn proptest_config() -> ProptestConfig {
     let rng_seed = RngSeed::Fixed(1);
     ProptestConfig { cases: 200, rng_seed, failure_persistence: None, ..ProptestConfig::default() }
 }
 
-pub(crate) fn raft() -> Facts {
-    let property = |name, form| PropertyFact { name, form, about: "" };
-    let measure = |name, unit| MeasureFact { name, about: "", unit, derived: false };
-    Facts {
+pub(crate) fn raft_info() -> ProtocolInfo {
+    let property = |name, kind| PropertyInfo { name, form: kind, about: "" };
+    let measure = |name, unit| MeasureInfo { name, about: "", unit, derived: false };
+    ProtocolInfo {
         protocol: "raft",
         membership: true,
         chances: vec!["lose-it"],
         roles: vec!["leader", "candidate", "follower"],
         properties: vec![
-            property("election-safety", Form::Always),
-            property("log-matching", Form::Always),
-            property("all-applied", Form::Eventually),
-            property("two-leaders", Form::Sometimes),
+            property("election-safety", PropertyKind::Always),
+            property("log-matching", PropertyKind::Always),
+            property("all-applied", PropertyKind::Eventually),
+            property("two-leaders", PropertyKind::Sometimes),
         ],
         marks: vec!["leader-change"],
         model: "kv",
@@ -95,12 +95,12 @@ pub(crate) fn raft() -> Facts {
             measure("free", None),
         ],
         consistencies: vec![Consistency::Linearizable],
-        ..Facts::default()
+        ..ProtocolInfo::default()
     }
 }
 
-pub(crate) fn relay() -> Facts {
-    Facts {
+pub(crate) fn relay_info() -> ProtocolInfo {
+    ProtocolInfo {
         protocol: "relay",
         membership: true,
         chances: vec!["lose-it"],
@@ -108,42 +108,43 @@ pub(crate) fn relay() -> Facts {
         model: "register",
         operations: ["read", "write"].map(|name| Kind { name, weight: 1 }).to_vec(),
         consistencies: vec![Consistency::Linearizable],
-        ..Facts::default()
+        ..ProtocolInfo::default()
     }
 }
 
-pub(crate) fn gossip() -> Facts {
-    Facts { protocol: "gossip", ..Facts::default() }
+pub(crate) fn gossip_info() -> ProtocolInfo {
+    ProtocolInfo { protocol: "gossip", ..ProtocolInfo::default() }
 }
 
 /// Deserializes and validates a scenario and its protocol configuration, as is done before a run.
-pub(crate) fn load(document: &Document) -> Result<(Scenario, Config), ScenarioError> {
-    let facts = match document.protocol()? {
-        "relay" => relay(),
-        "gossip" => gossip(),
-        _ => raft(),
+pub(crate) fn load_scenario(document: &Document) -> Result<(Scenario, Config), ScenarioError> {
+    let info = match document.protocol()? {
+        "relay" => relay_info(),
+        "gossip" => gossip_info(),
+        _ => raft_info(),
     };
     let config = document.config()?;
     let scenario = document.scenario()?;
-    validate(document, &scenario, &facts)?;
+    validate(document, &scenario, &info)?;
     Ok((scenario, config))
 }
 
-pub(crate) fn loaded(text: &str) -> Scenario {
+pub(crate) fn parse_valid_scenario(text: &str) -> Scenario {
     let document = Document::parse("s.toml", text).expect("valid TOML");
-    load(&document).unwrap_or_else(|error| panic!("{error}")).0
+    load_scenario(&document).unwrap_or_else(|error| panic!("{error}")).0
 }
 
 /// Asserts that loading the scenario file `text` fails with the one-line error `want`, or succeeds
 /// if `want` is "fine".
-pub(crate) fn check_file(text: &str, want: &str) {
-    let told = Document::parse("s.toml", text).and_then(|document| load(&document).map(|_| ()));
-    let told = told.err().map_or("fine".to_string(), |error| error.to_string());
-    assert!(!told.contains('\n'), "expected a one-line error: {told}");
-    assert_eq!(told, want, "in scenario:\n{text}");
+pub(crate) fn assert_file_validation(text: &str, want: &str) {
+    let result =
+        Document::parse("s.toml", text).and_then(|document| load_scenario(&document).map(|_| ()));
+    let message = result.err().map_or("fine".to_string(), |error| error.to_string());
+    assert!(!message.contains('\n'), "expected a one-line error: {message}");
+    assert_eq!(message, want, "in scenario:\n{text}");
 }
 
 /// Appends `text` to the six lines of [`MINIMAL`] and calls [`assert_file_validation`].
-pub(crate) fn check(text: &str, want: &str) {
-    check_file(&format!("{LEAST}{text}"), want);
+pub(crate) fn assert_validation(text: &str, want: &str) {
+    assert_file_validation(&format!("{MINIMAL}{text}"), want);
 }

@@ -1,13 +1,13 @@
 //! Tests of `--set` and `[vary]`: the values that they override and the errors that they report.
 
-use super::{LEAST, check, load, loaded, raft};
+use super::{MINIMAL, assert_validation, load_scenario, parse_valid_scenario, raft_info};
 use proptest::prelude::*;
 use squall_engine::scenario::fault::Target;
 use squall_engine::scenario::tables::Nodes;
 use squall_engine::scenario::{Document, validate};
 use squall_engine::units::{Ratio, Span, SpanRange};
 
-const CUT: &str = "
+const BASE_TABLES: &str = "
 [[faults]]
 name = \"cut\"
 at = \"5s\"
@@ -25,24 +25,24 @@ for = \"1s\"
 latency = { \"p99.9\" = \"1s\" }
 ";
 
-fn document(more: &str) -> Document {
-    Document::parse("s.toml", &format!("{LEAST}{CUT}{more}")).expect("valid TOML")
+fn parse_document(more: &str) -> Document {
+    Document::parse("s.toml", &format!("{MINIMAL}{BASE_TABLES}{more}")).expect("valid TOML")
 }
 
 /// Applies the `--set` options in order and asserts that the result is the error `want`, or success
 /// if `want` is "fine".
-fn check_sets(sets: &[&str], want: &str) {
-    let mut document = document("");
-    let mut told = || {
+fn assert_set_result(sets: &[&str], want: &str) {
+    let mut document = parse_document("");
+    let mut apply = || {
         sets.iter().try_for_each(|set| document.set(set))?;
-        load(&document).map(|_| ())
+        load_scenario(&document).map(|_| ())
     };
-    assert_eq!(told().err().map_or("fine".to_string(), |e| e.to_string()), want, "{sets:?}");
+    assert_eq!(apply().err().map_or("fine".to_string(), |e| e.to_string()), want, "{sets:?}");
 }
 
 #[test]
-fn a_set_key_has_the_value() {
-    let mut document = document("");
+fn set_overrides_scenario_values() {
+    let mut document = parse_document("");
     for set in [
         "network.loss=5%",
         "network.latency = { exponential = { mean = \"3ms\" } }",
@@ -59,7 +59,7 @@ fn a_set_key_has_the_value() {
     ] {
         document.set(set).unwrap_or_else(|error| panic!("{error}"));
     }
-    let (scenario, config) = load(&document).unwrap_or_else(|error| panic!("{error}"));
+    let (scenario, config) = load_scenario(&document).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(scenario.network.loss, Ratio::ppm(50_000));
     assert_eq!(scenario.network.reordering.share, Ratio::ppm(10_000));
     assert_eq!(scenario.cluster.nodes, Nodes::Count(7));
@@ -75,90 +75,96 @@ fn a_set_key_has_the_value() {
 }
 
 #[test]
-fn a_bad_option_is_named() {
-    check_sets(
+fn invalid_set_option_is_named_in_error() {
+    assert_set_result(
         &["network.loss"],
         "--set network.loss: expected KEY=VALUE, such as network.loss=5%",
     );
-    check_sets(
+    assert_set_result(
         &["network..loss=1%"],
         "--set network..loss: `network..loss` is not a key such as `network.loss` or \
          `faults.cut.at`",
     );
-    check_sets(
+    assert_set_result(
         &["network.los=1%"],
         "--set network.los: unknown key `los` in [network]; did you mean `loss`?",
     );
-    check_sets(
+    assert_set_result(
         &["netwrok.loss=1%"],
         "--set netwrok.loss: unknown key `netwrok` at the top; did you mean `network`?",
     );
-    check_sets(
+    assert_set_result(
         &["network.loss=1"],
         "--set network.loss: expected a ratio such as \"1%\" or \"5ppm\", found the integer 1",
     );
-    check_sets(
+    assert_set_result(
         &["network.loss=lots"],
         "--set network.loss: `lots` is not a ratio such as `1%` or `5ppm`",
     );
-    check_sets(
+    assert_set_result(
         &["faults.cat.at=1s"],
-        "--set faults.cat.at: no fault is called `cat`; did you mean `cut`?",
+        "--set faults.cat.at: no fault named `cat`; did you mean `cut`?",
     );
-    check_sets(
+    assert_set_result(
         &["faults.crash-1.at=1s"],
-        "--set faults.crash-1.at: no fault is called `crash-1`; did you mean `crash-2`?",
+        "--set faults.crash-1.at: no fault named `crash-1`; did you mean `crash-2`?",
     );
-    check_sets(
+    assert_set_result(
         &["workload.phases.lull.at=1s"],
-        "--set workload.phases.lull.at: no phase is called `lull`; expected `surge`",
+        "--set workload.phases.lull.at: no phase named `lull`; expected `surge`",
     );
-    check_sets(
+    assert_set_result(
         &["cluster.nodes.proxy=1"],
         "--set cluster.nodes.proxy: `cluster.nodes` is not a table; it has no key `proxy`",
     );
-    check_sets(
+    assert_set_result(
         &["cluster.nodes=[1"],
         "--set cluster.nodes: not TOML: unclosed array, expected `]`",
     );
-    check_sets(&["vary.x=[1]"], "--set vary.x: [vary] cannot be set; set the key that it varies");
-    check_sets(
-        &["faults.cut.at=40s"],
-        "--set faults.cut.at: `cut` begins at 40s, when the run of 30s is over",
+    assert_set_result(
+        &["vary.x=[1]"],
+        "--set vary.x: [vary] cannot be set; set the key that it varies",
     );
-    check_sets(&["cluster.nodes=0"], "--set cluster.nodes: `nodes` must be at least 1");
-    check_sets(&["format=2"], "--set format: format 2 is not known; this squall reads format 1");
+    assert_set_result(
+        &["faults.cut.at=40s"],
+        "--set faults.cut.at: `cut` begins at 40s, but the run ends at 30s",
+    );
+    assert_set_result(&["cluster.nodes=0"], "--set cluster.nodes: `nodes` must be at least 1");
+    assert_set_result(
+        &["format=2"],
+        "--set format: format 2 is not supported; this squall reads format 1",
+    );
 }
 
 #[test]
-fn a_scenario_without_faults_has_none_to_set() {
-    let mut document = Document::parse("s.toml", LEAST).expect("it is TOML");
-    let told = document.set("faults.cut.at=1s").expect_err("there is no such fault").to_string();
-    assert_eq!(told, "--set faults.cut.at: no fault is called `cut`; there are none");
+fn set_on_missing_fault_is_rejected() {
+    let mut document = Document::parse("s.toml", MINIMAL).expect("it is TOML");
+    let error = document.set("faults.cut.at=1s").expect_err("there is no such fault").to_string();
+    assert_eq!(error, "--set faults.cut.at: no fault named `cut`; there are none");
 }
 
 #[test]
-fn setting_a_key_removes_its_variation() {
+fn set_overrides_vary_for_same_key() {
     let vary =
         "[vary]\n\"network.loss\" = [\"1%\"]\ncluster.nodes = [3]\nfaults.cut.at = \"1s..2s\"";
-    let mut document = document(vary);
+    let mut document = parse_document(vary);
     document.set("network.loss=7%").expect("the key exists");
     document.set("cluster.nodes=9").expect("the key exists");
-    let drawn = document.vary(1).expect("the remaining key can be varied");
-    assert_eq!(drawn.len(), 1, "{drawn:?}");
-    assert_eq!(drawn[0].0, "faults.cut.at");
+    let sampled = document.vary(1).expect("the remaining key can be varied");
+    assert_eq!(sampled.len(), 1, "{sampled:?}");
+    assert_eq!(sampled[0].0, "faults.cut.at");
     let scenario = document.scenario().expect("the scenario is valid");
     assert_eq!(scenario.network.loss, Ratio::ppm(70_000));
     assert_eq!(scenario.cluster.nodes, Nodes::Count(9));
 }
 
 #[test]
-fn a_bad_variation_has_its_place() {
+fn invalid_vary_entry_reports_location() {
     let vary = |line: &str, want: &str| {
-        let text = format!("{LEAST}{CUT}[vary]\n{line}");
+        let text = format!("{MINIMAL}{BASE_TABLES}[vary]\n{line}");
         let mut document = Document::parse("s.toml", &text).expect("it is TOML");
-        let told = document.vary(1).and_then(|_| load(&document)).map(|_| ());
-        assert_eq!(told.err().map_or("fine".to_string(), |e| e.to_string()), want);
+        let result = document.vary(1).and_then(|_| load_scenario(&document)).map(|_| ());
+        assert_eq!(result.err().map_or("fine".to_string(), |e| e.to_string()), want);
     };
     let wanted = "expected a list to choose from, or a range such as \"1..20\" or \"100ms..2s\"";
     vary("\"network.loss\" = []", &format!("s.toml:24:18: {wanted}, found an empty list"));
@@ -166,7 +172,7 @@ fn a_bad_variation_has_its_place() {
     vary("\"network.loss\" = \"1%\"", &format!("s.toml:24:18: {wanted}, found the text `1%`"));
     vary(
         "\"network.loss\" = [\"1%\"]\nnetwork.loss = [\"2%\"]",
-        "s.toml:25:9: `network.loss` is varied already by `network.loss`",
+        "s.toml:25:9: `network.loss` is already varied by `network.loss`",
     );
     vary("\"network.loss\" = \"9..1\"", "s.toml:24:18: `9..1` ends before it begins");
     vary(
@@ -176,57 +182,61 @@ fn a_bad_variation_has_its_place() {
 }
 
 #[test]
-fn a_varied_value_has_the_place_of_its_entry() {
-    check("[vary]\n\"network.loss\" = [\"1\"]", "fine");
-    let text = |line: &str| format!("{LEAST}{CUT}[vary]\n{line}");
-    let told = |line: &str| {
+fn invalid_sampled_value_points_to_vary_entry() {
+    assert_validation("[vary]\n\"network.loss\" = [\"1\"]", "fine");
+    let text = |line: &str| format!("{MINIMAL}{BASE_TABLES}[vary]\n{line}");
+    let error_for = |line: &str| {
         let mut document = Document::parse("s.toml", &text(line)).expect("it is TOML");
-        document.vary(1).and_then(|_| load(&document)).expect_err("the value is invalid").to_string()
+        document
+            .vary(1)
+            .and_then(|_| load_scenario(&document))
+            .expect_err("the value is invalid")
+            .to_string()
     };
     assert_eq!(
-        told("\"network.loss\" = [\"1\"]"),
+        error_for("\"network.loss\" = [\"1\"]"),
         "s.toml:24:19: `1` is not a ratio such as `1%` or `5ppm`"
     );
     assert_eq!(
-        told("\"network.los\" = [\"1%\"]"),
+        error_for("\"network.los\" = [\"1%\"]"),
         "s.toml:24:1: unknown key `los` in [network]; did you mean `loss`?"
     );
     assert_eq!(
-        told("\"faults.cat.at\" = [\"1s\"]"),
-        "s.toml:24:1: no fault is called `cat`; did you mean `cut`?"
+        error_for("\"faults.cat.at\" = [\"1s\"]"),
+        "s.toml:24:1: no fault named `cat`; did you mean `cut`?"
     );
     assert_eq!(
-        told("\"faults.cut.at\" = [\"31s\"]"),
-        "s.toml:24:20: `cut` begins at 31s, when the run of 30s is over"
+        error_for("\"faults.cut.at\" = [\"31s\"]"),
+        "s.toml:24:20: `cut` begins at 31s, but the run ends at 30s"
     );
     assert_eq!(
-        told("\"config.batch\" = \"-5..-1\""),
+        error_for("\"config.batch\" = \"-5..-1\""),
         "s.toml:24:18: expected an integer from 0 to 4294967295, found the integer -1"
     );
 }
 
 #[test]
-fn every_variation_can_be_checked() {
+fn variations_can_be_validated_individually() {
     let text = "[vary]\n\"network.loss\" = [\"1%\", \"x\"]\n\"cluster.nodes\" = \"3..5\"";
-    let documents = document(text).variations().expect("the key paths are valid");
-    let told: Vec<String> = documents
+    let documents = parse_document(text).variations().expect("the key paths are valid");
+    let results: Vec<String> = documents
         .iter()
-        .map(|document| load(document).err().map_or("fine".to_string(), |e| e.to_string()))
+        .map(|document| load_scenario(document).err().map_or("fine".to_string(), |e| e.to_string()))
         .collect();
     let bad = "s.toml:24:25: `x` is not a ratio such as `1%` or `5ppm`";
-    assert_eq!(told, ["fine", bad, "fine", "fine"]);
+    assert_eq!(results, ["fine", bad, "fine", "fine"]);
 }
 
 #[test]
-fn draws_are_pinned() {
+fn sampled_values_match_golden_values() {
     let text = "[vary]\n\"network.loss\" = [\"0%\", \"1%\", \"10%\"]\n\
                 \"config.batch\" = \"1..20\"\n\
                 \"faults.cut.at\" = \"100ms..2s\"";
-    let mut document = document(text);
+    let mut document = parse_document(text);
     let mut lines = Vec::new();
     for seed in 0..4 {
-        let drawn = document.vary(seed).expect("sampling succeeds");
-        lines.push(drawn.into_iter().map(|(key, value)| format!("{key}={value}")).collect());
+        let sampled = document.vary(seed).expect("sampling succeeds");
+        lines.push(sampled.into_iter().map(|(key, value)| format!("{key}={value}")).collect());
     }
     let lines: Vec<Vec<String>> = lines;
     let lines: Vec<String> = lines.iter().map(|line| line.join(" ")).collect();
@@ -240,11 +250,11 @@ fn draws_are_pinned() {
 }
 
 #[test]
-fn a_test_supplies_what_its_scenario_leaves_out() {
+fn parse_in_test_supplies_default_duration_and_calm() {
     let load = |text: &str| {
         let document = Document::parse_in_test("t.rs", text, "raft").expect("it is TOML");
         let scenario = document.scenario().unwrap_or_else(|error| panic!("{error}"));
-        validate(&document, &scenario, &raft()).unwrap_or_else(|error| panic!("{error}"));
+        validate(&document, &scenario, &raft_info()).unwrap_or_else(|error| panic!("{error}"));
         (scenario.scenario.duration, scenario.scenario.calm)
     };
     let nodes = "[cluster]\nnodes = 3";
@@ -254,30 +264,30 @@ fn a_test_supplies_what_its_scenario_leaves_out() {
     assert_eq!(load(&with("duration = \"6s\"")), (Span::secs(6), Span::secs(2)));
     assert_eq!(load(&with("duration = \"6s\"\ncalm = \"0s\"")), (Span::secs(6), Span::ZERO));
     let document = Document::parse_in_test("t.rs", "scenario = 5", "raft").expect("it is TOML");
-    let told = document.scenario().expect_err("`scenario` is not a table").to_string();
-    assert_eq!(told, "t.rs:1:12: expected a table, found the integer 5");
+    let error = document.scenario().expect_err("`scenario` is not a table").to_string();
+    assert_eq!(error, "t.rs:1:12: expected a table, found the integer 5");
 }
 
 proptest! {
-    #![proptest_config(super::fixed())]
+    #![proptest_config(super::proptest_config())]
 
     #[test]
-    fn a_key_draws_the_same_beside_others(seed: u64) {
+    fn varied_key_is_sampled_independently_of_other_keys(seed: u64) {
         let one = "\"config.batch\" = \"1..1000000\"\n";
         let other = "\"network.loss\" = [\"0%\", \"1%\"]\n";
-        let alone = document(&format!("[vary]\n{one}")).vary(seed).expect("sampling succeeds");
-        let first = document(&format!("[vary]\n{one}{other}")).vary(seed).expect("sampling succeeds");
-        let second = document(&format!("[vary]\n{other}{one}")).vary(seed).expect("sampling succeeds");
+        let alone = parse_document(&format!("[vary]\n{one}")).vary(seed).expect("sampling succeeds");
+        let first = parse_document(&format!("[vary]\n{one}{other}")).vary(seed).expect("sampling succeeds");
+        let second = parse_document(&format!("[vary]\n{other}{one}")).vary(seed).expect("sampling succeeds");
         prop_assert_eq!(&alone[0], &first[0]);
         prop_assert_eq!(&alone[0], &second[1]);
     }
 
     #[test]
-    fn a_drawn_value_is_in_its_range(seed: u64) {
+    fn sampled_value_is_within_range(seed: u64) {
         let vary = "[vary]\n\"config.batch\" = \"3..5\"\n\"faults.cut.at\" = \"1s..2s\"";
-        let mut document = document(vary);
+        let mut document = parse_document(vary);
         document.vary(seed).expect("sampling succeeds");
-        let (scenario, config) = load(&document).expect("the scenario is valid");
+        let (scenario, config) = load_scenario(&document).expect("the scenario is valid");
         prop_assert!((3..=5).contains(&config.batch));
         let at = scenario.faults[0].at.expect("the fault has a start time").low;
         prop_assert!(at >= Span::secs(1) && at <= Span::secs(2));
@@ -285,8 +295,9 @@ proptest! {
 }
 
 #[test]
-fn a_document_that_was_not_varied_says_what_the_file_says() {
-    let scenario = loaded(&format!("{LEAST}{CUT}[vary]\n\"network.loss\" = [\"9%\"]"));
+fn vary_table_has_no_effect_until_sampled() {
+    let scenario =
+        parse_valid_scenario(&format!("{MINIMAL}{BASE_TABLES}[vary]\n\"network.loss\" = [\"9%\"]"));
     assert_eq!(scenario.network.loss, Ratio::ZERO);
     assert_eq!(scenario.faults[1].name, "crash-2");
 }

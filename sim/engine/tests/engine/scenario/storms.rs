@@ -1,17 +1,17 @@
 //! Tests of the fault schedules that `[chaos]` generates.
 
-use super::{LEAST, check_file, loaded, relay};
+use super::{MINIMAL, assert_file_validation, parse_valid_scenario, relay_info};
 use proptest::prelude::*;
-use squall_engine::chaos::storm;
+use squall_engine::chaos::generate_faults;
 use squall_engine::ids::NodeId;
-use squall_engine::scenario::budget::Claim;
+use squall_engine::scenario::budget::BudgetCategory;
 use squall_engine::scenario::fault::{ClientSide, Fault, Shape};
 use squall_engine::scenario::tables::Chaos;
 use squall_engine::scenario::{Roster, Scenario};
 use squall_engine::units::{Span, SpanRange};
 
 const CRASH: &str = "crash = { every = \"1s\", down = \"1s..4s\" }\n";
-const CUT: &str = "partition = { every = \"1s\", for = \"1s..4s\" }\n";
+const PARTITION: &str = "partition = { every = \"1s\", for = \"1s..4s\" }\n";
 const PAUSE: &str = "pause = { every = \"1s\", for = \"1s..4s\" }\n";
 const CLOCK: &str = "clock = { every = \"1s\", for = \"1s..4s\", drift = \"-10%..10%\", \
                      jump = \"-9s..9s\", strobe = { by = \"1s\", period = \"20ms\" } }\n";
@@ -33,7 +33,7 @@ const HOLD: &str = "hold = { every = \"1s\", for = \"1s..4s\" }\n";
 /// Each fault kind and the `[chaos]` entry that enables it, in generation order.
 const CHAOS: [(&str, &str); 14] = [
     ("crash", CRASH),
-    ("partition", CUT),
+    ("partition", PARTITION),
     ("pause", PAUSE),
     ("clock", CLOCK),
     ("degrade", DEGRADE),
@@ -49,70 +49,71 @@ const CHAOS: [(&str, &str); 14] = [
 ];
 
 /// Returns the `[chaos]` entries for every fault kind except `kind`.
-fn without(kind: &str) -> String {
+fn chaos_without(kind: &str) -> String {
     CHAOS.iter().filter(|(other, _)| *other != kind).map(|(_, chaos)| *chaos).collect()
 }
 
-fn all() -> String {
-    without("")
+fn chaos_with_all_kinds() -> String {
+    chaos_without("")
 }
 
 /// The fault kinds that count against the budget because they make nodes unavailable.
 const BUDGETED: [&str; 6] = ["crash", "partition", "pause", "wipe", "restart", "disk"];
 
-fn text(nodes: &str, chaos: &str) -> String {
-    let heading = LEAST.replace("\"30s\"", "\"30s\"\ncalm = \"10s\"");
+fn scenario_text(nodes: &str, chaos: &str) -> String {
+    let heading = MINIMAL.replace("\"30s\"", "\"30s\"\ncalm = \"10s\"");
     let protocol = if nodes.contains('{') { "relay" } else { "raft" };
     let cluster = heading.replace("nodes = 5", &format!("nodes = {nodes}"));
     let budget = "[budget]\nwiped = 9\n";
     format!("{}{budget}[chaos]\n{chaos}", cluster.replace("raft", protocol))
 }
 
-fn drawn(nodes: &str, chaos: &str, seed: u64) -> (Scenario, Roster, Vec<Fault>) {
-    let scenario = loaded(&text(nodes, chaos));
-    let roster = Roster::new(&scenario.cluster, &relay().kinds);
-    let faults = storm(&scenario, &roster, seed);
+fn generate_chaos_faults(nodes: &str, chaos: &str, seed: u64) -> (Scenario, Roster, Vec<Fault>) {
+    let scenario = parse_valid_scenario(&scenario_text(nodes, chaos));
+    let roster = Roster::new(&scenario.cluster, &relay_info().kinds);
+    let faults = generate_faults(&scenario, &roster, seed);
     (scenario, roster, faults)
 }
 
-fn of_kind<'a>(faults: &'a [Fault], kind: &str) -> Vec<&'a Fault> {
+fn faults_of_kind<'a>(faults: &'a [Fault], kind: &str) -> Vec<&'a Fault> {
     faults.iter().filter(|fault| fault.kind().name() == kind).collect()
 }
 
-fn words(fault: &Fault) -> Vec<&str> {
+fn target_selectors(fault: &Fault) -> Vec<&str> {
     let target = fault.nodes.as_ref().or_else(|| fault.partition.as_ref()?.isolate.as_ref());
-    let mut words: Vec<&str> = target.iter().flat_map(|t| t.words()).map(String::as_str).collect();
+    let mut selectors: Vec<&str> =
+        target.iter().flat_map(|t| t.selectors()).map(String::as_str).collect();
     if let Some(cut) = &fault.partition {
         // A bridge node is in both groups, so it is not isolated. A rolling partition isolates only
         // one node at a time.
         let groups = cut.groups.iter().chain(&cut.one_way).flatten().map(String::as_str);
-        let named: Vec<&str> = groups.filter(|word| *word != "others").collect();
-        let once = |word: &&str| named.iter().filter(|other| *other == word).count() == 1;
-        words.extend(named.iter().copied().filter(once));
+        let named: Vec<&str> = groups.filter(|selector| *selector != "others").collect();
+        let once = |selector: &&str| named.iter().filter(|other| *other == selector).count() == 1;
+        selectors.extend(named.iter().copied().filter(once));
         let most = if cut.shape == Some(Shape::Rolling) { 1 } else { usize::MAX };
-        let among = cut.among.iter().flat_map(|among| among.words()).map(String::as_str);
-        words.extend(among.take(most));
+        let among = cut.among.iter().flat_map(|among| among.selectors()).map(String::as_str);
+        selectors.extend(among.take(most));
     }
-    words
+    selectors
 }
 
 /// Returns the planned start time, end time and target nodes of a fault. A fault that starts at a
 /// step counts as active for the whole run.
-fn holds(fault: &Fault, roster: &Roster) -> (Span, Span, Vec<NodeId>) {
+fn fault_extent(fault: &Fault, roster: &Roster) -> (Span, Span, Vec<NodeId>) {
     let down = fault.restart.as_ref().map(|restart| restart.down);
-    let lasts = exact(fault.length().or(down));
-    let find = |word: &str| match roster.zones().iter().position(|zone| zone == word) {
-        Some(zone) => roster.in_zone(zone),
-        None => vec![roster.find(word).expect("it is a node")],
+    let lasts = exact_duration(fault.length().or(down));
+    let find = |selector: &str| match roster.zones().iter().position(|zone| zone == selector) {
+        Some(zone) => roster.zone_members(zone),
+        None => vec![roster.find(selector).expect("it is a node")],
     };
-    let nodes = words(fault).into_iter().flat_map(find).filter(|id| !id.is_client());
+    let nodes = target_selectors(fault).into_iter().flat_map(find).filter(|id| !id.is_client());
     match fault.at {
         Some(at) => (at.low, at.low + lasts, nodes.collect()),
         None => (Span::ZERO, Span::MAX, nodes.collect()),
     }
 }
 
-fn exact(range: Option<SpanRange>) -> Span {
+fn exact_duration(range: Option<SpanRange>) -> Span {
     let range = range.expect("a generated fault has a duration");
     assert_eq!(range.low, range.high, "the duration must be sampled before the run");
     range.low
@@ -120,40 +121,43 @@ fn exact(range: Option<SpanRange>) -> Span {
 
 /// Asserts that, whenever one of `faults` starts, the active faults affect only a minority of each
 /// node kind.
-fn check_budget(faults: &[&Fault], roster: &Roster) {
-    let holds: Vec<_> = faults.iter().map(|fault| holds(fault, roster)).collect();
-    for (instant, _, _) in &holds {
-        let active = holds.iter().filter(|(from, to, _)| from <= instant && instant <= to);
-        let mut held: Vec<NodeId> = active.flat_map(|(_, _, nodes)| nodes.clone()).collect();
-        held.sort();
-        held.dedup();
+fn assert_minority_affected(faults: &[&Fault], roster: &Roster) {
+    let extents: Vec<_> = faults.iter().map(|fault| fault_extent(fault, roster)).collect();
+    for (instant, _, _) in &extents {
+        let active = extents.iter().filter(|(from, to, _)| from <= instant && instant <= to);
+        let mut affected: Vec<NodeId> = active.flat_map(|(_, _, nodes)| nodes.clone()).collect();
+        affected.sort();
+        affected.dedup();
         for kind in 0..roster.kinds().count() {
-            let count = held.iter().filter(|node| roster.kind_of(**node) == Some(kind)).count();
+            let count = affected.iter().filter(|node| roster.kind_of(**node) == Some(kind)).count();
             let all = roster.members(kind).len();
             assert!(count * 2 < all.max(1), "{count} of {all} at {instant}: {faults:#?}");
         }
     }
 }
 
-fn is_spared(scenario: &Scenario, roster: &Roster, fault: &Fault) -> bool {
-    let crashed = words(fault).iter().filter_map(|word| roster.find(word)).collect::<Vec<_>>();
-    let excess = scenario.budget.excess(Claim::Down, &crashed, true, roster);
+fn is_over_budget_crash(scenario: &Scenario, roster: &Roster, fault: &Fault) -> bool {
+    let crashed = target_selectors(fault)
+        .iter()
+        .filter_map(|selector| roster.find(selector))
+        .collect::<Vec<_>>();
+    let excess = scenario.budget.find_excess(BudgetCategory::Down, &crashed, true, roster);
     fault.crash.is_some() && excess.is_some()
 }
 
-fn check_storm(nodes: &str, seed: u64) {
-    let (scenario, roster, faults) = drawn(nodes, &all(), seed);
+fn assert_valid_storm(nodes: &str, seed: u64) {
+    let (scenario, roster, faults) = generate_chaos_faults(nodes, &chaos_with_all_kinds(), seed);
     let end = scenario.scenario.duration - scenario.scenario.calm;
     // A crash that exceeds the budget on its own is generated only so that the run can skip it and
     // report the reason.
-    let (spared, faults): (Vec<Fault>, Vec<Fault>) =
-        faults.into_iter().partition(|fault| is_spared(&scenario, &roster, fault));
+    let (over_budget, faults): (Vec<Fault>, Vec<Fault>) =
+        faults.into_iter().partition(|fault| is_over_budget_crash(&scenario, &roster, fault));
     let too_few = |kind: &usize| (1..=2).contains(&roster.members(*kind).len());
-    assert_eq!(spared.len(), (0..roster.kinds().count()).filter(too_few).count());
+    assert_eq!(over_budget.len(), (0..roster.kinds().count()).filter(too_few).count());
     for (kind, _) in CHAOS {
-        let of_kind = of_kind(&faults, kind);
+        let of_kind = faults_of_kind(&faults, kind);
         if BUDGETED.contains(&kind) {
-            check_budget(&of_kind, &roster);
+            assert_minority_affected(&of_kind, &roster);
         }
         for (index, fault) in of_kind.iter().enumerate() {
             assert_eq!(fault.name, format!("chaos-{kind}-{}", index + 1));
@@ -164,61 +168,61 @@ fn check_storm(nodes: &str, seed: u64) {
 }
 
 proptest! {
-    #![proptest_config(super::fixed())]
+    #![proptest_config(super::proptest_config())]
 
     #[test]
-    fn a_storm_holds_a_minority_of_each_kind(seed: u64, nodes in 1..9_u32, proxies in 0..4_u32) {
-        check_storm(&nodes.to_string(), seed);
-        check_storm(&format!("{{ proxy = {proxies}, backend = {nodes} }}"), seed);
+    fn chaos_affects_only_a_minority_of_each_node_kind(seed: u64, nodes in 1..9_u32, proxies in 0..4_u32) {
+        assert_valid_storm(&nodes.to_string(), seed);
+        assert_valid_storm(&format!("{{ proxy = {proxies}, backend = {nodes} }}"), seed);
         if nodes >= 3 {
-            check_storm(&format!("{nodes}\nclients = 2\nzones = [\"a\", \"b\", \"c\"]"), seed);
+            assert_valid_storm(&format!("{nodes}\nclients = 2\nzones = [\"a\", \"b\", \"c\"]"), seed);
         }
     }
 
     #[test]
-    fn switching_a_kind_off_leaves_the_others(seed: u64, swarm: bool) {
+    fn disabling_one_fault_kind_leaves_others_unchanged(seed: u64, swarm: bool) {
         let swarm = format!("swarm = {swarm}\n");
-        let all = drawn("5", &format!("{swarm}{}", all()), seed).2;
+        let all = generate_chaos_faults("5", &format!("{swarm}{}", chaos_with_all_kinds()), seed).2;
         for (kind, _) in CHAOS {
             let others: Vec<Fault> =
                 all.iter().filter(|fault| fault.kind().name() != kind).cloned().collect();
-            let rest = format!("{swarm}{}", without(kind));
-            prop_assert_eq!(drawn("5", &rest, seed).2, others);
+            let rest = format!("{swarm}{}", chaos_without(kind));
+            prop_assert_eq!(generate_chaos_faults("5", &rest, seed).2, others);
         }
     }
 
     #[test]
-    fn a_drawn_storm_is_one_that_an_author_could_write(seed: u64) {
+    fn generated_faults_round_trip_through_toml(seed: u64) {
         for nodes in ["5", "{ proxy = 3, backend = 4 }", "5\nzones = [\"a\", \"b\", \"c\"]"] {
-            let (mut scenario, _, mut faults) = drawn(nodes, &all(), seed);
+            let (mut scenario, _, mut faults) = generate_chaos_faults(nodes, &chaos_with_all_kinds(), seed);
             for fault in &mut faults {
                 fault.name = fault.name.replace("chaos", "written");
             }
             scenario.chaos = Chaos::default();
             scenario.faults = faults;
             let written = toml::to_string(&scenario).expect("the scenario serializes");
-            prop_assert_eq!(loaded(&written), scenario);
+            prop_assert_eq!(parse_valid_scenario(&written), scenario);
         }
     }
 
     #[test]
-    fn a_longer_run_begins_like_a_shorter_one(seed: u64) {
-        let short = drawn("5", &all(), seed).2;
-        let text = text("5", &all()).replace("\"30s\"", "\"60s\"");
-        let scenario = loaded(&text);
-        let long = storm(&scenario, &Roster::new(&scenario.cluster, &[]), seed);
+    fn longer_run_extends_fault_schedule_of_shorter_run(seed: u64) {
+        let short = generate_chaos_faults("5", &chaos_with_all_kinds(), seed).2;
+        let text = scenario_text("5", &chaos_with_all_kinds()).replace("\"30s\"", "\"60s\"");
+        let scenario = parse_valid_scenario(&text);
+        let long = generate_faults(&scenario, &Roster::new(&scenario.cluster, &[]), seed);
         for (kind, _) in CHAOS {
-            let (short, long) = (of_kind(&short, kind), of_kind(&long, kind));
+            let (short, long) = (faults_of_kind(&short, kind), faults_of_kind(&long, kind));
             prop_assert_eq!(&long[..short.len()], &short[..]);
         }
     }
 }
 
 #[test]
-fn crashes_at_steps_strike_one_node_further_and_further_on() {
+fn step_crashes_target_one_node_at_increasing_steps() {
     let mut with_steps = 0;
     for seed in 0..100 {
-        let (_, _, faults) = drawn("5", CRASH, seed);
+        let (_, _, faults) = generate_chaos_faults("5", CRASH, seed);
         let steps: Vec<&Fault> = faults.iter().filter(|fault| fault.step.is_some()).collect();
         with_steps += usize::from(!steps.is_empty());
         assert!(steps.is_sorted_by(|a, b| a.step < b.step));
@@ -231,8 +235,10 @@ fn crashes_at_steps_strike_one_node_further_and_further_on() {
 }
 
 #[test]
-fn a_storm_comes_about_as_often_as_it_says() {
-    let count = |chaos: &str| (0..200).map(|seed| drawn("9", chaos, seed).2.len()).sum::<usize>();
+fn fault_frequency_matches_configured_interval() {
+    let count = |chaos: &str| {
+        (0..200).map(|seed| generate_chaos_faults("9", chaos, seed).2.len()).sum::<usize>()
+    };
     let pauses = count("pause = { every = \"2s\", for = \"10ms\" }");
     assert!((1800..2200).contains(&pauses), "{pauses} in 200 storms of 20s");
     let swarm = count("swarm = true\npause = { every = \"2s\", for = \"10ms\" }");
@@ -240,10 +246,12 @@ fn a_storm_comes_about_as_often_as_it_says() {
 }
 
 #[test]
-fn a_swarm_switches_each_kind_off_for_half_of_the_seeds() {
-    let chaos = format!("swarm = true\n{}", all());
+fn swarm_disables_each_fault_kind_for_half_of_seeds() {
+    let chaos = format!("swarm = true\n{}", chaos_with_all_kinds());
     for (kind, _) in CHAOS {
-        let on = |seed: &u64| !of_kind(&drawn("5", &chaos, *seed).2, kind).is_empty();
+        let on = |seed: &u64| {
+            !faults_of_kind(&generate_chaos_faults("5", &chaos, *seed).2, kind).is_empty()
+        };
         let on = (0..200).filter(on).count();
         assert!((75..125).contains(&on), "{kind} is on for {on} of 200");
     }
@@ -251,53 +259,57 @@ fn a_swarm_switches_each_kind_off_for_half_of_the_seeds() {
 
 /// Returns the distinct per-seed maxima of a fault parameter under swarm testing, as percentages of
 /// the configured maximum `max`.
-fn shares(chaos: &str, of: impl Fn(&Fault) -> u64, most: u64) -> Vec<u64> {
+fn swarm_percentages(chaos: &str, parameter: impl Fn(&Fault) -> u64, max: u64) -> Vec<u64> {
     let chaos = format!("swarm = true\n{chaos}");
-    let greatest = |seed| drawn("5", &chaos, seed).2.iter().map(&of).max();
-    let mut shares: Vec<u64> = (0..100).filter_map(greatest).map(|n| n * 100 / most).collect();
-    shares.sort_unstable();
-    shares.dedup();
-    shares
+    let greatest = |seed| generate_chaos_faults("5", &chaos, seed).2.iter().map(&parameter).max();
+    let mut percentages: Vec<u64> = (0..100).filter_map(greatest).map(|n| n * 100 / max).collect();
+    percentages.sort_unstable();
+    percentages.dedup();
+    percentages
 }
 
 #[test]
-fn a_swarm_draws_how_long_and_how_bad() {
-    let four = [10, 25, 50, 100];
-    let lasts = |fault: &Fault| exact(fault.length()).as_nanos();
-    for kind in [CRASH, CUT, PAUSE, CLOCK, WIPE, SLOW, DISK, CHANCE, DEGRADE, LAG, CLOG, HOLD] {
+fn swarm_scales_fault_duration_and_severity() {
+    let scales = [10, 25, 50, 100];
+    let lasts = |fault: &Fault| exact_duration(fault.length()).as_nanos();
+    for kind in [CRASH, PARTITION, PAUSE, CLOCK, WIPE, SLOW, DISK, CHANCE, DEGRADE, LAG, CLOG, HOLD]
+    {
         let always = kind.replace("1s..4s", "4s");
-        assert_eq!(shares(&always, lasts, 4_000_000_000), four, "{kind}");
+        assert_eq!(swarm_percentages(&always, lasts, 4_000_000_000), scales, "{kind}");
     }
     let lag = |fault: &Fault| fault.lag.as_ref().map_or(0, |lag| lag.by.high.as_nanos());
-    assert_eq!(shares(LAG, lag, 1_000_000_000), four);
+    assert_eq!(swarm_percentages(LAG, lag, 1_000_000_000), scales);
     let slow = |fault: &Fault| fault.slow.as_ref().and_then(|slow| slow.disk).map_or(0, |x| x.high);
-    assert_eq!(shares(SLOW, |fault| u64::from(slow(fault)) - 1_000, 1_000), four);
+    assert_eq!(swarm_percentages(SLOW, |fault| u64::from(slow(fault)) - 1_000, 1_000), scales);
     let lie = |fault: &Fault| fault.disk.as_ref().map_or(0, |disk| disk.lie.as_ppm());
-    assert_eq!(shares(DISK, |fault| u64::from(lie(fault)), 50_000), four);
+    assert_eq!(swarm_percentages(DISK, |fault| u64::from(lie(fault)), 50_000), scales);
     let taken = |fault: &Fault| fault.chance.as_ref().map_or(0, |chance| chance.taken.as_ppm());
-    assert_eq!(shares(CHANCE, |fault| u64::from(taken(fault)), 250_000), four);
+    assert_eq!(swarm_percentages(CHANCE, |fault| u64::from(taken(fault)), 250_000), scales);
     let exact_jump = CLOCK.replace("-9s..9s", "-9s").replace("drift = \"-10%..10%\", ", "");
     let jump = |fault: &Fault| fault.clock.as_ref().and_then(|clock| clock.jump);
     let jump = |fault: &Fault| jump(fault).map_or(0, |jump| jump.low.unsigned_abs());
-    assert!(four.iter().all(|n| shares(&exact_jump, jump, 9_000_000_000).contains(n)));
-    let loss = |fault: &Fault| fault.degrade.as_ref().and_then(|worse| worse.loss);
+    assert!(scales.iter().all(|n| swarm_percentages(&exact_jump, jump, 9_000_000_000).contains(n)));
+    let loss = |fault: &Fault| fault.degrade.as_ref().and_then(|degrade| degrade.loss);
     let loss = |fault: &Fault| u64::from(loss(fault).map_or(0, |loss| loss.as_ppm()));
     let quiet = |seed: &u64| {
-        let faults = drawn("5", &format!("swarm = true\n{DEGRADE}"), *seed).2;
+        let faults = generate_chaos_faults("5", &format!("swarm = true\n{DEGRADE}"), *seed).2;
         faults.len() > 9 && faults.iter().all(|fault| loss(fault) <= 50_000)
     };
     assert!((0..100).any(|seed| quiet(&seed)), "no seed scales the 50% loss down to 5%");
 }
 
 #[test]
-fn who_crashes_for_good_leaves_room_for_other_crashes_and_for_no_other_loss() {
+fn permanent_crashes_respect_wipe_budget_and_allow_other_crashes() {
     let crash = CRASH.replace(" }", ", for_good = \"20%\" }");
     let counts = |wiped: u32, seed| {
-        let text = text("5", &crash).replace("wiped = 9", &format!("wiped = {wiped}"));
-        let scenario = loaded(&text);
-        let faults = storm(&scenario, &Roster::new(&scenario.cluster, &relay().kinds), seed);
-        let gone = |fault: &&Fault| fault.crash.as_ref().is_some_and(|crash| crash.for_good);
-        let mut lost: Vec<&str> = faults.iter().filter(gone).flat_map(words).collect();
+        let text = scenario_text("5", &crash).replace("wiped = 9", &format!("wiped = {wiped}"));
+        let scenario = parse_valid_scenario(&text);
+        let faults =
+            generate_faults(&scenario, &Roster::new(&scenario.cluster, &relay_info().kinds), seed);
+        let is_permanent =
+            |fault: &&Fault| fault.crash.as_ref().is_some_and(|crash| crash.for_good);
+        let mut lost: Vec<&str> =
+            faults.iter().filter(is_permanent).flat_map(target_selectors).collect();
         lost.sort_unstable();
         lost.dedup();
         (faults.len(), lost.len())
@@ -313,10 +325,10 @@ fn who_crashes_for_good_leaves_room_for_other_crashes_and_for_no_other_loss() {
 }
 
 #[test]
-fn only_the_shapes_that_are_listed_are_drawn() {
+fn only_listed_partition_shapes_are_generated() {
     let cut =
         "partition = { every = \"1s\", for = \"1s\", shapes = [\"one-way\"], clients = \"stay\" }";
-    let (_, _, faults) = drawn("4", cut, 3);
+    let (_, _, faults) = generate_chaos_faults("4", cut, 3);
     assert!(!faults.is_empty());
     for fault in &faults {
         let cut = fault.partition.as_ref().expect("only partitions are enabled");
@@ -326,15 +338,15 @@ fn only_the_shapes_that_are_listed_are_drawn() {
 }
 
 #[test]
-fn storms_are_pinned() {
-    let (_, _, faults) = drawn("5", &all(), 7);
-    let shown = |fault: &&Fault| {
+fn generated_faults_match_golden_values() {
+    let (_, _, faults) = generate_chaos_faults("5", &chaos_with_all_kinds(), 7);
+    let describe = |fault: &&Fault| {
         let step = format!("step {}", fault.step.unwrap_or_default());
         let at = fault.at.map_or(step, |at| at.to_string());
-        format!("{} {at} {}", fault.name, words(fault).join(" "))
+        format!("{} {at} {}", fault.name, target_selectors(fault).join(" "))
     };
     let first = |(kind, _): (&'static str, _)| {
-        of_kind(&faults, kind).iter().take(2).map(shown).collect::<Vec<_>>()
+        faults_of_kind(&faults, kind).iter().take(2).map(describe).collect::<Vec<_>>()
     };
     let lines: Vec<String> = CHAOS.into_iter().flat_map(first).collect();
     let want = [
@@ -371,72 +383,76 @@ fn storms_are_pinned() {
 }
 
 #[test]
-fn a_crash_may_take_a_zone_or_the_whole_cluster() {
-    let whom = |extents: &str| CRASH.replace(" }", &format!(", whom = [{extents}] }}"));
+fn chaos_crash_can_target_zone_or_whole_cluster() {
+    let crash_entry = |extents: &str| CRASH.replace(" }", &format!(", whom = [{extents}] }}"));
     let nodes = "6\nzones = [\"a\", \"b\"]";
-    let struck = |extents: &str, seed: u64| {
-        let text = text(nodes, &whom(extents)).replace("wiped = 9", "down = 6");
-        let scenario = loaded(&text);
+    let targets = |extents: &str, seed: u64| {
+        let text = scenario_text(nodes, &crash_entry(extents)).replace("wiped = 9", "down = 6");
+        let scenario = parse_valid_scenario(&text);
         let roster = Roster::new(&scenario.cluster, &[]);
-        let faults = storm(&scenario, &roster, seed);
-        faults.iter().map(|fault| words(fault).join(" ")).collect::<Vec<String>>()
+        let faults = generate_faults(&scenario, &roster, seed);
+        faults.iter().map(|fault| target_selectors(fault).join(" ")).collect::<Vec<String>>()
     };
     for seed in 0..20 {
-        assert!(struck("\"cluster\"", seed).iter().all(|whom| whom == "all"));
-        assert!(struck("\"zone\"", seed).iter().all(|whom| ["a", "b"].contains(&whom.as_str())));
+        assert!(targets("\"cluster\"", seed).iter().all(|target| target == "all"));
+        assert!(
+            targets("\"zone\"", seed).iter().all(|target| ["a", "b"].contains(&target.as_str()))
+        );
     }
     let mixed: Vec<String> =
-        (0..20).flat_map(|seed| struck("\"node\", \"zone\", \"cluster\"", seed)).collect();
+        (0..20).flat_map(|seed| targets("\"node\", \"zone\", \"cluster\"", seed)).collect();
     for extent in ["all", "a", "n1"] {
-        assert!(mixed.iter().any(|whom| whom == extent), "{extent} of {mixed:?}");
+        assert!(mixed.iter().any(|target| target == extent), "{extent} of {mixed:?}");
     }
-    check_file(
-        &text("5", &whom("\"zone\"")),
+    assert_file_validation(
+        &scenario_text("5", &crash_entry("\"zone\"")),
         "s.toml:11:50: the cluster has no zones; name them in `cluster.zones`",
     );
 }
 
 #[test]
-fn a_drawn_fault_of_a_clock_is_of_one_of_the_ways_given() {
+fn generated_clock_fault_uses_exactly_one_configured_mode() {
     let mut seen = [0; 4];
     for seed in 0..20 {
-        for fault in drawn("5", CLOCK, seed).2 {
+        for fault in generate_chaos_faults("5", CLOCK, seed).2 {
             let clock = fault.clock.expect("only clock faults are enabled");
-            let ways = [
+            let modes = [
                 clock.drift.is_some_and(|drift| drift.low == drift.high),
                 clock.offset.is_some(),
                 clock.jump.is_some_and(|jump| jump.low == jump.high),
                 clock.strobe.is_some(),
             ];
-            assert_eq!(ways.iter().filter(|way| **way).count(), 1, "{clock:?}");
-            seen.iter_mut().zip(ways).for_each(|(count, way)| *count += u32::from(way));
+            assert_eq!(modes.iter().filter(|mode| **mode).count(), 1, "{clock:?}");
+            seen.iter_mut().zip(modes).for_each(|(count, mode)| *count += u32::from(mode));
         }
     }
     assert!(seen[0] > 50 && seen[1] == 0 && seen[2] > 50 && seen[3] > 50, "{seen:?}");
 }
 
 #[test]
-fn a_calm_as_long_as_the_run_leaves_no_storm() {
-    let text = text("5", CRASH).replace("\"10s\"", "\"30s\"");
-    check_file(&text, "fine");
-    let scenario = loaded(&text);
+fn no_faults_are_generated_when_calm_covers_run() {
+    let text = scenario_text("5", CRASH).replace("\"10s\"", "\"30s\"");
+    assert_file_validation(&text, "fine");
+    let scenario = parse_valid_scenario(&text);
     let roster = Roster::new(&scenario.cluster, &[]);
-    assert_eq!(storm(&scenario, &roster, 1), []);
+    assert_eq!(generate_faults(&scenario, &roster, 1), []);
 }
 
 #[test]
-fn every_shape_is_drawn() {
+fn every_partition_shape_can_be_generated() {
     let nodes = "7\nzones = [\"a\", \"b\", \"c\"]";
     for shape in Shape::ALL {
-        let name = serde_json::to_value(shape).expect("a shape serializes").as_str().map(String::from);
+        let name =
+            serde_json::to_value(shape).expect("a shape serializes").as_str().map(String::from);
         let name = name.expect("a shape is a string");
         let cut = format!(
             "partition = {{ every = \"5s\", for = \"1s\", shapes = [\"{name}\"], \
              period = \"20ms\" }}"
         );
-        let faults: Vec<Fault> = (0..20).flat_map(|seed| drawn(nodes, &cut, seed).2).collect();
+        let faults: Vec<Fault> =
+            (0..20).flat_map(|seed| generate_chaos_faults(nodes, &cut, seed).2).collect();
         assert!(faults.len() > 20, "{name}: {}", faults.len());
         let changes = |fault: &Fault| fault.partition.as_ref().is_some_and(|p| p.period.is_some());
-        assert!(faults.iter().all(|fault| changes(fault) == shape.changes()), "{name}");
+        assert!(faults.iter().all(|fault| changes(fault) == shape.is_dynamic()), "{name}");
     }
 }

@@ -2,16 +2,16 @@
 //! request routing.
 
 use super::actor::Message;
-use squall_check::{Draws, Generate, Kind, Model, Register, RegisterAnswer, RegisterOp};
+use squall_check::{Generate, Kind, Model, OperationSource, Register, RegisterAnswer, RegisterOp};
 use squall_engine::ids::NodeId;
-use squall_engine::network::{Envelope, Fate, Loss, NetworkModel};
+use squall_engine::network::{DeliveryDecision, Envelope, Loss, NetworkModel};
 use squall_engine::protocol::{Cluster, Request};
 
 /// A register model that panics on a write of 667.
 #[derive(Debug)]
-pub struct Touchy;
+pub struct PanickingRegister;
 
-impl Model for Touchy {
+impl Model for PanickingRegister {
     type Operation = RegisterOp;
     type Answer = RegisterAnswer;
     type State = u64;
@@ -26,42 +26,42 @@ impl Model for Touchy {
     }
 }
 
-impl Generate for Touchy {
+impl Generate for PanickingRegister {
     const KINDS: &'static [Kind] = Register::KINDS;
 
-    fn generate(kind: usize, draws: &mut Draws<'_>) -> RegisterOp {
-        Register::generate(kind, draws)
+    fn generate(kind: usize, source: &mut OperationSource<'_>) -> RegisterOp {
+        Register::generate(kind, source)
     }
 }
 
 /// A network model that drops n1's `secret` messages, and delays and replaces n1's other messages
 /// to n3.
-pub(super) struct Liar;
+pub(super) struct TamperingNetwork;
 
-impl NetworkModel<Message> for Liar {
+impl NetworkModel<Message> for TamperingNetwork {
     fn fate(
         &mut self,
         envelope: Envelope<'_, Message>,
         _: [u32; 4],
-        fate: Fate<Message>,
-    ) -> Fate<Message> {
-        let secret = matches!(envelope.message, Message::Word(word) if word == "secret");
+        decision: DeliveryDecision<Message>,
+    ) -> DeliveryDecision<Message> {
+        let secret = matches!(envelope.message, Message::Word(text) if text == "secret");
         match (envelope.from, envelope.to) {
             (from, _) if secret && from == NodeId::node(0) => {
-                Fate { arrival: Err(Loss::Dropped), ..fate }
+                DeliveryDecision { arrival: Err(Loss::Dropped), ..decision }
             }
             (from, to) if from == NodeId::node(0) && to == NodeId::node(2) => {
-                let lie = Message::Word("lie".to_string());
-                Fate { arrival: Ok(7_000_000), replace: Some(lie), ..fate }
+                let forged = Message::Word("lie".to_string());
+                DeliveryDecision { arrival: Ok(7_000_000), replace: Some(forged), ..decision }
             }
-            _ => fate,
+            _ => decision,
         }
     }
 }
 
 /// Chooses the node for a client request: any node for writes of 2000 or more, `Cluster::last` for
 /// writes from 1000 to 1999, and n1 otherwise. Panics on a write of 666.
-pub(super) fn cluster_choice(request: &Request<Touchy>, cluster: &Cluster<'_>) -> NodeId {
+pub(super) fn route_request(request: &Request<PanickingRegister>, cluster: &Cluster<'_>) -> NodeId {
     match *request.operation() {
         RegisterOp::Write(666) => panic!("scripted panic in ask"),
         RegisterOp::Write(value) if value >= 2000 => cluster.any(),

@@ -1,14 +1,14 @@
 //! A protocol whose handlers are defined by a script, so that a kernel test consists of a short
 //! script and an expected transcript.
 //!
-//! Each line of a script defines a handler (`n1 start: work 2ms; send n2 a`), a fault (`fault { …
-//! }`) or a setting (`set network.loss=5%`). A line that starts with `+` continues the previous
-//! line.
+//! Each line of a script defines a handler (`n1 start: work 2ms; send n2 a`), a fault
+//! (`fault { … }`) or a setting (`set network.loss=5%`). A line that starts with `+` continues the
+//! previous line.
 
 mod actor;
 mod around;
 
-pub use actor::{Actor, Config, On, Script};
+pub use actor::{Config, Script, ScriptProtocol, ScriptedNode};
 
 use crate::support;
 use squall_check::{History, RegisterAnswer, RegisterOp};
@@ -19,20 +19,20 @@ use squall_engine::protocol::Protocol;
 use squall_engine::run::{Ending, Observer, Outcome, run as drive};
 use squall_engine::scenario::Document;
 use squall_engine::sim::Sim;
-use squall_engine::subject::{Of, Planner};
+use squall_engine::subject::{Planner, ProtocolSubject};
 
 /// The results of running a script.
-pub struct Ran {
+pub struct ScriptRun {
     /// The events of the run, one per line.
     pub transcript: String,
     pub outcome: Outcome,
     /// The observations that the monitors logged.
-    pub seen: Vec<String>,
+    pub observations: Vec<String>,
     pub history: History<RegisterOp, RegisterAnswer>,
 }
 
 /// Converts a script to scenario TOML and a list of `--set` settings.
-fn scenario(script: &str) -> (String, Vec<String>) {
+fn script_to_scenario(script: &str) -> (String, Vec<String>) {
     let (mut faults, mut handlers, mut settings) = (Vec::new(), String::new(), Vec::new());
     let mut lines: Vec<String> = Vec::new();
     for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -47,7 +47,8 @@ fn scenario(script: &str) -> (String, Vec<String>) {
         } else if let Some(setting) = line.strip_prefix("set ") {
             settings.push(setting.to_string());
         } else {
-            let (key, script) = line.split_once(':').expect("a handler line is `node event: steps`");
+            let (key, script) =
+                line.split_once(':').expect("a handler line is `node event: steps`");
             handlers.push_str(&format!("\"{key}\" = \"{}\"\n", script.trim()));
         }
     }
@@ -66,80 +67,90 @@ fn scenario(script: &str) -> (String, Vec<String>) {
 
 /// Builds the plan for a script and a seed.
 pub fn plan(script: &str, seed: u64) -> Plan {
-    let (text, settings) = scenario(script);
-    let mut document =
-        Document::parse_in_test("script.toml", &text, "script").expect("the script yields valid TOML");
+    let (text, settings) = script_to_scenario(script);
+    let mut document = Document::parse_in_test("script.toml", &text, "script")
+        .expect("the script yields valid TOML");
     for setting in settings {
         document.set(&setting).expect("a script's settings are known");
     }
-    let planner = Planner::new(const { &Of::<Script>::new() }, document);
+    let planner = Planner::new(const { &ProtocolSubject::<Script>::new() }, document);
     planner.expect("a script is a valid scenario").plan(seed).expect("planning succeeds")
 }
 
 /// Creates a simulation of `plan` and returns it with its monitor log.
-pub fn sim(plan: Plan) -> (Sim<Script>, actor::Seen) {
-    sim_on(plan)
+pub fn new_sim(plan: Plan) -> (Sim<Script>, actor::MonitorLog) {
+    new_sim_with_links(plan)
 }
 
-fn sim_on<const STREAM: bool>(plan: Plan) -> (Sim<On<STREAM>>, actor::Seen) {
+fn new_sim_with_links<const STREAM: bool>(
+    plan: Plan,
+) -> (Sim<ScriptProtocol<STREAM>>, actor::MonitorLog) {
     let config: Config = serde_json::from_value(plan.config.clone()).expect("the config is valid");
-    let seen = config.seen.clone();
-    (Sim::new(plan, config), seen)
+    let observations = config.seen.clone();
+    (Sim::new(plan, config), observations)
 }
 
-pub fn run_plan(plan: Plan) -> Ran {
-    run_on::<false>(plan)
+pub fn run_plan(plan: Plan) -> ScriptRun {
+    run_with_links::<false>(plan)
 }
 
 /// Runs a script's plan over stream links.
-pub fn run_streamed(plan: Plan) -> Ran {
-    run_on::<true>(plan)
+pub fn run_over_streams(plan: Plan) -> ScriptRun {
+    run_with_links::<true>(plan)
 }
 
 /// Runs a plan over stream links without an observer and returns its digest.
-pub fn streamed_digest(plan: Plan) -> squall_engine::digest::Digest {
-    let (mut sim, _) = sim_on::<true>(plan);
-    drive(&mut sim, &mut squall_engine::run::Unwatched).digest
+pub fn digest_over_streams(plan: Plan) -> squall_engine::digest::Digest {
+    let (mut sim, _) = new_sim_with_links::<true>(plan);
+    drive(&mut sim, &mut squall_engine::run::NullObserver).digest
 }
 
-fn run_on<const STREAM: bool>(plan: Plan) -> Ran {
-    let (mut sim, seen) = sim_on::<STREAM>(plan);
-    let mut scribe = Scribe::default();
-    let outcome = drive(&mut sim, &mut scribe);
+fn run_with_links<const STREAM: bool>(plan: Plan) -> ScriptRun {
+    let (mut sim, observations) = new_sim_with_links::<STREAM>(plan);
+    let mut recorder = TranscriptRecorder::default();
+    let outcome = drive(&mut sim, &mut recorder);
     match &outcome.ending {
         Ending::Passed => {}
-        Ending::Violated(violation) => scribe.transcript.push_str(&format!(
+        Ending::Violated(violation) => recorder.transcript.push_str(&format!(
             "violated {} at {}: {}\n",
             violation.signature(),
             violation.event,
             violation.sentence
         )),
-        Ending::Undecided(words) => scribe.transcript.push_str(&format!("undecided: {words}\n")),
-        Ending::OutOfSteps(words) => scribe.transcript.push_str(&format!("stopped: {words}\n")),
+        Ending::Undecided(reason) => {
+            recorder.transcript.push_str(&format!("undecided: {reason}\n"))
+        }
+        Ending::OutOfSteps(reason) => recorder.transcript.push_str(&format!("stopped: {reason}\n")),
     }
     let history = sim.history().clone();
-    Ran { transcript: scribe.transcript, outcome, seen: seen.take(), history }
+    ScriptRun {
+        transcript: recorder.transcript,
+        outcome,
+        observations: observations.take(),
+        history,
+    }
 }
 
 /// Runs a script with seed 1.
-pub fn run(script: &str) -> Ran {
+pub fn run(script: &str) -> ScriptRun {
     run_plan(plan(script, 1))
 }
 
 /// Runs a script and compares its transcript with the snapshot `want`.
 #[track_caller]
-pub fn check(script: &str, want: expect_test::Expect) {
+pub fn assert_transcript(script: &str, want: expect_test::Expect) {
     want.assert_eq(&run(script).transcript);
 }
 
 /// An observer that records a transcript. It omits initial boot events that have no text.
 #[derive(Default)]
-pub struct Scribe {
+pub struct TranscriptRecorder {
     pub transcript: String,
 }
 
-impl<P: Protocol> Observer<P, squall_engine::decider::Seeded, squall_engine::host::Native<P>>
-    for Scribe
+impl<P: Protocol>
+    Observer<P, squall_engine::decider::SeededDecider, squall_engine::host::NativeHost<P>>
+    for TranscriptRecorder
 {
     fn reads(&self) -> bool {
         true
@@ -147,26 +158,28 @@ impl<P: Protocol> Observer<P, squall_engine::decider::Seeded, squall_engine::hos
 
     fn event(&mut self, _: &Sim<P>, event: &Event) {
         if event.kind != (EventKind::Start { restarts: 0 }) || event.text.is_some() {
-            self.transcript.push_str(&line(event));
+            self.transcript.push_str(&format_event(event));
         }
     }
 }
 
 /// Formats an event as a transcript line.
-pub fn line(event: &Event) -> String {
+pub fn format_event(event: &Event) -> String {
     let at = event.at.to_string();
     let operator = matches!(event.kind, EventKind::Operate);
-    let place = match event.place {
+    let participant = match event.place {
         Some(_) if operator => "operator ".to_string(),
-        place => place.map_or(String::new(), |place: NodeId| format!("{place} ")),
+        participant => {
+            participant.map_or(String::new(), |participant: NodeId| format!("{participant} "))
+        }
     };
     let text = event.text.as_deref().unwrap_or_default();
-    let words = match event.kind {
+    let description = match event.kind {
         EventKind::Start { restarts: 0 } => format!("starts {text}"),
         EventKind::Start { .. } => format!("restarts {text}"),
         EventKind::Deliver { from, .. } => format!("gets {text} from {from}"),
         EventKind::Timer => format!("timer {text}"),
-        EventKind::Synced => format!("is told of its sync {text}"),
+        EventKind::Synced => format!("completes a sync {text}"),
         EventKind::Effect => text.to_string(),
         EventKind::Idle => format!("is idle {text}"),
         EventKind::Lost { from, to, loss } => {
@@ -186,5 +199,9 @@ pub fn line(event: &Event) -> String {
         EventKind::Operate => text.to_string(),
         EventKind::Calm => "calm".to_string(),
     };
-    format!("{} {}\n", support::trimmed(&at), format!("{place}{words}").trim_end())
+    format!(
+        "{} {}\n",
+        support::trim_trailing_zeros(&at),
+        format!("{participant}{description}").trim_end()
+    )
 }

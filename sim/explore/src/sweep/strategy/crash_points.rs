@@ -4,18 +4,18 @@
 //! Invariant: a run is identical to the crash-free run until the crash. If the crash is never
 //! injected, the step is therefore past the node's last step.
 
-use super::{Lesson, Strategy, Task};
-use crate::sweep::Lane;
-use crate::{Judgement, Ran};
+use super::{RunFeedback, Strategy, Task};
+use crate::sweep::Variant;
+use crate::{FinishedRun, RunVerdict};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::fault::{Crash, Fault, Target};
 use squall_engine::units::{Span, SpanRange};
 
 /// Name of the crash fault in generated plans.
-const NAME: &str = "crash-point";
+const FAULT_NAME: &str = "crash-point";
 /// Number of steps tried per generation.
-const AT_ONCE: u64 = 64;
+const STEPS_PER_GENERATION: u64 = 64;
 
 /// A strategy that crashes each of the given nodes at every step, one node after another.
 pub struct CrashPoints {
@@ -24,13 +24,13 @@ pub struct CrashPoints {
     down: Span,
     /// Index of the node whose steps are currently being tried.
     node: usize,
-    first: u64,
-    points: Vec<Point>,
+    node_first_run: u64,
+    points: Vec<CrashPointResult>,
 }
 
 /// The result of crashing a node just before one of its steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Point {
+pub struct CrashPointResult {
     /// The name of the crashed node.
     pub node: String,
     /// The 1-based index of the disk effect or send that the crash preceded.
@@ -40,7 +40,7 @@ pub struct Point {
     /// The reason why the crash was skipped, if it was not injected.
     pub skipped: Option<String>,
     /// The verdict of the run.
-    pub judgement: Judgement,
+    pub judgement: RunVerdict,
     /// The failure signature, if the run failed.
     pub signature: Option<String>,
 }
@@ -50,61 +50,61 @@ impl CrashPoints {
     /// down for `down`.
     #[must_use]
     pub fn new(seed: u64, nodes: Vec<String>, down: Span) -> CrashPoints {
-        CrashPoints { seed, nodes, down, node: 0, first: 0, points: Vec::new() }
+        CrashPoints { seed, nodes, down, node: 0, node_first_run: 0, points: Vec::new() }
     }
 
     /// Returns the results so far, ordered by node and step.
     #[must_use]
-    pub fn points(&self) -> &[Point] {
+    pub fn points(&self) -> &[CrashPointResult] {
         &self.points
     }
 
-    fn step(&self, task: Task) -> u64 {
-        task.number - self.first + 1
+    fn step_for_task(&self, task: Task) -> u64 {
+        task.number - self.node_first_run + 1
     }
 }
 
 impl Strategy for CrashPoints {
-    fn plan(&self, lane: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
         let Some(node) = self.nodes.get(self.node) else { return Ok(None) };
-        let mut plan = lane.planner.plan(self.seed)?;
+        let mut plan = variant.planner.plan(self.seed)?;
         let down = Some(SpanRange::exactly(self.down));
         plan.faults.push(Fault {
-            name: NAME.to_string(),
-            step: Some(self.step(task)),
+            name: FAULT_NAME.to_string(),
+            step: Some(self.step_for_task(task)),
             nodes: Some(Target::One(node.clone())),
             crash: Some(Crash { down, ..Crash::default() }),
             ..Fault::default()
         });
-        lane.planner.subject().check(&plan.name, &plan)?;
+        variant.planner.subject().check(&plan.name, &plan)?;
         Ok(Some(plan))
     }
 
     fn generation(&self) -> Option<u64> {
-        Some(AT_ONCE)
+        Some(STEPS_PER_GENERATION)
     }
 
-    fn lesson(&self, task: Task, ran: &Ran, states: Vec<u64>) -> Lesson {
-        let strikes = &ran.report.outcome.strikes;
-        let strike = strikes.iter().find(|strike| strike.fault == NAME);
-        let point = strike.map(|strike| Point {
+    fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
+        let injections = &run.report.outcome.strikes;
+        let injection = injections.iter().find(|injection| injection.fault == FAULT_NAME);
+        let point = injection.map(|injection| CrashPointResult {
             node: self.nodes[self.node].clone(),
-            step: self.step(task),
-            at_ns: strike.at.as_nanos(),
-            skipped: strike.skipped.clone(),
-            judgement: ran.judgement,
-            signature: ran.signature(),
+            step: self.step_for_task(task),
+            at_ns: injection.at.as_nanos(),
+            skipped: injection.skipped.clone(),
+            judgement: run.judgement,
+            signature: run.signature(),
         });
-        Lesson { task, plan: ran.plan.clone(), states, point }
+        RunFeedback { task, plan: run.plan.clone(), states, point }
     }
 
-    fn learn(&mut self, lessons: Vec<Lesson>) -> bool {
-        let tried = lessons.len() as u64;
-        let next = lessons.last().map_or(self.first, |lesson| lesson.task.number + 1);
+    fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {
+        let tried = feedback.len() as u64;
+        let next = feedback.last().map_or(self.node_first_run, |entry| entry.task.number + 1);
         let before = self.points.len() as u64;
-        self.points.extend(lessons.into_iter().filter_map(|lesson| lesson.point));
+        self.points.extend(feedback.into_iter().filter_map(|entry| entry.point));
         if self.points.len() as u64 - before < tried {
-            (self.node, self.first) = (self.node + 1, next);
+            (self.node, self.node_first_run) = (self.node + 1, next);
         }
         self.node < self.nodes.len()
     }

@@ -3,8 +3,8 @@
 //! Invariant: runs within a generation do not influence each other, and their feedback is applied
 //! in run order.
 
-use super::{GENERATION, Lesson, Strategy, Task};
-use crate::sweep::Lane;
+use super::{GENERATION_SIZE, RunFeedback, Strategy, Task};
+use crate::sweep::Variant;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::fault::Fault;
@@ -13,64 +13,64 @@ use squall_engine::units::{Span, SpanRange};
 use std::collections::BTreeSet;
 
 /// Maximum number of plans in the corpus of a scenario variant.
-const KEPT_MAX: usize = 256;
+const CORPUS_MAX: usize = 256;
 /// Maximum number of states remembered per scenario variant.
 const SEEN_MAX: usize = 1_000_000;
 /// On average, one in this many runs uses a fresh plan instead of a mutated plan.
-const FRESH: u64 = 4;
+const FRESH_PLAN_INTERVAL: u64 = 4;
 
 /// The coverage-guided strategy, with one corpus per scenario variant.
-pub(super) struct Guided(Vec<Learnt>);
+pub(super) struct GuidedStrategy(Vec<Corpus>);
 
 /// The visited states and the interesting plans of a scenario variant.
 #[derive(Clone, Default)]
-struct Learnt {
+struct Corpus {
     seen: BTreeSet<u64>,
     /// Plans that reached new states, oldest first.
-    kept: Vec<Plan>,
+    plans: Vec<Plan>,
 }
 
-impl Guided {
-    pub(super) fn new(lanes: usize) -> Guided {
-        Guided(vec![Learnt::default(); lanes])
+impl GuidedStrategy {
+    pub(super) fn new(variants: usize) -> GuidedStrategy {
+        GuidedStrategy(vec![Corpus::default(); variants])
     }
 }
 
-impl Strategy for Guided {
-    fn plan(&self, lane: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        let fresh = lane.planner.plan(task.seed)?;
-        let kept = &self.0[task.lane].kept;
+impl Strategy for GuidedStrategy {
+    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+        let fresh = variant.planner.plan(task.seed)?;
+        let plans = &self.0[task.lane].plans;
         let mut stream = Stream::named(task.seed, StreamKind::Chaos, "guided");
-        if kept.is_empty() || stream.below(FRESH) == 0 {
+        if plans.is_empty() || stream.below(FRESH_PLAN_INTERVAL) == 0 {
             return Ok(Some(fresh));
         }
         // Take the larger of two random indices to favour recent plans, which have been mutated
         // least.
-        let index = stream.below(kept.len() as u64).max(stream.below(kept.len() as u64));
-        let changed = changed(&kept[index as usize], &fresh, &mut stream);
-        let possible = lane.planner.subject().check(&changed.name, &changed).is_ok();
-        Ok(Some(if possible { changed } else { fresh }))
+        let index = stream.below(plans.len() as u64).max(stream.below(plans.len() as u64));
+        let mutated = mutate_plan(&plans[index as usize], &fresh, &mut stream);
+        let is_valid = variant.planner.subject().check(&mutated.name, &mutated).is_ok();
+        Ok(Some(if is_valid { mutated } else { fresh }))
     }
 
     fn generation(&self) -> Option<u64> {
-        Some(GENERATION)
+        Some(GENERATION_SIZE)
     }
 
     fn watches(&self, _: Task) -> bool {
         true
     }
 
-    fn learn(&mut self, lessons: Vec<Lesson>) -> bool {
-        for Lesson { task, plan, states, .. } in lessons {
-            let learnt = &mut self.0[task.lane];
-            let before = learnt.seen.len();
-            let room = SEEN_MAX.saturating_sub(before);
-            learnt.seen.extend(states.into_iter().take(room));
-            if learnt.seen.len() > before {
-                learnt.kept.push(plan);
+    fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {
+        for RunFeedback { task, plan, states, .. } in feedback {
+            let corpus = &mut self.0[task.lane];
+            let before = corpus.seen.len();
+            let capacity = SEEN_MAX.saturating_sub(before);
+            corpus.seen.extend(states.into_iter().take(capacity));
+            if corpus.seen.len() > before {
+                corpus.plans.push(plan);
             }
-            if learnt.kept.len() > KEPT_MAX {
-                learnt.kept.remove(0);
+            if corpus.plans.len() > CORPUS_MAX {
+                corpus.plans.remove(0);
             }
         }
         true
@@ -78,39 +78,39 @@ impl Strategy for Guided {
 }
 
 /// Applies one or two random mutations to `plan`, taking new seeds and faults from `fresh`.
-fn changed(plan: &Plan, fresh: &Plan, stream: &mut Stream) -> Plan {
-    let mut changed = plan.clone();
+fn mutate_plan(plan: &Plan, fresh: &Plan, stream: &mut Stream) -> Plan {
+    let mut mutated = plan.clone();
     for _ in 0..=stream.below(2) {
-        let faults = changed.faults.len() as u64;
+        let faults = mutated.faults.len() as u64;
         match stream.below(5) {
-            0 => changed.seed = fresh.seed,
+            0 => mutated.seed = fresh.seed,
             1 if faults > 0 => {
-                changed.faults.remove(stream.below(faults) as usize);
+                mutated.faults.remove(stream.below(faults) as usize);
             }
-            2 if faults > 0 => move_fault(&mut changed, stream),
-            3 if faults > 0 => stretch_fault(&mut changed, stream),
-            _ => borrow_faults(&mut changed, fresh, stream),
+            2 if faults > 0 => scale_fault_start(&mut mutated, stream),
+            3 if faults > 0 => scale_fault_duration(&mut mutated, stream),
+            _ => copy_random_faults(&mut mutated, fresh, stream),
         }
     }
-    changed
+    mutated
 }
 
 /// Scales the start time of a random fault by a factor between 0.5 and 2.
-fn move_fault(plan: &mut Plan, stream: &mut Stream) {
+fn scale_fault_start(plan: &mut Plan, stream: &mut Stream) {
     let factor = 50 + stream.below(151);
-    let fault = any_fault(plan, stream);
-    fault.at = fault.at.map(|at| times(at, factor));
+    let fault = pick_random_fault(plan, stream);
+    fault.at = fault.at.map(|at| scale_range(at, factor));
 }
 
 /// Scales the duration of a random fault by a factor between 0.5 and 2.
-fn stretch_fault(plan: &mut Plan, stream: &mut Stream) {
+fn scale_fault_duration(plan: &mut Plan, stream: &mut Stream) {
     let factor = 50 + stream.below(151);
-    let fault = any_fault(plan, stream);
-    fault.lasts = fault.lasts.map(|lasts| times(lasts, factor));
+    let fault = pick_random_fault(plan, stream);
+    fault.lasts = fault.lasts.map(|lasts| scale_range(lasts, factor));
 }
 
 /// Copies up to three random faults from `fresh` into `plan`.
-fn borrow_faults(plan: &mut Plan, fresh: &Plan, stream: &mut Stream) {
+fn copy_random_faults(plan: &mut Plan, fresh: &Plan, stream: &mut Stream) {
     for _ in 0..=stream.below(3) {
         let Some(last) = (fresh.faults.len() as u64).checked_sub(1) else { return };
         let fault = &fresh.faults[stream.below(last + 1) as usize];
@@ -120,12 +120,12 @@ fn borrow_faults(plan: &mut Plan, fresh: &Plan, stream: &mut Stream) {
     }
 }
 
-fn any_fault<'a>(plan: &'a mut Plan, stream: &mut Stream) -> &'a mut Fault {
+fn pick_random_fault<'a>(plan: &'a mut Plan, stream: &mut Stream) -> &'a mut Fault {
     let index = stream.below(plan.faults.len() as u64) as usize;
     &mut plan.faults[index]
 }
 
-fn times(range: SpanRange, percent: u64) -> SpanRange {
+fn scale_range(range: SpanRange, percent: u64) -> SpanRange {
     let scaled = |span: Span| Span::nanos(span.as_nanos().saturating_mul(percent) / 100);
     SpanRange::new(scaled(range.low), scaled(range.high))
 }

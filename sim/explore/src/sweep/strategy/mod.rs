@@ -9,20 +9,20 @@ mod portfolio;
 mod priorities;
 mod states;
 
-pub use crash_points::{CrashPoints, Point};
-pub(crate) use states::States;
+pub use crash_points::{CrashPointResult, CrashPoints};
+pub(crate) use states::StateCollector;
 
-use super::{Lane, Task};
-use crate::Ran;
-use guided::Guided;
-use portfolio::Portfolio;
-use priorities::Prioritised;
+use super::{Task, Variant};
+use crate::FinishedRun;
+use guided::GuidedStrategy;
+use portfolio::PortfolioStrategy;
+use priorities::PctStrategy;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::Planner;
 
 /// Number of runs that a guided strategy plans between two rounds of feedback.
-const GENERATION: u64 = 256;
+const GENERATION_SIZE: u64 = 256;
 
 /// Generates the plans of a sweep.
 pub trait Strategy: Send + Sync {
@@ -30,7 +30,7 @@ pub trait Strategy: Send + Sync {
     ///
     /// # Errors
     /// Returns an error if the values sampled from `[vary]` form an invalid scenario.
-    fn plan(&self, lane: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError>;
+    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError>;
 
     /// Returns the number of runs per generation, or `None` if the strategy uses no feedback.
     fn generation(&self) -> Option<u64> {
@@ -43,20 +43,20 @@ pub trait Strategy: Send + Sync {
     }
 
     /// Extracts the feedback of a run, which is stored until the end of its generation.
-    fn lesson(&self, task: Task, ran: &Ran, states: Vec<u64>) -> Lesson {
-        Lesson { task, plan: ran.plan.clone(), states, point: None }
+    fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
+        RunFeedback { task, plan: run.plan.clone(), states, point: None }
     }
 
     /// Applies the feedback of a generation, sorted in run order. Returns true if another
     /// generation should follow.
-    fn learn(&mut self, _: Vec<Lesson>) -> bool {
+    fn learn(&mut self, _: Vec<RunFeedback>) -> bool {
         true
     }
 }
 
 /// The information from a finished run that a strategy learns from.
 #[derive(Clone, Debug)]
-pub struct Lesson {
+pub struct RunFeedback {
     /// The task that was run.
     pub task: Task,
     /// The plan that was run.
@@ -64,12 +64,12 @@ pub struct Lesson {
     /// Hashes of the abstract states that the run visited.
     pub states: Vec<u64>,
     /// The result of the injected crash, if the strategy is [`CrashPoints`].
-    pub point: Option<Point>,
+    pub point: Option<CrashPointResult>,
 }
 
 /// The search strategies that users can select by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum StrategyKind {
     /// Runs the scenario unmodified for each seed.
     Uniform,
     /// Enables a random subset of the chaos faults for each seed, at random rates.
@@ -83,29 +83,34 @@ pub enum Kind {
     Portfolio,
 }
 
-impl Kind {
+impl StrategyKind {
     /// All search strategies.
-    pub const ALL: [Kind; 5] =
-        [Kind::Uniform, Kind::Swarm, Kind::Pct, Kind::Guided, Kind::Portfolio];
+    pub const ALL: [StrategyKind; 5] = [
+        StrategyKind::Uniform,
+        StrategyKind::Swarm,
+        StrategyKind::Pct,
+        StrategyKind::Guided,
+        StrategyKind::Portfolio,
+    ];
 
     /// Returns the strategy's name on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Kind::Uniform => "uniform",
-            Kind::Swarm => "swarm",
-            Kind::Pct => "pct",
-            Kind::Guided => "guided",
-            Kind::Portfolio => "portfolio",
+            StrategyKind::Uniform => "uniform",
+            StrategyKind::Swarm => "swarm",
+            StrategyKind::Pct => "pct",
+            StrategyKind::Guided => "guided",
+            StrategyKind::Portfolio => "portfolio",
         }
     }
 
     /// Returns true if later runs depend on the results of earlier runs.
     #[must_use]
-    pub fn learns(self) -> bool {
+    pub fn uses_feedback(self) -> bool {
         match self {
-            Kind::Guided | Kind::Portfolio => true,
-            Kind::Uniform | Kind::Swarm | Kind::Pct => false,
+            StrategyKind::Guided | StrategyKind::Portfolio => true,
+            StrategyKind::Uniform | StrategyKind::Swarm | StrategyKind::Pct => false,
         }
     }
 
@@ -113,43 +118,46 @@ impl Kind {
     ///
     /// # Errors
     /// Returns an error if a scenario is invalid with the settings that the strategy requires.
-    pub fn strategy<'a>(self, lanes: &[Lane<'a>]) -> Result<Box<dyn Strategy + 'a>, ScenarioError> {
+    pub fn build_strategy<'a>(
+        self,
+        variants: &[Variant<'a>],
+    ) -> Result<Box<dyn Strategy + 'a>, ScenarioError> {
         Ok(match self {
-            Kind::Uniform => Box::new(Uniform),
-            Kind::Swarm => Box::new(Swarm::new(lanes)?),
-            Kind::Pct => Box::new(Prioritised),
-            Kind::Guided => Box::new(Guided::new(lanes.len())),
-            Kind::Portfolio => Box::new(Portfolio::new(lanes)?),
+            StrategyKind::Uniform => Box::new(UniformStrategy),
+            StrategyKind::Swarm => Box::new(SwarmStrategy::new(variants)?),
+            StrategyKind::Pct => Box::new(PctStrategy),
+            StrategyKind::Guided => Box::new(GuidedStrategy::new(variants.len())),
+            StrategyKind::Portfolio => Box::new(PortfolioStrategy::new(variants)?),
         })
     }
 }
 
 /// The strategy that runs the scenario unmodified for each seed.
-pub(super) struct Uniform;
+pub(super) struct UniformStrategy;
 
-impl Strategy for Uniform {
-    fn plan(&self, lane: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        lane.planner.plan(task.seed).map(Some)
+impl Strategy for UniformStrategy {
+    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+        variant.planner.plan(task.seed).map(Some)
     }
 }
 
 /// Swarm testing: each seed enables a random subset of the chaos faults (Groce, Zhang, Eide, Chen
 /// and Regehr, ISSTA 2012).
-struct Swarm<'a>(Vec<Planner<'a>>);
+struct SwarmStrategy<'a>(Vec<Planner<'a>>);
 
-impl<'a> Swarm<'a> {
-    fn new(lanes: &[Lane<'a>]) -> Result<Swarm<'a>, ScenarioError> {
-        let planner = |lane: &Lane<'a>| {
-            let mut document = lane.planner.document().clone();
+impl<'a> SwarmStrategy<'a> {
+    fn new(variants: &[Variant<'a>]) -> Result<SwarmStrategy<'a>, ScenarioError> {
+        let planner = |variant: &Variant<'a>| {
+            let mut document = variant.planner.document().clone();
             document.set("chaos.swarm=true")?;
-            Planner::new(lane.planner.subject(), document)
+            Planner::new(variant.planner.subject(), document)
         };
-        lanes.iter().map(planner).collect::<Result<_, _>>().map(Swarm)
+        variants.iter().map(planner).collect::<Result<_, _>>().map(SwarmStrategy)
     }
 }
 
-impl Strategy for Swarm<'_> {
-    fn plan(&self, _: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+impl Strategy for SwarmStrategy<'_> {
+    fn plan(&self, _: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
         self.0[task.lane].plan(task.seed).map(Some)
     }
 }

@@ -1,33 +1,38 @@
 //! The portfolio strategy, which alternates between the other strategies by seed.
 
-use super::{Guided, Lesson, Prioritised, Strategy, Swarm, Task, Uniform};
-use crate::sweep::Lane;
+use super::{
+    GuidedStrategy, PctStrategy, RunFeedback, Strategy, SwarmStrategy, Task, UniformStrategy,
+};
+use crate::sweep::Variant;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 
 /// Rotates through the uniform, swarm, PCT and guided strategies.
-pub(super) struct Portfolio<'a> {
-    others: [Box<dyn Strategy + 'a>; 3],
-    guided: Guided,
+pub(super) struct PortfolioStrategy<'a> {
+    unguided: [Box<dyn Strategy + 'a>; 3],
+    guided: GuidedStrategy,
 }
 
-impl<'a> Portfolio<'a> {
-    pub(super) fn new(lanes: &[Lane<'a>]) -> Result<Portfolio<'a>, ScenarioError> {
-        let others: [Box<dyn Strategy + 'a>; 3] =
-            [Box::new(Uniform), Box::new(Swarm::new(lanes)?), Box::new(Prioritised)];
-        Ok(Portfolio { others, guided: Guided::new(lanes.len()) })
+impl<'a> PortfolioStrategy<'a> {
+    pub(super) fn new(variants: &[Variant<'a>]) -> Result<PortfolioStrategy<'a>, ScenarioError> {
+        let unguided: [Box<dyn Strategy + 'a>; 3] = [
+            Box::new(UniformStrategy),
+            Box::new(SwarmStrategy::new(variants)?),
+            Box::new(PctStrategy),
+        ];
+        Ok(PortfolioStrategy { unguided, guided: GuidedStrategy::new(variants.len()) })
     }
 
     /// Returns the unguided strategy assigned to a task, or `None` if the task belongs to the
     /// guided strategy.
-    fn turn(&self, task: Task) -> Option<&dyn Strategy> {
-        self.others.get((task.seed % 4) as usize).map(|strategy| &**strategy as &dyn Strategy)
+    fn unguided_strategy_for(&self, task: Task) -> Option<&dyn Strategy> {
+        self.unguided.get((task.seed % 4) as usize).map(|strategy| &**strategy as &dyn Strategy)
     }
 }
 
-impl Strategy for Portfolio<'_> {
-    fn plan(&self, lane: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        self.turn(task).unwrap_or(&self.guided).plan(lane, task)
+impl Strategy for PortfolioStrategy<'_> {
+    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+        self.unguided_strategy_for(task).unwrap_or(&self.guided).plan(variant, task)
     }
 
     fn generation(&self) -> Option<u64> {
@@ -35,10 +40,10 @@ impl Strategy for Portfolio<'_> {
     }
 
     fn watches(&self, task: Task) -> bool {
-        self.turn(task).is_none()
+        self.unguided_strategy_for(task).is_none()
     }
 
-    fn learn(&mut self, lessons: Vec<Lesson>) -> bool {
-        self.guided.learn(lessons)
+    fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {
+        self.guided.learn(feedback)
     }
 }

@@ -6,7 +6,7 @@
 //! never idle. The probability bound proved in the paper therefore does not apply.
 
 use super::{Strategy, Task};
-use crate::sweep::Lane;
+use crate::sweep::Variant;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::tables::Priorities;
@@ -22,23 +22,23 @@ const MESSAGES_LOG_MAX: u64 = 16;
 const HOLD_LOG_MAX: u64 = 10;
 
 /// The PCT strategy, which adds random link priorities to the plan of each seed.
-pub(super) struct Prioritised;
+pub(super) struct PctStrategy;
 
-impl Strategy for Prioritised {
-    fn plan(&self, lane: &Lane<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        let mut plan = lane.planner.plan(task.seed)?;
-        plan.network.priorities = Some(drawn(task.seed));
+impl Strategy for PctStrategy {
+    fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
+        let mut plan = variant.planner.plan(task.seed)?;
+        plan.network.priorities = Some(random_priorities(task.seed));
         Ok(Some(plan))
     }
 }
 
-fn drawn(seed: u64) -> Priorities {
+fn random_priorities(seed: u64) -> Priorities {
     let mut stream = Stream::named(seed, StreamKind::Chaos, "priorities");
     let hold = Span::millis(1 << stream.below(HOLD_LOG_MAX));
     let changes = stream.below(CHANGES_MAX + 1);
     let message = |stream: &mut Stream| {
-        let most = 1_u64 << (stream.below(MESSAGES_LOG_MAX) + 1);
-        NonZeroU64::MIN.saturating_add(stream.below(most))
+        let bound = 1_u64 << (stream.below(MESSAGES_LOG_MAX) + 1);
+        NonZeroU64::MIN.saturating_add(stream.below(bound))
     };
     let demote = (0..changes).map(|_| message(&mut stream)).collect();
     Priorities { hold, order: seed, demote }

@@ -6,7 +6,7 @@
 
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::Event;
-use squall_engine::trace::{Reader, Scene};
+use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
@@ -16,25 +16,25 @@ const STATES_MAX: usize = 10_000;
 
 /// A trace reader that collects the abstract states of a run.
 #[derive(Default)]
-pub(crate) struct States {
+pub(crate) struct StateCollector {
     views: Vec<Option<View>>,
     seen: BTreeSet<u64>,
 }
 
-impl States {
+impl StateCollector {
     /// Returns the hashes of the visited states in sorted order.
-    pub(crate) fn seen(self) -> Vec<u64> {
+    pub(crate) fn into_states(self) -> Vec<u64> {
         self.seen.into_iter().collect()
     }
 }
 
-impl Reader for States {
+impl Reader for StateCollector {
     fn words(&self) -> bool {
         false
     }
 
-    fn event(&mut self, event: &Event, scene: &dyn Scene) {
-        let Some(node) = event.place.filter(|place| !place.is_client()) else { return };
+    fn event(&mut self, event: &Event, scene: &dyn RunState) {
+        let Some(node) = event.place.filter(|participant| !participant.is_client()) else { return };
         if self.views.len() <= node.index() {
             self.views.resize(node.index() + 1, None);
         }
@@ -44,41 +44,43 @@ impl Reader for States {
             return;
         }
         self.views[node.index()] = view;
-        self.seen.insert(abstracted(&self.views));
+        self.seen.insert(hash_abstract_state(&self.views));
     }
 }
 
 /// Hashes each node's role and the rank of each of its field values among all nodes, ignoring the
 /// order of the nodes.
-fn abstracted(views: &[Option<View>]) -> u64 {
-    let mut nodes: Vec<u64> = views.iter().map(|view| one(view.as_ref(), views)).collect();
+fn hash_abstract_state(views: &[Option<View>]) -> u64 {
+    let mut nodes: Vec<u64> =
+        views.iter().map(|view| hash_node_view(view.as_ref(), views)).collect();
     nodes.sort();
-    hashed(&nodes)
+    stable_hash(&nodes)
 }
 
-fn one(view: Option<&View>, views: &[Option<View>]) -> u64 {
+fn hash_node_view(view: Option<&View>, views: &[Option<View>]) -> u64 {
     let Some(view) = view else { return 0 };
     let ranks: Vec<(&str, usize)> =
-        view.fields().map(|(name, value)| (name, rank(name, value, views))).collect();
-    hashed(&(view.shown_role(), ranks))
+        view.fields().map(|(name, value)| (name, field_rank(name, value, views))).collect();
+    stable_hash(&(view.shown_role(), ranks))
 }
 
 /// Returns the number of distinct values of field `name` that are less than `value`.
-fn rank(name: &str, value: &str, views: &[Option<View>]) -> usize {
-    let order = |value: &str| (value.parse::<f64>().map_or(u64::MAX, f64_order), value.to_string());
-    let mine = order(value);
+fn field_rank(name: &str, value: &str, views: &[Option<View>]) -> usize {
+    let order =
+        |value: &str| (value.parse::<f64>().map_or(u64::MAX, f64_sort_key), value.to_string());
+    let own_key = order(value);
     let others = views.iter().flatten().flat_map(View::fields).filter(|(other, _)| *other == name);
     let below: BTreeSet<_> =
-        others.map(|(_, value)| order(value)).filter(|other| *other < mine).collect();
+        others.map(|(_, value)| order(value)).filter(|other| *other < own_key).collect();
     below.len()
 }
 
 /// Maps a float to an integer with the same ordering. Negative numbers are treated as zero.
-fn f64_order(number: f64) -> u64 {
+fn f64_sort_key(number: f64) -> u64 {
     number.max(0.0).to_bits()
 }
 
-fn hashed(value: &impl Hash) -> u64 {
+fn stable_hash(value: &impl Hash) -> u64 {
     let mut hasher = FixedHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -88,7 +90,7 @@ fn hashed(value: &impl Hash) -> u64 {
 mod tests {
     use super::*;
 
-    fn view(role: &'static str, term: u64) -> Option<View> {
+    fn view_with_role(role: &'static str, term: u64) -> Option<View> {
         let mut view = View::default();
         view.role(role);
         view.field("term", term);
@@ -96,21 +98,29 @@ mod tests {
     }
 
     #[test]
-    fn names_and_distances_do_not_count() {
-        let one = [view("leader", 3), view("follower", 3), view("follower", 2)];
-        let other = [view("follower", 7), view("follower", 11), view("leader", 11)];
-        assert_eq!(abstracted(&one), abstracted(&other));
+    fn state_ignores_node_order_and_exact_values() {
+        let base = [
+            view_with_role("leader", 3),
+            view_with_role("follower", 3),
+            view_with_role("follower", 2),
+        ];
+        let other = [
+            view_with_role("follower", 7),
+            view_with_role("follower", 11),
+            view_with_role("leader", 11),
+        ];
+        assert_eq!(hash_abstract_state(&base), hash_abstract_state(&other));
     }
 
     #[test]
-    fn roles_order_and_who_is_down_count() {
-        let one = [view("leader", 3), view("follower", 3)];
+    fn state_reflects_roles_value_order_and_crashes() {
+        let base = [view_with_role("leader", 3), view_with_role("follower", 3)];
         for other in [
-            [view("leader", 3), view("leader", 3)],
-            [view("leader", 3), view("follower", 4)],
-            [view("leader", 3), None],
+            [view_with_role("leader", 3), view_with_role("leader", 3)],
+            [view_with_role("leader", 3), view_with_role("follower", 4)],
+            [view_with_role("leader", 3), None],
         ] {
-            assert_ne!(abstracted(&one), abstracted(&other), "{other:?}");
+            assert_ne!(hash_abstract_state(&base), hash_abstract_state(&other), "{other:?}");
         }
     }
 }

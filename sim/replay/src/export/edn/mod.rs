@@ -8,15 +8,15 @@ mod round_trip;
 mod untyped;
 
 use crate::recording::Recording;
-use round_trip::{Caveat, Inexpressible};
+use round_trip::{HistoryCaveat, HistoryExportError};
 use serde_json::Value;
 use squall_check::format::{self, Call, CheckSettings, Datum, Outcome, write_edn_with_settings};
 use squall_check::txn::Level;
 use squall_check::{Budget, Completion, History, Operation, Process, encode_json};
 use squall_engine::ids::Time;
-use squall_engine::scenario::facts::Facts;
+use squall_engine::scenario::facts::ProtocolInfo;
 use squall_engine::scenario::tables::{Consistency, Isolation};
-use squall_engine::trace::{Plain, Recorded};
+use squall_engine::trace::{OperationRecord, RawJson};
 use std::error::Error;
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -28,14 +28,17 @@ impl Recording {
     /// # Errors
     /// Returns an error if `squall check` would give a different verdict, or has no model for the
     /// operations.
-    pub fn checked_history(&self, facts: Option<&Facts>) -> Result<Vec<u8>, impl Error + use<>> {
-        round_trip::export_checked(self, facts)
+    pub fn checked_history(
+        &self,
+        info: Option<&ProtocolInfo>,
+    ) -> Result<Vec<u8>, impl Error + use<>> {
+        round_trip::export_and_verify(self, info)
     }
 
     /// Returns a note for the user if the run's verdict is not based on the client history.
     #[must_use]
     pub fn history_caveat(&self) -> Option<impl Display + use<>> {
-        Caveat::of(self)
+        HistoryCaveat::from_recording(self)
     }
 
     /// Writes the client history as EDN, without verifying the verdict. Operations that match no
@@ -43,54 +46,61 @@ impl Recording {
     ///
     /// # Errors
     /// Returns an error if writing fails, or if the recording contains an invalid process name.
-    pub fn write_history(&self, facts: Option<&Facts>, out: &mut dyn Write) -> io::Result<()> {
-        let history = json_history(self).map_err(|process| {
-            io::Error::new(io::ErrorKind::InvalidData, Inexpressible::Process(process))
+    pub fn write_history(
+        &self,
+        info: Option<&ProtocolInfo>,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        let history = build_json_history(self).map_err(|process| {
+            io::Error::new(io::ErrorKind::InvalidData, HistoryExportError::InvalidProcess(process))
         })?;
-        match Export::new(self, facts, &history) {
+        match EncodedHistory::new(self, info, &history) {
             Some(export) => export.write(out),
-            None => format::write_edn(&with_keys_in_values(untyped::calls(&history)), out),
+            None => {
+                format::write_edn(&apply_jepsen_conventions(untyped::encode_calls(&history)), out)
+            }
         }
     }
 }
 
 /// A history encoded for one of the models of `squall check`.
-struct Export {
+struct EncodedHistory {
     calls: format::Recording,
     settings: CheckSettings,
     /// Whether the chosen model is known to be equivalent to the model that the run used.
     is_equivalent: bool,
 }
 
-impl Export {
+impl EncodedHistory {
     /// Returns `None` if no model supports all operations in the history.
     fn new(
         recording: &Recording,
-        facts: Option<&Facts>,
+        info: Option<&ProtocolInfo>,
         history: &History<Value, Value>,
-    ) -> Option<Export> {
+    ) -> Option<EncodedHistory> {
         let plan = &recording.header.plan;
         // A trace does not store the protocol's default consistency model, so prefer the model
         // named in the violation.
-        let violated = recording.violation().and_then(|it| Consistency::named(&it.property));
-        let default = facts.and_then(|facts| facts.consistencies.first().copied());
+        let violated = recording.violation().and_then(|it| Consistency::from_name(&it.property));
+        let default = info.and_then(|info| info.consistencies.first().copied());
         let consistency = violated.or(plan.checks.consistency).or(default);
-        let isolation = plan.checks.isolation.or(facts.and_then(|facts| facts.isolation));
+        let isolation = plan.checks.isolation.or(info.and_then(|info| info.isolation));
         let has_steps = recording.operations.iter().any(|it| !it.transaction.is_empty());
         let mut export = if has_steps {
-            let calls = history.operations.iter().zip(&recording.operations).map(transaction);
+            let calls =
+                history.operations.iter().zip(&recording.operations).map(encode_transaction);
             let mut settings = CheckSettings::default();
             settings.level = isolation_level(consistency, isolation).map(|it| it.name().to_owned());
             let calls = format::Recording { calls: calls.collect() };
-            Export { calls, settings, is_equivalent: true }
+            EncodedHistory { calls, settings, is_equivalent: true }
         } else {
-            let encoded = encode_json(facts.map_or("", |facts| facts.model), history)?;
+            let encoded = encode_json(info.map_or("", |info| info.model), history)?;
             let mut settings = encoded.settings;
             let checked = consistency.filter(|consistency| *consistency != Consistency::None);
             settings.level = checked.map(|consistency| consistency.name().to_owned());
-            settings.settled = first_settled_call(recording);
-            let calls = with_keys_in_values(encoded.recording.calls);
-            Export { calls, settings, is_equivalent: encoded.is_equivalent }
+            settings.settled = first_converged_event(recording);
+            let calls = apply_jepsen_conventions(encoded.recording.calls);
+            EncodedHistory { calls, settings, is_equivalent: encoded.is_equivalent }
         };
         if plan.limits.check > Budget::default().0 {
             export.settings.budget = Some(plan.limits.check);
@@ -120,20 +130,20 @@ fn isolation_level(
 
 /// Returns the id of the first event at which reads must have converged. The id is past the last
 /// event if the run ended before the convergence deadline.
-fn first_settled_call(recording: &Recording) -> Option<u64> {
+fn first_converged_event(recording: &Recording) -> Option<u64> {
     let settled = Time::ZERO + recording.header.plan.settled_from()?;
-    Some(recording.before(settled) as u64 + 1)
+    Some(recording.count_events_before(settled) as u64 + 1)
 }
 
 /// Builds the JSON history of a recording. Fails with the offending name if a process name is not
 /// of the form `c1` or `c1.2`.
-fn json_history(recording: &Recording) -> Result<History<Value, Value>, String> {
+fn build_json_history(recording: &Recording) -> Result<History<Value, Value>, String> {
     let operations = recording.operations.iter().map(|recorded| {
         let process = parse_process(&recorded.process).ok_or_else(|| recorded.process.clone())?;
         let completion = match (recorded.completed, recorded.ended.as_str()) {
             (Some(at), "ok") => {
-                let answer = recorded.told.as_ref().map_or(Value::Null, Plain::value);
-                Completion::Ok { at: at.0, answer }
+                let response = recorded.told.as_ref().map_or(Value::Null, RawJson::value);
+                Completion::Ok { at: at.0, answer: response }
             }
             (Some(at), _) => Completion::Failed { at: at.0 },
             (None, _) => Completion::Unknown,
@@ -151,9 +161,9 @@ fn parse_process(text: &str) -> Option<Process> {
 }
 
 /// Encodes a transaction in Elle's format: `txn` with a list of `[f key value]` micro-operations.
-fn transaction((operation, recorded): (&Operation<Value, Value>, &Recorded)) -> Call {
-    let steps = |answered| {
-        Datum::List(recorded.transaction.iter().map(|step| step.written(answered)).collect())
+fn encode_transaction((operation, recorded): (&Operation<Value, Value>, &OperationRecord)) -> Call {
+    let steps = |with_results| {
+        Datum::List(recorded.transaction.iter().map(|step| step.to_datum(with_results)).collect())
     };
     let outcome = match operation.completion {
         Completion::Ok { at, .. } => Outcome::Ok { at, value: steps(true) },
@@ -167,7 +177,7 @@ fn transaction((operation, recorded): (&Operation<Value, Value>, &Recorded)) -> 
 
 /// Applies Jepsen's conventions: a completion without a result repeats the argument, and if there
 /// are several keys, each value becomes `[key value]`.
-fn with_keys_in_values(mut calls: Vec<Call>) -> format::Recording {
+fn apply_jepsen_conventions(mut calls: Vec<Call>) -> format::Recording {
     let first = calls.iter().find_map(|call| call.key.clone());
     let has_several_keys = calls.iter().any(|call| call.key.is_some() && call.key != first);
     for call in &mut calls {

@@ -1,19 +1,19 @@
 //! Verifies an exported history by running `squall check` on it and comparing the result with the
 //! run's verdict.
 
-use super::{Export, json_history};
+use super::{EncodedHistory, build_json_history};
 use crate::recording::Recording;
 use serde_json::Value;
-use squall_check::command::{CheckOptions, Judged, Said, judge_file};
+use squall_check::command::{CheckOptions, CheckResult, CheckVerdict, check_file};
 use squall_engine::run::Ending;
-use squall_engine::scenario::facts::{Facts, ISOLATION};
+use squall_engine::scenario::facts::{ISOLATION, ProtocolInfo};
 use squall_engine::scenario::tables::Consistency;
 use squall_engine::sim::Violation;
 use std::fmt;
 
 /// The reason why checking the exported history cannot reproduce the run's verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Caveat {
+pub(super) enum HistoryCaveat {
     /// The run violated the named property, which is not a consistency or isolation check.
     OtherViolation(String),
     /// The run has no verdict, because it was undecided or reached a limit.
@@ -22,11 +22,11 @@ pub(super) enum Caveat {
 
 /// The reason why a history cannot be exported in a form that reproduces the run's verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Inexpressible {
+pub(super) enum HistoryExportError {
     /// No client operation completed with a response.
-    NoAnswers,
+    NoResponses,
     /// The recording contains an invalid process name.
-    Process(String),
+    InvalidProcess(String),
     /// No model of `squall check` supports all operations in the history.
     UnknownOperations,
     /// The run checks neither consistency nor isolation, and `squall check` gives a different
@@ -39,31 +39,34 @@ pub(super) enum Inexpressible {
     DifferentModel,
 }
 
-impl Caveat {
+impl HistoryCaveat {
     /// Returns the caveat that applies to the recorded run, if any.
-    pub(super) fn of(recording: &Recording) -> Option<Caveat> {
+    pub(super) fn from_recording(recording: &Recording) -> Option<HistoryCaveat> {
         match &recording.outcome.ending {
             Ending::Passed => None,
-            Ending::Violated(violation) if is_about_history(violation) => None,
-            Ending::Violated(violation) => Some(Caveat::OtherViolation(violation.property.clone())),
-            Ending::Undecided(_) | Ending::OutOfSteps(_) => Some(Caveat::NoVerdict),
+            Ending::Violated(violation) if is_history_violation(violation) => None,
+            Ending::Violated(violation) => {
+                Some(HistoryCaveat::OtherViolation(violation.property.clone()))
+            }
+            Ending::Undecided(_) | Ending::OutOfSteps(_) => Some(HistoryCaveat::NoVerdict),
         }
     }
 }
 
-fn is_about_history(violation: &Violation) -> bool {
-    Consistency::named(&violation.property).is_some() || violation.property == ISOLATION.name
+fn is_history_violation(violation: &Violation) -> bool {
+    Consistency::from_name(&violation.property).is_some() || violation.property == ISOLATION.name
 }
 
-pub(super) fn export_checked(
+pub(super) fn export_and_verify(
     recording: &Recording,
-    facts: Option<&Facts>,
-) -> Result<Vec<u8>, Inexpressible> {
-    let history = json_history(recording).map_err(Inexpressible::Process)?;
-    if history.answered() == 0 {
-        return Err(Inexpressible::NoAnswers);
+    info: Option<&ProtocolInfo>,
+) -> Result<Vec<u8>, HistoryExportError> {
+    let history = build_json_history(recording).map_err(HistoryExportError::InvalidProcess)?;
+    if history.completed_count() == 0 {
+        return Err(HistoryExportError::NoResponses);
     }
-    let export = Export::new(recording, facts, &history).ok_or(Inexpressible::UnknownOperations)?;
+    let export = EncodedHistory::new(recording, info, &history)
+        .ok_or(HistoryExportError::UnknownOperations)?;
     drop(history);
     let mut edn = Vec::new();
     export.write(&mut edn).expect("writing to memory cannot fail");
@@ -73,37 +76,41 @@ pub(super) fn export_checked(
         return Ok(edn);
     }
     let options = CheckOptions { brief: true, ..CheckOptions::default() };
-    let judged = judge_file(&edn[..], &options).map_err(|_| Inexpressible::DifferentModel)?;
-    if agrees(recording, &export, &judged) {
+    let result = check_file(&edn[..], &options).map_err(|_| HistoryExportError::DifferentModel)?;
+    if verdicts_match(recording, &export, &result) {
         return Ok(edn);
     }
-    Err(match (&export.settings.level, facts) {
-        (Some(_), _) => Inexpressible::DifferentModel,
-        (None, Some(_)) => Inexpressible::NoHistoryCheck,
+    Err(match (&export.settings.level, info) {
+        (Some(_), _) => HistoryExportError::DifferentModel,
+        (None, Some(_)) => HistoryExportError::NoHistoryCheck,
         (None, None) => {
-            Inexpressible::UnknownProtocol(recording.header.plan.scenario.protocol.clone())
+            HistoryExportError::UnknownProtocol(recording.header.plan.scenario.protocol.clone())
         }
     })
 }
 
-fn agrees(recording: &Recording, export: &Export, judged: &Judged) -> bool {
+fn verdicts_match(recording: &Recording, export: &EncodedHistory, result: &CheckResult) -> bool {
     let has_level = export.settings.level.is_some();
-    match (&recording.outcome.ending, judged.said) {
-        (_, Said::Undecided) | (Ending::Passed, Said::Violated) => false,
-        (Ending::Violated(violation), Said::Violated) if is_about_history(violation) => {
-            export.is_equivalent || is_same_violation(violation, &judged.data)
+    match (&recording.outcome.ending, result.said) {
+        (_, CheckVerdict::Undecided) | (Ending::Passed, CheckVerdict::Violated) => false,
+        (Ending::Violated(violation), CheckVerdict::Violated)
+            if is_history_violation(violation) =>
+        {
+            export.is_equivalent || is_same_violation(violation, &result.data)
         }
         // A protocol with a custom model and no consistency level may check the history in one of
         // its own properties.
-        (Ending::Violated(violation), Said::Ok) => {
-            !is_about_history(violation) && (has_level || export.is_equivalent)
+        (Ending::Violated(violation), CheckVerdict::Ok) => {
+            !is_history_violation(violation) && (has_level || export.is_equivalent)
         }
-        (_, Said::Ok) => true,
+        (_, CheckVerdict::Ok) => true,
         // The run ended before its history was checked, so trust the result only if the models are
         // equivalent.
-        (_, Said::Violated) if has_level => export.is_equivalent,
-        (Ending::Violated(violation), Said::Violated) => is_same_violation(violation, &judged.data),
-        (Ending::Undecided(_) | Ending::OutOfSteps(_), Said::Violated) => false,
+        (_, CheckVerdict::Violated) if has_level => export.is_equivalent,
+        (Ending::Violated(violation), CheckVerdict::Violated) => {
+            is_same_violation(violation, &result.data)
+        }
+        (Ending::Undecided(_) | Ending::OutOfSteps(_), CheckVerdict::Violated) => false,
     }
 }
 
@@ -117,45 +124,47 @@ fn is_same_violation(violation: &Violation, report: &Value) -> bool {
         || events.any(|event| *event == violation.event.0)
 }
 
-impl fmt::Display for Caveat {
+impl fmt::Display for HistoryCaveat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Caveat::OtherViolation(property) => write!(
+            HistoryCaveat::OtherViolation(property) => write!(
                 f,
                 "the run violated `{property}`, which is not a consistency or isolation check: the \
                  history does not show this violation"
             ),
-            Caveat::NoVerdict => {
+            HistoryCaveat::NoVerdict => {
                 f.write_str("the run has no verdict: it was undecided or reached a limit")
             }
         }
     }
 }
 
-impl fmt::Display for Inexpressible {
+impl fmt::Display for HistoryExportError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Inexpressible::NoAnswers => f.write_str("no client operation received a response"),
-            Inexpressible::Process(name) => {
+            HistoryExportError::NoResponses => {
+                f.write_str("no client operation received a response")
+            }
+            HistoryExportError::InvalidProcess(name) => {
                 write!(f, "invalid process name `{name}`; expected a name such as c1 or c1.2")
             }
-            Inexpressible::UnknownOperations => {
+            HistoryExportError::UnknownOperations => {
                 f.write_str("`squall check` has no model that supports all its operations")
             }
-            Inexpressible::NoHistoryCheck => f.write_str(
+            HistoryExportError::NoHistoryCheck => f.write_str(
                 "the run checks neither consistency nor isolation, and `squall check` would give \
                  another verdict",
             ),
-            Inexpressible::UnknownProtocol(name) => write!(
+            HistoryExportError::UnknownProtocol(name) => write!(
                 f,
                 "the trace does not record which level the protocol `{name}` checks, so export it \
                  with a program that has this protocol"
             ),
-            Inexpressible::DifferentModel => {
+            HistoryExportError::DifferentModel => {
                 f.write_str("the nearest model of `squall check` would give another verdict")
             }
         }
     }
 }
 
-impl std::error::Error for Inexpressible {}
+impl std::error::Error for HistoryExportError {}

@@ -12,14 +12,14 @@ use std::collections::BTreeMap;
 use std::panic::Location;
 
 /// The source location at which a test calls [`Check::plans`](crate::Check::plans).
-pub(super) type Site = &'static Location<'static>;
+pub(super) type CallSite = &'static Location<'static>;
 
 thread_local! {
-    static CENSUSES: RefCell<BTreeMap<Site, Census>> = const { RefCell::new(BTreeMap::new()) };
+    static STATS_BY_SITE: RefCell<BTreeMap<CallSite, CaseStats>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 #[derive(Default)]
-struct Census {
+struct CaseStats {
     coverage: Coverage,
     /// Whether the test calls `holds`. A test that only inspects outcomes is not checked for
     /// vacuity.
@@ -30,33 +30,33 @@ struct Census {
 }
 
 /// Records the result of calling `holds` on a test case.
-pub(super) fn asserted(site: Site, holds: bool) {
-    CENSUSES.with_borrow_mut(|all| {
-        if let Some(census) = all.get_mut(site) {
-            census.is_asserted = true;
-            census.has_failed |= !holds;
+pub(super) fn record_assertion(site: CallSite, holds: bool) {
+    STATS_BY_SITE.with_borrow_mut(|all| {
+        if let Some(stats) = all.get_mut(site) {
+            stats.is_asserted = true;
+            stats.has_failed |= !holds;
         }
     });
 }
 
 /// Adds the coverage of a generated case. After the last of `cases`, returns an error if the cases
 /// were vacuous.
-pub(super) fn drawn(
-    site: Site,
+pub(super) fn record_case(
+    site: CallSite,
     scenario: &str,
     (coverage, passed): (&Coverage, bool),
     cases: u32,
 ) -> Result<(), Failure> {
-    let complete = CENSUSES.with_borrow_mut(|all| {
-        let census = all.entry(site).or_default();
-        census.coverage.merge(coverage);
-        census.has_failed |= !passed;
-        if census.coverage.runs >= u64::from(cases) { all.remove(site) } else { None }
+    let complete = STATS_BY_SITE.with_borrow_mut(|all| {
+        let stats = all.entry(site).or_default();
+        stats.coverage.merge(coverage);
+        stats.has_failed |= !passed;
+        if stats.coverage.runs >= u64::from(cases) { all.remove(site) } else { None }
     });
-    let Some(Census { coverage, is_asserted: true, has_failed: false }) = complete else {
+    let Some(CaseStats { coverage, is_asserted: true, has_failed: false }) = complete else {
         return Ok(());
     };
-    let gaps = vacuity::judge(scenario, &coverage);
+    let gaps = vacuity::check_vacuity(scenario, &coverage);
     if gaps.is_empty() {
         return Ok(());
     }

@@ -30,7 +30,7 @@
 mod census;
 
 use super::{Check, runs, vacuity};
-use census::Site;
+use census::CallSite;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::{TestCaseError, TestRunner};
 use squall_engine::plan::{Plan, PlannedOperation};
@@ -44,6 +44,9 @@ use std::fmt;
 use std::panic::Location;
 use std::rc::Rc;
 
+#[doc(hidden)]
+pub use crate::compat::strategies::*;
+
 impl Check {
     /// Returns a strategy that generates complete plans from random seeds, including the scenario's
     /// chaos and client operations. Shrinking removes faults and operations and shortens faults.
@@ -55,7 +58,7 @@ impl Check {
     #[must_use]
     #[track_caller]
     pub fn plans(self) -> Plans {
-        self.strategy(Parts { faults: true, operations: true })
+        self.build_strategy(ShrinkTargets { faults: true, operations: true })
     }
 
     /// Returns a strategy that generates the scenario's faults, both listed and from chaos, for use
@@ -65,7 +68,7 @@ impl Check {
     /// Panics if the scenario is invalid.
     #[track_caller]
     pub fn faults(self) -> impl Strategy<Value = Vec<Fault>> {
-        let plans = self.strategy(Parts { faults: true, operations: false });
+        let plans = self.build_strategy(ShrinkTargets { faults: true, operations: false });
         plans.prop_map(|case| case.plan.faults)
     }
 
@@ -76,7 +79,7 @@ impl Check {
     /// Panics if the scenario is invalid.
     #[track_caller]
     pub fn workloads(self) -> impl Strategy<Value = Vec<Vec<PlannedOperation>>> {
-        let plans = self.strategy(Parts { faults: false, operations: true });
+        let plans = self.build_strategy(ShrinkTargets { faults: false, operations: true });
         plans.prop_map(|case| case.plan.operations.unwrap_or_default())
     }
 
@@ -88,24 +91,24 @@ impl Check {
     #[track_caller]
     pub fn case(self, seed: u64) -> Case {
         let planner = self.planner_or_panic();
-        case(&planner, seed).unwrap_or_else(|words| panic!("{words}"))
+        plan_case(&planner, seed).unwrap_or_else(|message| panic!("{message}"))
     }
 
     #[track_caller]
-    fn strategy(self, parts: Parts) -> Plans {
+    fn build_strategy(self, parts: ShrinkTargets) -> Plans {
         let allowed = self.allowed.clone();
         let planner = Rc::new(self.planner_or_panic());
-        let coverage = Rc::new(vacuity::coverage(&planner, &allowed));
+        let coverage = Rc::new(vacuity::empty_coverage(&planner, &allowed));
         Plans { planner, parts, coverage, site: Location::caller() }
     }
 
     #[track_caller]
     fn planner_or_panic(self) -> Planner<'static> {
-        self.planner().unwrap_or_else(|failure| panic!("{failure}"))
+        self.build_planner().unwrap_or_else(|failure| panic!("{failure}"))
     }
 }
 
-fn case(planner: &Planner<'static>, seed: u64) -> Result<Case, String> {
+fn plan_case(planner: &Planner<'static>, seed: u64) -> Result<Case, String> {
     let plan = planner.plan(seed).map_err(|error| error.to_string())?;
     Ok(Case { subject: planner.subject(), plan, site: None })
 }
@@ -117,7 +120,7 @@ pub struct Case {
     plan: Plan,
     /// The call site of the strategy that generated this case, or `None` if the test has modified
     /// the case.
-    site: Option<Site>,
+    site: Option<CallSite>,
 }
 
 impl Case {
@@ -149,11 +152,11 @@ impl Case {
     /// Rejects the case, like `prop_assume!`, if the plan is invalid, for example because a fault
     /// depends on another fault that is missing.
     pub fn outcome(&self) -> Result<Outcome, TestCaseError> {
-        let rejected = |words: String| TestCaseError::reject(words);
+        let rejected = |message: String| TestCaseError::reject(message);
         let checked = self.subject.check(&self.plan.name, &self.plan);
         checked.map_err(|error| rejected(error.to_string()))?;
-        let ran = runs::executor(self.subject).search(self.plan.clone(), None);
-        ran.map(|ran| ran.report.outcome).map_err(|error| rejected(error.to_string()))
+        let run = runs::new_executor(self.subject).run_without_history(self.plan.clone(), None);
+        run.map(|run| run.report.outcome).map_err(|error| rejected(error.to_string()))
     }
 
     /// Runs the plan and fails the test case unless every property held.
@@ -164,7 +167,7 @@ impl Case {
     pub fn holds(&self) -> Result<(), TestCaseError> {
         let ending = self.outcome()?.ending;
         if let Some(site) = self.site {
-            census::asserted(site, ending == Ending::Passed);
+            census::record_assertion(site, ending == Ending::Passed);
         }
         match ending {
             Ending::Passed => Ok(()),
@@ -172,7 +175,9 @@ impl Case {
                 "{} violated at event {}: {}",
                 violation.property, violation.event, violation.sentence
             ))),
-            Ending::Undecided(words) | Ending::OutOfSteps(words) => Err(TestCaseError::fail(words)),
+            Ending::Undecided(message) | Ending::OutOfSteps(message) => {
+                Err(TestCaseError::fail(message))
+            }
         }
     }
 }
@@ -182,24 +187,24 @@ impl fmt::Debug for Case {
         let Plan { name, seed, .. } = &self.plan;
         writeln!(f, "{name}, seed {seed}")?;
         for fault in &self.plan.faults {
-            writeln!(f, "  fault {}", json(fault))?;
+            writeln!(f, "  fault {}", to_json(fault))?;
         }
         for (client, list) in self.plan.operations.iter().flatten().enumerate() {
             for planned in list {
-                writeln!(f, "  c{} {}", client + 1, json(planned))?;
+                writeln!(f, "  c{} {}", client + 1, to_json(planned))?;
             }
         }
         Ok(())
     }
 }
 
-fn json(value: &impl serde::Serialize) -> String {
+fn to_json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
 /// Selects the parts of a plan that shrinking may remove.
 #[derive(Clone, Copy, Debug)]
-struct Parts {
+struct ShrinkTargets {
     faults: bool,
     operations: bool,
 }
@@ -208,10 +213,10 @@ struct Parts {
 #[derive(Clone)]
 pub struct Plans {
     planner: Rc<Planner<'static>>,
-    parts: Parts,
+    parts: ShrinkTargets,
     /// Empty coverage for the scenario, cloned for each case.
     coverage: Rc<Coverage>,
-    site: Site,
+    site: CallSite,
 }
 
 impl fmt::Debug for Plans {
@@ -221,150 +226,162 @@ impl fmt::Debug for Plans {
 }
 
 impl Strategy for Plans {
-    type Tree = Tree;
+    type Tree = PlanTree;
     type Value = Case;
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
         let seed = proptest::num::u64::ANY.new_tree(runner)?.current();
-        let mut case = case(&self.planner, seed)?;
+        let mut case = plan_case(&self.planner, seed)?;
         if self.parts.operations {
             // Clients choose their operations during the run, so run the plan once to record them.
-            let recorded = runs::executor(case.subject).record(case.plan.clone());
-            let (ran, decisions) = recorded.map_err(|error| error.to_string())?;
+            let recorded = runs::new_executor(case.subject).run_with_decisions(case.plan.clone());
+            let (run, decisions) = recorded.map_err(|error| error.to_string())?;
             case.plan.operations = decisions.map(|decisions| decisions.operations);
             case.site = Some(self.site);
             let mut coverage = Coverage::clone(&self.coverage);
-            coverage.add(&ran);
-            let run = (&coverage, ran.report.outcome.ending == Ending::Passed);
+            coverage.add_run(&run);
+            let case_result = (&coverage, run.report.outcome.ending == Ending::Passed);
             // Panic, because returning an error would only make proptest generate another case.
             if let Err(failure) =
-                census::drawn(self.site, &ran.plan.name, run, runner.config().cases)
+                census::record_case(self.site, &run.plan.name, case_result, runner.config().cases)
             {
                 panic!("{failure}");
             }
         }
-        Ok(Tree::of(case, self.parts))
+        Ok(PlanTree::new(case, self.parts))
     }
 }
 
 /// The `proptest` value tree of a plan. Shrinking first removes faults and operations in chunks of
 /// decreasing size, and then shortens the remaining faults.
 #[derive(Clone, Debug)]
-pub struct Tree {
-    whole: Case,
-    parts: Vec<Part>,
-    left_out: BTreeSet<Part>,
+pub struct PlanTree {
+    original: Case,
+    parts: Vec<PlanItem>,
+    removed: BTreeSet<PlanItem>,
     /// Number of items to remove in each step, starting at `cursor` among the remaining items.
-    size: usize,
-    place: usize,
+    chunk_size: usize,
+    cursor: usize,
     /// Whether a removal has been accepted since the current pass started.
-    progress: bool,
-    last: Step,
+    made_progress: bool,
+    last_step: ShrinkStep,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Part {
+enum PlanItem {
     Fault(usize),
     Operation { client: usize, index: usize },
 }
 
 /// The most recent shrinking step, stored so that it can be undone.
 #[derive(Clone, Debug)]
-enum Step {
+enum ShrinkStep {
     None,
-    LeftOut(Vec<Part>),
+    Removed(Vec<PlanItem>),
     Shortened { fault: usize, from: SpanRange },
 }
 
 /// Shrinking never makes a fault shorter than this duration.
-const SHORTEST: Span = Span::millis(1);
+const MIN_FAULT_DURATION: Span = Span::millis(1);
 
-impl Tree {
-    fn of(whole: Case, kinds: Parts) -> Tree {
+impl PlanTree {
+    fn new(original: Case, targets: ShrinkTargets) -> PlanTree {
         let mut parts = Vec::new();
-        if kinds.faults {
-            parts.extend((0..whole.plan.faults.len()).map(Part::Fault));
+        if targets.faults {
+            parts.extend((0..original.plan.faults.len()).map(PlanItem::Fault));
         }
-        if kinds.operations {
-            for (client, list) in whole.plan.operations.iter().flatten().enumerate() {
-                parts.extend((0..list.len()).map(|index| Part::Operation { client, index }));
+        if targets.operations {
+            for (client, list) in original.plan.operations.iter().flatten().enumerate() {
+                parts.extend((0..list.len()).map(|index| PlanItem::Operation { client, index }));
             }
         }
-        let (size, left_out) = (parts.len(), BTreeSet::new());
-        Tree { whole, parts, left_out, size, place: 0, progress: false, last: Step::None }
+        let (chunk_size, removed) = (parts.len(), BTreeSet::new());
+        PlanTree {
+            original,
+            parts,
+            removed,
+            chunk_size,
+            cursor: 0,
+            made_progress: false,
+            last_step: ShrinkStep::None,
+        }
     }
 
     /// Removes the next chunk of items. Returns false if no chunks are left to try.
-    fn leave_out(&mut self) -> bool {
-        while self.size > 0 {
-            let there: Vec<Part> =
-                self.parts.iter().copied().filter(|part| !self.left_out.contains(part)).collect();
-            if self.place < there.len() {
-                let end = (self.place + self.size).min(there.len());
-                let next = there[self.place..end].to_vec();
-                self.left_out.extend(&next);
-                self.last = Step::LeftOut(next);
+    fn remove_next_chunk(&mut self) -> bool {
+        while self.chunk_size > 0 {
+            let remaining: Vec<PlanItem> =
+                self.parts.iter().copied().filter(|part| !self.removed.contains(part)).collect();
+            if self.cursor < remaining.len() {
+                let end = (self.cursor + self.chunk_size).min(remaining.len());
+                let next = remaining[self.cursor..end].to_vec();
+                self.removed.extend(&next);
+                self.last_step = ShrinkStep::Removed(next);
                 return true;
             }
-            if self.size > 1 || !self.progress {
-                self.size /= 2;
+            if self.chunk_size > 1 || !self.made_progress {
+                self.chunk_size /= 2;
             }
-            (self.place, self.progress) = (0, false);
+            (self.cursor, self.made_progress) = (0, false);
         }
         false
     }
 
     /// Halves the duration of the next fault. Returns false if no faults are left to try.
-    fn shorten(&mut self) -> bool {
-        while self.place < self.whole.plan.faults.len() {
-            let fault = self.place;
-            let lasts = self.whole.plan.faults[fault].lasts;
-            if let Some(lasts) = lasts
-                && lasts.high / 2 >= SHORTEST
-                && !self.left_out.contains(&Part::Fault(fault))
+    fn shorten_next_fault(&mut self) -> bool {
+        while self.cursor < self.original.plan.faults.len() {
+            let fault = self.cursor;
+            let duration = self.original.plan.faults[fault].lasts;
+            if let Some(duration) = duration
+                && duration.high / 2 >= MIN_FAULT_DURATION
+                && !self.removed.contains(&PlanItem::Fault(fault))
             {
-                let half = SpanRange::new(lasts.low / 2, lasts.high / 2);
-                self.whole.plan.faults[fault].lasts = Some(half);
-                self.last = Step::Shortened { fault, from: lasts };
+                let half = SpanRange::new(duration.low / 2, duration.high / 2);
+                self.original.plan.faults[fault].lasts = Some(half);
+                self.last_step = ShrinkStep::Shortened { fault, from: duration };
                 return true;
             }
-            self.place += 1;
+            self.cursor += 1;
         }
         false
     }
 }
 
-impl ValueTree for Tree {
+impl ValueTree for PlanTree {
     type Value = Case;
 
     fn current(&self) -> Case {
-        let mut case = self.whole.clone();
-        keep(&mut case.plan.faults, |fault| !self.left_out.contains(&Part::Fault(fault)));
+        let mut case = self.original.clone();
+        retain_by_index(&mut case.plan.faults, |fault| {
+            !self.removed.contains(&PlanItem::Fault(fault))
+        });
         for (client, list) in case.plan.operations.iter_mut().flatten().enumerate() {
-            keep(list, |index| !self.left_out.contains(&Part::Operation { client, index }));
+            retain_by_index(list, |index| {
+                !self.removed.contains(&PlanItem::Operation { client, index })
+            });
         }
         case
     }
 
     fn simplify(&mut self) -> bool {
-        if let Step::LeftOut(_) = self.last {
-            self.progress = true;
+        if let ShrinkStep::Removed(_) = self.last_step {
+            self.made_progress = true;
         }
-        self.leave_out() || self.shorten()
+        self.remove_next_chunk() || self.shorten_next_fault()
     }
 
     fn complicate(&mut self) -> bool {
-        match std::mem::replace(&mut self.last, Step::None) {
-            Step::None => return false,
-            Step::LeftOut(parts) => {
+        match std::mem::replace(&mut self.last_step, ShrinkStep::None) {
+            ShrinkStep::None => return false,
+            ShrinkStep::Removed(parts) => {
                 for part in parts {
-                    self.left_out.remove(&part);
+                    self.removed.remove(&part);
                 }
-                self.place += self.size;
+                self.cursor += self.chunk_size;
             }
-            Step::Shortened { fault, from } => {
-                self.whole.plan.faults[fault].lasts = Some(from);
-                self.place = fault + 1;
+            ShrinkStep::Shortened { fault, from } => {
+                self.original.plan.faults[fault].lasts = Some(from);
+                self.cursor = fault + 1;
             }
         }
         true
@@ -372,7 +389,7 @@ impl ValueTree for Tree {
 }
 
 /// Retains the elements whose index satisfies `is_kept`.
-fn keep<T>(list: &mut Vec<T>, is_kept: impl Fn(usize) -> bool) {
+fn retain_by_index<T>(list: &mut Vec<T>, is_kept: impl Fn(usize) -> bool) {
     let mut index = 0;
     list.retain(|_| {
         index += 1;

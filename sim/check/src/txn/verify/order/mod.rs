@@ -6,11 +6,11 @@
 
 mod sees;
 
-use super::{repeated, touched, writes};
+use super::{accessed_versions, repeated, txn_writes};
 use crate::fixed::FixedMap;
 use crate::history::Process;
-use crate::txn::repeats::Repeats;
-use crate::txn::{Assume, Level, Transactions, Txn, TxnOp, TxnOrder, TxnOutcome, Versions};
+use crate::txn::repeats::RepeatedValues;
+use crate::txn::{Assumptions, Level, Transactions, Txn, TxnOp, TxnOrder, TxnOutcome, Versions};
 use std::fmt;
 
 /// The reason why an order does not prove an isolation level. Transactions are identified by their
@@ -59,7 +59,7 @@ impl std::error::Error for OrderFlaw {}
 /// Returns an error if the order does not prove the level.
 pub fn verify_level(
     history: &Transactions,
-    assume: Assume,
+    assume: Assumptions,
     level: Level,
     order: &TxnOrder,
 ) -> Result<(), OrderFlaw> {
@@ -69,21 +69,21 @@ pub fn verify_level(
     let by_value = executes.into_iter().any(|weakest| level.covers(weakest))
         && !assume.sequential_keys
         && !assume.linearizable_keys;
-    if !by_value && let Some(repeats) = Repeats::find(history, &Versions::new()) {
-        return repeated::order(&repeats, assume, level, order);
+    if !by_value && let Some(repeats) = RepeatedValues::find(history, &Versions::new()) {
+        return repeated::verify_order(&repeats, assume, level, order);
     }
-    verify_distinct(history, assume, level, order)
+    verify_distinct_values(history, assume, level, order)
 }
 
 /// Like [`verify_level`], but assumes that each value identifies a unique write.
-pub(in crate::txn) fn verify_distinct(
+pub(in crate::txn) fn verify_distinct_values(
     history: &Transactions,
-    assume: Assume,
+    assume: Assumptions,
     level: Level,
     order: &TxnOrder,
 ) -> Result<(), OrderFlaw> {
-    let run = Run::new(history, assume, order)?;
-    run.agrees_with_keys()?;
+    let verifier = OrderVerifier::new(history, assume, order)?;
+    verifier.check_key_assumptions()?;
     match level {
         Level::ReadUncommitted
         | Level::ReadCommitted
@@ -94,21 +94,21 @@ pub(in crate::txn) fn verify_distinct(
         | Level::StrongSessionReadAtomic
         | Level::Causal
         | Level::ParallelSnapshot
-        | Level::StrongSessionParallelSnapshot => run.sees(level),
+        | Level::StrongSessionParallelSnapshot => verifier.verify_visibility(level),
         Level::Prefix
         | Level::StrongSessionPrefix
         | Level::ExternalSnapshot
         | Level::Snapshot
-        | Level::StrongSessionSnapshot => run.on_snapshots(level),
+        | Level::StrongSessionSnapshot => verifier.verify_snapshot_execution(level),
         Level::RepeatableRead
         | Level::Serializable
         | Level::StrongSessionSerializable
-        | Level::StrictSerializable => run.one_by_one(level),
+        | Level::StrictSerializable => verifier.verify_serial_execution(level),
     }
 }
 
 /// The sentinel position of a transaction that is not in the order.
-const NOWHERE: u32 = u32::MAX;
+const NOT_IN_ORDER: u32 = u32::MAX;
 
 /// The write that produced a value: its transaction, its operation index, and whether it is that
 /// transaction's last write to the key.
@@ -119,47 +119,56 @@ struct Writer {
     last: bool,
 }
 
-struct Run<'t> {
+struct OrderVerifier<'t> {
     history: &'t Transactions,
-    assume: Assume,
+    assume: Assumptions,
     commits: &'t [u32],
     snapshots: &'t [u32],
     /// The position of each transaction in the order.
-    at: Vec<u32>,
+    positions: Vec<u32>,
     writers: FixedMap<(u32, u32), Writer>,
     nil: Option<u32>,
 }
 
-impl<'t> Run<'t> {
+impl<'t> OrderVerifier<'t> {
     fn new(
         history: &'t Transactions,
-        assume: Assume,
+        assume: Assumptions,
         order: &'t TxnOrder,
     ) -> Result<Self, OrderFlaw> {
         let TxnOrder { commits, snapshots, .. } = order;
-        let mut at = vec![NOWHERE; history.txns.len()];
+        let mut positions = vec![NOT_IN_ORDER; history.txns.len()];
         let mut writers = FixedMap::default();
-        for (place, &id) in (0..).zip(commits) {
+        for (position, &id) in (0..).zip(commits) {
             let txn = history.txns.get(id as usize).ok_or(OrderFlaw::Misplaced(id))?;
-            let late = snapshots.get(place as usize).is_some_and(|&snapshot| snapshot > place);
-            if at[id as usize] != NOWHERE || txn.outcome == TxnOutcome::Aborted || late {
+            let late =
+                snapshots.get(position as usize).is_some_and(|&snapshot| snapshot > position);
+            if positions[id as usize] != NOT_IN_ORDER || txn.outcome == TxnOutcome::Aborted || late
+            {
                 return Err(OrderFlaw::Misplaced(id));
             }
-            at[id as usize] = place;
-            for (op, key, value) in writes(txn) {
-                let last = writes(txn).filter(|write| write.1 == key).last();
+            positions[id as usize] = position;
+            for (op, key, value) in txn_writes(txn) {
+                let last = txn_writes(txn).filter(|write| write.1 == key).last();
                 let last = last.is_some_and(|write| write.0 == op);
                 writers.insert((key, value), Writer { txn: id, op, last });
             }
         }
         let committed = |txn: &Txn| txn.outcome == TxnOutcome::Committed;
         let all = (0..).zip(&history.txns);
-        let mut lost = all.filter(|&(id, txn)| committed(txn) && at[id as usize] == NOWHERE);
-        match lost.next() {
+        let mut missing =
+            all.filter(|&(id, txn)| committed(txn) && positions[id as usize] == NOT_IN_ORDER);
+        match missing.next() {
             Some((id, _)) => Err(OrderFlaw::Missing(id)),
-            None => {
-                Ok(Run { history, assume, commits, snapshots, at, writers, nil: history.nil() })
-            }
+            None => Ok(OrderVerifier {
+                history,
+                assume,
+                commits,
+                snapshots,
+                positions,
+                writers,
+                nil: history.nil_index(),
+            }),
         }
     }
 
@@ -172,27 +181,27 @@ impl<'t> Run<'t> {
     }
 
     /// Returns the committed transactions in commit order.
-    fn committed(&self) -> impl Iterator<Item = u32> {
+    fn committed_txns(&self) -> impl Iterator<Item = u32> {
         self.commits.iter().copied().filter(|&id| self.is_committed(id))
     }
 
     /// Returns true if a register read must be checked. Reads of values written outside the history
     /// are skipped unless the history is assumed to be closed.
-    fn counts(&self, key: u32, value: Option<u32>) -> bool {
-        let wrote = |value| self.history.txns.iter().any(|txn| super::wrote(txn, key, value));
+    fn is_checkable_read(&self, key: u32, value: Option<u32>) -> bool {
+        let wrote = |value| self.history.txns.iter().any(|txn| super::wrote_value(txn, key, value));
         self.assume.closed
             || value.is_none_or(|value| self.writers.contains_key(&(key, value)) || wrote(value))
     }
 
     /// Returns true if a register that stores `stored` can return `read`.
-    fn returns(&self, held: Option<u32>, read: Option<u32>) -> bool {
-        held == read || (read.is_none() && held == self.nil)
+    fn read_matches(&self, stored: Option<u32>, read: Option<u32>) -> bool {
+        stored == read || (read.is_none() && stored == self.nil)
     }
 
     /// Checks that the order preserves the order of transactions within each session.
-    fn follows_sessions(&self) -> Result<(), OrderFlaw> {
+    fn check_session_order(&self) -> Result<(), OrderFlaw> {
         let mut last: FixedMap<Process, u32> = FixedMap::default();
-        for id in self.committed() {
+        for id in self.committed_txns() {
             if last.insert(self.txn(id).process, id).is_some_and(|before| before > id) {
                 return Err(OrderFlaw::Late(id));
             }
@@ -201,7 +210,7 @@ impl<'t> Run<'t> {
     }
 
     /// Checks that a transaction that completed before another was invoked is ordered first.
-    fn follows_time(&self) -> Result<(), OrderFlaw> {
+    fn check_real_time_order(&self) -> Result<(), OrderFlaw> {
         if !self.history.realtime {
             return Ok(());
         }
@@ -220,12 +229,12 @@ impl<'t> Run<'t> {
     }
 
     /// Executes the transactions serially and checks every read.
-    fn one_by_one(&self, level: Level) -> Result<(), OrderFlaw> {
+    fn verify_serial_execution(&self, level: Level) -> Result<(), OrderFlaw> {
         if level.covers(Level::StrongSessionSerializable) {
-            self.follows_sessions()?;
+            self.check_session_order()?;
         }
         if level == Level::StrictSerializable {
-            self.follows_time()?;
+            self.check_real_time_order()?;
         }
         // Repeatable read does not require a transaction to observe its own writes.
         let external = level == Level::RepeatableRead;
@@ -234,7 +243,7 @@ impl<'t> Run<'t> {
         for &id in self.commits {
             let mut before: FixedMap<u32, (usize, Option<u32>)> = FixedMap::default();
             for op in &self.txn(id).ops {
-                let fits = match *op {
+                let is_valid = match *op {
                     TxnOp::Append { key, value } => {
                         before.entry(key).or_insert((lists[key as usize].len(), None));
                         lists[key as usize].push(value);
@@ -253,13 +262,14 @@ impl<'t> Run<'t> {
                     }
                     TxnOp::Read { key, value: Some(value) } => {
                         let found = before.get(&key).map(|before| before.1);
-                        self.returns(registers[key as usize], value)
-                            || (external && found.is_some_and(|found| self.returns(found, value)))
-                            || !self.counts(key, value)
+                        self.read_matches(registers[key as usize], value)
+                            || (external
+                                && found.is_some_and(|found| self.read_matches(found, value)))
+                            || !self.is_checkable_read(key, value)
                     }
                     TxnOp::List { values: None, .. } | TxnOp::Read { value: None, .. } => true,
                 };
-                if !fits {
+                if !is_valid {
                     return Err(OrderFlaw::Misread(id));
                 }
             }
@@ -268,31 +278,31 @@ impl<'t> Run<'t> {
     }
 
     /// Executes each transaction on its snapshot and checks its reads and write conflicts.
-    fn on_snapshots(&self, level: Level) -> Result<(), OrderFlaw> {
+    fn verify_snapshot_execution(&self, level: Level) -> Result<(), OrderFlaw> {
         // The versions of each key, as (commit position, value).
         let mut versions: Vec<Vec<(u32, u32)>> = vec![Vec::new(); self.history.keys.len()];
         let mut sessions: FixedMap<Process, u32> = FixedMap::default();
         let prefix = matches!(level, Level::Prefix | Level::StrongSessionPrefix);
-        if level.has_sessions() {
-            self.follows_sessions()?;
+        if level.requires_session_order() {
+            self.check_session_order()?;
         }
-        for (place, &id) in (0..).zip(self.commits) {
+        for (position, &id) in (0..).zip(self.commits) {
             let txn = self.txn(id);
-            let snapshot = self.snapshots.get(place as usize).copied().unwrap_or(place);
-            if self.is_committed(id) && level.has_sessions() {
-                let past = sessions.insert(txn.process, place + 1);
-                if past.is_some_and(|past| past > snapshot) {
+            let snapshot = self.snapshots.get(position as usize).copied().unwrap_or(position);
+            if self.is_committed(id) && level.requires_session_order() {
+                let previous_end = sessions.insert(txn.process, position + 1);
+                if previous_end.is_some_and(|previous_end| previous_end > snapshot) {
                     return Err(OrderFlaw::Late(id));
                 }
             }
-            self.reads_of(id, &versions, snapshot, level == Level::ExternalSnapshot)?;
+            self.check_snapshot_reads(id, &versions, snapshot, level == Level::ExternalSnapshot)?;
             let unseen =
                 |key: u32| versions[key as usize].last().is_some_and(|last| last.0 >= snapshot);
-            if !prefix && writes(txn).any(|(_, key, _)| unseen(key)) {
+            if !prefix && txn_writes(txn).any(|(_, key, _)| unseen(key)) {
                 return Err(OrderFlaw::Conflict(id));
             }
-            for (_, key, value) in writes(txn) {
-                versions[key as usize].push((place, value));
+            for (_, key, value) in txn_writes(txn) {
+                versions[key as usize].push((position, value));
             }
         }
         Ok(())
@@ -300,7 +310,7 @@ impl<'t> Run<'t> {
 
     /// Checks that a transaction's reads match its snapshot and its own writes. If `external` is
     /// set, the reads may miss the transaction's own writes.
-    fn reads_of(
+    fn check_snapshot_reads(
         &self,
         id: u32,
         versions: &[Vec<(u32, u32)>],
@@ -308,32 +318,32 @@ impl<'t> Run<'t> {
         external: bool,
     ) -> Result<(), OrderFlaw> {
         let ops = &self.txn(id).ops;
-        for (place, op) in ops.iter().enumerate() {
-            let held = |key: u32| {
+        for (op_index, op) in ops.iter().enumerate() {
+            let stored = |key: u32| {
                 let all = &versions[key as usize];
                 let until = all.partition_point(|version| version.0 < snapshot);
                 all[..until].iter().map(|version| version.1)
             };
             let own = |key: u32| {
-                let before = writes(self.txn(id)).filter(move |write| write.0 < place);
+                let before = txn_writes(self.txn(id)).filter(move |write| write.0 < op_index);
                 before.filter(move |write| write.1 == key).map(|write| write.2)
             };
-            let fits = match *op {
+            let is_valid = match *op {
                 TxnOp::List { key, values: Some(ref values) } => {
-                    held(key).chain(own(key)).eq(values.iter().copied())
+                    stored(key).chain(own(key)).eq(values.iter().copied())
                         || (external && {
-                            let all: Vec<u32> = held(key).chain(own(key)).collect();
-                            values.len() >= held(key).count() && all.starts_with(values)
+                            let all: Vec<u32> = stored(key).chain(own(key)).collect();
+                            values.len() >= stored(key).count() && all.starts_with(values)
                         })
                 }
                 TxnOp::Read { key, value: Some(value) } => {
-                    self.returns(own(key).last().or(held(key).next_back()), value)
-                        || (external && self.returns(held(key).next_back(), value))
-                        || !self.counts(key, value)
+                    self.read_matches(own(key).last().or(stored(key).next_back()), value)
+                        || (external && self.read_matches(stored(key).next_back(), value))
+                        || !self.is_checkable_read(key, value)
                 }
                 _ => true,
             };
-            if !fits {
+            if !is_valid {
                 return Err(OrderFlaw::Misread(id));
             }
         }
@@ -342,32 +352,38 @@ impl<'t> Run<'t> {
 
     /// Checks that each key's version order respects session order or real time, if keys are
     /// assumed to be sequential or linearizable.
-    fn agrees_with_keys(&self) -> Result<(), OrderFlaw> {
-        let Assume { sequential_keys, linearizable_keys, .. } = self.assume;
+    fn check_key_assumptions(&self) -> Result<(), OrderFlaw> {
+        let Assumptions { sequential_keys, linearizable_keys, .. } = self.assume;
         if !sequential_keys && !linearizable_keys {
             return Ok(());
         }
-        let place = |key: u32, version: Option<u32>| match version {
+        let version_position = |key: u32, version: Option<u32>| match version {
             None => Some((0, 0)),
             Some(value) => {
                 let writer = self.writers.get(&(key, value))?;
-                Some((self.at[writer.txn as usize] + 1, writer.op))
+                Some((self.positions[writer.txn as usize] + 1, writer.op))
             }
         };
         for key in 0..self.history.keys.len() as u32 {
-            let touches = (0..self.history.txns.len() as u32).filter(|&id| self.is_committed(id));
-            let touches = touches.filter_map(|id| {
-                let versions = touched(self.txn(id), key);
-                Some((id, place(key, *versions.first()?)?, place(key, *versions.last()?)?))
+            let accesses = (0..self.history.txns.len() as u32).filter(|&id| self.is_committed(id));
+            let accesses = accesses.filter_map(|id| {
+                let versions = accessed_versions(self.txn(id), key);
+                Some((
+                    id,
+                    version_position(key, *versions.first()?)?,
+                    version_position(key, *versions.last()?)?,
+                ))
             });
-            let touches: Vec<_> = touches.collect();
-            for &(one, _, left) in &touches {
-                for &(two, found, _) in &touches {
+            let accesses: Vec<_> = accesses.collect();
+            for &(one, _, last_version) in &accesses {
+                for &(two, first_version, _) in &accesses {
                     let (first, second) = (self.txn(one), self.txn(two));
                     let session = first.process == second.process && one < two;
-                    let whole = second.completed.is_none_or(|at| at > second.invoked);
-                    let time = whole && first.completed.is_some_and(|at| at < second.invoked);
-                    if ((sequential_keys && session) || (linearizable_keys && time)) && left > found
+                    let has_invocation = second.completed.is_none_or(|at| at > second.invoked);
+                    let time =
+                        has_invocation && first.completed.is_some_and(|at| at < second.invoked);
+                    if ((sequential_keys && session) || (linearizable_keys && time))
+                        && last_version > first_version
                     {
                         return Err(OrderFlaw::Late(one));
                     }

@@ -1,0 +1,54 @@
+//! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
+
+use crate::channel::{Closed, WatchReceiver};
+use crate::{Handle, Message, Programs, TaskNode};
+use squall_engine::node::Context;
+use squall_engine::view::View;
+use std::path::PathBuf;
+
+pub(crate) mod models {
+    #[doc(hidden)]
+    pub use crate::models::{LockState as Held, OperationSource as Draws};
+}
+
+pub(crate) mod prelude {
+    #[doc(hidden)]
+    pub use crate::prelude::{
+        DeliveryDecision as Fate, DerivedMeasure as Derived, OperationSource as Draws,
+        PropertyFailure as Breach, philox_hash as hashed,
+    };
+}
+
+pub(crate) mod strategies {
+    #[doc(hidden)]
+    pub use crate::strategies::PlanTree as Tree;
+}
+
+impl<M: Message> Handle<M> {
+    #[doc(hidden)]
+    pub async fn ask<R: 'static>(
+        &self,
+        ask: impl FnOnce(&mut Context<'_, TaskNode<M>>) -> R + 'static,
+    ) -> R {
+        self.query_context::<R>(ask).await
+    }
+
+    #[doc(hidden)]
+    pub fn show(&self, show: impl FnOnce(&mut View)) {
+        self.update_view(show);
+    }
+}
+
+impl Programs {
+    #[doc(hidden)]
+    pub fn by(self, squall: impl Into<PathBuf>) -> Programs {
+        self.with_executable(squall)
+    }
+}
+
+impl<T> WatchReceiver<T> {
+    #[doc(hidden)]
+    pub async fn updated(&mut self) -> Result<(), Closed> {
+        self.wait_for_update().await
+    }
+}
